@@ -138,6 +138,16 @@ def bench_tables(cluster):
                         f"GRANT ALL ON bench.* TO txagent@localhost", database=None)
 
 
+def own_accounts(cluster):
+    """For clients with connections of their own."""
+    cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT app TO txagent; GRANT SELECT, UPDATE ON acct TO app",
+                          database="bench")
+    cluster.mariadb.sql("CREATE USER app@localhost; GRANT ALL ON bench.* TO app@localhost;"
+                        "GRANT CONNECTION ADMIN ON *.* TO txagent@localhost", database=None)
+    cluster.variables |= {"BENCH_PG": cluster.postgres.conninfo("app", database="bench"), "BENCH_MY": cluster.mariadb.socket,
+                          "BENCH_MY_USER": "app"}
+
+
 def check_total(cluster):
     total = int(cluster.postgres.psql("-c", "SELECT sum(bal) FROM acct", database="bench")) + \
         int(cluster.mariadb.sql("SELECT sum(bal) FROM acct", database="bench"))

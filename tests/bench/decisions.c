@@ -10,6 +10,7 @@
  *    ENDPOINTS  of the replicas, separated by commas; whichever leads is talked to
  *    IN_FLIGHT  decisions, 1 to 4096
  *    DECISIONS  ends after so many, if that is earlier
+ * With keys, $TXCOORD_KEY is the client's, and $BENCH_AGENT_KEY that of the agent "bench".
  * output: one CSV line, decisions_per_s,p50_us,p99_us
  */
 #define _GNU_SOURCE
@@ -64,15 +65,17 @@ typedef struct group {
     int n;
 } group_t;
 
-static void s_connect (group_t *self, const char *endpoints)
+static void s_connect (group_t *self, const char *endpoints, const char *key)
 {
+    errinfo_t error;
     net_config_t config = {.queue = 10000};
     char *list = strdup (endpoints), *rest = list, *endpoint;
     self->net = net_new (&config);
     if (!self->net || !list)
         s_fail ("no ZeroMQ");
+    if (net_use_client_key (self->net, key, NULL, &error))
+        s_fail (error.text);
     while ((endpoint = strsep (&rest, ",")) && self->n < REPLICAS_MAX) {
-        errinfo_t error;
         self->routes[self->n] = net_connect (self->net, endpoint, &error);
         if (!self->routes[self->n++])
             s_fail (error.text);
@@ -126,7 +129,7 @@ static void s_run_agent (const char *endpoints)
         entries[i].incarnation = hello.agent_hello.incarnation;
         entries[i].up = true;
     }
-    s_connect (&group, endpoints);
+    s_connect (&group, endpoints, getenv ("BENCH_AGENT_KEY"));
     for (uint64_t due_ms = 0;;) {
         if (s_now_ms() >= due_ms) {
             s_send_all (&group, &hello);
@@ -296,7 +299,7 @@ int main (int argc, char **argv)
         return 2;
     }
     s_start_agent (argv[1]);
-    s_connect (&client.group, argv[1]);
+    s_connect (&client.group, argv[1], NULL);
     client.next = client.low = 1;
     s_open (&client);
     uint64_t limit = argc > 4 ? strtoull (argv[4], NULL, 10) : 0;

@@ -103,10 +103,10 @@ def log_row(cluster, in_flight, candidates, rounds):
 # --- replicated --------------------------------------------------------------------------------------------------------
 
 
-def bank_cluster(options, replicas):
-    """A cluster with databases of its own and the baseline's tables."""
+def bank_cluster(options, replicas, network=None):
+    """A cluster with databases of its own.  Unless there is a network, one replica has a Unix socket, and several have TCP."""
     return Cluster(build=options.build, agents=agents(options), settings={"database": "bench", "scan": "10s"},
-                   replicas=replicas, network=Loopback(replicas))
+                   replicas=replicas, network=network or (Loopback(replicas) if replicas > 1 else None))
 
 
 def start_bank(cluster):
@@ -122,7 +122,7 @@ def epoch(cluster):
 
 def replicated(options):
     """transfers through three replicas, against the same through a group of one; and elections without a reason"""
-    with bank_cluster(options, 3) as three, bank_cluster(options, 1) as one:
+    with bank_cluster(options, 3) as three, bank_cluster(options, 1, Loopback(1)) as one:
         start_bank(three)
         start_bank(one)
         ours, other = Bench(three, options), Bench(one, options)

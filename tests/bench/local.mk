@@ -38,7 +38,7 @@ tests_bench_decision_logger_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)
 tests_bench_decision_logger_LDADD = $(ZMQ_LIBS)
 endif
 endif
-EXTRA_DIST += tests/bench/run tests/bench/bench.py tests/bench/groups.py tests/bench/modes.py \
+EXTRA_DIST += tests/bench/run tests/bench/bench.py tests/bench/costs.py tests/bench/groups.py tests/bench/modes.py \
 	tests/bench/run_etcd tests/bench/etcd_puts.go
 CLEANFILES += $(EXTRA_PROGRAMS)
 

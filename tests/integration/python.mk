@@ -7,3 +7,4 @@ endif
 endif
 tests_integration_python_layout_SOURCES = tests/integration/python_layout.c
 EXTRA_DIST += tests/integration/python tests/integration/python_async tests/integration/python_failures tests/integration/frameworks tests/integration/differential tests/integration/endings tests/integration/readme
+EXTRA_DIST += tests/integration/python_connector

@@ -37,6 +37,7 @@ class Cluster:
         self.others = []  # processes of a test's own that end with the cluster
         self.sections = {}  # of agents that a test makes up: kind -> its resource managers
         self.extra_environment = {}  # of the daemons
+        self.variables = {}  # of the environment of all programs
         self.postgres = self.mariadb = None
         self.network = network
         self.disks = None  # those of the replicas (disks.py), if a test has them
@@ -71,7 +72,7 @@ class Cluster:
     def environment(self):
         # Programs are libtool's wrappers or link the library of the build tree.
         libraries = ":".join(os.path.join(self.build, f"src/{name}/.libs") for name in ("libtxcoord", "libtxcoord-tx"))
-        return dict(os.environ, LD_LIBRARY_PATH=libraries + ":" + os.environ.get("LD_LIBRARY_PATH", ""))
+        return os.environ | self.variables | {"LD_LIBRARY_PATH": libraries + ":" + os.environ.get("LD_LIBRARY_PATH", "")}
 
     def outside(self):
         """What a command line begins with that runs where applications and agents do."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 import abc
 import contextlib
 import importlib
+import inspect
 import os
 import re
 from collections.abc import Callable, Iterator
@@ -313,20 +314,36 @@ class _MySql:
     dialect = MARIADB
     SAVEPOINT = re.compile(rb"\s*(SAVEPOINT|ROLLBACK\s+TO(?:\s+SAVEPOINT)?)\s+(`[^`]+`|\w+)\s*;?\s*$", re.IGNORECASE)
     NO_SUCH_VARIABLE, IN_TRANSACTION = 1193, 1568
-    ANSWERS = ("query", "next_result", "store_result", "use_result")  # how cursors get the server's, and its errors
+    ANSWERS: tuple[str, ...] = ("query", "next_result", "store_result", "use_result")  # how cursors get answers and errors
 
     def __init__(self, connection: Any, cursor: Any, errors: tuple[type[Exception], ...]) -> None:
         self._connection = connection
         self._cursor = cursor
         self._errors = errors
         refuse_closed(False, self._is_closed())
-        self._autocommit = bool(connection.get_autocommit())
+        self._autocommit = self._get_autocommit()
         self._failed = 0
         self._savepoints: set[bytes] = set()  # set before a statement failed
-        self._lost = False  # the session that has the branch
+        self._begun_in: Optional[int] = None  # the session that has the branch
+        self._lost = False  # this session
         self._mine = False  # the library's statement runs, not the application's
         # Of the connection alone, if somebody has replaced them.
         self._replaced = {name: value for name, value in vars(connection).items() if name in self.ANSWERS}
+
+    def _get_autocommit(self) -> bool:
+        return bool(self._connection.get_autocommit())
+
+    def _set_autocommit(self, on: bool) -> None:
+        self._connection.autocommit(on)
+
+    def _session(self) -> Optional[int]:
+        return int(self._connection.thread_id())
+
+    def _lost_error(self, text: str) -> Exception:
+        return self._connection.OperationalError(2006, text)  # type: ignore[no-any-return]
+
+    def _new_cursor(self) -> Any:
+        return self._connection.cursor(self._cursor)
 
     def _is_in_transaction(self) -> bool:
         """Without autocommit the application's last statement may have begun one, which autocommit would commit."""
@@ -345,29 +362,43 @@ class _MySql:
         if self._is_in_transaction():
             raise plain_error(Code.EPROTO, IN_TRANSACTION)
         try:
-            self._connection.autocommit(True)
+            self._set_autocommit(True)
         except self._errors as error:
             refuse_closed(server_number(error) in (0, *MYSQL_LOST), False)
             raise
-        session = self._connection.thread_id()
+        self._begun_in = self._session()
         for name in self.ANSWERS:
             if hasattr(self._connection, name):
-                setattr(self._connection, name, self._watched(getattr(self._connection, name), session))
+                setattr(self._connection, name, self._watched(getattr(self._connection, name)))
 
-    def _watched(self, function: Callable[..., Any], session: int) -> Callable[..., Any]:
+    @contextlib.contextmanager
+    def _watch(self) -> Iterator[None]:
+        """Notes a failure of the block, in which the driver gets an answer from the server."""
+        try:
+            if self._lost or self._session() != self._begun_in:  # the driver has connected anew, or would
+                raise self._lost_error("the connection was lost, and the transaction's work with it")
+            yield
+        except GeneratorExit:
+            raise
+        except BaseException as error:
+            self._lost = self._lost or server_number(error) in MYSQL_LOST
+            if not self._mine:
+                self._failed = self._failed or server_number(error) or 1
+            raise
+
+    def _watched(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        def results(given: Iterator[Any]) -> Iterator[Any]:
+            with self._watch():
+                yield from given
+
         def watched(*arguments: Any, **more: Any) -> Any:
-            try:
-                if self._lost or self._connection.thread_id() != session:  # the driver has connected anew, or would
-                    raise self._connection.OperationalError(2006, "the connection was lost, and the transaction's work with it")
+            with self._watch():
                 given = function(*arguments, **more)
-                if arguments and isinstance(arguments[0], (str, bytes, bytearray)):
-                    self._note_savepoint(arguments[0])
-                return given
-            except BaseException as error:
-                self._lost = self._lost or server_number(error) in MYSQL_LOST
-                if not self._mine:
-                    self._failed = self._failed or server_number(error) or 1
-                raise
+            if inspect.isgenerator(given):  # the statements have not run yet
+                return results(given)
+            if arguments and isinstance(arguments[0], (str, bytes, bytearray)):
+                self._note_savepoint(arguments[0])
+            return given
 
         return watched
 
@@ -385,7 +416,7 @@ class _MySql:
     def run(self, sql: str) -> Reply:
         self._mine = True
         try:
-            with contextlib.closing(self._connection.cursor(self._cursor)) as cursor:
+            with contextlib.closing(self._new_cursor()) as cursor:
                 cursor.execute(sql)
                 row = cursor.fetchone() if cursor.description else None
                 return Reply(values=tuple(row or ()))
@@ -406,11 +437,84 @@ class _MySql:
             vars(self._connection).pop(name, None)  # mysqlclient's lets no attribute be deleted
         vars(self._connection).update(self._replaced)
         with contextlib.suppress(*self._errors):  # a lost connection is not closed: the application could not do that again
-            self._connection.autocommit(self._autocommit)
+            self._set_autocommit(self._autocommit)
+
+
+class _Connector(_MySql):
+    """mysql-connector-python."""
+
+    ANSWERS = ("cmd_query", "cmd_query_iter", "cmd_stmt_prepare", "cmd_stmt_execute", "cmd_stmt_fetch", "next_result", "get_row",
+               "get_rows")
+    # They roll the branch back, and the statements after them would be committed one by one.
+    RESETS = ("reset_session", "cmd_reset_connection", "cmd_change_user")
+
+    def __init__(self, connection: Any, module: Any) -> None:
+        self._module = module
+        super().__init__(connection, None, (module.Error,))
+
+    def _get_autocommit(self) -> bool:
+        if self._connection.unread_result:
+            raise plain_error(Code.EPROTO, "the connection has a result that was not read: fetch all of its rows first")
+        refuse_closed(not self._connection.is_connected(), False)
+        return bool(self._connection.autocommit)
+
+    def _set_autocommit(self, on: bool) -> None:
+        self._connection.autocommit = on
+
+    def _session(self) -> Optional[int]:
+        return self._connection.connection_id  # type: ignore[no-any-return]
+
+    def _lost_error(self, text: str) -> Exception:
+        return self._module.OperationalError(text, 2006)  # type: ignore[no-any-return]
+
+    def _new_cursor(self) -> Any:
+        return self._connection.cursor(buffered=True, raw=False)
+
+    def _is_closed(self) -> bool:
+        return self._session() is None
+
+    def begin(self) -> None:
+        def refused(*_arguments: Any, **_more: Any) -> None:
+            raise self._module.ProgrammingError("the connection is enlisted in a global transaction: end that first")
+
+        super().begin()
+        vars(self._connection).update(dict.fromkeys(self.RESETS, refused))
+
+    def end(self) -> None:
+        for name in self.RESETS:
+            vars(self._connection).pop(name, None)
+        super().end()
+
+
+class ReturnsLater:
+    """A connection that the pool of mysql-connector-python has lent.  If the application closes it, it returns to the pool only
+    when the transaction has ended: the pool would lend it to others with the branch open."""
+
+    def __init__(self, connection: Any) -> None:
+        self._connection = connection
+        self._closed = False
+
+    def _close(self) -> None:
+        self._closed = True
+
+    def begin(self) -> None:
+        self._connection.close = self._close
+
+    def end(self) -> None:
+        del self._connection.close
+        if self._closed:
+            self._connection.close()
+
+
+def _is_lent_by_connector(connection: Any) -> bool:
+    return type(connection).__name__ == "PooledMySQLConnection"
 
 
 def unwrap(connection: Any) -> Any:
-    """The driver's own connection, of SQLAlchemy's Connection or of one that its pool has lent."""
+    """The driver's own connection, of SQLAlchemy's Connection or of one that a pool has lent."""
+    if _is_lent_by_connector(connection):
+        refuse_closed(False, connection._cnx is None)
+        return connection._cnx
     pooled = connection if hasattr(connection, "driver_connection") else getattr(connection, "connection", None)
     return getattr(pooled, "driver_connection", connection)
 
@@ -459,8 +563,10 @@ def _driver_for(connection: Any) -> Driver:
         import MySQLdb
         import MySQLdb.cursors
         return _MySql(connection, MySQLdb.cursors.Cursor, (MySQLdb.Error,))
-    raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted: "
-                    "psycopg2, psycopg, PyMySQL and mysqlclient are known; for others give a txcoord.Driver")
+    if "mysql" in names and hasattr(connection, "cmd_query") and not hasattr(connection, "__aenter__"):
+        return _Connector(connection, importlib.import_module("mysql.connector"))
+    raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted: psycopg2, psycopg, "
+                    "PyMySQL, mysqlclient and mysql-connector-python are known; for others give a txcoord.Driver")
 
 
 # --- the library's view
@@ -503,7 +609,8 @@ class Enlisted:
             self._connection = unwrap(connection)
             driver = _driver_for(self._connection)
         self._driver: Driver = driver
-        self._guard = RefusesEnd(connection) if hasattr(connection, "get_execution_options") else None  # SQLAlchemy's
+        self._guard = (RefusesEnd(connection) if hasattr(connection, "get_execution_options") else  # SQLAlchemy's
+                       ReturnsLater(connection) if _is_lent_by_connector(connection) else None)
         self._process = 0  # that of which the connection is, once it is enlisted
         self.failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
         self.table = EnlistDriver(dialect=driver.dialect, run=RunFunction(self._run), release=ReleaseFunction(self._release),
@@ -546,11 +653,12 @@ class Enlisted:
         return failed
 
     def _release(self, _arg: Any) -> None:
-        if self._process == os.getpid():  # in a forked child the session is the parent's, and nothing is said on it
+        process, self._process = self._process, 0
+        if process == os.getpid():  # in a forked child the session is the parent's, and nothing is said on it
             with self._kept():
-                if self._guard:
-                    self._guard.end()
                 self._driver.end()
-        if self._process:
-            self._process = 0
+        if process:
             del _in_use[id(self._connection)]
+        if process == os.getpid() and self._guard:  # last: a pool may lend the connection from now on
+            with self._kept():
+                self._guard.end()

@@ -5,6 +5,8 @@ from typing import Optional
 
 from .codes import Code
 
+SERVER_GONE, OUT_OF_SYNC = 2006, 2014  # errors of MariaDB's client library
+
 
 class Error(Exception):
     """An error of the library, or of a resource manager: with its code and, where there is one, the database's own.
@@ -80,8 +82,11 @@ def with_causes(error: Optional[BaseException]) -> list[BaseException]:
 
 
 def server_number(error: BaseException) -> int:
-    """The server's number of an error of PyMySQL, mysqlclient or aiomysql; 0: it has none."""
-    return error.args[0] if error.args and isinstance(error.args[0], int) else 0
+    """The server's number of an error of a driver for MariaDB or MySQL; 0: it has none."""
+    number = error.args[0] if error.args and isinstance(error.args[0], int) else 0
+    if number == -1:  # mysql-connector-python's own errors: the numbers that the C library has for the same
+        return {"OperationalError": SERVER_GONE, "InternalError": OUT_OF_SYNC}.get(type(error).__name__, 0)
+    return number
 
 
 def is_driver_error(error: BaseException) -> bool:

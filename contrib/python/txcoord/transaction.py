@@ -243,7 +243,7 @@ class Transaction:
 
     @uninterrupted
     def enlist(self, rm: str, connection: Any) -> None:
-        """Makes a connection of psycopg, PyMySQL or mysqlclient (or a Driver) the branch at a resource manager.
+        """Makes a driver's connection (or a Driver) the branch at a resource manager; doc/python.md lists the drivers.
 
         Until the transaction has ended, statements on it belong to the transaction; it must be in no transaction now, and
         neither committed nor rolled back by itself.  It is prepared and ended by commit and rollback here, and is then as
