@@ -56,10 +56,7 @@ static txc_rm_status_t s_check_version (const s_checking_t *checking)
     if (checking->conn->mariadb && version < 100500)
         return s_refuse (checking, "this version of MariaDB rolls prepared branches back when their "
                                    "connection ends (MDEV-742): use 10.5 or later");
-    if (!checking->conn->mariadb)
-        s_warn (checking,
-                "this plugin was written for MySQL's manual, but never tested with MySQL, only with MariaDB");
-    else if (s_has_deadlock_fault (version))
+    if (checking->conn->mariadb && s_has_deadlock_fault (version))
         s_warn (checking,
                 "this version of MariaDB can run statements outside of the branch, after a procedure has "
                 "handled a deadlock (MDEV-37141): use 10.6.23, 10.11.14, 11.4.8, 11.8.3 or later");
@@ -90,8 +87,10 @@ static const s_rule_t s_rules[] = {
      "the server is a replica, and would differ from its primary: configure the primary, or run STOP ALL "
      "SLAVES if this server is the new primary"},
     {S_MYSQL, true,
-     "SELECT COUNT(*) FROM performance_schema.replication_connection_status WHERE SERVICE_STATE = 'ON'",
-     "the server is a replica, and would differ from its primary: configure the primary"},
+     "SELECT COUNT(*) FROM performance_schema.replication_connection_status WHERE SERVICE_STATE <> 'OFF'",
+     "the server is a replica, and would differ from its primary: configure the primary, or run STOP REPLICA "
+     "if "
+     "this server is the new primary"},
     {S_MYSQL, false, "SELECT @@xa_detach_on_prepare",
      "xa_detach_on_prepare is ON: branches cannot use temporary tables"},
     {S_BOTH, false, "SELECT @@innodb_flush_log_at_trx_commit <> 1",
@@ -105,7 +104,7 @@ static const s_rule_t s_rules[] = {
     {S_BOTH, false, "SELECT @@innodb_rollback_on_timeout",
      "innodb_rollback_on_timeout is ON: a lock time-out rolls the whole branch back at once"},
     {S_BOTH, false, "SELECT SUBSTRING_INDEX(CURRENT_USER(), '@', 1) IN ('root', '')",
-     "the agent uses the account root or an anonymous one: give it its own account (sql/mariadb/roles.sql), "
+     "the agent uses the account root or an anonymous one: give it its own account (roles.sql), "
      "because it ends all sessions of its account when it starts"},
 };
 
@@ -183,6 +182,17 @@ txc_rm_status_t my_may_end_sessions (txc_rm_conn_t *conn, txc_rm_error_t *error)
                           : TXC_RM_ERROR; /* a server without its tables of grants refuses nothing */
 }
 
+/* Without its privilege MySQL says only XAER_RMERR. */
+static txc_rm_status_t s_check_recover (const s_checking_t *checking)
+{
+    int rc = checking->conn->mariadb ? 0 : my_run (checking->conn, checking->error, "XA RECOVER");
+    if (rc == MY_XA_RMERR)
+        return s_refuse (checking,
+                         "the agent's account may not list prepared branches: GRANT XA_RECOVER_ADMIN ON *.* "
+                         "TO this account (sql/mysql/roles.sql)");
+    return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_OK;
+}
+
 static void s_ignore (void *arg, const txc_rm_wait_t *wait)
 {
     (void) arg, (void) wait;
@@ -212,6 +222,8 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance,
     txc_rm_status_t status = s_check_version (&checking);
     if (status == TXC_RM_OK)
         status = s_check_settings (&checking);
+    if (status == TXC_RM_OK)
+        status = s_check_recover (&checking);
     if (status == TXC_RM_OK)
         status = s_check_engines (&checking);
     if (status == TXC_RM_OK)

@@ -374,12 +374,18 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
  * changes of variables, temporary tables, prepared statements and the role.  Of locks (GET_LOCK),
  * LAST_INSERT_ID and user variables it reports nothing: this takes the first two away, and it fails (EXP is
  * out of range) if there were locks, if there are user variables, or if the reports were turned off. */
-#define S_CLEAN "SELECT LAST_INSERT_ID(0), EXP(1000 * (RELEASE_ALL_LOCKS() + COUNT(*)"
-#define S_FROM  ")) FROM information_schema.USER_VARIABLES"
+#define S_CLEAN   "SELECT LAST_INSERT_ID(0), EXP(1000 * (RELEASE_ALL_LOCKS() + COUNT(*)"
+#define S_REPORTS " + 1 - @@session_track_state_change"
+#define S_MARIADB ")) FROM information_schema.USER_VARIABLES"
+#define S_MYSQL                                                                                              \
+    " + 1 - @@performance_schema)) FROM performance_schema.user_variables_by_thread WHERE THREAD_ID = "      \
+    "PS_CURRENT_THREAD_ID()"
 
 static const char *s_clean (const txc_rm_conn_t *conn)
 {
-    return conn->reports ? S_CLEAN " + 1 - @@session_track_state_change" S_FROM : S_CLEAN S_FROM;
+    if (conn->mariadb)
+        return conn->reports ? S_CLEAN S_REPORTS S_MARIADB : S_CLEAN S_MARIADB;
+    return conn->reports ? S_CLEAN S_REPORTS S_MYSQL : S_CLEAN S_MYSQL;
 }
 
 /* That costs as much as a statement of the branch's.  So it is left out behind texts that left nothing when

@@ -114,9 +114,9 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, unsigned long session, txc_
         if (rc == MY_KILL_DENIED) {
             conn->lost |= conn->phase == MY_IDLE; /* a new connection has what was granted since */
             return my_fail (error, TXC_RM_RETRY, TXC_EPERM,
-                            "session %lu of another account holds a branch: GRANT CONNECTION ADMIN to the "
+                            "session %lu of another account holds a branch: GRANT %s to the "
                             "agent's account, or end the session",
-                            session);
+                            session, conn->mariadb ? "CONNECTION ADMIN" : "CONNECTION_ADMIN");
         }
         if (rc != 0)
             return TXC_RM_RETRY;

@@ -1,4 +1,4 @@
--- roles.sql - the agent's account in MariaDB, with as few privileges as possible.
+-- roles.sql - the agent's account in MariaDB, with as few privileges as possible. For MySQL see ../mysql/roles.sql.
 --
 -- Adapt the account, the database (bank) and the authentication, then run it as an administrator: mariadb < roles.sql
 --
@@ -26,6 +26,3 @@ GRANT PROCESS ON *.* TO txcoord_agent;
 CREATE USER IF NOT EXISTS 'txagent'@'localhost' IDENTIFIED VIA unix_socket;
 GRANT txcoord_agent TO 'txagent'@'localhost';
 SET DEFAULT ROLE txcoord_agent FOR 'txagent'@'localhost';
-
--- MySQL has another syntax for roles and authentication. There, the account also needs
--- GRANT XA_RECOVER_ADMIN ON *.* TO ..., and GRANT SELECT ON performance_schema.* TO ...

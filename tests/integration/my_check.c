@@ -166,23 +166,43 @@ static void check_refuses_a_read_only_server (void **state)
 static void check_refuses_a_replica (void **state)
 {
     (void) state;
-    static const char *const names[] = {"", "'feed'"};
+    const char *const names[] = {"", fx_is_mysql ? "FOR CHANNEL 'feed'" : "'feed'"};
     s_warnings_t warnings;
     txc_rm_error_t error;
     txc_rm_conn_t *conn = fx_connect (fx_bank);
     for (int i = 0; i < 2; i++) {
-        fx_admin ("CHANGE MASTER %s TO MASTER_HOST = '127.0.0.1', MASTER_PORT = 1, MASTER_USER = 'nobody'",
-                  names[i]);
-        fx_admin ("START SLAVE %s", names[i]);
+        fx_admin (
+            fx_is_mysql
+                ? "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = "
+                  "'nobody' %s"
+                : "CHANGE MASTER %s TO MASTER_HOST = '127.0.0.1', MASTER_PORT = 1, MASTER_USER = 'nobody'",
+            names[i]);
+        fx_admin ("START REPLICA %s", names[i]);
         txc_rm_status_t status = s_check (conn, &warnings, &error);
-        fx_admin ("STOP SLAVE %s", names[i]);
-        fx_admin ("RESET SLAVE %s ALL", names[i]);
+        fx_admin ("STOP REPLICA %s", names[i]);
+        fx_admin (fx_is_mysql ? "RESET REPLICA ALL %s" : "RESET REPLICA %s ALL", names[i]);
         assert_status (status, TXC_RM_ERROR);
         assert_int_equal (error.code, TXC_ECONFIG);
         assert_non_null (strstr (error.text, "replica"));
         assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
     }
     fx_rm->disconnect (&conn);
+}
+
+static void check_refuses_an_account_that_cannot_list_branches (void **state)
+{
+    (void) state;
+    s_warnings_t warnings;
+    txc_rm_error_t error;
+    if (fx_is_mysql) /* MariaDB has no such privilege */
+        fx_admin ("REVOKE XA_RECOVER_ADMIN ON *.* FROM txcoord_agent");
+    txc_rm_conn_t *conn = fx_connect (fx_bank);
+    txc_rm_status_t status = s_check (conn, &warnings, &error);
+    fx_rm->disconnect (&conn);
+    if (fx_is_mysql)
+        fx_admin ("GRANT XA_RECOVER_ADMIN ON *.* TO txcoord_agent");
+    assert_status (status, fx_is_mysql ? TXC_RM_ERROR : TXC_RM_OK);
+    assert_true (!fx_is_mysql || strstr (error.text, "GRANT XA_RECOVER_ADMIN"));
 }
 
 static void second_agent_is_refused (void **state)
@@ -212,12 +232,13 @@ static void bank_is_as_described (void **state)
     fx_admin ("CALL bank.bank_fill (10, 1000)");
     assert_string_equal (fx_value ("SELECT CONCAT(COUNT(*), ' ', MIN(id), ' ', SUM(bal)) FROM bank.acct"),
                          "10 0 10000");
-    assert_int_equal (fx_admin_try ("UPDATE bank.acct SET bal = -1 WHERE id = 1"), 4025);
+    assert_int_equal (fx_admin_try ("UPDATE bank.acct SET bal = -1 WHERE id = 1"), FX_CHECK_FAILED);
     fx_admin ("INSERT INTO bank.ledger (gtrid, from_id, to_id, amount) VALUES ('a', 1, 2, 5)");
     assert_int_equal (
         fx_admin_try ("INSERT INTO bank.ledger (gtrid, from_id, to_id, amount) VALUES ('a', 1, 2, 5)"), 1062);
     assert_int_equal (
-        fx_admin_try ("INSERT INTO bank.ledger (gtrid, from_id, to_id, amount) VALUES ('b', 1, 2, 0)"), 4025);
+        fx_admin_try ("INSERT INTO bank.ledger (gtrid, from_id, to_id, amount) VALUES ('b', 1, 2, 0)"),
+        FX_CHECK_FAILED);
 }
 
 /* Everything in these tests runs as the account of roles.sql; what it may not do: */
@@ -235,6 +256,7 @@ static void agents_account_has_few_privileges (void **state)
 static void branches_in_doubt_can_be_seen (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     fx_branch_t branch;
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, "UPDATE acct SET bal = bal - 10 WHERE id = 0"), TXC_RM_OK);
@@ -267,6 +289,7 @@ int my_check_tests (void)
         cmocka_unit_test_setup (check_warns_of_what_loses_data, fx_fresh),
         cmocka_unit_test_setup (check_refuses_a_read_only_server, fx_fresh),
         cmocka_unit_test_setup (check_refuses_a_replica, fx_fresh),
+        cmocka_unit_test_setup (check_refuses_an_account_that_cannot_list_branches, fx_fresh),
         cmocka_unit_test_setup (second_agent_is_refused, fx_fresh),
         cmocka_unit_test_setup (bank_is_as_described, fx_fresh),
         cmocka_unit_test_setup (agents_account_has_few_privileges, fx_fresh),

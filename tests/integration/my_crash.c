@@ -107,6 +107,7 @@ static void committed_branch_is_durable (void **state)
 static void rolled_back_branch_reappears (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     int reappeared = 0;
     for (int i = 0; i < 10 && reappeared == 0; i++) {
         fx_branch_t branch;
@@ -194,6 +195,7 @@ static void runs_that_start_in_one_second_differ (void **state)
 static void position_does_not_go_back (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     uint64_t before, after;
     txc_rm_error_t error;
     txc_rm_conn_t *conn = fx_connect (fx_bank);

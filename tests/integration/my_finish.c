@@ -29,8 +29,10 @@ static void held_by_its_owner_is_retry (void **state)
     fx_branch_t branch;
     txc_rm_conn_t *other = fx_connect (fx_bank);
     s_prepared (&branch, NULL);
-    assert_status (fx_commit_from (other, &branch), TXC_RM_RETRY);
-    assert_status (fx_rollback_from (other, &branch), TXC_RM_RETRY);
+    if (!fx_detaches) {
+        assert_status (fx_commit_from (other, &branch), TXC_RM_RETRY);
+        assert_status (fx_rollback_from (other, &branch), TXC_RM_RETRY);
+    }
     assert_true (fx_listed (&branch));
     fx_end (&branch);
     assert_status (fx_commit_until (other, &branch), TXC_RM_OK);
@@ -66,6 +68,7 @@ static void connection_with_a_branch_is_retry (void **state)
 static void unmodified_branch_is_forgotten (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     fx_branch_t branch;
     txc_rm_conn_t *other = fx_connect (fx_bank);
     for (int i = 0; i < 2; i++) {
@@ -188,6 +191,7 @@ static void *s_commit_one_phase (void *arg)
 static void cancelled_one_phase_is_rolled_back (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     fx_branch_t branch = {.conn = fx_connect (fx_bank)};
     for (int i = 0; i < 2; i++) {
         fx_begin (&branch, branch.conn);
@@ -260,6 +264,7 @@ static void late_cancel_is_harmless (void **state)
 static void read_only_server_is_retry (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     fx_branch_t branch;
     s_prepared (&branch, NULL);
     fx_admin ("SET GLOBAL read_only = 1");
@@ -366,7 +371,8 @@ static void fence_frees_a_held_branch (void **state)
     txc_rm_error_t error;
     txc_rm_conn_t *other = fx_connect (fx_bank);
     s_prepared (&branch, NULL);
-    assert_status (fx_commit_from (other, &branch), TXC_RM_RETRY);
+    if (!fx_detaches)
+        assert_status (fx_commit_from (other, &branch), TXC_RM_RETRY);
     assert_status (fx_rm->fence (other, NULL, branch.evidence, &error), TXC_RM_OK);
     assert_status (fx_commit_from (other, &branch),
                    TXC_RM_OK); /* at once: the session is gone, not just told to go */
@@ -434,7 +440,7 @@ static void fence_of_another_account_needs_a_grant (void **state)
     snprintf (evidence, sizeof evidence, "mysql %" PRIu64 " %lu wrote", start, fx_admin_session());
     assert_status (fx_rm->fence (branch.conn, NULL, evidence, &error), TXC_RM_RETRY);
     assert_int_equal (error.code, TXC_EPERM);
-    assert_non_null (strstr (error.text, "CONNECTION ADMIN"));
+    assert_non_null (strstr (error.text, fx_is_mysql ? "CONNECTION_ADMIN" : "CONNECTION ADMIN"));
     assert_status (fx_rollback (&branch), TXC_RM_OK);
     fx_end (&branch);
 }

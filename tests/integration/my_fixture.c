@@ -13,9 +13,8 @@
 const txc_rm_switch_t *fx_rm;
 txc_rm_t *fx_bank;
 
-const char fx_lock_waits[] =
-    "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = "
-    "'INNODB_ROW_LOCK_CURRENT_WAITS'";
+const char *fx_lock_waits;
+bool fx_is_mysql, fx_detaches;
 
 static void *s_plugin;
 static MYSQL *s_admin;
@@ -71,6 +70,12 @@ void fx_admin (const char *format, ...)
     va_end (args);
     if (fx_admin_try (sql) != 0)
         fail_msg ("%s: %s", sql, mysql_error (s_admin));
+}
+
+void fx_create (const char *kind, const char *name, const char *rest)
+{
+    fx_admin ("DROP %s IF EXISTS bank.%s", kind, name);
+    fx_admin ("CREATE %s bank.%s %s", kind, name, rest);
 }
 
 static const char *s_value (const char *sql)
@@ -198,6 +203,8 @@ static void s_make_schema (void)
     fx_admin ("CREATE PROCEDURE bank.commits () COMMIT");
     fx_admin ("CREATE PROCEDURE bank.handles () BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; "
               "INSERT INTO bank.acct VALUES (0, 1); UPDATE bank.acct SET bal = bal + 5 WHERE id = 0; END");
+    if (fx_is_mysql)
+        return; /* it cannot prepare XA statements */
     /* Statements of a procedure that take an XID as text. */
     fx_admin ("CREATE PROCEDURE bank.escapes (xid TEXT, again INT) BEGIN "
               "EXECUTE IMMEDIATE CONCAT('XA END ', xid); EXECUTE IMMEDIATE CONCAT('XA COMMIT ', xid, ' ONE "
@@ -223,6 +230,12 @@ int fx_setup (void **state)
     fx_rm = get();
     assert_int_equal (fx_rm->abi, TXC_RM_ABI);
     s_admin_connect();
+    fx_is_mysql = !strstr (mysql_get_server_info (s_admin), "MariaDB");
+    fx_detaches = fx_is_mysql && atoi (s_value ("SELECT @@xa_detach_on_prepare"));
+    fx_lock_waits = fx_is_mysql
+                        ? "SELECT COUNT(*) FROM performance_schema.data_locks WHERE LOCK_STATUS = 'WAITING'"
+                        : "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE "
+                          "VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'";
     if (*s_value (
             "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'bank' AND TABLE_NAME = 'notes'") ==
         0)
@@ -246,17 +259,34 @@ int fx_teardown (void **state)
 /* Whatever is prepared, of any name. */
 static void s_roll_back_prepared (void)
 {
-    static const char recover[] = "XA RECOVER FORMAT='SQL'";
-    if (mysql_real_query (s_admin, recover, sizeof recover - 1) != 0)
-        fail_msg ("%s: %s", recover, mysql_error (s_admin));
+    if (mysql_query (s_admin, "XA RECOVER CONVERT XID") != 0 &&
+        mysql_query (s_admin, "XA RECOVER FORMAT='SQL'") != 0)
+        fail_msg ("XA RECOVER: %s", mysql_error (s_admin));
     MYSQL_RES *rows = mysql_store_result (s_admin);
     MYSQL_ROW row;
     while ((row = mysql_fetch_row (rows)) != NULL) {
         char sql[512];
-        snprintf (sql, sizeof sql, "XA ROLLBACK %s", row[3]);
+        int digits = 2 * atoi (row[1]); /* MySQL: "0x", then gtrid and bqual */
+        if (fx_is_mysql)
+            snprintf (sql, sizeof sql, "XA ROLLBACK X'%.*s',X'%s',%s", digits, row[3] + 2,
+                      row[3] + 2 + digits, row[0]);
+        else
+            snprintf (sql, sizeof sql, "XA ROLLBACK %s", row[3]);
         fx_admin_try (sql);
     }
     mysql_free_result (rows);
+}
+
+static void s_kill_sessions (void)
+{
+    char sql[64];
+    const char *session;
+    for (int i = 0;
+         *(session = s_value ("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'txagent'")); i++) {
+        assert_true (i < 100000);
+        snprintf (sql, sizeof sql, "KILL %s", session);
+        fx_admin_try (sql);
+    }
 }
 
 int fx_fresh (void **state)
@@ -264,8 +294,8 @@ int fx_fresh (void **state)
     (void) state;
     /* What a failed test left. */
     s_admin_connect();
-    fx_admin_try ("KILL HARD CONNECTION USER txagent");
-    fx_wait ("0", "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'txagent'");
+    fx_admin ("SET GLOBAL read_only = 0");
+    s_kill_sessions();
     s_roll_back_prepared();
     fx_admin ("CALL bank.bank_fill (3, 100)");
     fx_admin ("DELETE FROM bank.notes");

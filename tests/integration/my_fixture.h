@@ -60,6 +60,8 @@ txc_rm_conn_t *fx_connect (txc_rm_t *rm);
 
 /* Runs a statement as root; its failure fails the test. */
 void fx_admin (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
+/* Creates an object of the database bank anew: ("TABLE", "notes", "(a INT)"). */
+void fx_create (const char *kind, const char *name, const char *rest);
 /* The number of the error, 0: none. */
 unsigned int fx_admin_try (const char *sql);
 /* The first value, "NULL" or "" if there is none; valid until the next call. */
@@ -67,7 +69,19 @@ const char *fx_value (const char *format, ...) __attribute__ ((format (printf, 1
 /* Waits until the first value is this one; fails the test after 24 seconds. */
 void fx_wait (const char *value, const char *sql);
 /* How many wait for a row just now; INNODB_TRX would answer from memory. */
-extern const char fx_lock_waits[];
+extern const char *fx_lock_waits;
+/* The server is MySQL, not MariaDB. */
+extern bool fx_is_mysql;
+/* A prepared branch does not belong to its session (MySQL's xa_detach_on_prepare). */
+extern bool fx_detaches;
+/* The server's number for a row that fails a CHECK constraint. */
+#define FX_CHECK_FAILED (fx_is_mysql ? 3819 : 4025)
+/* Skips a test of what only MariaDB has or does. */
+#define fx_needs_mariadb()                                                                                   \
+    do {                                                                                                     \
+        if (fx_is_mysql)                                                                                     \
+            skip();                                                                                          \
+    } while (0)
 unsigned long fx_admin_session (void);
 /* Another connection of the administrator, for a thread of its own; the caller closes it. */
 MYSQL *fx_admin_connection (void);

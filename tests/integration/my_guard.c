@@ -110,6 +110,13 @@ static void escaping_statements_are_refused (void **state)
     fx_end (&branch);
 }
 
+/* MySQL lacks some of MariaDB's syntax. */
+static bool s_is_known (const char *sql)
+{
+    return !fx_is_mysql || (!strstr (sql, "SET STATEMENT") && !strstr (sql, "OR REPLACE") &&
+                            !strstr (sql, "VALUES (1, 2)") && !(fx_detaches && strstr (sql, "scratch")));
+}
+
 static void harmless_statements_are_allowed (void **state)
 {
     (void) state;
@@ -138,7 +145,7 @@ static void harmless_statements_are_allowed (void **state)
     fx_branch_t branch;
     fx_begin (&branch, NULL);
     for (size_t i = 0; i < sizeof allowed / sizeof *allowed; i++)
-        if (fx_exec (&branch, allowed[i]) != TXC_RM_OK)
+        if (s_is_known (allowed[i]) && fx_exec (&branch, allowed[i]) != TXC_RM_OK)
             fail_msg ("%s: %s", allowed[i], branch.error.text);
     assert_status (fx_prepare (&branch), TXC_RM_OK);
     assert_status (fx_commit (&branch), TXC_RM_OK);
@@ -209,6 +216,7 @@ static void s_call (fx_branch_t *branch, const char *format)
 static void procedure_that_commits_the_branch_votes_no (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     fx_branch_t branch;
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
@@ -221,6 +229,7 @@ static void procedure_that_commits_the_branch_votes_no (void **state)
 static void procedure_that_restarts_the_branch_votes_no (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     fx_branch_t branch;
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
@@ -301,7 +310,8 @@ static void session_state_does_not_leak (void **state)
     for (int prepared = 0; prepared < 2; prepared++) {
         fx_begin (&branch, prepared ? branch.conn : NULL);
         assert_status (fx_exec (&branch, "SET @a = 5, SESSION sql_mode = 'ANSI_QUOTES'"), TXC_RM_OK);
-        assert_status (fx_exec (&branch, "CREATE TEMPORARY TABLE scratch (a INT)"), TXC_RM_OK);
+        if (!fx_detaches)
+            assert_status (fx_exec (&branch, "CREATE TEMPORARY TABLE scratch (a INT)"), TXC_RM_OK);
         assert_status (fx_exec (&branch, "SELECT GET_LOCK('mine', 0)"), TXC_RM_OK);
         assert_string_equal (branch.rows, "1;");
         assert_status (fx_exec (&branch, s_take), TXC_RM_OK);

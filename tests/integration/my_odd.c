@@ -190,8 +190,9 @@ static void procedure_does_not_run_when_its_branch_did_not_start (void **state)
 {
     (void) state;
     fx_branch_t first, second;
-    fx_admin ("CREATE OR REPLACE PROCEDURE bank.pays_and_commits (amount INT) BEGIN "
-              "UPDATE bank.acct SET bal = bal + amount WHERE id = 1; COMMIT; END");
+    fx_create ("PROCEDURE", "pays_and_commits",
+               "(amount INT) BEGIN "
+               "UPDATE bank.acct SET bal = bal + amount WHERE id = 1; COMMIT; END");
     s_begin_long (&first);
     assert_status (fx_exec (&first, s_give), TXC_RM_OK);
     assert_status (fx_prepare (&first), TXC_RM_OK);
@@ -219,8 +220,9 @@ static void function_that_writes_for_good_votes_no (void **state)
     static const char *const pay[] = {"SELECT bank.jot(1)", "SELECT bank.jot(1), ?"};
     const char *param = "7";
     fx_branch_t branch;
-    fx_admin ("CREATE OR REPLACE FUNCTION bank.jot (a INT) RETURNS INT MODIFIES SQL DATA "
-              "BEGIN INSERT INTO bank.plain VALUES (a); RETURN a; END");
+    fx_create ("FUNCTION", "jot",
+               "(a INT) RETURNS INT MODIFIES SQL DATA "
+               "BEGIN INSERT INTO bank.plain VALUES (a); RETURN a; END");
     for (int params = 0; params < 2; params++) {
         fx_begin (&branch, NULL);
         assert_status (fx_exec (&branch, s_give), TXC_RM_OK);
@@ -384,7 +386,7 @@ static void cached_statement_follows_its_table (void **state)
     static const char wide[] = "SELECT * FROM wide WHERE id = ?";
     const char *param = "1";
     fx_branch_t branch;
-    fx_admin ("CREATE OR REPLACE TABLE bank.wide (id INT PRIMARY KEY, a INT) ENGINE=InnoDB");
+    fx_create ("TABLE", "wide", "(id INT PRIMARY KEY, a INT) ENGINE=InnoDB");
     fx_admin ("INSERT INTO bank.wide VALUES (1, 10)");
     fx_begin (&branch, NULL);
     static const char *const changes[] = {"", "ADD COLUMN b VARCHAR(300) DEFAULT 'x'", "DROP COLUMN a",

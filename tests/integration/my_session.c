@@ -34,38 +34,41 @@ static const char s_spoil[] =
     "  IF changed < 100 THEN SIGNAL SQLSTATE '45000'; END IF;"
     "END";
 
-static void s_make (const char *kind, const char *name, const char *body)
+static void s_make (const char *kind, const char *name, const char *head, const char *body)
 {
-    fx_admin ("CREATE OR REPLACE %s bank.%s BEGIN %s; END", kind, name, body);
+    char rest[512];
+    snprintf (rest, sizeof rest, "%s BEGIN %s; END", head, body);
+    fx_create (kind, name, rest);
 }
 
 static int s_setup (void **state)
 {
+    static const char function[] = "() RETURNS INT";
     fx_fresh (state);
-    fx_admin ("CREATE OR REPLACE SEQUENCE bank.numbers");
-    fx_admin ("CREATE OR REPLACE TABLE bank.as_new (name VARCHAR(64), value TEXT) ENGINE=InnoDB");
-    fx_admin ("CREATE OR REPLACE TABLE bank.watched (a INT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB");
-    fx_admin ("%s", s_spoil);
-    s_make ("FUNCTION", "zone() RETURNS INT", "SET time_zone = '+05:00', sql_select_limit = 1; RETURN 1");
-    s_make ("FUNCTION", "variable() RETURNS INT", "SELECT 7 INTO @tenant; RETURN 1");
-    s_make ("FUNCTION", "locks() RETURNS INT", "RETURN GET_LOCK('theirs', 0)");
-    s_make ("FUNCTION", "temporary() RETURNS INT",
+    fx_create ("TABLE", "as_new", "(name VARCHAR(64), value TEXT) ENGINE=InnoDB");
+    fx_create ("TABLE", "watched", "(a INT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB");
+    if (!fx_is_mysql)
+        fx_admin ("%s", s_spoil);
+    s_make ("FUNCTION", "moves", function, "SET time_zone = '+05:00', sql_select_limit = 1; RETURN 1");
+    s_make ("FUNCTION", "variable", function, "SELECT 7 INTO @tenant; RETURN 1");
+    s_make ("FUNCTION", "takes", function, "RETURN GET_LOCK('theirs', 0)");
+    s_make ("FUNCTION", "temporary", function,
             "CREATE TEMPORARY TABLE IF NOT EXISTS acct (id INT, bal INT); RETURN 1");
-    s_make ("FUNCTION", "blinds() RETURNS INT",
+    s_make ("FUNCTION", "blinds", function,
             "SET session_track_state_change = 0; SET time_zone = '+05:00'; RETURN 1");
-    s_make ("PROCEDURE", "prepares()", "PREPARE theirs FROM 'SELECT 1'");
-    s_make ("TRIGGER", "watch BEFORE INSERT ON bank.watched FOR EACH ROW",
+    s_make ("PROCEDURE", "prepares", "()", "PREPARE theirs FROM 'SELECT 1'");
+    s_make ("TRIGGER", "watch", "BEFORE INSERT ON bank.watched FOR EACH ROW",
             "SET time_zone = '+06:00', @tenant = 8");
     return 0;
 }
 
 static const char *const s_hostile[] = {
     "CALL spoil_variables()",
-    "SELECT zone()",
-    "UPDATE acct SET bal = bal WHERE id = zone()",
+    "SELECT moves()",
+    "UPDATE acct SET bal = bal WHERE id = moves()",
     "SELECT variable()",
     "DO variable()",
-    "SELECT locks()",
+    "SELECT takes()",
     "SELECT temporary()",
     "SELECT blinds()",
     "DO blinds()",
@@ -120,27 +123,42 @@ static void (*const s_ends[]) (fx_branch_t *) = {s_prepare_and_commit, s_prepare
 /* --- tests ---------------------------------------------------------------------------------- */
 
 /* Not what differs by itself: the time, the session's number, how far the binary log went, random numbers. */
-#define S_SESSION                                                                                            \
+#define S_MORE                                                                                               \
+    " UNION ALL SELECT 'role', IFNULL(CURRENT_ROLE(), '') UNION ALL SELECT 'user', CURRENT_USER()"           \
+    " UNION ALL SELECT 'database', DATABASE() UNION ALL SELECT 'last insert id', LAST_INSERT_ID()"
+#define S_MYSQL                                                                                              \
+    "SELECT VARIABLE_NAME AS name, VARIABLE_VALUE AS value FROM performance_schema.session_variables"        \
+    " WHERE VARIABLE_NAME NOT REGEXP '^(timestamp|pseudo_thread_id|statement_id|gtid_owned|rand_seed.)$'"    \
+    " UNION ALL SELECT CONCAT('user variable ', VARIABLE_NAME), CONVERT(VARIABLE_VALUE USING utf8mb4)"       \
+    " FROM performance_schema.user_variables_by_thread WHERE THREAD_ID = PS_CURRENT_THREAD_ID()" S_MORE
+#define S_MARIADB                                                                                            \
     "SELECT VARIABLE_NAME AS name, SESSION_VALUE AS value FROM information_schema.SYSTEM_VARIABLES"          \
     " WHERE SESSION_VALUE IS NOT NULL AND VARIABLE_NAME NOT REGEXP"                                          \
     " '^(timestamp|pseudo_thread_id|last_gtid|rand_seed.)$'"                                                 \
     " UNION ALL SELECT CONCAT('user variable ', VARIABLE_NAME), VARIABLE_VALUE"                              \
-    " FROM information_schema.USER_VARIABLES"                                                                \
-    " UNION ALL SELECT 'role', IFNULL(CURRENT_ROLE(), '') UNION ALL SELECT 'user', CURRENT_USER()"           \
-    " UNION ALL SELECT 'database', DATABASE() UNION ALL SELECT 'last insert id', LAST_INSERT_ID()"
+    " FROM information_schema.USER_VARIABLES" S_MORE
+#define S_DIFFERENCES(session)                                                                               \
+    "SELECT GROUP_CONCAT(CONCAT(name, ' ', value) SEPARATOR '; ') FROM (SELECT name, value FROM (" session   \
+    ") AS now"                                                                                               \
+    " EXCEPT SELECT name, value FROM as_new) AS differences"
+
+/* What MySQL cannot run. */
+static bool s_is_mariadbs (const char *sql)
+{
+    return strstr (sql, "spoil") || strstr (sql, "RETURNING") || (fx_detaches && strstr (sql, "temporary"));
+}
 
 static void s_assert_as_new (fx_branch_t *branch, const char *what)
 {
     fx_begin (branch, branch->conn);
     txc_rm_status_t status =
-        fx_exec (branch, "SELECT GROUP_CONCAT(CONCAT(name, ' ', value) SEPARATOR '; ') FROM"
-                         " (SELECT name, value FROM (" S_SESSION ") AS now"
-                         " EXCEPT SELECT name, value FROM as_new) AS differences");
+        fx_exec (branch, fx_is_mysql ? S_DIFFERENCES (S_MYSQL) : S_DIFFERENCES (S_MARIADB));
     if (status != TXC_RM_OK || strcmp (branch->rows, "NULL;") != 0)
         fail_msg ("behind %s: %s%s", what, branch->error.text, branch->rows);
     assert_status (fx_exec (branch, "SELECT bal FROM acct WHERE id = 1"), TXC_RM_OK); /* the real one */
     assert_string_equal (branch->rows, "100;");
-    assert_status (fx_exec (branch, "DROP TEMPORARY TABLE IF EXISTS acct"), TXC_RM_OK);
+    if (!fx_detaches)
+        assert_status (fx_exec (branch, "DROP TEMPORARY TABLE IF EXISTS acct"), TXC_RM_OK);
     s_roll_back (branch);
     fx_wait ("1", "SELECT IS_FREE_LOCK('theirs')");
 }
@@ -150,10 +168,14 @@ static void whatever_a_branch_did_the_next_session_is_as_new (void **state)
     (void) state;
     fx_branch_t branch;
     fx_begin (&branch, NULL);
-    assert_status (fx_exec (&branch, "INSERT INTO as_new " S_SESSION), TXC_RM_OK);
+    assert_status (
+        fx_exec (&branch, fx_is_mysql ? "INSERT INTO as_new " S_MYSQL : "INSERT INTO as_new " S_MARIADB),
+        TXC_RM_OK);
     s_commit_in_one_phase (&branch);
     for (size_t end = 0; end < sizeof s_ends / sizeof *s_ends; end++)
         for (size_t i = 0; i < sizeof s_hostile / sizeof *s_hostile; i++) {
+            if (fx_is_mysql && s_is_mariadbs (s_hostile[i]))
+                continue;
             fx_begin (&branch, branch.conn);
             if (fx_exec (&branch, s_hostile[i]) != TXC_RM_OK)
                 fail_msg ("%s: %s", s_hostile[i], branch.error.text);

@@ -64,6 +64,7 @@ static long s_statements (void)
 static void transfer_costs_five_statements (void **state)
 {
     (void) state;
+    fx_needs_mariadb();
     fx_branch_t branch;
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
@@ -104,15 +105,15 @@ static void s_expect_no (fx_branch_t *branch, txc_rm_status_t status, int native
 static void failed_statement_votes_no (void **state)
 {
     (void) state;
-    static const struct {
+    const struct {
         const char *sql;
         int native;
     } failures[] = {{"INSERT INTO acct VALUES (0, 5)", 1062},
-                    {"UPDATE acct SET bal = -1 WHERE id = 2", 4025},
+                    {"UPDATE acct SET bal = -1 WHERE id = 2", FX_CHECK_FAILED},
                     {"SELECT nothing FROM acct", 1054},
                     {"INSERT INTO acct SELECT id + 1, bal FROM acct", 1062},
                     {"SET STATEMENT max_statement_time = 0.05 FOR SELECT SLEEP(10) FROM acct", 1969}};
-    for (size_t i = 0; i < sizeof failures / sizeof *failures; i++) {
+    for (size_t i = 0; i < sizeof failures / sizeof *failures - fx_is_mysql; i++) {
         fx_branch_t branch;
         fx_begin (&branch, NULL);
         assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
@@ -287,9 +288,11 @@ static void hidden_writes_are_prepared (void **state)
     assert_balance (2, "101");
     s_expect_vote ("DO pay (5)", TXC_RM_OK);
     assert_balance (0, "110");
-    s_expect_vote ("INSERT INTO notes VALUES (2, 'x') RETURNING id", TXC_RM_OK);
-    s_expect_vote ("ANALYZE FORMAT=JSON UPDATE acct SET bal = 7 WHERE id = 1", TXC_RM_OK);
-    assert_balance (1, "7");
+    if (!fx_is_mysql) {
+        s_expect_vote ("INSERT INTO notes VALUES (2, 'x') RETURNING id", TXC_RM_OK);
+        s_expect_vote ("ANALYZE FORMAT=JSON UPDATE acct SET bal = 7 WHERE id = 1", TXC_RM_OK);
+        assert_balance (1, "7");
+    }
     s_expect_vote ("UPDATE acct SET bal = 0 WHERE id = 99",
                    TXC_RM_OK); /* opened for writing: not worth a doubt */
 }

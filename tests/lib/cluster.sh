@@ -88,6 +88,7 @@ txc_wait_for () {
     until "$@" >/dev/null 2>&1; do
         if [ $SECONDS -ge $limit ]; then
             echo "never came true: $*" >&2
+            { txctl status; txctl list; txctl branches; tail -n 20 "$TXC_CLUSTER"/*.out; } >&2
             return 1
         fi
         sleep 0.05

@@ -5,7 +5,8 @@
 # options of its last start in DIR/options.  No service, no port, no file of
 # the system's own configuration is used.  As root the server runs as the user
 # mysql, otherwise as the caller.  Every function returns non-zero on failure
-# and says why on stderr.
+# and says why on stderr.  If TXC_MYSQLD names the program of a MySQL server, the
+# servers are of MySQL.
 
 MARIADB_WAIT=${MARIADB_WAIT:-60} # seconds that a start or a stop may take
 
@@ -22,9 +23,13 @@ mariadb_new ()
     if [ "$(id -u)" = 0 ]; then chown mysql "$1" "$1/data" || return 1; fi
     chmod 755 "$1"
     # A server that starts removes what looks like a temporary table of its own: never in a folder of others.
-    TMPDIR="$1" mariadb-install-db --no-defaults --user="$(mariadb_user)" --datadir="$1/data" --skip-test-db \
-        --auth-root-authentication-method=normal >"$1/install.log" 2>&1 || {
-        echo "mariadb_new: mariadb-install-db failed:" >&2
+    if [ -n "${TXC_MYSQLD-}" ]; then
+        TMPDIR="$1" "$TXC_MYSQLD" --no-defaults --user="$(mariadb_user)" --datadir="$1/data" --initialize-insecure
+    else
+        TMPDIR="$1" mariadb-install-db --no-defaults --user="$(mariadb_user)" --datadir="$1/data" --skip-test-db \
+            --auth-root-authentication-method=normal
+    fi >"$1/install.log" 2>&1 || {
+        echo "mariadb_new: the server's data could not be created:" >&2
         tail -n 20 "$1/install.log" >&2
         return 1
     }
@@ -43,9 +48,10 @@ mariadb_start ()
         if [ -n "$mariadb_option" ]; then set -- "$@" "$mariadb_option"; fi
     done <"$mariadb_dir/options"
     # Small, so that a start is quick; fsync stays on: what is tested are promises about durability.
-    TMPDIR="$mariadb_dir" "$(command -v mariadbd || echo /usr/sbin/mariadbd)" --no-defaults --user="$(mariadb_user)" \
+    TMPDIR="$mariadb_dir" "${TXC_MYSQLD:-$(command -v mariadbd || echo /usr/sbin/mariadbd)}" --no-defaults \
+        --user="$(mariadb_user)" --loose-mysqlx=0 \
         --datadir="$mariadb_dir/data" --socket="$mariadb_dir/sock" --skip-networking \
-        --pid-file="$mariadb_dir/data/server.pid" --innodb-buffer-pool-size=64M --innodb-log-file-size=32M \
+        --pid-file="$mariadb_dir/data/server.pid" --innodb-buffer-pool-size=64M --loose-innodb-log-file-size=32M \
         "$@" >>"$mariadb_dir/log" 2>&1 </dev/null &
     echo $! >"$mariadb_dir/pid"
     mariadb_wait "$mariadb_dir"
@@ -94,7 +100,7 @@ mariadb_gone ()
         sleep 0.02
         mariadb_tries=$((mariadb_tries - 1))
     done
-    rm -f "$1/pid"
+    rm -f "$1/pid" "$1/sock.lock" # MySQL takes a process that nobody has reaped yet for a running server
 }
 
 # mariadb_kill DIR: kill -9, the crash.

@@ -205,7 +205,7 @@ static bool s_may_begin (agent_t *self, const msg_t *message, uint8_t rm)
         s_refuse (
             self, message, TXC_EPERM,
             "the agent's account may not end the sessions of others, as it must if the application stops: "
-            "GRANT CONNECTION ADMIN ON *.* TO it");
+            "GRANT CONNECTION ADMIN ON *.* TO it (MySQL: CONNECTION_ADMIN)");
     else if (s_leads_elsewhere (self, message, rm))
         s_refuse_elsewhere (self, message, rm);
     else if (protocol->journals_votes && !agent_is_born (self))
