@@ -1,5 +1,5 @@
 AC_PREREQ([2.71])
-AC_INIT([txcoord], [0.1.0], [], [txcoord])
+AC_INIT([txcoord], [0.2.0], [], [txcoord])
 AC_CONFIG_SRCDIR([src/core/coordinator/replica.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIR([m4])
@@ -80,6 +80,9 @@ PKG_CHECK_MODULES([MYSQL], [libmariadb], [have_mysql=yes],
 AC_SUBST([MYSQL_PC])
 AM_CONDITIONAL([HAVE_MYSQL], [test $have_mysql = yes])
 
+PKG_CHECK_MODULES([CURL], [libcurl >= 7.61], [have_curl=yes], [have_curl=no])
+AM_CONDITIONAL([HAVE_CURL], [test $have_curl = yes])
+
 # --- txgate -------------------------------------------------------------------
 PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd >= 0.9.71], [have_microhttpd=yes], [have_microhttpd=no])
 AM_CONDITIONAL([HAVE_MICROHTTPD], [test $have_microhttpd = yes])
@@ -108,6 +111,7 @@ AC_MSG_NOTICE([
     txcoord $PACKAGE_VERSION
       plugin pgsql   $have_pgsql   (libpq: $have_libpq, libpg_query: $have_pg_query)
       plugin mysql   $have_mysql
+      plugin http    $have_curl   (libcurl)
       txgate         $have_microhttpd   (libmicrohttpd)
       unit tests     $have_cmocka   (cmocka)
       API reference  $have_doxygen   (make doc; doxygen)

@@ -7,6 +7,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "lib"))
 from cluster import Cluster, Failure, poll  # noqa: E402
+from shop import Gate  # noqa: E402
 
 BEGAN = time.monotonic()
 
@@ -180,7 +181,8 @@ def open_shell(cluster):
     """A shell in which the tools, the clients of both databases and Python find the demonstration; until it ends."""
     top = cluster.source
     tools = ":".join(os.path.dirname(cluster.program(name)) for name in ("txsql", "txctl"))
-    environment = cluster.environment() | {
+    gate = Gate(cluster).start()
+    environment = cluster.environment() | gate.environment() | {
         "PATH": f"{tools}:{os.environ['PATH']}",
         "TXCOORD": f"tcp://127.0.0.1:{cluster.settings['port']}",
         "PYTHONPATH": os.path.join(top, "contrib", "python"),
@@ -192,6 +194,7 @@ Everything is running until you leave this shell (exit).  Try:
   txsql                      # \\help
   txctl status
   python3 doc/examples/transfer.py
+  sh doc/examples/http/transfer.sh      # with curl; {gate.url}/ is the console
   psql -c "SELECT * FROM acct WHERE id = 1"
   mariadb --no-defaults -u root -S {cluster.mariadb.socket} bank -e "SELECT * FROM acct WHERE id = 1"
 """, flush=True)

@@ -6,12 +6,16 @@ include doc/man/agent.mk
 include doc/man/tx.mk
 
 # Installed as in the source tree, so that links between the pages work.
-dist_doc_DATA = README.md LICENSE
+dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
 docpagesdir = $(docdir)/doc
 dist_docpages_DATA = doc/README.md doc/architecture.md doc/bank.md doc/benchmarks.md doc/c.md doc/coming-from.md doc/connections.md \
 	doc/endings.md doc/failures.md doc/found-bugs.md doc/install.md doc/model.md doc/modes.md doc/operations.md doc/protocols.md \
-	doc/python.md doc/security.md doc/simulator.md doc/xopen.md
+	doc/python.md doc/releases.md doc/security.md doc/simulator.md doc/xopen.md \
+	doc/clients.md doc/http.md doc/sagas.md doc/services.md
 examplesdir = $(docdir)/doc/examples
 dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/join.c doc/examples/last_resource.c \
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \
-	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c
+	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py
+httpexamplesdir = $(examplesdir)/http
+dist_httpexamples_DATA = doc/examples/http/order.py doc/examples/http/package.json doc/examples/http/payment_service.py \
+	doc/examples/http/shop.sql doc/examples/http/transfer.mjs doc/examples/http/transfer.sh

@@ -1,5 +1,6 @@
-# The unit of txgate, which has no configuration of its own.
+# The unit and the groups of txgate, which has no configuration of its own.
 UNITS += etc/txgate.service.in
+SYSUSERS += etc/txgate.sysusers
 if HAVE_MICROHTTPD
 systemdsystemunit_DATA += etc/txgate.service
 endif

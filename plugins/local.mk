@@ -7,5 +7,6 @@ uninstall-hook:
 	for plugin in $(plugin_LTLIBRARIES); do rm -f '$(DESTDIR)$(plugindir)'/`basename $$plugin .la`.so; done
 
 include plugins/xa/local.mk
+include plugins/http/local.mk
 include plugins/pgsql/local.mk
 include plugins/mysql/local.mk

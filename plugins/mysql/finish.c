@@ -12,14 +12,19 @@
 #include "config.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/check.h"
+#include "base/id.h"
 
 #include "my.h"
 
 enum {
-    S_XA_HEURRB = 6,  /* X/Open's number: rolled back heuristically */
+    S_XA_HEURRB = 6, /* X/Open's number: rolled back heuristically */
+    S_PROGRAM_MS = 3000,
+    S_LAST_MOMENT_MS = 50,
     S_LOCK_WAIT_S = 5 /* for a lock on the whole server, on a connection without a time-out of its own */
 };
 
@@ -36,15 +41,57 @@ static txc_rm_status_t s_make_ready (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rc == 0 ? TXC_RM_OK : rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
 }
 
+#define S_HELD "the session that prepared the branch still holds it"
+
+/* OK, ABSENT, RETRY, LOST. */
+static txc_rm_status_t s_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+{
+    txc_rm_status_t status = my_is_listed (conn, xid, error);
+    return status == TXC_RM_ABSENT
+               ? my_fail (error, status, TXC_ENOTA, "the server does not list the branch as prepared")
+               : status;
+}
+
 /* The server does not know the branch, or denies it. */
 static txc_rm_status_t s_unknown (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    txc_rm_status_t status = my_is_listed (conn, xid, error);
-    if (status == TXC_RM_ABSENT)
-        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server does not list the branch as prepared");
-    if (status != TXC_RM_OK)
-        return status;
-    return my_fail (error, TXC_RM_RETRY, TXC_ERM, "the session that prepared the branch still holds it");
+    txc_rm_status_t status = s_is_listed (conn, xid, error);
+    return status == TXC_RM_OK ? my_fail (error, TXC_RM_RETRY, TXC_ERM, S_HELD) : status;
+}
+
+/* How long this branch has been seen held. */
+static uint64_t s_held_ms (txc_rm_t *rm, const txc_rm_xid_t *xid)
+{
+    uint64_t branch = digest64 (0, xid->bqual, strlen (xid->bqual)), now_ms = my_now_ms();
+    int rc = pthread_mutex_lock (&rm->lock);
+    ASSERT (rc == 0);
+    my_held_t *held = &rm->held[branch % MY_HELD_MAX];
+    if (held->branch != branch)
+        *held = (my_held_t){branch, now_ms};
+    uint64_t held_ms = now_ms - held->since_ms;
+    pthread_mutex_unlock (&rm->lock);
+    return held_ms;
+}
+
+/* If a session is just ending, MariaDB answers another one's XA COMMIT with OK, and leaves the branch
+ * prepared but unlisted.  A session that the agent knows is therefore seen gone first.  A program that runs
+ * txgate's statements is known by a lock with the branch's name.  It gets some time to commit by itself, then
+ * its session is ended.  OK: no such session holds the branch; RETRY, ABSENT, LOST. */
+static txc_rm_status_t s_await_program (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+{
+    char sql[MY_SQL_SIZE], holder[24];
+    snprintf (sql, sizeof sql, "SELECT IS_USED_LOCK('txcoord:%s')", xid->bqual);
+    int rc = my_value (conn, sql, holder, sizeof holder, error);
+    if (rc != 0)
+        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    txc_rm_status_t status = s_is_listed (conn, xid, error);
+    if (status == TXC_RM_OK && holder[0])
+        status = s_held_ms (conn->rm, xid) < S_PROGRAM_MS
+                     ? my_fail (error, TXC_RM_RETRY, TXC_ERM, S_HELD)
+                     : my_end_session (conn, strtoul (holder, NULL, 10), error);
+    if (status == TXC_RM_OK) /* the server releases the lock a moment before the branch */
+        nanosleep (&(struct timespec){.tv_nsec = S_LAST_MOMENT_MS * 1000000L}, NULL);
+    return status;
 }
 
 /* An error that is no outcome: read-only server, global read lock, cancelled.  The branch stays prepared as a
@@ -107,6 +154,8 @@ static txc_rm_status_t s_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, b
     my_xid_format (xid, text);
     bool own = conn->phase == MY_PREPARED && strcmp (conn->xid, text) == 0;
     txc_rm_status_t ready = own ? TXC_RM_OK : s_make_ready (conn, error);
+    if (ready == TXC_RM_OK && !own && (!*evidence || strcmp (evidence, TXC_RM_NO_SESSION) == 0))
+        ready = s_await_program (conn, xid, error);
     if (ready != TXC_RM_OK)
         return ready;
     int rc = s_run (conn, commit ? "COMMIT" : "ROLLBACK", text, &own, error);

@@ -82,6 +82,12 @@ enum {
 /* Answers of a statement of our own: 0, the server's error number, or this. */
 enum { MY_LOST = -1 };
 
+/* A branch that a program's session holds, and since when the agent waits for it. */
+typedef struct my_held {
+    uint64_t branch, since_ms;
+} my_held_t;
+enum { MY_HELD_MAX = 1024 };
+
 struct txc_rm {
     uint32_t magic;
     char name[RM_NAME_MAX + 1];
@@ -94,6 +100,7 @@ struct txc_rm {
     uint32_t statement_cache;
 
     pthread_mutex_t lock;
+    my_held_t held[MY_HELD_MAX];
     txc_rm_t *next;          /* the next one of this process */
     unsigned long *sessions; /* of this process, so that fence_all spares them; under lock */
     size_t n_sessions, max_sessions;

@@ -140,6 +140,8 @@ txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *
         MAGIC_CHECK (dead, MY_CONN_MAGIC);
         server_start = dead->server_start;
         session = dead->session;
+    } else if (strcmp (evidence, TXC_RM_NO_SESSION) == 0) {
+        return TXC_RM_OK;
     } else if (*evidence == '\0') {
         return TXC_RM_OK; /* no session of this process had it, and earlier ones are gone since fence_all */
     } else if (!my_evidence_parse (evidence, &server_start, &session, &wrote)) {

@@ -97,6 +97,14 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *instance, txc_rm
     else
         conn->holds_lock = true;
     PQclear (locked);
+    /* Programs that prepare branches by themselves look for this lock: it says which resource manager this
+     * database is. */
+    params[0] = conn->rm->name;
+    if (status == TXC_RM_OK)
+        PQclear (pg_run (
+            conn,
+            "SELECT pg_catalog.pg_try_advisory_lock_shared(pg_catalog.hashtextextended('txcoord.' || $1, 0))",
+            1, params));
     return status;
 }
 

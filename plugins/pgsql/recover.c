@@ -190,7 +190,9 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *
     if (dead) {
         MAGIC_CHECK (dead, PG_CONN_MAGIC);
         who = dead->identity;
-    } else if (evidence[0] == '\0')
+    } else if (strcmp (evidence, TXC_RM_NO_SESSION) == 0)
+        return TXC_RM_OK;
+    else if (evidence[0] == '\0')
         return pg_fence_all (conn, error); /* whose it was is not known, but not ours: an earlier agent's */
     else if (!pg_evidence_parse (evidence, &xid, &who))
         return pg_fail (error, TXC_RM_RETRY, TXC_EINVAL, "the evidence does not name a session");

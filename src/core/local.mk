@@ -42,7 +42,7 @@ agent_sources = \
 	src/core/agent/journal.c src/core/agent/last.c src/core/agent/leader.c src/core/agent/lock_waits.c \
 	src/core/agent/member.c \
 	src/core/agent/member.h src/core/agent/one_phase.c src/core/agent/owner.c src/core/agent/paxos_commit.c \
-	src/core/agent/phase2.c src/core/agent/private.h src/core/agent/proof.c src/core/agent/scan.c \
+	src/core/agent/phase2.c src/core/agent/private.h src/core/agent/proof.c src/core/agent/scan.c src/core/agent/service.c \
 	src/core/agent/sessions.c src/core/agent/terminate.c src/core/agent/three_phase.c src/core/agent/two_phase.c \
 	src/core/agent/view.c src/core/agent/vote.c
 src_core_agent_libagent_la_SOURCES = $(agent_sources)

@@ -108,6 +108,15 @@ int txc_tx_commit (txc_tx_t *self)
     return rc;
 }
 
+int txc_tx_progress (txc_tx_t *self, const char *rm)
+{
+    if (!self || !rm || engine_is_foreign (self->engine))
+        return TXC_UNKNOWN;
+    int progress = session_progress (loop_lock (&self->engine->loop), self->handle, rm);
+    loop_unlock (&self->engine->loop);
+    return progress;
+}
+
 int txc_tx_commit_async (txc_tx_t *self)
 {
     int rc = tx_enter (self);

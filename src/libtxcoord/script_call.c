@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <txcoord/txc_rm.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/enlisted.h"
@@ -27,7 +29,7 @@ static txc_driver_called_t s_call (enlisted_t *self, txc_driver_call_t what)
     int code = called == TXC_CALLED_UNKNOWN   ? TXC_ERMFAIL
                : called == TXC_CALLED_OUTSIDE ? TXC_EPROTO
                                               : TXC_EBRANCH;
-    if (called != TXC_CALLED_DONE && called != TXC_CALLED_READ_ONLY)
+    if (called != TXC_CALLED_DONE && called != TXC_CALLED_READ_ONLY && called != TXC_CALLED_ELSEWHERE)
         script_blame (self, code, NULL, text[0] ? text : "the enlisted branch's driver failed");
     return (txc_driver_called_t) called;
 }
@@ -47,6 +49,7 @@ static work_status_t s_status (txc_driver_called_t called)
     case TXC_CALLED_REFUSED:
         return WORK_ERROR;
     case TXC_CALLED_UNKNOWN:
+    case TXC_CALLED_ELSEWHERE:
     case TXC_CALLED_OUTSIDE: /* no answers to this */
     case TXC_CALLED_MIXED:
     case TXC_CALLED_HAZARD:
@@ -91,7 +94,7 @@ void script_call (enlisted_t *self)
     work_status_t status;
     switch (self->op) {
     case SCRIPT_GREET:
-        snprintf (self->done.evidence, sizeof self->done.evidence, "calls");
+        snprintf (self->done.evidence, sizeof self->done.evidence, TXC_RM_NO_SESSION);
         status = WORK_OK;
         break;
     case SCRIPT_BEGIN:

@@ -245,6 +245,14 @@ const principal_t *keyring_at (const keyring_t *self, const char *endpoint, unsi
 
 /* --- secret keys ---------------------------------------------------------------------- */
 
+bool key_of_secret (const char *secret, key_pair_t *pair)
+{
+    if (!s_is_key (secret) || zmq_curve_public (pair->public_key, secret) != 0)
+        return false;
+    copy_text (pair->secret_key, sizeof pair->secret_key, secret);
+    return true;
+}
+
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error)
 {
     size_t size;
@@ -256,9 +264,7 @@ int key_load (const char *file, key_pair_t *pair, errinfo_t *error)
     char *line = s_line (&rest, &number);
     if (line)
         line[strcspn (line, " \t\r")] = '\0';
-    bool valid = line && s_is_key (line) && zmq_curve_public (pair->public_key, line) == 0;
-    if (valid)
-        copy_text (pair->secret_key, sizeof pair->secret_key, line);
+    bool valid = line && key_of_secret (line, pair);
     explicit_bzero (text, size);
     free (text);
     return valid ? TXC_OK

@@ -71,6 +71,9 @@ typedef struct key_pair {
     char public_key[KEY_TEXT + 1], secret_key[KEY_TEXT + 1];
 } key_pair_t;
 
+/* Makes the pair of a secret key.  False: the text is no key. */
+bool key_of_secret (const char *secret, key_pair_t *pair);
+
 /* Reads a secret key.  TXC_OK; TXC_EIO; TXC_ECONFIG: it is none, or everybody can read the file. */
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error);
 

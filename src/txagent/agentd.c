@@ -184,6 +184,7 @@ static void s_make_agent (agentd_t *self)
         config.rms[i].waits_ms = rm->module.plugin->lock_waits_ms;
         config.rms[i].detaches = rm->module.plugin->detaches != 0;
         config.rms[i].forgets = rm->module.plugin->forgets != 0;
+        config.rms[i].service = rm->module.plugin->is_service != 0;
         config.rms[i].last_resource = rm->last_resource;
         config.rms[i].max_branches = rm->max_branches;
     }

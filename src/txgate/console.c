@@ -2,11 +2,8 @@
 
 #include "txgate/console.h"
 
-#include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
-#include <unistd.h>
 
 #include "tools/admin.h"
 #include "tools/cluster.h"
@@ -26,36 +23,19 @@ enum { ASK_MS = 2000 }; /* for which a coordinator is looked for */
 FILE_OF (html, CONSOLE_FOLDER "/index.html");
 FILE_OF (css, CONSOLE_FOLDER "/console.css");
 FILE_OF (js, CONSOLE_FOLDER "/console.js");
+FILE_OF (openapi, CONSOLE_FOLDER "/../openapi.json");
 
 const console_file_t *console_file (const char *path)
 {
     static const console_file_t files[] = {
         {"/", "text/html; charset=utf-8", console_html_begin, console_html_end},
         {"/console.css", "text/css; charset=utf-8", console_css_begin, console_css_end},
-        {"/console.js", "text/javascript; charset=utf-8", console_js_begin, console_js_end}};
+        {"/console.js", "text/javascript; charset=utf-8", console_js_begin, console_js_end},
+        {"/v1/openapi.json", "application/json", console_openapi_begin, console_openapi_end}};
     for (size_t i = 0; i < sizeof files / sizeof *files; i++)
         if (strcmp (files[i].path, path) == 0)
             return &files[i];
     return NULL;
-}
-
-/* --- who may ask ---------------------------------------------------------------------------- */
-
-bool console_answers (const char *host)
-{
-    char name[256], own[256] = "";
-    unsigned char address[16];
-    if (!host || host[0] == '[')
-        return true; /* no browser, or an IPv6 address */
-    size_t size = strcspn (host, ":");
-    if (size >= sizeof name)
-        return false;
-    memcpy (name, host, size);
-    name[size] = '\0';
-    if (gethostname (own, sizeof own - 1) != 0)
-        own[0] = '\0';
-    return inet_pton (AF_INET, name, address) == 1 || strcasecmp (name, "localhost") == 0 ||
-           strcasecmp (name, own) == 0;
 }
 
 /* --- the state ------------------------------------------------------------------------------ */

@@ -5,10 +5,9 @@
 #ifndef TXGATE_CONSOLE_H
 #define TXGATE_CONSOLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
-/* A file of the console, which is part of the program; valid for ever. */
+/* A file of the console, or the description of the API, which is part of the program; valid for ever. */
 typedef struct console_file {
     const char *path, *type;
     const char *begin, *end;
@@ -16,11 +15,6 @@ typedef struct console_file {
 
 /* NULL: there is none at this path. */
 const console_file_t *console_file (const char *path);
-
-/* True if the console may answer a request with this header Host (NULL: it has none): an address, localhost,
- * or this machine's name.  A page from elsewhere could otherwise give its own name the address of txgate, and
- * read the answers in its visitor's browser. */
-bool console_answers (const char *host);
 
 /* What all pages show, in JSON, and its size; the caller's.  "error" says why there is no leader. */
 char *console_state (const char *endpoints, size_t *size);

@@ -4,11 +4,13 @@ sbin_PROGRAMS += src/txgate/txgate
 man_MANS = doc/man/txgate.8
 endif
 EXTRA_DIST += doc/man/txgate.8
-src_txgate_txgate_SOURCES = src/txgate/txgate.c src/txgate/console.c src/txgate/console.h src/txgate/metrics.c \
-	src/txgate/metrics.h
-CONSOLE = src/txgate/console/index.html src/txgate/console/console.css src/txgate/console/console.js
+src_txgate_txgate_SOURCES = src/txgate/txgate.c src/txgate/server.c src/txgate/server.h \
+	src/txgate/console.c src/txgate/console.h src/txgate/metrics.c src/txgate/metrics.h \
+	src/txgate/api.c src/txgate/api.h src/txgate/clients.c src/txgate/own.c src/txgate/transactions.c src/txgate/values.c
+CONSOLE = src/txgate/console/index.html src/txgate/console/console.css src/txgate/console/console.js \
+	src/txgate/openapi.json
 EXTRA_DIST += $(CONSOLE)
 src/txgate/txgate-console.$(OBJEXT): $(CONSOLE)
 src_txgate_txgate_CFLAGS = $(AM_CFLAGS) -DCONSOLE_FOLDER='"$(srcdir)/src/txgate/console"' $(MICROHTTPD_CFLAGS) $(JANSSON_CFLAGS)
-src_txgate_txgate_LDADD = src/tools/libtools.la src/daemon/libdaemon.la src/net/libnet.la src/wire/libwire.la \
-	src/core/libcore.la src/base/libbase.la $(MICROHTTPD_LIBS) $(JANSSON_LIBS)
+src_txgate_txgate_LDADD = src/tools/libtools.la src/libtxcoord/libtxcoord.la src/daemon/libdaemon.la \
+	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(MICROHTTPD_LIBS) $(JANSSON_LIBS)

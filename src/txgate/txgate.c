@@ -1,34 +1,32 @@
 /*
- * txgate.c - the cluster over HTTP: a console, metrics for Prometheus, health,
- * readiness.
- *
- * It asks what txctl asks, and changes nothing.
+ * txgate.c - the cluster over HTTP: transactions, a console, metrics for
+ * Prometheus, health and readiness.
  */
 #include "config.h"
 
-#include <arpa/inet.h>
+#include <errno.h>
 #include <getopt.h>
-#include <microhttpd.h>
 #include <netdb.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 
-#include "base/mem.h"
 #include "daemon/notify.h"
 #include "daemon/report.h"
 #include "tools/endpoint.h"
-#include "txgate/console.h"
-#include "txgate/metrics.h"
+#include "txgate/api.h"
+#include "txgate/server.h"
 
-enum { CONNECTIONS_MAX = 64, IDLE_S = 10, USAGE = 2, FAILED = 1 };
+enum { USAGE = 2, FAILED = 1, TRANSACTIONS_MAX = 10000, SPARE_CONNECTIONS = 1024, URL_MAX = 256 };
 
 static const char s_usage[] =
     "usage: txgate [OPTION]...\n"
     "\n"
     "Serves over HTTP:\n"
+    "  /v1        transactions, for programs with a key; /v1/openapi.json describes them\n"
     "  /          a console for a browser, which changes nothing\n"
     "  /metrics   the state of the whole cluster, in Prometheus' text format\n"
     "  /healthz   200 as long as txgate runs\n"
@@ -37,129 +35,34 @@ static const char s_usage[] =
     "  -l, --listen ADDRESS:PORT      [127.0.0.1:7480]\n"
     "  -C, --coordinator ENDPOINTS    the endpoints of the coordinator's replicas, separated by commas\n"
     "                                 [$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]\n"
+    "      --keyring FILE             the clients' public keys\n"
+    "                                 [$TXCOORD_KEYRING, client.cfg, " SYSCONF_DIR "/keyring]\n"
+    "      --max-transactions N       how many may be open at once [64]\n"
+    "      --url URL                  where programs reach this txgate, if it is behind a proxy\n"
+    "      --host NAME                a further name to which it answers; can be repeated\n"
+    "      --remote-console           show the console to other machines, too; it has no password\n"
+    "      --tls-cert FILE            serve HTTPS with this certificate\n"
+    "      --tls-key FILE             and this key\n"
     "  -h, --help                     print this text\n"
     "  -V, --version                  print the version\n";
 
-/* --- requests ------------------------------------------------------------------------- */
+typedef struct options {
+    const char *listen, *coordinator;
+    size_t n_hosts;
+    server_config_t server;
+    api_config_t api;
+} options_t;
 
-static enum MHD_Result s_answer (struct MHD_Connection *connection, unsigned status, const char *type,
-                                 struct MHD_Response *response)
+/* --- the command line -------------------------------------------------------------------- */
+
+static bool s_refuse (const char *text)
 {
-    MHD_add_response_header (response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
-    MHD_add_response_header (response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
-    MHD_add_response_header (response, "Content-Security-Policy",
-                             "default-src 'self'; img-src data:; frame-ancestors 'none'");
-    MHD_add_response_header (response, "X-Content-Type-Options", "nosniff");
-    enum MHD_Result result = MHD_queue_response (connection, status, response);
-    MHD_destroy_response (response);
-    return result;
+    fprintf (stderr, "txgate: %s\n", text);
+    return false;
 }
-
-/* text: freed afterwards. */
-static enum MHD_Result s_give (struct MHD_Connection *connection, unsigned status, const char *type,
-                               char *text, size_t size)
-{
-    return s_answer (connection, status, type,
-                     MHD_create_response_from_buffer (size, text, MHD_RESPMEM_MUST_FREE));
-}
-
-static enum MHD_Result s_say (struct MHD_Connection *connection, unsigned status, const char *text)
-{
-    return s_give (connection, status, "text/plain; charset=utf-8", mem_strdup (text), strlen (text));
-}
-
-/* An answer of the cluster.  Requests that come while it is being asked share the next one. */
-typedef struct shared {
-    char *(*ask) (const char *endpoints, size_t *size);
-    pthread_mutex_t asking;
-    _Atomic uint64_t begun; /* how often it was asked */
-    char *latest;
-    size_t size;
-} shared_t;
-
-static shared_t s_metrics = {.ask = metrics_text, .asking = PTHREAD_MUTEX_INITIALIZER};
-static shared_t s_readiness = {.ask = metrics_readiness, .asking = PTHREAD_MUTEX_INITIALIZER};
-static shared_t s_state = {.ask = console_state, .asking = PTHREAD_MUTEX_INITIALIZER};
-
-/* Its text, which is the caller's. */
-static char *s_share (shared_t *self, const char *endpoints, size_t *size)
-{
-    uint64_t before = self->begun;
-    pthread_mutex_lock (&self->asking);
-    if (self->begun == before) {
-        self->begun++;
-        free (self->latest);
-        self->latest = self->ask (endpoints, &self->size);
-    }
-    char *text = mem_alloc (self->size + 1);
-    memcpy (text, self->latest, self->size + 1);
-    *size = self->size;
-    pthread_mutex_unlock (&self->asking);
-    return text;
-}
-
-static enum MHD_Result s_serve_readiness (struct MHD_Connection *connection, const char *endpoints)
-{
-    size_t size;
-    char *text = s_share (&s_readiness, endpoints, &size);
-    unsigned status = strcmp (text, "ok\n") == 0 ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
-    return s_give (connection, status, "text/plain; charset=utf-8", text, size);
-}
-
-static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const char *endpoints,
-                                        const char *url)
-{
-    static const char json[] = "application/json", one[] = "/api/transactions/";
-    const console_file_t *file = console_file (url);
-    size_t size;
-    if (!console_answers (MHD_lookup_connection_value (connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_HOST)))
-        return s_say (connection, MHD_HTTP_MISDIRECTED_REQUEST,
-                      "the console answers to an address, to localhost and to this machine's name only\n");
-    if (file)
-        return s_answer (connection, MHD_HTTP_OK, file->type,
-                         MHD_create_response_from_buffer ((size_t) (file->end - file->begin),
-                                                          (void *) (uintptr_t) file->begin,
-                                                          MHD_RESPMEM_PERSISTENT));
-    if (strcmp (url, "/api/cluster") == 0) {
-        char *text = s_share (&s_state, endpoints, &size);
-        return s_give (connection, MHD_HTTP_OK, json, text, size);
-    }
-    if (strncmp (url, one, strlen (one)) == 0) {
-        char *text = console_transaction (endpoints, url + strlen (one), &size);
-        return s_give (connection, MHD_HTTP_OK, json, text, size);
-    }
-    return s_say (connection, MHD_HTTP_NOT_FOUND,
-                  "there are / (the console), /metrics, /healthz and /readyz\n");
-}
-
-/* Each connection has a thread, so that /healthz never waits for a silent agent. */
-static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, const char *url,
-                                const char *method, const char *version, const char *upload,
-                                size_t *upload_size, void **state)
-{
-    const char *endpoints = arg;
-    (void) version, (void) upload, (void) state;
-    if (*upload_size > 0) {
-        *upload_size = 0; /* nothing here takes a body */
-        return MHD_YES;
-    }
-    if (strcmp (method, MHD_HTTP_METHOD_GET) != 0 && strcmp (method, MHD_HTTP_METHOD_HEAD) != 0)
-        return s_say (connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET\n");
-    if (strcmp (url, "/healthz") == 0)
-        return s_say (connection, MHD_HTTP_OK, "ok\n");
-    if (strcmp (url, "/readyz") == 0)
-        return s_serve_readiness (connection, endpoints);
-    if (strcmp (url, "/metrics") != 0)
-        return s_serve_console (connection, endpoints, url);
-    size_t size;
-    char *text = s_share (&s_metrics, endpoints, &size);
-    return s_give (connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, size);
-}
-
-/* --- life ------------------------------------------------------------------------------- */
 
 /* "127.0.0.1:7480", "[::1]:7480".  False: it is not valid. */
-static bool s_parse (const char *text, struct sockaddr_storage *address)
+static bool s_parse_address (const char *text, struct sockaddr_storage *address)
 {
     char host[64];
     const char *colon = strrchr (text, ':');
@@ -176,67 +79,164 @@ static bool s_parse (const char *text, struct sockaddr_storage *address)
     return true;
 }
 
-static int s_run (const char *listen, char *endpoints)
+static bool s_add_host (options_t *self, const char *name)
 {
-    struct sockaddr_storage address = {0};
-    sigset_t signals;
-    int signal;
-    if (!s_parse (listen, &address)) {
-        fprintf (stderr, "txgate: --listen must be ADDRESS:PORT, for example 127.0.0.1:7480\n");
-        return USAGE;
+    if (self->n_hosts == SERVER_HOSTS_MAX)
+        return s_refuse ("there are too many --host");
+    self->server.hosts[self->n_hosts++] = name;
+    return true;
+}
+
+static bool s_set_url (options_t *self, const char *url)
+{
+    const char *host = strncmp (url, "http://", 7) == 0    ? url + 7
+                       : strncmp (url, "https://", 8) == 0 ? url + 8
+                                                           : "";
+    if (!host[0] || strchr (host, '/') || strlen (url) >= URL_MAX)
+        return s_refuse ("--url must be http://HOST[:PORT] or https://HOST[:PORT], without a path");
+    self->server.url = url;
+    return s_add_host (self, host);
+}
+
+static bool s_set_max_transactions (options_t *self, const char *text)
+{
+    char *end;
+    long number = strtol (text, &end, 10);
+    self->api.max_transactions = (unsigned) number;
+    return (!*end && number >= 1 && number <= TRANSACTIONS_MAX) ||
+           s_refuse ("--max-transactions must be 1 to 10000");
+}
+
+static bool s_read_pem (const char *path, char **text)
+{
+    size_t size = 0;
+    FILE *file = fopen (path, "re");
+    errno = file ? ENODATA : errno;
+    bool is_read = file && getdelim (text, &size, '\0', file) > 0;
+    if (!is_read)
+        fprintf (stderr, "txgate: cannot read %s: %s\n", path, strerror (errno));
+    if (file)
+        fclose (file);
+    return is_read;
+}
+
+static bool s_take_option (options_t *self, int option, const char *value)
+{
+    switch (option) {
+    case 'l':
+        return (self->listen = value);
+    case 'C':
+        return (self->coordinator = value);
+    case 'k':
+        return (self->api.keyring = value);
+    case 'm':
+        return s_set_max_transactions (self, value);
+    case 'u':
+        return s_set_url (self, value);
+    case 'H':
+        return s_add_host (self, value);
+    case 'r':
+        return (self->server.remote_console = true);
+    case 'c':
+        return s_read_pem (value, &self->server.tls_cert);
+    case 'K':
+        return s_read_pem (value, &self->server.tls_key);
+    case 'h':
+    case 'V':
+        fputs (option == 'h' ? s_usage : "txgate " PACKAGE_VERSION "\n", stdout);
+        exit (0);
+    default:
+        return false;
     }
+}
+
+static bool s_read_options (options_t *self, int argc, char **argv)
+{
+    static const struct option options[] = {
+        {"listen", required_argument, NULL, 'l'},   {"coordinator", required_argument, NULL, 'C'},
+        {"keyring", required_argument, NULL, 'k'},  {"max-transactions", required_argument, NULL, 'm'},
+        {"url", required_argument, NULL, 'u'},      {"host", required_argument, NULL, 'H'},
+        {"remote-console", no_argument, NULL, 'r'}, {"tls-cert", required_argument, NULL, 'c'},
+        {"tls-key", required_argument, NULL, 'K'},  {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'V'},        {0}};
+    for (int option; (option = getopt_long (argc, argv, "l:C:hV", options, NULL)) >= 0;)
+        if (!s_take_option (self, option, optarg))
+            return false;
+    if (optind < argc)
+        return s_refuse ("it takes no arguments, only options; see --help");
+    if (!self->server.tls_cert != !self->server.tls_key)
+        return s_refuse ("--tls-cert and --tls-key must be given together");
+    return s_parse_address (self->listen, &self->server.address) ||
+           s_refuse ("--listen must be ADDRESS:PORT, for example 127.0.0.1:7480");
+}
+
+/* --- life ------------------------------------------------------------------------------- */
+
+/* How many connections it can have: two for each transaction, and spare ones. */
+static unsigned s_max_connections (unsigned max_transactions)
+{
+    struct rlimit files;
+    unsigned wanted = 2 * max_transactions + SPARE_CONNECTIONS;
+    if (getrlimit (RLIMIT_NOFILE, &files) != 0)
+        return wanted;
+    files.rlim_cur = files.rlim_max;
+    if (files.rlim_max / 2 >= wanted && setrlimit (RLIMIT_NOFILE, &files) == 0)
+        return wanted;
+    getrlimit (RLIMIT_NOFILE, &files);
+    if (files.rlim_cur / 2 >= wanted)
+        return wanted;
+    report_line (REPORT_WARNING, NULL, "the limit of open files allows only %u connections: raise it to %u",
+                 (unsigned) files.rlim_cur / 2, 2 * wanted);
+    return (unsigned) files.rlim_cur / 2;
+}
+
+static int s_run (options_t *self)
+{
+    sigset_t signals;
+    int received;
+    signal (SIGPIPE, SIG_IGN);
     sigemptyset (&signals);
     sigaddset (&signals, SIGTERM);
     sigaddset (&signals, SIGINT);
     pthread_sigmask (SIG_BLOCK, &signals, NULL); /* before there is a second thread */
-    unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_AUTO |
-                     (address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0);
-    struct MHD_Daemon *daemon = MHD_start_daemon (
-        flags, 0, NULL, NULL, s_serve, endpoints, MHD_OPTION_SOCK_ADDR, &address, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned) CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned) IDLE_S, MHD_OPTION_END);
-    if (!daemon) {
-        report_line (REPORT_ERROR, NULL, "cannot listen on %s: is the port in use?", listen);
+    self->server.max_connections = s_max_connections (self->api.max_transactions);
+    api_start (&self->api);
+    server_t *server = server_start (&self->server);
+    if (!server) {
+        report_line (REPORT_ERROR, NULL, "cannot listen on %s: is the port in use%s?", self->listen,
+                     self->server.tls_key ? ", or do certificate and key not match" : "");
+        api_stop();
         return FAILED;
     }
-    report_line (REPORT_NOTICE, NULL, "listening on http://%s; the coordinator is %s", listen, endpoints);
+    report_line (REPORT_NOTICE, NULL, "listening on http%s://%s; the coordinator is %s",
+                 self->server.tls_key ? "s" : "", self->listen, self->api.endpoints);
     notify ("READY=1");
-    sigwait (&signals, &signal);
+    sigwait (&signals, &received);
     notify ("STOPPING=1");
-    MHD_stop_daemon (daemon);
+    transactions_interrupt();
+    server_stop (&server);
+    api_stop();
     return 0;
 }
 
 int main (int argc, char **argv)
 {
-    static const struct option options[] = {{"listen", required_argument, NULL, 'l'},
-                                            {"coordinator", required_argument, NULL, 'C'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {"version", no_argument, NULL, 'V'},
-                                            {0}};
-    const char *listen = "127.0.0.1:7480", *coordinator = NULL;
-    int option;
-    while ((option = getopt_long (argc, argv, "l:C:hV", options, NULL)) >= 0) {
-        if (option == 'l')
-            listen = optarg;
-        else if (option == 'C')
-            coordinator = optarg;
-        else if (option == 'h' || option == 'V') {
-            fputs (option == 'h' ? s_usage : "txgate " PACKAGE_VERSION "\n", stdout);
-            return 0;
-        } else
-            return USAGE;
-    }
+    static options_t options = {.listen = "127.0.0.1:7480", .api.max_transactions = 64};
     errinfo_t error;
+    if (!s_read_options (&options, argc, argv))
+        return USAGE;
     char *endpoints =
-        tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (coordinator, &error) : NULL;
-    if (!endpoints || optind < argc) {
-        fprintf (stderr, "txgate: %s\n",
-                 endpoints ? "it takes no arguments, only options; see --help" : error.text);
-        free (endpoints);
+        tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (options.coordinator, &error) : NULL;
+    if (!endpoints) {
+        s_refuse (error.text);
         return USAGE;
     }
+    const char *keyring = getenv ("TXCOORD_KEYRING");
+    if (!options.api.keyring)
+        options.api.keyring = keyring && *keyring ? keyring : SYSCONF_DIR "/keyring";
+    options.api.endpoints = options.server.endpoints = endpoints;
     report_init ("txgate");
-    int status = s_run (listen, endpoints);
+    int status = s_run (&options);
     free (endpoints);
     return status;
 }

@@ -1,4 +1,4 @@
-"""What keys, monitoring and deadlocks cost, and where the processors' time goes."""
+"""What keys, HTTP, monitoring and deadlocks cost, and where the processors' time goes."""
 import contextlib
 import glob
 import os
@@ -13,6 +13,7 @@ from bench import Bench, bench_tables, check_total, header, own_accounts
 from cluster import Failure, Process, poll
 from databases import free_port
 from groups import bank_cluster, csv
+from shop import Gate
 
 
 def start(cluster):
@@ -62,6 +63,20 @@ def keys(options):
         return [compare(f"keys/{kind}", clients, options.rounds, lambda: rate(first, kind, clients),
                         lambda: rate(second, kind, clients))
                 for kind in options.kinds or ("together", "enlisted", "log") for clients in options.clients or (1, 16, 64)]
+
+
+def http(options):
+    """transfers through txgate, four requests each, against the same with libtxcoord"""
+    with bank_cluster(options, options.replicas) as cluster:
+        start(cluster)
+        cluster.variables |= Gate(cluster).start().environment()
+        bench = Bench(cluster, options)
+        header(bench)
+        for clients in options.clients or (1, 16, 64):
+            bench.alternate_several(clients, {kind: lambda kind=kind: bench.ours(kind, clients) for kind in ("http", "threads")},
+                                    {"http": "txgate", "threads": "libtxcoord"})
+        check_total(cluster)
+        return bench.rows
 
 
 def threads_of(pid):

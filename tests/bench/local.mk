@@ -2,10 +2,16 @@
 EXTRA_PROGRAMS = tests/bench/transfers
 tests_bench_transfers_SOURCES = tests/bench/transfers.c
 tests_bench_transfers_LDADD = src/libtxcoord/libtxcoord.la
+tests_bench_transfers_CPPFLAGS = $(AM_CPPFLAGS)
+if HAVE_CURL
+tests_bench_transfers_SOURCES += tests/bench/http.c tests/bench/http.h
+tests_bench_transfers_CPPFLAGS += -DBENCH_HTTP $(CURL_CFLAGS)
+tests_bench_transfers_LDADD += $(CURL_LIBS)
+endif
 if HAVE_LIBPQ
 if HAVE_MYSQL
 tests_bench_transfers_SOURCES += tests/bench/own.c tests/bench/own.h
-tests_bench_transfers_CPPFLAGS = $(AM_CPPFLAGS) -DBENCH_OWN $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
+tests_bench_transfers_CPPFLAGS += -DBENCH_OWN $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
 tests_bench_transfers_LDADD += src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la $(LIBPQ_LIBS) $(MYSQL_LIBS)
 endif
 endif

@@ -9,6 +9,7 @@
  *         together-processes   the same, as processes
  *         mem        as threads, over two in-memory resource managers
  *         enlisted   as threads, each on connections of its own (own.h)
+ *         http       as threads, through txgate (http.h)
  *   MODE: how transactions are ended: 2pc (without it), 3pc or paxos
  *   TIMES: a file to be written: when each commit was answered, in µs of CLOCK_MONOTONIC
  * SIGTERM ends it early.
@@ -36,6 +37,9 @@
 #ifdef BENCH_OWN
 #include "own.h"
 #endif
+#ifdef BENCH_HTTP
+#include "http.h"
+#endif
 
 enum { SAMPLES_MAX = 200000, CLIENTS_MAX = 1024 };
 
@@ -50,7 +54,7 @@ typedef struct options {
     int clients;
     double seconds;
     const char *endpoint;
-    bool processes, hint, together, mem, enlisted;
+    bool processes, hint, together, mem, enlisted, http;
     unsigned rows;
     txc_mode_t mode;
     const char *times; /* NULL: none */
@@ -131,6 +135,11 @@ static bool s_transfer (worker_t *self, txc_tx_t *tx)
 
 static bool s_once (worker_t *self)
 {
+#ifdef BENCH_HTTP
+    if (self->options->http)
+        return http_transfer ((int) (s_draw (self) % 100) + 1, s_draw (self) % self->options->rows,
+                              s_draw (self) % self->options->rows);
+#endif
     txc_tx_t *tx = txc_tx_begin (self->client, &(txc_tx_options_t){.mode = self->options->mode});
     if (!tx)
         return false;
@@ -273,7 +282,7 @@ int main (int argc, char **argv)
 {
     if (argc < 5) {
         fprintf (stderr, "usage: transfers CLIENTS SECONDS ENDPOINT "
-                         "threads|processes|hint|together|together-processes|mem|enlisted[:MODE] "
+                         "threads|processes|hint|together|together-processes|mem|enlisted|http[:MODE] "
                          "[ROWS [TIMES]]\n");
         return 2;
     }
@@ -286,6 +295,7 @@ int main (int argc, char **argv)
                          .hint = strcmp (kind, "hint") == 0,
                          .mem = strcmp (kind, "mem") == 0,
                          .enlisted = strcmp (kind, "enlisted") == 0,
+                         .http = strcmp (kind, "http") == 0,
                          .mode = mode_named (mode),
                          .rows = argc > 5 ? (unsigned) atoi (argv[5]) : 10000,
                          .times = argc > 6 ? argv[6] : NULL};

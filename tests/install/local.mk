@@ -1,6 +1,9 @@
 # make installcheck (part of distcheck): what is installed lies where it is looked for, and works from there.
 EXTRA_DIST += tests/install/check tests/install/links tests/install/manual tests/install/steps
 INSTALLED_PLUGINS = xa
+if HAVE_CURL
+INSTALLED_PLUGINS += http
+endif
 if HAVE_PGSQL
 INSTALLED_PLUGINS += pgsql
 endif

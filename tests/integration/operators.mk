@@ -10,6 +10,10 @@ endif
 endif
 EXTRA_DIST += tests/integration/console tests/integration/monitoring tests/integration/deadlocks tests/integration/cooperative tests/integration/left_behind tests/integration/operators tests/integration/waits tests/integration/old_logs tests/integration/bad_input tests/integration/three_phase tests/integration/last_resource tests/lib/cases.py
 
+# These have the suite "http" of contrib/check.
+EXTRA_DIST += tests/integration/http_api tests/integration/http_examples tests/integration/sagas tests/integration/services \
+	tests/lib/shop.py
+
 clean-local: clean-pictures
 clean-pictures:
 	rm -rf tests/integration/console.png

@@ -7,3 +7,8 @@ tests_integration_txcoord_next_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS) $(PROTOBU
 tests_integration_txcoord_next_LDADD = $(src_txcoord_txcoord_LDADD)
 TESTS += tests/integration/rolling_upgrade
 EXTRA_DIST += tests/integration/rolling_upgrade
+# What earlier releases have written.
+PLAIN_TESTS += tests/integration/formats
+EXTRA_DIST += tests/integration/formats tests/formats
+# Other versions of the databases: contrib/check versions.
+EXTRA_DIST += tests/integration/versions

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from databases import MariaDb, Postgres
+from databases import MYSQLD, MariaDb, Postgres
 from group import Group
 from processes import Failure, Process, poll
 
@@ -66,7 +66,8 @@ class Cluster:
 
     def program(self, name):
         """A program of the build tree, without libtool's wrapper where there is one."""
-        where = {"txcoord": "src/txcoord", "txagent": "src/txagent", "txctl": "src/txctl", "txsql": "src/txsql"}
+        where = {"txcoord": "src/txcoord", "txagent": "src/txagent", "txctl": "src/txctl", "txsql": "src/txsql",
+                 "txgate": "src/txgate"}
         return os.path.join(self.build, where.get(name, os.path.dirname(name)), os.path.basename(name))
 
     def environment(self):
@@ -112,6 +113,9 @@ class Cluster:
         self.mariadb.sql(f"CALL bank_fill ({rows}, {balance})")
         self.mariadb.sql("CREATE USER txagent@localhost; GRANT ALL ON bank.* TO txagent@localhost;"
                          "GRANT PROCESS ON *.* TO txagent@localhost", database=None)
+        if MYSQLD:
+            self.mariadb.sql("GRANT XA_RECOVER_ADMIN ON *.* TO txagent@localhost;"
+                             "GRANT SELECT ON performance_schema.* TO txagent@localhost", database=None)
 
     # --- daemons
 
@@ -152,7 +156,7 @@ class Cluster:
 """ for name in names)
         rms |= self.sections
         plugins = ":".join(os.path.join(self.build, name, ".libs")
-                           for name in ("plugins/pgsql", "plugins/mysql", "plugins/xa", "tests/lib/mem"))
+                           for name in ("plugins/pgsql", "plugins/mysql", "plugins/xa", "plugins/http", "tests/lib/mem"))
         return f"""agent
     name = agent_{kind}
 {self.agent_listens(kind)}

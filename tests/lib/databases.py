@@ -1,4 +1,7 @@
-"""Private PostgreSQL and MariaDB servers.  As root they run as their own users."""
+"""Private PostgreSQL and MariaDB servers.  As root they run as their own users.
+
+TXC_PG_BIN can name the folder of another PostgreSQL's programs, and TXC_MYSQLD a MySQL server that takes MariaDB's place.
+"""
 import contextlib
 import copy
 import os
@@ -8,6 +11,8 @@ import socket
 import subprocess
 
 from processes import Failure, Process, as_user, has_ended, poll
+
+MYSQLD = os.environ.get("TXC_MYSQLD")
 
 
 def free_port():
@@ -57,7 +62,7 @@ class Postgres:
     template: see fill."""
 
     def __init__(self, folder, settings=(), primary=None, template=None):
-        self.bin = subprocess.check_output(["pg_config", "--bindir"], text=True).strip()
+        self.bin = os.environ.get("TXC_PG_BIN") or subprocess.check_output(["pg_config", "--bindir"], text=True).strip()
         self.folder = folder
         self.data = os.path.join(folder, "data")
         self.extra = settings
@@ -211,18 +216,19 @@ class MariaDb:
 
     def _install(self):
         name = ["--user=mysql"] if self.user else []
-        done = subprocess.run(["mariadb-install-db", "--no-defaults", *name, f"--datadir={self.data}",
-                               "--auth-root-authentication-method=normal", "--skip-test-db",
-                               "--innodb-log-file-size=8M"],
+        program, *options = (MYSQLD, "--initialize-insecure") if MYSQLD else (
+            "mariadb-install-db", "--auth-root-authentication-method=normal", "--skip-test-db", "--innodb-log-file-size=8M")
+        done = subprocess.run([program, "--no-defaults", *name, f"--datadir={self.data}", *options],
                               capture_output=True, text=True, check=False, env=self.environment)
         if done.returncode:
             raise Failure(f"mariadb-install-db: {done.stderr} {done.stdout}")
 
     def start(self):
-        program = shutil.which("mariadbd") or "/usr/sbin/mariadbd"
+        program = MYSQLD or shutil.which("mariadbd") or "/usr/sbin/mariadbd"
         self.process = Process([program, "--no-defaults", f"--datadir={self.data}", f"--socket={self.socket}",
                                 "--skip-networking", "--skip-log-bin", "--max-connections=400",
-                                "--innodb-buffer-pool-size=256M", "--innodb-log-file-size=128M", *self.options],
+                                "--innodb-buffer-pool-size=256M", "--loose-innodb-log-file-size=128M", "--loose-mysqlx=0",
+                                *self.options],
                                os.path.join(os.path.dirname(self.folder), "mariadb.log"), env=self.environment,
                                **self.user)
         poll(self._ready, 60, "MariaDB answers")

@@ -7,6 +7,7 @@ import time
 
 from bank import ACCOUNTS, Bank
 from cluster import poll
+from databases import MYSQLD
 from processes import Process
 
 LOADS = ("executed", "enlisted", "mixed")
@@ -128,7 +129,7 @@ def accounts(cluster):
                           "GRANT SELECT, INSERT, UPDATE, DELETE ON acct, ledger TO app, member, stranger, tenant")
     cluster.postgres.psql("-v", "enlist=1", "-v", "app=app", "-f", sql)
     cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, INSERT, UPDATE, DELETE ON bank.* TO app@localhost;"
-                        "GRANT CONNECTION ADMIN ON *.* TO txagent@localhost", database=None)
+                        f"GRANT CONNECTION{'_' if MYSQLD else ' '}ADMIN ON *.* TO txagent@localhost", database=None)
 
 
 def bank_for(cluster, threads, mode="2pc", load="executed"):

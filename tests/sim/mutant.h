@@ -29,6 +29,11 @@
     X (LAST_TIMES_OUT, "a time-out rolls back although the last resource was asked")                                 \
     X (LAST_NOT_LAST, "a last resource is asked together with all others")                                           \
     X (LAST_ABSENT_IS_NO, "an agent takes a last resource's branch that it does not know for one that never commits") \
+    X (LOST_TRY_IS_UNDONE, "a try whose answer was lost needs no cancel if the service does not list it")            \
+    X (TRY_WITHOUT_DEADLINE, "a service carries out a try however late it comes")                                    \
+    X (CANCEL_LEAVES_NO_ROW, "a service forgets a cancel that comes before its try")                                 \
+    X (LAPSED_IS_CONFIRMED, "a hold that has lapsed at the service counts as confirmed")                             \
+    X (ANY_ANSWER_COUNTS, "an answer that does not repeat branch and state ends a try")                              \
     X (END_BEFORE_ACKS, "End is logged when one branch has acknowledged")                                            \
     X (ENDED_TOLD_EARLY, "agents are told that a transaction ended before End is durable")                           \
     X (NOT_RESUMED, "a new leader does not go on with phase 2")                                                      \

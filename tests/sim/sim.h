@@ -142,6 +142,7 @@ typedef struct sim_stats {
     uint64_t seeds, violations, commits, aborts, one_phase, read_only, heuristic, unknown, steps, messages,
         records;
     uint64_t faults[SIM_FAULTS];
+    uint64_t tries, repeated_calls, expired_tries; /* at services */
 } sim_stats_t;
 
 struct sim {
@@ -240,6 +241,7 @@ void sim_proc_begin (sim_t *sim, sim_proc_t *proc);
 /* Runs one seed to its end.  True: no invariant was broken. */
 extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
+extern bool sim_services;     /* some resource managers are services */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
 extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */
 extern unsigned sim_mode;     /* of every transaction, commit_mode_t; 0: drawn from those that are served */

@@ -292,6 +292,7 @@ void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, c
         s_told (sim, message, tx);
         break;
     case MSG_INQUIRY_PENDING:
+        tx->said_forgotten |= message->inquiry_pending.code == TXC_FORGOTTEN;
         s_pending (sim, replica, message, tx);
         break;
     case MSG_ENDED:

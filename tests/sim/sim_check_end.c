@@ -68,6 +68,8 @@ static void s_transaction (sim_t *sim, const sim_tx_t *tx, int64_t *excused)
         if (branch->state == SIM_BRANCH_PREPARED && !branch->foreign)
             sim_violation (sim, "in-doubt-for-ever", "%s is still prepared at %s", gtrid,
                            branch->rm->proc.name);
+        if (branch->rm->service)
+            sim_service_check_end (sim, branch);
         if (branch->state == SIM_BRANCH_ACTIVE)
             sim_violation (sim, "left-open", "%s is still active at %s", gtrid, branch->rm->proc.name);
         if (branch->foreign && branch->state != SIM_BRANCH_PREPARED)

@@ -661,6 +661,26 @@ static void s_on_operator (sim_t *sim, sim_event_t *event)
         s_resolve_branch (sim, sim->agents[i], true);
 }
 
+/* A try that an agent has found, and whose outcome is forgotten, waits for an operator. */
+static void s_on_forgotten_tries (sim_t *sim, sim_event_t *event)
+{
+    (void) event;
+    LIST_EACH (&sim->tx_list, link)
+    {
+        sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
+        LIST_EACH (&tx->branches, node)
+        {
+            sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
+            if (!tx->said_forgotten || !branch->rm->service || branch->state != SIM_BRANCH_PREPARED ||
+                branch->foreign)
+                continue;
+            tx->operated = branch->operated = true;
+            sim_agent_resolve (sim, sim->agents[branch->rm->agent], branch,
+                               tx->logged == SIM_OUTCOME_COMMIT && sim_check_is_listed (tx, branch->token));
+        }
+    }
+}
+
 void sim_faults_heal (sim_t *sim)
 {
     sim_trace (sim, "world", "is healed");
@@ -678,4 +698,6 @@ void sim_faults_heal (sim_t *sim)
      * knew. */
     if (sim->rm_history_lost || sim->journal_gone)
         sim_after (sim, 100 * SIM_S, NULL, 0, s_on_operator);
+    if (sim_services)
+        sim_after (sim, 150 * SIM_S, NULL, 0, s_on_forgotten_tries);
 }

@@ -47,7 +47,7 @@ static bool s_choose_mutant (const char *name)
 static int s_usage (void)
 {
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
-           "[--group-gone] [--goes-back] [--hostile] [--mutant "
+           "[--group-gone] [--goes-back] [--hostile] [--services] [--mutant "
            "NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
@@ -125,6 +125,9 @@ static unsigned s_summary (const sim_stats_t *stats)
         "transactions: %" PRIu64 " committed (%" PRIu64 " in one phase), %" PRIu64 " rolled back, %" PRIu64
         " read only or empty, %" PRIu64 " heuristic; %" PRIu64 " answers \"unknown\"\n",
         stats->commits, stats->one_phase, stats->aborts, stats->read_only, stats->heuristic, stats->unknown);
+    if (sim_services)
+        printf ("%" PRIu64 " tries, %" PRIu64 " refused after their deadline; %" PRIu64 " calls repeated\n",
+                stats->tries, stats->expired_tries, stats->repeated_calls);
     printf ("faults:\n");
     for (int i = 0; i < SIM_FAULTS; i++) {
         printf ("  %10" PRIu64 "  %s\n", stats->faults[i], sim_fault_text ((sim_fault_t) i));
@@ -190,6 +193,7 @@ int main (int argc, char **argv)
         OPT_BACK,
         OPT_ALONE,
         OPT_HOSTILE,
+        OPT_SERVICES,
         OPT_SCHEDULE
     };
     static const struct option names[] = {{"seeds", required_argument, NULL, OPT_SEEDS},
@@ -204,6 +208,7 @@ int main (int argc, char **argv)
                                           {"group-gone", no_argument, NULL, OPT_GONE},
                                           {"goes-back", no_argument, NULL, OPT_BACK},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
+                                          {"services", no_argument, NULL, OPT_SERVICES},
                                           {"members-alone", no_argument, NULL, OPT_ALONE},
                                           {"schedule", required_argument, NULL, OPT_SCHEDULE},
                                           {NULL, 0, NULL, 0}};
@@ -244,6 +249,9 @@ int main (int argc, char **argv)
             break;
         case OPT_HOSTILE:
             sim_hostile = true;
+            break;
+        case OPT_SERVICES:
+            sim_services = true;
             break;
         case OPT_SCHEDULE:
             options.schedule = optarg;

@@ -131,7 +131,7 @@ static void s_on_late (sim_t *sim, sim_event_t *event)
     sim_request_t *request = event->data;
     sim_rm_t *self = sim->rms[event->a];
     sim_branch_t *branch = sim_rm_branch (sim, self, &request->work);
-    if (request->agent_life <= self->fenced_life)
+    if (request->agent_life <= self->fenced_life && !self->service)
         return;
     bool fenced =
         branch && branch->fenced_at >= request->lost_at && branch->fenced_life == request->agent_life;
@@ -246,7 +246,7 @@ void sim_rm_start (sim_t *sim, sim_rm_t *self)
         self->began = self->position;
     self->wrote_at = sim->now;
     sim_rm_forget_numbers (sim, self, self->forced);
-    if (self->last || sim->healed)
+    if (self->last || self->service || sim->healed)
         return;
     if (sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] && sim_percent (sim, 40))
         sim_rm_promote (sim, self);
@@ -258,7 +258,7 @@ void sim_rm_start (sim_t *sim, sim_rm_t *self)
 
 void sim_rm_fail_over (sim_t *sim, sim_rm_t *self)
 {
-    if (self->last)
+    if (self->last || self->service)
         return;
     sim_rm_crash (sim, self);
     sim_proc_begin (sim, &self->proc);

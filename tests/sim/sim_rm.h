@@ -29,6 +29,7 @@ struct sim_rm {
     sim_proc_t proc;
     sim_rm_kind_t kind;
     bool last;                         /* pgsql-like, but it cannot prepare: a last resource */
+    bool service;                      /* its branches are calls: sim_service.c */
     uint32_t agent;                    /* index of the agent that serves it */
     uint32_t place;                    /* its index in that agent's configuration */
     uint64_t numbers;                  /* of branches */
@@ -60,9 +61,10 @@ typedef struct sim_request {
     sim_agent_t *agent;
     const sim_proc_t *owner; /* an application's own connection, instead of an agent's; NULL: none */
     uint64_t agent_life, incarnation;
-    uint64_t session; /* of the pinned connection; 0: any */
-    bool unseen;      /* owner: the agent that knows the branch names another copy of the data */
-    bool done;        /* it ran */
+    uint64_t session;  /* of the pinned connection; 0: any */
+    bool unseen;       /* owner: the agent that knows the branch names another copy of the data */
+    uint64_t deadline; /* of a try */
+    bool done;         /* it ran */
     bool cancelled;
     bool late;        /* it was reported lost already, */
     uint64_t lost_at; /* then */
@@ -119,6 +121,13 @@ void sim_rm_put_back (sim_t *sim, sim_rm_t *self);
 /* What had ended is prepared again; and what this copy never had. */
 void sim_rm_reappear (sim_t *sim, sim_branch_t *branch);
 void sim_rm_vanish (sim_t *sim, sim_branch_t *branch);
+
+/* --- services, sim_service.c */
+/* An agent sends the request. */
+void sim_service_send (sim_t *sim, sim_rm_t *self, sim_request_t *request);
+/* Runs anything but a search; returns the work_status_t. */
+uint8_t sim_service_run (sim_t *sim, sim_rm_t *self, sim_request_t *request);
+void sim_service_check_end (sim_t *sim, const sim_branch_t *branch);
 
 void sim_rm_crash (sim_t *sim, sim_rm_t *self);
 void sim_rm_start (sim_t *sim, sim_rm_t *self);

@@ -265,13 +265,15 @@ static uint8_t s_scan (sim_t *sim, sim_rm_t *self, sim_request_t *request)
         found_t *found = &request->found[result->n_found++];
         found->gtrid = branch->tx->gtrid;
         found->token = branch->token;
-        if (self->kind == SIM_RM_PGSQL)
+        if (self->kind == SIM_RM_PGSQL && !self->service)
             found->age_ms = (sim->now - branch->prepared_at) / SIM_MS + 1;
-        sim_rm_evidence (self, branch, self->position, found->evidence);
+        if (!self->service)
+            sim_rm_evidence (self, branch, self->position, found->evidence);
     }
     result->found = request->found;
     sim_rm_identity (self, result->identity);
-    s_position (sim, self, request);
+    if (!self->service)
+        s_position (sim, self, request);
     result->reconnected = self->scanned_life != self->proc.life || self->scanned_by != request->agent_life;
     request->server_life = self->proc.life;
     return WORK_OK;
@@ -324,6 +326,8 @@ static uint8_t s_recover (sim_t *sim, sim_rm_t *self, sim_request_t *request)
 
 static uint8_t s_run (sim_t *sim, sim_rm_t *self, sim_request_t *request)
 {
+    if (self->service && request->work.op != WORK_RECOVER && request->work.op != WORK_SCAN)
+        return sim_service_run (sim, self, request);
     switch (request->work.op) {
     case WORK_EXEC:
         return s_exec (sim, self, request);

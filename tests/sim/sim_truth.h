@@ -46,6 +46,7 @@ struct sim_branch {
     bool operated;                   /* an operator decided it */
     bool by_hand;                    /* the agent remembers durably that he committed it */
     bool marked;                     /* at a last resource: it has committed, or (while active) never will */
+    bool cancelled;                  /* a service has answered a cancel */
     bool one_phase;                  /* it was committed in one phase */
     bool ended_by_op;                /* by a request, not by a crash or a lost session */
     bool owned;                      /* enlisted: on an application's own connection */
@@ -110,6 +111,7 @@ struct sim_tx {
     bool one_phase_sent;   /* a BRANCH_COMMIT left a client */
     bool ap_rollback;      /* the AP rolled back */
     bool final_no;         /* an agent's final no is out */
+    bool said_forgotten;   /* the leader has told an agent that it no longer knows the outcome */
     bool given_up;         /* an operator ended branches at the end: no majority of its members was left */
     bool told_committed;   /* to any client */
     bool told_rolled_back; /* to anyone */

@@ -93,7 +93,10 @@ static void s_lose (sim_t *sim, s_job_t *job)
     result->status = result->prepare_status = WORK_LOST;
     if (MUTANT (LOST_IS_ROLLED_BACK) && result->op == WORK_PREPARE)
         result->status = WORK_ROLLED_BACK;
-    result->connection_lost = true;
+    bool ends = result->op == WORK_COMMIT || result->op == WORK_ROLLBACK;
+    if (job->rm->service && ends) /* as its plugin answers */
+        result->status = job->request.work.read_only ? WORK_OK : WORK_RETRY;
+    result->connection_lost = result->status == WORK_LOST || !job->rm->service;
     error_set (&result->error, TXC_ERMFAIL, "the connection was lost");
     sim_branch_t *branch = s_branch (sim, job);
     if (branch && job->request.session && branch->session == job->request.session)
@@ -154,6 +157,8 @@ static void s_cancel (sim_agent_t *agent, const work_t *work)
 /* The connection that the item uses: a new one for a first statement, the branch's own while it has it. */
 static uint64_t s_session (const sim_t *sim, const sim_agent_t *agent, sim_rm_t *rm, const work_t *work)
 {
+    if (rm->service)
+        return 0;
     if (work->op == WORK_EXEC && work->first)
         return ++rm->sessions;
     const sim_branch_t *branch = work->branch ? sim_rm_branch (sim, rm, work) : NULL;
@@ -175,7 +180,7 @@ static void s_launch (sim_t *sim, s_job_t *job)
         s_lose (sim, job);
         return;
     }
-    if (can_be_late && !(work->op == WORK_EXEC && work->first) &&
+    if (can_be_late && (job->rm->service || !(work->op == WORK_EXEC && work->first)) &&
         sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_LATE)) {
         sim_rm_expect_late (sim, job->rm, &job->request);
         s_lose (sim, job);
@@ -215,6 +220,8 @@ void sim_worker_start (sim_t *sim, sim_agent_t *agent, const work_t *work)
     job->request.incarnation = agent->config.incarnation;
     job->request.session = s_session (sim, agent, rm, work);
     list_append (&agent->jobs, &job->link);
+    if (rm->service)
+        sim_service_send (sim, rm, &job->request);
     s_launch (sim, job);
 }
 
@@ -224,7 +231,7 @@ void sim_worker_abandon (sim_t *sim, sim_agent_t *agent)
     {
         s_job_t *job = CONTAINER (link, s_job_t, link);
         const work_t *work = &job->request.work;
-        bool first = work->op == WORK_EXEC && work->first;
+        bool first = work->op == WORK_EXEC && work->first && !job->rm->service;
         if (job->request.agent_life == agent->proc.life && !job->request.done && job->rm->proc.up &&
             work->branch && work->op != WORK_FENCE_AND_LOOK && work->op != WORK_EVIDENCE && !first &&
             sim_percent (sim, 50))

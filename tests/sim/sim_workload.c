@@ -56,15 +56,18 @@ static void s_plan (sim_t *sim, sim_slot_t *slot)
     for (uint32_t i = 0; i < n; i++) {
         uint32_t rm = (first + i) % sim->n_rms;
         bool writes = i < writers && !reads_only;
+        int32_t share = i + 1 < writers ? -amount : amount * (int32_t) (writers - 1);
+        if (sim->rms[rm]->service) { /* one call, which always reserves something */
+            s_add (sim, slot, rm, true, writes ? share : 0);
+            continue;
+        }
         if (sim_percent (sim, 30))
             s_add (sim, slot, rm, false, 0);
         if (writers == 1 && writes) {
             s_add (sim, slot, rm, true, -amount);
             s_add (sim, slot, rm, true, amount);
-        } else {
-            int32_t share = i + 1 < writers ? -amount : amount * (int32_t) (writers - 1);
+        } else
             s_add (sim, slot, rm, writes, writes ? share : 0);
-        }
     }
 }
 
@@ -111,7 +114,8 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     uint8_t mode = s_mode (sim);
     enlists = enlists && mode != MODE_3PC; /* refused there */
     for (uint32_t i = 0; i < sim->n_rms; i++)
-        slot->own[i].wanted = enlists && sim_percent (sim, 70) && !sim->rms[i]->last; /* likewise */
+        slot->own[i].wanted =
+            enlists && sim_percent (sim, 70) && !sim->rms[i]->last && !sim->rms[i]->service; /* likewise */
     slot->async = slot->async && !enlists;
     slot->shared =
         !slot->async && !enlists && sim->n_clients > 1 && slot->n_statements > 1 && sim_percent (sim, 15);
@@ -233,6 +237,7 @@ static void s_exec (sim_t *sim, sim_client_t *self, uint32_t index)
     }
     blob_t *body = blob_new (&slot->plan[i].statement, sizeof slot->plan[i].statement);
     bool last = slot->last_hint && !slot->shared && !slot->guest_of && s_is_last_of_branch (slot, i);
+    last = last || sim->rms[slot->plan[i].rm]->service;
     session_event_t event = {
         .op = OP_EXEC, .tx = slot->tx, .rm = rm, .body = body, .flags = last ? FLAG_LAST : 0};
     slot->waiting++;

@@ -150,6 +150,10 @@ class Transaction:
         """Runs a statement in the branch at a resource manager."""
         return await self._do(self._transaction.execute, rm, sql, params, last=last)
 
+    async def call(self, rm: str, name: str, body: Any = None) -> Any:
+        """Calls a service, and returns its result."""
+        return await self._do(self._transaction.call, rm, name, body)
+
     async def start(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> None:
         """Starts a statement, without its result: those at several resource managers run at the same time.  See wait."""
         await self._do(self._transaction.start, rm, sql, params, last=last)

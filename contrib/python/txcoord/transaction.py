@@ -208,6 +208,13 @@ class Transaction:
                        byref(result))
         return read_result(result)
 
+    def call(self, rm: str, name: str, body: Any = None) -> Any:
+        """Calls a service (doc/services.md), and returns its result.  body: what json.dumps takes; send money as a str.
+
+        A transaction can call each service once.  The call is confirmed if the transaction commits, and cancelled otherwise.
+        """
+        return self.execute(rm, name, [json.dumps(body)], last=True).scalar()
+
     @uninterrupted
     def start(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> None:
         """Starts a statement, without its result: those at several resource managers run at the same time.  See wait."""

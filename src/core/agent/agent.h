@@ -21,6 +21,7 @@ typedef struct agent_rm {
     bool detaches;      /* a prepared branch belongs to no connection (PostgreSQL): it is unpinned at once */
     bool forgets;       /* the RM keeps heuristic ends, and lists them, until it is told to forget */
     bool last_resource; /* it cannot prepare: its commit, with a marker, is its vote */
+    bool service;       /* its branches are calls: try, confirm, cancel */
     bool tells_waits;   /* it can tell which branches wait for locks of which others */
     uint32_t waits_ms;  /* ... but nothing new for so long after it was asked */
     uint32_t max_branches; /* [100] */

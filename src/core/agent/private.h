@@ -6,9 +6,8 @@
  *   exec.c       statements
  *   one_phase.c  the application ends a branch itself
  *   vote.c       prepare and votes, as far as all commit protocols do it alike
- *   two_phase.c, three_phase.c, paxos_commit.c, last.c    what each does in its own way (agent_protocol_t)
- *   phase2.c     outcomes, and what comes of them at the RM
- *   inquiry.c    branches in doubt
+ *   two_phase.c, three_phase.c, paxos_commit.c, last.c, service.c    what each does in its own way
+ * (agent_protocol_t) phase2.c     outcomes, and what comes of them at the RM inquiry.c    branches in doubt
  *   owner.c      enlisted branches: asking the application that has the connection
  *   member.c, answer.c, terminate.c    members of three-phase commits: their state, their answers to a
  *                terminator, an agent as the terminator of one
@@ -373,6 +372,7 @@ typedef struct agent_protocol {
     bool early_votes;    /* PREPARE may travel with the last statement */
     bool journals_votes; /* a branch has voted when the journal says so */
     bool commits;        /* the last resource: what it prepares is committed */
+    bool sessionless; /* a service: a lost connection undoes nothing, and only a rollback stops a late try */
     /* Why no branch can begin with this statement; NULL: one can.  May be missing. */
     const char *(*refuses) (const msg_t *first);
     /* A token for a new branch. */
@@ -392,7 +392,8 @@ typedef struct agent_protocol {
     int (*from_other) (agent_t *self, const msg_t *message);
 } agent_protocol_t;
 
-extern const agent_protocol_t agent_two_phase, agent_three_phase, agent_paxos_commit, agent_last;
+extern const agent_protocol_t agent_two_phase, agent_three_phase, agent_paxos_commit, agent_last,
+    agent_service;
 
 static inline const agent_protocol_t *agent_protocol_in (commit_mode_t mode)
 {
@@ -403,7 +404,10 @@ static inline const agent_protocol_t *agent_protocol_in (commit_mode_t mode)
 
 static inline const agent_protocol_t *agent_protocol (const agent_t *self, const gtrid_t *gtrid, uint8_t rm)
 {
-    return self->config.rms[rm].last_resource ? &agent_last : agent_protocol_in (gtrid->mode);
+    const agent_rm_t *config = &self->config.rms[rm];
+    return config->last_resource ? &agent_last
+           : config->service     ? &agent_service
+                                 : agent_protocol_in (gtrid->mode);
 }
 
 static inline const agent_protocol_t *agent_protocol_of (const agent_t *self, const branch_t *branch)

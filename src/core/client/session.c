@@ -590,6 +590,15 @@ bool session_rollback_only (const session_t *self, uint64_t handle)
            (tx->rollback_only || tx->state == CLIENT_TX_ROLLED_BACK || tx->state == CLIENT_TX_ROLLING_BACK);
 }
 
+int session_progress (const session_t *self, uint64_t handle, const char *rm)
+{
+    client_tx_t *tx = client_tx_by_handle (self, handle);
+    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
+    if (!branch || (tx->code != TXC_OK && (tx->code != TXC_PENDING || tx->decision != TXC_OK)))
+        return TXC_UNKNOWN;
+    return branch->done || (tx->code == TXC_OK && !tx->decision_logged) ? TXC_OK : TXC_PENDING;
+}
+
 int session_outcome (const session_t *self, uint64_t handle)
 {
     const client_tx_t *tx = client_tx_by_handle (self, handle);

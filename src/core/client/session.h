@@ -132,6 +132,10 @@ bool session_rollback_only (const session_t *self, uint64_t tx);
 /* Returns the final outcome, or TXC_PENDING if the transaction has not ended. */
 int session_outcome (const session_t *self, uint64_t tx);
 
+/* TXC_OK: the branch at rm is known to be committed.  TXC_PENDING: the commit is decided, and the branch may
+ * not have ended yet.  TXC_UNKNOWN: no commit is known to be decided. */
+int session_progress (const session_t *self, uint64_t tx, const char *rm);
+
 typedef struct session_status {
     uint64_t session, cluster, low;
     bool open, closed;

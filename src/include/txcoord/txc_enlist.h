@@ -84,8 +84,11 @@ typedef enum txc_driver_called {
     TXC_CALLED_OUTSIDE = 5, /* not begun: work outside of global transactions has not ended */
     /* certainly not done by this call; the agent checks how the branch ends, or has ended */
     TXC_CALLED_REFUSED = 6,
-    TXC_CALLED_MIXED = 7, /* the resource manager itself has committed one part and rolled back another */
-    TXC_CALLED_HAZARD = 8 /* the same may have happened; the resource manager does not know */
+    TXC_CALLED_MIXED = 7,  /* the resource manager itself has committed one part and rolled back another */
+    TXC_CALLED_HAZARD = 8, /* the same may have happened; the resource manager does not know */
+    /* PREPARE, ROLLBACK_OPEN: another process does this.  The agent looks whether the branch is prepared,
+       votes, and ends it. */
+    TXC_CALLED_ELSEWHERE = 9
 } txc_driver_called_t;
 
 typedef struct txc_branch_name {

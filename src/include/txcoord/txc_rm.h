@@ -27,7 +27,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 5
+#define TXC_RM_ABI 6
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -80,6 +80,8 @@ typedef struct txc_rm_xid {
 /* Evidence is a printable text, with which the plugin can later find out how a branch has ended, and end its
  * session. */
 #define TXC_RM_EVIDENCE_SIZE 96
+/* The evidence of an enlisted branch whose session the library does not know (TXC_DIALECT_CALLS). */
+#define TXC_RM_NO_SESSION "calls"
 
 typedef struct txc_rm_param {
     const char *value; /* size bytes, followed by a NUL byte; NULL: SQL's NULL */
@@ -139,6 +141,9 @@ typedef struct txc_rm_switch {
      * use the connection for other branches at once */
     uint32_t detaches;
     uint32_t forgets; /* not 0: a branch that ended heuristically is listed until `forget` is called */
+    /* not 0: a branch is one statement, which prepares it.  If its answer is lost, the agent calls rollback,
+     * which must also stop a statement that arrives later. */
+    uint32_t is_service;
     const char *const
         *keys; /* the configuration keys that the agent accepts for this plugin; the last one is NULL */
 

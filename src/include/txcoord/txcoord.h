@@ -39,7 +39,7 @@ extern "C" {
 #endif
 
 #define TXC_VERSION_MAJOR 0
-#define TXC_VERSION_MINOR 1
+#define TXC_VERSION_MINOR 2
 
 typedef struct txc_client txc_client_t; /* a session with the coordinator */
 typedef struct txc_tx txc_tx_t;         /* a transaction */
@@ -203,6 +203,12 @@ int txc_tx_commit (txc_tx_t *tx);
 /* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.
  * 0: the same time as txc_tx_commit.  Returns the same, and TXC_EPROTO after txc_tx_commit_async. */
 int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms);
+
+/* Says how far the commit has come at one resource manager, for example after txc_tx_commit_within has
+ * returned TXC_UNKNOWN.  TXC_OK: the branch is committed.  TXC_PENDING: the commit is decided, and the branch
+ * may not have ended yet.  TXC_UNKNOWN: no commit is known to be decided, or there is no such branch.  Does
+ * not wait. */
+int txc_tx_progress (txc_tx_t *tx, const char *rm);
 
 /* Rolls the transaction back.  Returns TXC_OK: it will never be committed; if it could not have been
  * committed anyway, txc_tx_error gives the reason.  TXC_MIXED, TXC_HAZARD: a part of it is committed, or may

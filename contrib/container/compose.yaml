@@ -1,0 +1,126 @@
+# The demonstration in containers: PostgreSQL, MariaDB, three replicas, an agent for each database, and the console at
+# http://127.0.0.1:7480/. In this folder:
+#
+#     docker compose run --rm init     # once: creates the logs
+#     docker compose up -d
+#     docker compose run --rm shell txctl status
+#     docker compose run --rm shell    # txsql
+#
+# The daemons reach each other through Unix sockets on shared volumes, so they need no keys. On several machines, use
+# TCP and keys: doc/security.md.
+name: txcoord
+
+x-txcoord: &txcoord
+  image: txcoord
+  build:
+    context: ../..
+    dockerfile: contrib/container/Containerfile
+  cap_drop: [ALL]
+  read_only: true
+  security_opt: ["no-new-privileges:true"]
+
+x-environment: &environment
+  TXCOORD: ipc:///run/txcoord/1,ipc:///run/txcoord/2,ipc:///run/txcoord/3
+
+x-password: &password ${BANK_PASSWORD:-demonstration}
+
+services:
+  postgres:
+    image: postgres:15
+    environment:
+      POSTGRES_DB: bank
+      POSTGRES_PASSWORD: *password
+      BANK_PASSWORD: *password
+    command: [postgres, -c, max_prepared_transactions=100]
+    volumes:
+      - postgres:/var/lib/postgresql/data
+      - ../../sql:/sql:ro
+      - ./postgres.sh:/docker-entrypoint-initdb.d/bank.sh:ro
+
+  mariadb:
+    image: mariadb:10.11
+    environment:
+      MARIADB_ROOT_PASSWORD: *password
+      BANK_PASSWORD: *password
+    hostname: mariadb
+    volumes:
+      - mariadb:/var/lib/mysql
+      - ../../sql:/sql:ro
+      - ./mariadb.sh:/docker-entrypoint-initdb.d/bank.sh:ro
+
+  # A replica never creates its log by itself: an empty folder can also be a volume that was lost.
+  init:
+    <<: *txcoord
+    profiles: [tools]
+    command: [sh, -ec, 'for n in 1 2 3; do txcoord --config /config/replica$$n.cfg --init; done']
+    volumes: &replica-volumes
+      - ./config:/config:ro
+      - logs:/var/lib/txcoord
+      - replicas:/run/txcoord
+
+  replica1:
+    <<: *txcoord
+    command: [txcoord, --config, /config/replica1.cfg]
+    restart: on-failure
+    volumes: *replica-volumes
+
+  replica2:
+    <<: *txcoord
+    command: [txcoord, --config, /config/replica2.cfg]
+    restart: on-failure
+    volumes: *replica-volumes
+
+  replica3:
+    <<: *txcoord
+    command: [txcoord, --config, /config/replica3.cfg]
+    restart: on-failure
+    volumes: *replica-volumes
+
+  agent-pg:
+    <<: *txcoord
+    user: txagent
+    command: [txagent, --config, /config/agent-pg.cfg]
+    restart: on-failure
+    environment:
+      PGPASSWORD: *password
+    volumes: &agent-volumes
+      - ./config:/config:ro
+      - journals:/var/lib/txagent
+      - replicas:/run/txcoord
+      - agents:/run/txagent
+
+  agent-my:
+    <<: *txcoord
+    user: txagent
+    command: [txagent, --config, /config/agent-my.cfg]
+    restart: on-failure
+    environment:
+      MYSQL_PWD: *password
+    volumes: *agent-volumes
+
+  gate:
+    <<: *txcoord
+    user: txagent
+    command: [txgate, --listen, "0.0.0.0:7480", --remote-console]
+    restart: on-failure
+    environment: *environment
+    ports: ["127.0.0.1:7480:7480"]
+    volumes: &sockets
+      - replicas:/run/txcoord
+      - agents:/run/txagent
+
+  shell:
+    <<: *txcoord
+    profiles: [tools]
+    user: txagent
+    command: [txsql]
+    environment: *environment
+    volumes: *sockets
+
+volumes:
+  postgres:
+  mariadb:
+  logs:
+  journals:
+  replicas:
+  agents:

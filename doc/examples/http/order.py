@@ -1,0 +1,91 @@
+#!/usr/bin/env python3
+"""Books an order in PostgreSQL, takes the item from MariaDB and charges a card, in one transaction over HTTP.
+
+usage: TXGATE=http://127.0.0.1:7480 TXGATE_KEY=... order.py ORDER ITEM CARD AMOUNT
+
+It needs only Python's own library.  shop.sql has the tables, and payment_service.py is the resource manager "payment".
+"""
+import http.client
+import json
+import os
+import random
+import sys
+import time
+import urllib.error
+import urllib.request
+
+
+class Problem(Exception):
+    """An error of txgate; its attributes are those of the JSON."""
+
+    def __init__(self, problem):
+        super().__init__(problem["detail"])
+        self.retry, self.sqlstate = problem["retry"], problem.get("sqlstate")
+
+
+class Gate:
+    def __init__(self, url, key):
+        self.url, self.key = url, key
+
+    def send(self, method, url, body):
+        headers = {"Authorization": f"Bearer {self.key}", "Content-Type": "application/json"}
+        try:
+            with urllib.request.urlopen(urllib.request.Request(url, json.dumps(body).encode(), headers, method=method),
+                                        timeout=70) as answer:
+                return json.loads(answer.read() or "null")
+        except urllib.error.HTTPError as error:
+            if error.headers.get_content_type() != "application/problem+json":
+                raise  # a proxy's page says nothing about the transaction
+            raise Problem(json.load(error)) from None
+
+    def request(self, method, url, body):
+        """Sends a request until it is answered, for two minutes at most."""
+        end, pause = time.monotonic() + 120, 0.01
+        while True:
+            try:
+                return self.send(method, url, body)
+            except (Problem, OSError, http.client.HTTPException) as error:
+                if getattr(error, "retry", "request") != "request" or time.monotonic() > end:
+                    raise
+            time.sleep(random.uniform(0, pause))
+            pause = min(2 * pause, 1)
+
+    def run(self, statements, tries=10):
+        """Runs the statements in one transaction and commits it.  Returns their results."""
+        for attempt in range(1, tries + 1):
+            url = self.request("POST", f"{self.url}/v1/transactions", {"timeout": 30})["url"]
+            try:
+                results = [self.request("PUT", f"{url}/statements/{n}", one) for n, one in enumerate(statements, 1)]
+                self.request("POST", f"{url}/commit", {})
+                return results
+            except Problem as problem:
+                if problem.retry != "transaction" or attempt == tries:
+                    raise
+            time.sleep(random.uniform(0, 0.01 * 2**attempt))
+
+
+def book(gate, number, item, card, amount):
+    """False: this order was booked before."""
+    try:
+        gate.run([
+            {"rm": "bank_pg", "sql": "INSERT INTO orders VALUES ($1, $2, $3)", "params": [number, item, {"decimal": amount}]},
+            {"rm": "bank_my", "sql": "UPDATE stock SET n = n - 1 WHERE item = ?", "params": [item]},
+            {"rm": "payment", "call": "charge", "body": {"card": card, "amount": amount}}])
+    except Problem as problem:
+        if problem.sqlstate == "23505":  # unique_violation
+            return False
+        raise
+    return True
+
+
+def main(number, item, card, amount):
+    try:
+        is_new = book(Gate(os.environ["TXGATE"], os.environ["TXGATE_KEY"]), number, int(item), int(card), amount)
+    except Problem as problem:
+        return f"order {number}: {problem}"
+    print(f"order {number}", "is booked" if is_new else "was booked before")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 5 else __doc__)

@@ -1,0 +1,384 @@
+/*
+ * switch.c - a service behind the plugin interface: a statement is a try, commit
+ * is confirm, and rollback is cancel.
+ *
+ * Only an answer that names the branch and its state counts.  A status alone
+ * may be that of a proxy.
+ */
+#include "config.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/id.h"
+#include "base/mem.h"
+#include "http/http.h"
+
+enum {
+    XA_HEURRB = 6,
+    XA_HEURCOM = 7,
+    URL_MAX = 512,
+    CALL_MAX = 64,
+    PATH_SIZE = 256,
+    CLOCK_SKEW_S = 60 /* by which the service's clock may be ahead of the agent's */
+};
+
+static const char *const s_keys[] = {"url",      "timeout_ms", "token_file", "ssl_ca",
+                                     "ssl_cert", "ssl_key",    NULL};
+
+/* --- the resource manager ------------------------------------------------------------- */
+
+static void s_close (txc_rm_t **rm_p)
+{
+    txc_rm_t *rm = *rm_p;
+    *rm_p = NULL;
+    free (rm->url);
+    free (rm->token_file);
+    free (rm->ssl_ca);
+    free (rm->ssl_cert);
+    free (rm->ssl_key);
+    free (rm);
+}
+
+static void s_init (void)
+{
+    curl_global_init (CURL_GLOBAL_DEFAULT);
+}
+
+static char *s_copy (const char *text)
+{
+    return text ? mem_strdup (text) : NULL;
+}
+
+static bool s_is_url (const char *url)
+{
+    return url && (strncmp (url, "http://", 7) == 0 || strncmp (url, "https://", 8) == 0) &&
+           strlen (url) <= URL_MAX && !strpbrk (url, "?#@ ");
+}
+
+static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm_p,
+                               txc_rm_error_t *error)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    const char *url = config (arg, "url"), *timeout = config (arg, "timeout_ms");
+    char *end;
+    long timeout_ms = strtol (timeout ? timeout : "10000", &end, 10);
+    (void) name;
+    if (!s_is_url (url))
+        return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                          "url must be http://HOST/PATH or https://HOST/PATH, without a user or a query");
+    if (*end || timeout_ms < 100 || timeout_ms > 600000)
+        return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "timeout_ms must be 100 to 600000");
+    pthread_once (&once, s_init);
+    txc_rm_t *rm = *rm_p = mem_alloc (sizeof *rm);
+    *rm = (txc_rm_t){.url = mem_strdup (url),
+                     .token_file = s_copy (config (arg, "token_file")),
+                     .ssl_ca = s_copy (config (arg, "ssl_ca")),
+                     .ssl_cert = s_copy (config (arg, "ssl_cert")),
+                     .ssl_key = s_copy (config (arg, "ssl_key")),
+                     .timeout_ms = timeout_ms};
+    if (url[strlen (url) - 1] == '/')
+        rm->url[strlen (url) - 1] = '\0';
+    return TXC_RM_OK;
+}
+
+static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_conn_t **conn_p, txc_rm_error_t *error)
+{
+    CURL *curl = curl_easy_init();
+    if (!curl)
+        return http_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "libcurl cannot be initialized");
+    *conn_p = mem_alloc (sizeof **conn_p);
+    **conn_p = (txc_rm_conn_t){.rm = rm, .curl = curl};
+    return TXC_RM_OK;
+}
+
+static void s_disconnect (txc_rm_conn_t **conn_p)
+{
+    curl_easy_cleanup ((*conn_p)->curl);
+    free (*conn_p);
+    *conn_p = NULL;
+}
+
+/* --- the state of a branch --------------------------------------------------------------- */
+
+typedef enum state { NO_ANSWER, TRIED, CONFIRMED, CANCELLED, UNKNOWN } state_t;
+
+static const char *s_text (const json_t *object, const char *key)
+{
+    const char *text = json_string_value (json_object_get (object, key));
+    return text ? text : "";
+}
+
+static state_t s_state (const http_answer_t *answer, const char *branch)
+{
+    static const char *const names[] = {
+        [TRIED] = "tried", [CONFIRMED] = "confirmed", [CANCELLED] = "cancelled", [UNKNOWN] = "unknown"};
+    for (state_t state = TRIED; state <= UNKNOWN; state++)
+        if (strcmp (s_text (answer->body, "branch"), branch) == 0 &&
+            strcmp (s_text (answer->body, "state"), names[state]) == 0)
+            return state;
+    return NO_ANSWER;
+}
+
+/* verb: "confirm" or "cancel"; NULL: only asks. */
+static state_t s_ask (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *verb, txc_rm_error_t *error)
+{
+    char branch[sizeof conn->branch], path[PATH_SIZE];
+    snprintf (branch, sizeof branch, "%s:%s", xid->gtrid, xid->bqual);
+    snprintf (path, sizeof path, "/branches/%s%s%s", branch, verb ? "/" : "", verb ? verb : "");
+    http_answer_t answer =
+        http_request (conn, verb ? "POST" : "GET", path, verb ? json_object() : NULL, error);
+    state_t state = s_state (&answer, branch);
+    json_decref (answer.body);
+    return state;
+}
+
+/* --- try -------------------------------------------------------------------------------------- */
+
+static txc_rm_status_t s_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
+                                const txc_rm_branch_options_t *options, txc_rm_error_t *error)
+{
+    (void) options, (void) error;
+    snprintf (conn->branch, sizeof conn->branch, "%s:%s", xid->gtrid, xid->bqual);
+    return TXC_RM_OK;
+}
+
+/* The statement is the name of the call, and its parameter the body.  NULL with error set. */
+static json_t *s_try (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc_rm_error_t *error)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.";
+    const txc_rm_param_t *param = statement->n_params == 1 ? statement->params : NULL;
+    if (statement->size == 0 || statement->size > CALL_MAX ||
+        strspn (statement->sql, allowed) != statement->size) {
+        http_fail (error, TXC_RM_ERROR, TXC_EINVAL,
+                   "a service takes the name of a call, not SQL: 1 to %d characters of A-Z a-z 0-9 _ - .",
+                   CALL_MAX);
+        return NULL;
+    }
+    json_t *body =
+        param && param->value ? json_loadb (param->value, param->size, JSON_DECODE_ANY, NULL) : NULL;
+    if (!body) {
+        http_fail (error, TXC_RM_ERROR, TXC_EINVAL, "a call takes one parameter: its body, in JSON");
+        return NULL;
+    }
+    json_int_t deadline = time (NULL) + conn->rm->timeout_ms / 1000 + CLOCK_SKEW_S;
+    return json_pack ("{ss sI so}", "call", statement->sql, "deadline", deadline, "body", body);
+}
+
+/* One row with one column.  False: it is too large. */
+static bool s_give_result (const json_t *result, const txc_rm_sink_t *sink)
+{
+    char *text =
+        json_dumps (result ? result : json_null(), JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION (15));
+    size_t size = strlen (text);
+    bool fits = sink->columns (sink->arg, 1, (const char *[]){"result"}, (const char *[]){"json"}) == 0 &&
+                sink->row (sink->arg, 1, (const char *[]){text}, &size) == 0;
+    if (fits)
+        sink->done (sink->arg, -1, "");
+    free (text);
+    return fits;
+}
+
+/* Another try may succeed after 408 (the deadline had passed), 429 and 503. */
+static txc_rm_status_t s_refused (const http_answer_t *answer, txc_rm_error_t *error)
+{
+    bool temporary = answer->status == 408 || answer->status == 429 || answer->status == 503;
+    http_fail (error, TXC_RM_ERROR, temporary ? TXC_ERMFAIL : TXC_ERM, "the service refused the call: %.200s",
+               s_text (answer->body, "reason"));
+    error->native = (int) answer->status;
+    return TXC_RM_ERROR;
+}
+
+/* After LOST the agent cancels the try. */
+static txc_rm_status_t s_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
+                                  const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
+                                  txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+{
+    char path[PATH_SIZE];
+    json_t *request = s_try (conn, statement, error);
+    (void) evidence;
+    if (!request)
+        return TXC_RM_ERROR;
+    snprintf (path, sizeof path, "/branches/%s", conn->branch);
+    http_answer_t answer = http_request (conn, "PUT", path, request, error);
+    state_t state = s_state (&answer, conn->branch);
+    txc_rm_status_t status = TXC_RM_LOST;
+    if (state == CANCELLED)
+        status = s_refused (&answer, error);
+    else if (state == TRIED && s_give_result (json_object_get (answer.body, "result"), sink))
+        status = *prepare_status = TXC_RM_OK;
+    else if (state == TRIED)
+        http_fail (error, TXC_RM_LOST, TXC_ELIMIT, "the result is larger than the agent's result_size");
+    json_decref (answer.body);
+    return status;
+}
+
+/* --- confirm and cancel: both can be repeated, so no answer means "try again" ------------------ */
+
+static txc_rm_status_t s_heuristic (int kind, const char *text, txc_rm_error_t *error)
+{
+    http_fail (error, TXC_RM_HEURISTIC, TXC_ERM, "%s", text);
+    error->native = kind;
+    return TXC_RM_HEURISTIC;
+}
+
+static txc_rm_status_t s_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
+                                 txc_rm_error_t *error)
+{
+    (void) evidence;
+    switch (s_ask (conn, xid, "confirm", error)) {
+    case CONFIRMED:
+        return TXC_RM_OK;
+    case CANCELLED:
+        return s_heuristic (XA_HEURRB, "the service had cancelled the try by itself", error);
+    case UNKNOWN:
+        return http_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the service does not know the try");
+    default:
+        return TXC_RM_RETRY;
+    }
+}
+
+/* "Unknown" is no end: a try may still be on its way. */
+static txc_rm_status_t s_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
+                                   txc_rm_error_t *error)
+{
+    (void) evidence;
+    switch (s_ask (conn, xid, "cancel", error)) {
+    case CANCELLED:
+        return TXC_RM_OK;
+    case CONFIRMED:
+        return s_heuristic (XA_HEURCOM, "the service had confirmed the try by itself", error);
+    default:
+        return TXC_RM_RETRY;
+    }
+}
+
+static txc_rm_status_t s_evidence (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
+                                   txc_rm_error_t *error)
+{
+    static const txc_rm_status_t meanings[] = {[NO_ANSWER] = TXC_RM_LOST,
+                                               [TRIED] = TXC_RM_RETRY,
+                                               [CONFIRMED] = TXC_RM_OK,
+                                               [CANCELLED] = TXC_RM_ROLLED_BACK,
+                                               [UNKNOWN] = TXC_RM_UNKNOWN};
+    (void) evidence;
+    return meanings[s_ask (conn, xid, NULL, error)];
+}
+
+static txc_rm_status_t s_recover (txc_rm_conn_t *conn, void (*found) (void *, const txc_rm_found_t *),
+                                  void *arg, txc_rm_error_t *error)
+{
+    http_answer_t answer = http_request (conn, "GET", "/branches", NULL, error);
+    json_t *list = json_object_get (answer.body, "tried");
+    bool valid = answer.status == 200 && json_is_array (list);
+    for (size_t i = 0; valid && i < json_array_size (list); i++) {
+        txc_rm_found_t branch = {.format_id = FORMAT_ID};
+        const char *name = json_string_value (json_array_get (list, i));
+        valid = name != NULL;
+        if (name && sscanf (name, "%64[^:]:%64s", branch.gtrid, branch.bqual) == 2)
+            found (arg, &branch);
+    }
+    json_decref (answer.body);
+    return valid ? TXC_RM_OK : TXC_RM_RETRY;
+}
+
+/* --- a service has no sessions, and no branches that are open but not prepared ------------------ */
+
+static txc_rm_status_t s_nothing_to_do (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    (void) conn, (void) error;
+    return TXC_RM_OK;
+}
+
+static txc_rm_status_t s_nothing_to_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+{
+    (void) xid;
+    return s_nothing_to_do (conn, error);
+}
+
+static txc_rm_status_t s_nothing_to_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
+                                            txc_rm_error_t *error)
+{
+    (void) conn, (void) xid;
+    return http_fail (error, TXC_RM_ROLLED_BACK, TXC_EPROTO, "the branch has made no call");
+}
+
+static txc_rm_status_t s_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
+                                  char evidence[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error)
+{
+    (void) evidence;
+    return s_nothing_to_commit (conn, xid, error);
+}
+
+static txc_rm_status_t s_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
+                                txc_rm_error_t *error)
+{
+    (void) dead, (void) evidence;
+    return s_nothing_to_do (conn, error);
+}
+
+static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance,
+                                void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error)
+{
+    (void) instance, (void) warn, (void) arg;
+    return s_nothing_to_do (conn, error); /* the search for tries follows */
+}
+
+/* By the name that the service gives itself: it can move to another URL. */
+static txc_rm_status_t s_identity (txc_rm_conn_t *conn, char identity[TXC_RM_EVIDENCE_SIZE],
+                                   txc_rm_error_t *error)
+{
+    http_answer_t answer = http_request (conn, "GET", "/branches", NULL, error);
+    const char *name = s_text (answer.body, "service");
+    bool valid = answer.status == 200 && name[0];
+    snprintf (identity, TXC_RM_EVIDENCE_SIZE, "http:%016" PRIx64, digest64 (0, name, strlen (name)));
+    json_decref (answer.body);
+    return valid ? TXC_RM_OK : TXC_RM_RETRY;
+}
+
+static void s_cancel (txc_rm_conn_t *conn)
+{
+    (void) conn; /* a request ends within its time-out */
+}
+
+static int s_is_alive (const txc_rm_conn_t *conn)
+{
+    (void) conn;
+    return 1;
+}
+
+__attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)
+{
+    static const txc_rm_switch_t functions = {.abi = TXC_RM_ABI,
+                                              .name = "http",
+                                              .detaches = 1,
+                                              .is_service = 1,
+                                              .keys = s_keys,
+                                              .open = s_open,
+                                              .close = s_close,
+                                              .connect = s_connect,
+                                              .disconnect = s_disconnect,
+                                              .ping = s_nothing_to_do,
+                                              .cancel = s_cancel,
+                                              .check = s_check,
+                                              .identity = s_identity,
+                                              .start = s_start,
+                                              .execute = s_execute,
+                                              .prepare = s_prepare,
+                                              .commit_one_phase = s_nothing_to_commit,
+                                              .commit_read_only = s_nothing_to_end,
+                                              .rollback_active = s_nothing_to_end,
+                                              .commit = s_commit,
+                                              .rollback = s_rollback,
+                                              .forget = s_nothing_to_end,
+                                              .recover = s_recover,
+                                              .fence = s_fence,
+                                              .fence_all = s_nothing_to_do,
+                                              .evidence = s_evidence,
+                                              .is_alive = s_is_alive};
+    return &functions;
+}

@@ -1,0 +1,172 @@
+/* api.c - requests below /v1: which operation is meant. */
+#include "config.h"
+
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/id.h"
+#include "txgate/api.h"
+
+enum { STATUSES = 600 };
+
+static _Atomic uint64_t s_answers[STATUSES];
+
+/* --- problems -------------------------------------------------------------------------- */
+
+bool api_is_text (const char *text)
+{
+    json_t *json = json_string (text);
+    json_decref (json);
+    return json != NULL;
+}
+
+/* A database may have cut its text in the middle of a character. */
+static json_t *s_text (const char *text)
+{
+    char ascii[512];
+    json_t *json = json_string (text);
+    if (json)
+        return json;
+    snprintf (ascii, sizeof ascii, "%s", text);
+    for (char *at = ascii; *at; at++)
+        if (*at & 0x80)
+            *at = '?';
+    return json_string (ascii);
+}
+
+answer_t api_error (unsigned status, const txc_error_info_t *error, retry_t retry)
+{
+    static const char *const retries[] = {"no", "request", "transaction"};
+    json_t *body =
+        json_pack ("{ss si ss so ss}", "title", txc_strerror (error->code), "status", (int) status, "code",
+                   txc_code_name (error->code), "detail", s_text (error->text), "retry", retries[retry]);
+    if (error->rm && error->rm[0])
+        json_object_set_new (body, "rm", s_text (error->rm));
+    if (error->sqlstate && error->sqlstate[0])
+        json_object_set_new (body, "sqlstate", s_text (error->sqlstate));
+    if (error->native)
+        json_object_set_new (body, "number", json_integer (error->native));
+    return (answer_t){status, body};
+}
+
+answer_t api_problem (unsigned status, int code, retry_t retry, const char *format, ...)
+{
+    char text[400];
+    va_list args;
+    va_start (args, format);
+    vsnprintf (text, sizeof text, format, args);
+    va_end (args);
+    return api_error (status, &(txc_error_info_t){.code = code, .text = text}, retry);
+}
+
+/* --- requests ---------------------------------------------------------------------------- */
+
+static const struct route {
+    const char *method;
+    const char *path; /* after the transaction's URL; if it ends with a slash, a name follows */
+    answer_t (*serve) (const operation_t *operation);
+} s_routes[] = {{"GET", "", transaction_state},
+                {"DELETE", "", transaction_roll_back},
+                {"POST", "/commit", transaction_commit},
+                {"PUT", "/statements/", transaction_execute},
+                {"PUT", "/connections/", transaction_enlist}};
+
+static answer_t s_no_route (void)
+{
+    return api_problem (404, TXC_EINVAL, RETRY_NO, "there is no such operation: /v1/openapi.json lists them");
+}
+
+static answer_t s_route (const api_request_t *request, const caller_t *caller, json_t *body)
+{
+    static const char prefix[] = "/transactions/";
+    char id[GTRID_MAX + 1];
+    gtrid_t gtrid;
+    if (strcmp (request->path, "/transactions") == 0 && strcmp (request->method, "POST") == 0)
+        return transaction_begin (caller, body, request->base);
+    if (strncmp (request->path, prefix, strlen (prefix)) != 0)
+        return s_no_route();
+    const char *rest = request->path + strlen (prefix);
+    size_t size = strcspn (rest, "/");
+    if (!gtrid_parse (rest, size, &gtrid))
+        return api_problem (404, TXC_EINVAL, RETRY_NO, "the path has no valid transaction id");
+    rest += size;
+    for (const struct route *route = s_routes; route < s_routes + sizeof s_routes / sizeof *s_routes;
+         route++) {
+        size = strlen (route->path);
+        bool named = size > 0 && route->path[size - 1] == '/';
+        if (strcmp (request->method, route->method) == 0 && strncmp (rest, route->path, size) == 0 &&
+            named == (rest[size] != '\0'))
+            return route->serve (&(operation_t){caller, gtrid_format (&gtrid, id), rest + size, body});
+    }
+    return s_no_route();
+}
+
+static bool s_is_json (const char *type)
+{
+    static const char json[] = "application/json";
+    return type && strncasecmp (type, json, strlen (json)) == 0 && strchr ("; ", type[strlen (json)]);
+}
+
+static answer_t s_read_body (const api_request_t *request, json_t **body)
+{
+    json_error_t error;
+    if (strcmp (request->method, "POST") != 0 && strcmp (request->method, "PUT") != 0)
+        return (answer_t){0};
+    if (!s_is_json (request->content_type))
+        return api_problem (415, TXC_EINVAL, RETRY_NO, "send the header Content-Type: application/json");
+    *body = request->size ? json_loadb (request->body, request->size, JSON_REJECT_DUPLICATES, &error)
+                          : json_object();
+    if (!*body)
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "the body is not valid JSON: %s", error.text);
+    if (values_have_fraction (*body))
+        return api_problem (
+            400, TXC_EINVAL, RETRY_NO,
+            "a JSON number with a fraction is not exact: send {\"decimal\": \"5.10\"} or {\"double\": "
+            "\"5.1\"} as a parameter, and a string to a service");
+    return (answer_t){0};
+}
+
+answer_t api_serve (const api_request_t *request)
+{
+    json_t *body = NULL;
+    answer_t answer = s_read_body (request, &body);
+    if (!answer.status)
+        answer = s_route (request, request->caller, body);
+    json_decref (body);
+    return answer;
+}
+
+void api_count (unsigned status)
+{
+    s_answers[status % STATUSES]++;
+}
+
+void api_print_metrics (FILE *out)
+{
+    fprintf (out,
+             "# HELP txgate_open_transactions Transactions over HTTP that have not ended, at this txgate.\n"
+             "# TYPE txgate_open_transactions gauge\ntxgate_open_transactions %u\n"
+             "# HELP txgate_requests_total Requests for transactions at this txgate, by the status of the "
+             "answer.\n"
+             "# TYPE txgate_requests_total counter\n",
+             transactions_open());
+    for (unsigned status = 0; status < STATUSES; status++)
+        if (s_answers[status] || status == 200)
+            fprintf (out, "txgate_requests_total{status=\"%u\"} %llu\n", status,
+                     (unsigned long long) s_answers[status]);
+}
+
+void api_start (const api_config_t *config)
+{
+    json_object_seed (0); /* before there are threads */
+    clients_start (config);
+    transactions_start (config);
+}
+
+void api_stop (void)
+{
+    transactions_stop();
+    clients_stop();
+}

@@ -1,0 +1,139 @@
+/*
+ * api.h - transactions over HTTP (/v1): what the files of this interface share.
+ *
+ *   api.c           requests: which operation is meant
+ *   clients.c       keys, and the sessions that txgate opens with them
+ *   transactions.c  the table of transactions, and the operations
+ *   values.c        parameters and results
+ *   own.c           SQL for the program's own connections
+ *
+ * doc/http.md and openapi.json describe the interface.  Every function may be
+ * called by any thread.
+ */
+#ifndef TXGATE_API_H
+#define TXGATE_API_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stdio.h>
+
+#include <txcoord/txc_enlist.h>
+
+#include "net/keyring.h"
+
+typedef struct answer {
+    unsigned status;
+    json_t *body; /* its receiver's; NULL: none.  From status 400 on it is a problem (RFC 9457) */
+} answer_t;
+
+/* What the caller may do after an error. */
+typedef enum retry { RETRY_NO, RETRY_REQUEST, RETRY_TRANSACTION } retry_t;
+
+/* Who has sent a request. */
+typedef struct caller {
+    key_pair_t key;
+    principal_t principal; /* without endpoints */
+} caller_t;
+
+/* --- api.c */
+
+typedef struct api_config {
+    const char *endpoints, *keyring; /* must stay valid */
+    unsigned max_transactions;
+} api_config_t;
+
+typedef struct api_request {
+    const caller_t *caller;
+    const char *method, *path; /* path: after /v1 */
+    const char *base;          /* "http://HOST" */
+    const char *content_type;  /* NULL: none */
+    const char *body;
+    size_t size;
+} api_request_t;
+
+void api_start (const api_config_t *config);
+/* Rolls back what is open.  No request may be running. */
+void api_stop (void);
+/* Can wait for as long as a statement takes. */
+answer_t api_serve (const api_request_t *request);
+/* Counts an answer. */
+void api_count (unsigned status);
+/* Prints txgate's own metrics. */
+void api_print_metrics (FILE *out);
+
+/* True if it is valid UTF-8. */
+bool api_is_text (const char *text);
+/* code: a TXC_ code. */
+answer_t api_problem (unsigned status, int code, retry_t retry, const char *format, ...)
+    __attribute__ ((format (printf, 4, 5)));
+/* The same for an error of the library, with what the resource manager has said. */
+answer_t api_error (unsigned status, const txc_error_info_t *error, retry_t retry);
+
+/* --- clients.c */
+
+typedef struct gate_client gate_client_t;
+
+void clients_start (const api_config_t *config);
+void clients_stop (void);
+/* Finds the owner of a bearer key in the keyring, as it is now.  Status 0: found.  caller_clear must follow.
+ */
+answer_t caller_find (const char *authorization, caller_t *caller);
+void caller_clear (caller_t *caller);
+
+/* A client that asks for outcomes has no transactions: the library answers for its own ones from memory, and
+ * would not tell how the slowest branch has ended. */
+typedef enum client_use { FOR_TRANSACTIONS, FOR_OUTCOMES } client_use_t;
+/* Returns a client with the caller's key, which must be given back; NULL: *problem says why. */
+gate_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem);
+txc_client_t *client_library (const gate_client_t *self);
+void client_give_back (gate_client_t **self_p);
+/* Closes the sessions that nobody needs any more. */
+void clients_sweep (void);
+
+/* --- transactions.c */
+
+void transactions_start (const api_config_t *config);
+/* Cancels the statements that are running. */
+void transactions_interrupt (void);
+void transactions_stop (void);
+unsigned transactions_open (void);
+
+/* What a request says about a transaction. */
+typedef struct operation {
+    const caller_t *caller;
+    const char *gtrid;
+    const char *name; /* the last part of the path: a statement's number, or a resource manager */
+    json_t *body;
+} operation_t;
+
+answer_t transaction_begin (const caller_t *caller, json_t *body, const char *base);
+answer_t transaction_execute (const operation_t *operation);
+answer_t transaction_enlist (const operation_t *operation);
+answer_t transaction_commit (const operation_t *operation);
+answer_t transaction_roll_back (const operation_t *operation);
+answer_t transaction_state (const operation_t *operation);
+
+/* --- values.c */
+
+/* True if there is a number with a fraction or an exponent anywhere in it. */
+bool values_have_fraction (const json_t *json);
+/* Converts an element of "params".  The parameter points into json, or to *owned, which the caller frees.
+ * False: it is not valid. */
+bool values_param (const json_t *json, txc_param_t *param, char **owned);
+/* Returns {"columns", "rows", "affected"}; NULL: a text is not UTF-8. */
+json_t *values_result (const txc_result_t *result);
+
+/* --- own.c */
+
+typedef struct own {
+    txc_dialect_t dialect;
+    txc_isolation_t isolation;
+    unsigned timeout_s;
+    const char *rm;
+} own_t;
+
+/* Makes a connection of the program a branch of tx.  Returns what txc_tx_enlist_cb does.  On success, *sql is
+ * {"begin", "prepare", "rollback"}, and *run the statements that follow the decision to commit, or NULL. */
+int own_enlist (txc_tx_t *tx, const own_t *own, json_t **sql, json_t **run);
+
+#endif

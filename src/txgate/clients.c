@@ -1,0 +1,256 @@
+/*
+ * clients.c - keys, and the sessions that txgate opens with them.
+ *
+ * txgate has no rights of its own for transactions: it connects with the key
+ * that came with the request.  Unix sockets check no keys, so it also checks
+ * the keyring itself.
+ */
+#include "config.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/list.h"
+#include "base/mem.h"
+#include "daemon/report.h"
+#include "daemon/system.h"
+#include "txgate/api.h"
+
+enum {
+    /* A session can begin 65,535 transactions after its oldest open one.  So a long transaction stops nobody.
+     */
+    USES_MAX = 30000,
+    IDLE_MS = 600000
+};
+
+struct gate_client {
+    list_t link;
+    key_pair_t key;
+    client_use_t use;
+    int key_fd; /* the library reads keys from files */
+    txc_client_t *library;
+    unsigned users, uses;
+    uint64_t used_ms;
+};
+
+static struct {
+    api_config_t config;
+    pthread_mutex_t lock;
+    pthread_mutex_t opening; /* one session is opened at a time; taken before lock */
+    list_t clients;
+    keyring_t *keyring; /* NULL: there is none */
+    struct stat file;   /* of the keyring, when it was read */
+} s = {.lock = PTHREAD_MUTEX_INITIALIZER, .opening = PTHREAD_MUTEX_INITIALIZER};
+
+/* --- keys -------------------------------------------------------------------------------- */
+
+/* A key is revoked as soon as its line is gone.  If the file is not valid, the old keyring stays. */
+static void s_follow_keyring (void)
+{
+    errinfo_t error;
+    struct stat file = {0};
+    bool exists = stat (s.config.keyring, &file) == 0;
+    if (file.st_ino == s.file.st_ino && file.st_size == s.file.st_size &&
+        memcmp (&file.st_ctim, &s.file.st_ctim, sizeof file.st_ctim) == 0)
+        return;
+    s.file = file;
+    keyring_t *keyring = exists ? keyring_load (s.config.keyring, &error) : NULL;
+    if (exists && !keyring) {
+        report_line (REPORT_ERROR, NULL, "%s", error.text);
+        return;
+    }
+    report_line (REPORT_NOTICE, NULL, exists ? "read the keyring %s" : "the keyring %s is gone",
+                 s.config.keyring);
+    keyring_destroy (&s.keyring);
+    s.keyring = keyring;
+}
+
+/* To compute a public key takes longer than the rest of a request.  Compares in constant time. */
+static bool s_recall_key (const char *secret, key_pair_t *key)
+{
+    LIST_EACH (&s.clients, link)
+    {
+        const key_pair_t *known = &CONTAINER (link, gate_client_t, link)->key;
+        int differs = 0;
+        for (size_t i = 0; i < KEY_TEXT; i++)
+            differs |= known->secret_key[i] ^ secret[i];
+        if (!differs) {
+            *key = *known;
+            return true;
+        }
+    }
+    return false;
+}
+
+answer_t caller_find (const char *authorization, caller_t *caller)
+{
+    static const char scheme[] = "Bearer ";
+    static report_limit_t limit;
+    if (!authorization || strncasecmp (authorization, scheme, strlen (scheme)) != 0 ||
+        strlen (authorization) != strlen (scheme) + KEY_TEXT)
+        return api_problem (
+            401, TXC_EPERM, RETRY_NO,
+            "send the header Authorization: Bearer KEY, with the last line of a file that \"txctl key "
+            "new client\" has made");
+    const char *secret = authorization + strlen (scheme);
+    pthread_mutex_lock (&s.lock);
+    bool is_key = s_recall_key (secret, &caller->key);
+    pthread_mutex_unlock (&s.lock);
+    is_key = is_key || key_of_secret (secret, &caller->key);
+    pthread_mutex_lock (&s.lock);
+    s_follow_keyring();
+    const principal_t *owner = is_key && s.keyring ? keyring_find (s.keyring, caller->key.public_key) : NULL;
+    bool may = owner && (owner->role == ROLE_CLIENT || owner->role == ROLE_OPERATOR);
+    if (may) {
+        caller->principal = *owner;
+        caller->principal.rms = mem_strdup (owner->rms);
+        caller->principal.endpoints = NULL;
+    }
+    pthread_mutex_unlock (&s.lock);
+    if (may)
+        return (answer_t){0};
+    report_limited (&limit, REPORT_WARNING, NULL, "refused a request: its key is not a client's in %s",
+                    s.config.keyring);
+    return api_problem (401, TXC_EPERM, RETRY_NO, "txgate's keyring has no client or operator with this key");
+}
+
+void caller_clear (caller_t *caller)
+{
+    free (caller->principal.rms);
+    explicit_bzero (caller, sizeof *caller);
+}
+
+/* --- sessions ------------------------------------------------------------------------------ */
+
+static void s_destroy (gate_client_t *self)
+{
+    txc_client_destroy (&self->library);
+    if (self->key_fd >= 0)
+        close (self->key_fd);
+    explicit_bzero (self, sizeof *self);
+    free (self);
+}
+
+static gate_client_t *s_new (const caller_t *caller, client_use_t use, answer_t *problem)
+{
+    char file[32];
+    gate_client_t *self = mem_alloc (sizeof *self);
+    *self = (gate_client_t){
+        .key = caller->key, .use = use, .key_fd = memfd_create ("key", MFD_CLOEXEC), .users = 1};
+    snprintf (file, sizeof file, "/proc/self/fd/%d", self->key_fd);
+    if (fchmod (self->key_fd, 0600) != 0 || write (self->key_fd, self->key.secret_key, KEY_TEXT) != KEY_TEXT)
+        *problem = api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST, "txgate has too many open files");
+    else if ((self->library =
+                  txc_client_new (s.config.endpoints, &(txc_client_options_t){.key = file,
+                                                                              .keyring = s.config.keyring,
+                                                                              .max_transactions = USES_MAX})))
+        return self;
+    else {
+        txc_error_info_t error = txc_last_error();
+        *problem = api_error (503, &error, RETRY_REQUEST);
+    }
+    s_destroy (self);
+    return NULL;
+}
+
+static bool s_is_used_up (const gate_client_t *self)
+{
+    return self->use == FOR_TRANSACTIONS && self->uses >= USES_MAX;
+}
+
+static gate_client_t *s_take_open (const caller_t *caller, client_use_t use)
+{
+    gate_client_t *found = NULL;
+    pthread_mutex_lock (&s.lock);
+    LIST_EACH (&s.clients, link)
+    {
+        gate_client_t *client = CONTAINER (link, gate_client_t, link);
+        if (client->use == use && !s_is_used_up (client) &&
+            strcmp (client->key.public_key, caller->key.public_key) == 0)
+            found = client;
+    }
+    if (found) {
+        found->users++;
+        found->uses++;
+    }
+    pthread_mutex_unlock (&s.lock);
+    return found;
+}
+
+gate_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem)
+{
+    struct timespec until = {.tv_sec = time (NULL) + 5};
+    gate_client_t *self = s_take_open (caller, use);
+    if (self)
+        return self;
+    if (pthread_mutex_timedlock (&s.opening, &until) != 0) {
+        *problem =
+            api_problem (503, TXC_ECONN, RETRY_REQUEST, "no coordinator answers at %s", s.config.endpoints);
+        return NULL;
+    }
+    self = s_take_open (caller, use);
+    if (!self && (self = s_new (caller, use, problem))) {
+        pthread_mutex_lock (&s.lock);
+        list_append (&s.clients, &self->link);
+        pthread_mutex_unlock (&s.lock);
+    }
+    pthread_mutex_unlock (&s.opening);
+    return self;
+}
+
+txc_client_t *client_library (const gate_client_t *self)
+{
+    return self->library;
+}
+
+void client_give_back (gate_client_t **self_p)
+{
+    if (!*self_p)
+        return;
+    pthread_mutex_lock (&s.lock);
+    (*self_p)->users--;
+    (*self_p)->used_ms = clock_ms();
+    pthread_mutex_unlock (&s.lock);
+    *self_p = NULL;
+}
+
+static void s_close_unused (uint64_t idle_ms)
+{
+    list_t unused;
+    list_init (&unused);
+    pthread_mutex_lock (&s.lock);
+    LIST_EACH (&s.clients, link)
+    {
+        const gate_client_t *client = CONTAINER (link, gate_client_t, link);
+        if (client->users == 0 && (s_is_used_up (client) || clock_ms() - client->used_ms >= idle_ms)) {
+            list_remove (link);
+            list_append (&unused, link);
+        }
+    }
+    pthread_mutex_unlock (&s.lock);
+    for (list_t *link; (link = list_take_first (&unused));)
+        s_destroy (CONTAINER (link, gate_client_t, link));
+}
+
+void clients_sweep (void)
+{
+    s_close_unused (IDLE_MS);
+}
+
+void clients_start (const api_config_t *config)
+{
+    s.config = *config;
+    list_init (&s.clients);
+    s_follow_keyring();
+}
+
+void clients_stop (void)
+{
+    s_close_unused (0);
+    keyring_destroy (&s.keyring);
+}

@@ -1,0 +1,333 @@
+#include "config.h"
+
+#include "txgate/server.h"
+
+#include <arpa/inet.h>
+#include <microhttpd.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "txgate/api.h"
+#include "txgate/console.h"
+#include "txgate/metrics.h"
+
+enum { IDLE_S = 10, BODY_MAX = 4 << 20, NAME_SIZE = 256 };
+
+static const char s_plain[] = "text/plain; charset=utf-8", s_json[] = "application/json";
+
+static const server_config_t *s_config;
+static _Atomic unsigned s_connections;
+
+/* --- answers --------------------------------------------------------------------------- */
+
+static enum MHD_Result s_answer (struct MHD_Connection *connection, unsigned status, const char *type,
+                                 struct MHD_Response *response)
+{
+    if (type)
+        MHD_add_response_header (response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
+    MHD_add_response_header (response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+    MHD_add_response_header (response, "Content-Security-Policy",
+                             "default-src 'self'; img-src data:; frame-ancestors 'none'");
+    MHD_add_response_header (response, "X-Content-Type-Options", "nosniff");
+    if (status == MHD_HTTP_UNAUTHORIZED)
+        MHD_add_response_header (response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Bearer");
+    if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
+        MHD_add_response_header (response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
+    /* Idle connections must leave room for the requests that end transactions. */
+    if (s_connections > s_config->max_connections / 2)
+        MHD_add_response_header (response, MHD_HTTP_HEADER_CONNECTION, "close");
+    enum MHD_Result result = MHD_queue_response (connection, status, response);
+    MHD_destroy_response (response);
+    return result;
+}
+
+/* text: freed afterwards. */
+static enum MHD_Result s_give (struct MHD_Connection *connection, unsigned status, const char *type,
+                               char *text, size_t size)
+{
+    return s_answer (connection, status, type,
+                     MHD_create_response_from_buffer (size, text, MHD_RESPMEM_MUST_FREE));
+}
+
+static enum MHD_Result s_say (struct MHD_Connection *connection, unsigned status, const char *text)
+{
+    return s_give (connection, status, s_plain, mem_strdup (text), strlen (text));
+}
+
+static enum MHD_Result s_give_json (struct MHD_Connection *connection, answer_t answer)
+{
+    if (!answer.body)
+        return s_give (connection, answer.status, NULL, NULL, 0);
+    char *text = json_dumps (answer.body, JSON_COMPACT);
+    ASSERT (text != NULL);
+    json_decref (answer.body);
+    return s_give (connection, answer.status, answer.status >= 400 ? "application/problem+json" : s_json,
+                   text, strlen (text));
+}
+
+/* --- who may ask ----------------------------------------------------------------------- */
+
+static const char *s_header (struct MHD_Connection *connection, const char *name)
+{
+    return MHD_lookup_connection_value (connection, MHD_HEADER_KIND, name);
+}
+
+/* Both may go on with a port. */
+static bool s_is_named (const char *host, const char *name)
+{
+    size_t size = strcspn (host, ":");
+    return size == strcspn (name, ":") && strncasecmp (host, name, size) == 0;
+}
+
+/* A page from elsewhere could give its own name the address of txgate, and read the answers in its visitor's
+ * browser.  So the header Host must be an address, or a name of this machine. */
+static bool s_is_own_host (const char *host)
+{
+    char name[NAME_SIZE] = "";
+    struct in_addr address;
+    if (!host || host[0] == '[')
+        return true; /* no browser, or an IPv6 address */
+    for (const char *const *own = s_config->hosts; *own; own++)
+        if (s_is_named (host, *own))
+            return true;
+    if (s_is_named (host, "localhost") ||
+        (gethostname (name, sizeof name - 1) == 0 && s_is_named (host, name)))
+        return true;
+    snprintf (name, sizeof name, "%.*s", (int) strcspn (host, ":"), host);
+    return inet_pton (AF_INET, name, &address) == 1;
+}
+
+static bool s_is_local (struct MHD_Connection *connection)
+{
+    const void *peer = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    if (s_config->address.ss_family == AF_INET6)
+        return IN6_IS_ADDR_LOOPBACK (&((const struct sockaddr_in6 *) peer)->sin6_addr);
+    return ((const struct sockaddr_in *) peer)->sin_addr.s_addr == htonl (INADDR_LOOPBACK);
+}
+
+static const char s_other_host[] = "txgate answers to an address, to localhost, to this machine's name, and "
+                                   "to the names of --host and --url";
+
+/* --- the state of the cluster ------------------------------------------------------------ */
+
+/* An answer of the cluster.  Requests that come while it is being asked share the next one. */
+typedef struct shared {
+    char *(*ask) (const char *endpoints, size_t *size);
+    pthread_mutex_t asking;
+    _Atomic uint64_t begun; /* how often it was asked */
+    char *latest;
+    size_t size;
+} shared_t;
+
+static shared_t s_metrics = {.ask = metrics_text, .asking = PTHREAD_MUTEX_INITIALIZER};
+static shared_t s_readiness = {.ask = metrics_readiness, .asking = PTHREAD_MUTEX_INITIALIZER};
+static shared_t s_state = {.ask = console_state, .asking = PTHREAD_MUTEX_INITIALIZER};
+
+/* Its text, which is the caller's. */
+static char *s_share (shared_t *self, size_t *size)
+{
+    uint64_t before = self->begun;
+    pthread_mutex_lock (&self->asking);
+    if (self->begun == before) {
+        self->begun++;
+        free (self->latest);
+        self->latest = self->ask (s_config->endpoints, &self->size);
+    }
+    char *text = mem_alloc (self->size + 1);
+    memcpy (text, self->latest, self->size + 1);
+    *size = self->size;
+    pthread_mutex_unlock (&self->asking);
+    return text;
+}
+
+static enum MHD_Result s_serve_readiness (struct MHD_Connection *connection)
+{
+    size_t size;
+    char *text = s_share (&s_readiness, &size);
+    unsigned status = strcmp (text, "ok\n") == 0 ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+    return s_give (connection, status, s_plain, text, size);
+}
+
+static enum MHD_Result s_serve_metrics (struct MHD_Connection *connection)
+{
+    size_t size, cluster_size;
+    char *text, *cluster = s_share (&s_metrics, &cluster_size);
+    FILE *out = open_memstream (&text, &size);
+    ASSERT (out != NULL);
+    fwrite (cluster, 1, cluster_size, out);
+    free (cluster);
+    api_print_metrics (out);
+    fclose (out);
+    return s_give (connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, size);
+}
+
+static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const char *url)
+{
+    static const char one[] = "/api/transactions/";
+    const console_file_t *file = console_file (url);
+    size_t size;
+    if (!s_is_own_host (s_header (connection, MHD_HTTP_HEADER_HOST)))
+        return s_say (connection, MHD_HTTP_MISDIRECTED_REQUEST, s_other_host);
+    if (file)
+        return s_answer (connection, MHD_HTTP_OK, file->type,
+                         MHD_create_response_from_buffer ((size_t) (file->end - file->begin),
+                                                          (void *) (uintptr_t) file->begin,
+                                                          MHD_RESPMEM_PERSISTENT));
+    if (!s_config->remote_console && !s_is_local (connection))
+        return s_say (
+            connection, MHD_HTTP_FORBIDDEN,
+            "the console has no password, so it answers only to this machine: see --remote-console\n");
+    if (strcmp (url, "/api/cluster") == 0) {
+        char *text = s_share (&s_state, &size);
+        return s_give (connection, MHD_HTTP_OK, s_json, text, size);
+    }
+    if (strncmp (url, one, strlen (one)) == 0) {
+        char *text = console_transaction (s_config->endpoints, url + strlen (one), &size);
+        return s_give (connection, MHD_HTTP_OK, s_json, text, size);
+    }
+    return s_say (connection, MHD_HTTP_NOT_FOUND,
+                  "there are / (the console), /metrics, /healthz, /readyz and /v1/openapi.json\n");
+}
+
+/* --- transactions -------------------------------------------------------------------------- */
+
+/* A request whose body is being read.  The body of one that is refused already is not kept. */
+typedef struct upload {
+    answer_t refusal; /* status 0: none */
+    caller_t caller;
+    char base[NAME_SIZE + 16];
+    char *body;
+    size_t size;
+} upload_t;
+
+static upload_t *s_upload_new (struct MHD_Connection *connection)
+{
+    upload_t *self = mem_calloc (1, sizeof *self);
+    const char *host = s_header (connection, MHD_HTTP_HEADER_HOST), *origin = s_header (connection, "Origin");
+    if (s_config->url)
+        snprintf (self->base, sizeof self->base, "%s", s_config->url);
+    else
+        snprintf (self->base, sizeof self->base, "http%s://%s", s_config->tls_key ? "s" : "",
+                  host ? host : "");
+    if (!host || !s_is_own_host (host) || !api_is_text (self->base))
+        self->refusal = api_problem (MHD_HTTP_MISDIRECTED_REQUEST, TXC_EPERM, RETRY_NO, "%s", s_other_host);
+    else if (origin && strcmp (origin, self->base) != 0)
+        self->refusal = api_problem (MHD_HTTP_FORBIDDEN, TXC_EPERM, RETRY_NO,
+                                     "pages of other origins may not use txgate");
+    else
+        self->refusal = caller_find (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION), &self->caller);
+    return self;
+}
+
+static void s_upload_add (upload_t *self, const char *data, size_t size)
+{
+    if (!self->refusal.status && size > BODY_MAX - self->size)
+        self->refusal =
+            api_problem (413, TXC_ELIMIT, RETRY_NO, "the body is larger than %d MiB", BODY_MAX >> 20);
+    if (self->refusal.status)
+        return;
+    self->body = mem_realloc (self->body, self->size + size);
+    memcpy (self->body + self->size, data, size);
+    self->size += size;
+}
+
+static void s_upload_destroy (void *arg, struct MHD_Connection *connection, void **state,
+                              enum MHD_RequestTerminationCode why)
+{
+    upload_t *self = *state;
+    (void) arg, (void) connection, (void) why;
+    if (!self)
+        return;
+    json_decref (self->refusal.body);
+    caller_clear (&self->caller);
+    free (self->body);
+    free (self);
+    *state = NULL;
+}
+
+static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const char *method, const char *path,
+                                    const upload_t *upload)
+{
+    answer_t answer = {upload->refusal.status, json_incref (upload->refusal.body)};
+    if (!answer.status)
+        answer =
+            api_serve (&(api_request_t){.caller = &upload->caller,
+                                        .method = method,
+                                        .path = path,
+                                        .base = upload->base,
+                                        .content_type = s_header (connection, MHD_HTTP_HEADER_CONTENT_TYPE),
+                                        .body = upload->body,
+                                        .size = upload->size});
+    api_count (answer.status);
+    return s_give_json (connection, answer);
+}
+
+/* --- requests -------------------------------------------------------------------------------- */
+
+/* Called when the headers have come, for each part of the body, and at its end. */
+static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, const char *url,
+                                const char *method, const char *version, const char *data, size_t *size,
+                                void **state)
+{
+    static const char api[] = "/v1/";
+    (void) arg, (void) version;
+    if (!*state && strncmp (url, api, strlen (api)) == 0 && !console_file (url)) {
+        *state = s_upload_new (connection);
+        return MHD_YES;
+    }
+    if (*size > 0) {
+        if (*state)
+            s_upload_add (*state, data, *size);
+        *size = 0;
+        return MHD_YES;
+    }
+    if (*state)
+        return s_serve_api (connection, method, url + strlen (api) - 1, *state);
+    if (strcmp (method, MHD_HTTP_METHOD_GET) != 0 && strcmp (method, MHD_HTTP_METHOD_HEAD) != 0)
+        return s_say (connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET\n");
+    if (strcmp (url, "/healthz") == 0)
+        return s_say (connection, MHD_HTTP_OK, "ok\n");
+    if (strcmp (url, "/readyz") == 0)
+        return s_serve_readiness (connection);
+    if (strcmp (url, "/metrics") == 0)
+        return s_serve_metrics (connection);
+    return s_serve_console (connection, url);
+}
+
+static void s_count_connection (void *arg, struct MHD_Connection *connection, void **state,
+                                enum MHD_ConnectionNotificationCode what)
+{
+    (void) arg, (void) connection, (void) state;
+    if (what == MHD_CONNECTION_NOTIFY_STARTED)
+        s_connections++;
+    else
+        s_connections--;
+}
+
+/* Each connection has a thread, so a commit never waits behind the statements that wait for its locks. */
+server_t *server_start (const server_config_t *config)
+{
+    struct MHD_OptionItem tls[] = {{MHD_OPTION_HTTPS_MEM_CERT, 0, config->tls_cert},
+                                   {MHD_OPTION_HTTPS_MEM_KEY, 0, config->tls_key},
+                                   {MHD_OPTION_END, 0, NULL}};
+    unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_AUTO |
+                     MHD_USE_ITC | (config->address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0) |
+                     (config->tls_key ? MHD_USE_TLS : 0);
+    s_config = config;
+    return MHD_start_daemon (flags, 0, NULL, NULL, s_serve, NULL, MHD_OPTION_SOCK_ADDR, &config->address,
+                             MHD_OPTION_CONNECTION_LIMIT, config->max_connections,
+                             MHD_OPTION_CONNECTION_TIMEOUT, (unsigned) IDLE_S, MHD_OPTION_NOTIFY_COMPLETED,
+                             s_upload_destroy, NULL, MHD_OPTION_NOTIFY_CONNECTION, s_count_connection, NULL,
+                             MHD_OPTION_ARRAY, config->tls_key ? tls : tls + 2, MHD_OPTION_END);
+}
+
+void server_stop (server_t **self_p)
+{
+    MHD_stop_daemon (*self_p);
+    *self_p = NULL;
+}

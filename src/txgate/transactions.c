@@ -1,0 +1,733 @@
+/*
+ * transactions.c - the transactions that programs run over HTTP.
+ *
+ * Every request can be repeated: a transaction keeps its last answer.  Nothing
+ * else matters here.  All transactions are `recorded`, so if this process dies,
+ * the coordinator rolls back what was not committed, and tells any txgate which
+ * of the two happened.
+ *
+ * One request at a time works on a transaction: it holds it.  The table's lock is
+ * never held while a request waits for the cluster.
+ */
+#include "config.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/hash.h"
+#include "base/list.h"
+#include "base/mem.h"
+#include "daemon/report.h"
+#include "daemon/system.h"
+#include "txgate/api.h"
+
+enum {
+    IDLE_MS = 10000, /* without a request a transaction is rolled back, and its answers are forgotten */
+    UNUSED_MS = 500, /* after it a transaction without a request does not count: the answer may be lost */
+    SWEEP_S = 1,
+    REPEATED_S = 5,   /* how long a repeated request waits for the first one */
+    PENDING_MS = 500, /* how long the answer waits for branches after the decision, at most */
+    COMMIT_MS = 5000, /* and for the decision */
+    OUTCOME_MS = 200, /* how long the coordinator is asked for a state */
+    TIMEOUT_MAX_S = 3600,
+    PARAMS_MAX = 65535
+};
+
+typedef struct transaction {
+    hash_node_t node;
+    list_t link;  /* in the order of used_ms */
+    list_t fresh; /* until its first request, or UNUSED_MS */
+    bool counts;  /* in s.open */
+    char gtrid[GTRID_MAX + 1];
+    uint64_t owner; /* principal_t.id */
+    uint64_t used_ms;
+    bool held, awaited; /* by a request; at most one more waits for it */
+    pthread_cond_t released;
+    gate_client_t *client;
+    txc_tx_t *tx; /* NULL: it has ended */
+    /* the rest belongs to the request that holds it */
+    txc_isolation_t isolation;
+    unsigned timeout_s;
+    bool committing;
+    json_int_t statements; /* the number of the last one, */
+    json_t *statement;     /* its request, */
+    json_t *result;        /* and its answer */
+    json_t *rms;           /* by name: the SQL for a connection of the program; null for others */
+    json_t *run;           /* by name: what the program runs after the decision */
+    answer_t end;          /* the answer of every later request; status 0: none yet */
+} transaction_t;
+
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t stop;
+    pthread_t sweeper;
+    bool stopping;
+    hash_t by_gtrid;
+    list_t by_use, fresh;
+    unsigned open, max;
+} s = {.lock = PTHREAD_MUTEX_INITIALIZER, .stop = PTHREAD_COND_INITIALIZER};
+
+/* --- the table ---------------------------------------------------------------------------- */
+
+static uint64_t s_hash (const char *gtrid)
+{
+    return digest64 (0, gtrid, strlen (gtrid));
+}
+
+static transaction_t *s_find (const char *gtrid)
+{
+    for (hash_node_t *node = hash_first (&s.by_gtrid, s_hash (gtrid)); node; node = hash_next (node))
+        if (strcmp (CONTAINER (node, transaction_t, node)->gtrid, gtrid) == 0)
+            return CONTAINER (node, transaction_t, node);
+    return NULL;
+}
+
+static void s_touch (transaction_t *self)
+{
+    self->used_ms = clock_ms();
+    list_remove (&self->link);
+    list_append (&s.by_use, &self->link);
+}
+
+static void s_count (transaction_t *self, bool counts)
+{
+    list_remove (&self->fresh);
+    s.open += (unsigned) counts - self->counts;
+    self->counts = counts;
+}
+
+static bool s_has_room (void)
+{
+    LIST_EACH (&s.fresh, link)
+    {
+        transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
+        if (clock_ms() - oldest->used_ms < UNUSED_MS)
+            break;
+        s_count (oldest, false);
+    }
+    return s.open < s.max;
+}
+
+/* Returns the transaction, held.  NULL: *problem says why, or has status 0 if this txgate does not know it.
+ * cancel: interrupts the statement of the request that holds it. */
+static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_t *problem)
+{
+    struct timespec until = {.tv_sec = time (NULL) + REPEATED_S};
+    *problem = (answer_t){0};
+    pthread_mutex_lock (&s.lock);
+    transaction_t *self = s_find (operation->gtrid);
+    if (self && self->owner != operation->caller->principal.id) {
+        *problem =
+            api_problem (403, TXC_EPERM, RETRY_NO, "the transaction was begun with another client's key");
+        self = NULL;
+    }
+    if (self && self->held && cancel && self->tx)
+        txc_tx_cancel (self->tx);
+    if (self && self->held && !self->awaited) {
+        self->awaited = true;
+        while (self->held && pthread_cond_timedwait (&self->released, &s.lock, &until) == 0)
+            continue;
+        self->awaited = false;
+    }
+    if (self && self->held) {
+        *problem = api_problem (504, TXC_PENDING, RETRY_REQUEST,
+                                "an earlier request of the transaction is still running");
+        self = NULL;
+    }
+    if (self) {
+        self->held = true;
+        s_count (self, self->tx != NULL);
+    }
+    pthread_mutex_unlock (&s.lock);
+    return self;
+}
+
+static answer_t s_release (transaction_t *self, answer_t answer)
+{
+    pthread_mutex_lock (&s.lock);
+    self->held = false;
+    s_touch (self);
+    pthread_cond_signal (&self->released);
+    pthread_mutex_unlock (&s.lock);
+    return answer;
+}
+
+/* Gives the library's transaction up: it goes on by itself if it has not ended. */
+static void s_close (transaction_t *self)
+{
+    pthread_mutex_lock (&s.lock);
+    txc_tx_t *tx = self->tx;
+    self->tx = NULL;
+    s_count (self, false);
+    pthread_mutex_unlock (&s.lock);
+    txc_tx_destroy (&tx);
+    client_give_back (&self->client);
+    json_decref (self->statement);
+    json_decref (self->result);
+    self->statement = self->result = NULL;
+}
+
+static void s_destroy (transaction_t *self)
+{
+    s_close (self);
+    json_decref (self->rms);
+    json_decref (self->run);
+    json_decref (self->end.body);
+    pthread_cond_destroy (&self->released);
+    free (self);
+}
+
+static void s_sweep (uint64_t idle_ms)
+{
+    list_t idle;
+    list_init (&idle);
+    pthread_mutex_lock (&s.lock);
+    LIST_EACH (&s.by_use, link)
+    {
+        transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (clock_ms() - self->used_ms < idle_ms)
+            break;
+        if (self->held || self->awaited)
+            continue;
+        hash_remove (&s.by_gtrid, &self->node);
+        list_remove (link);
+        list_append (&idle, link);
+    }
+    pthread_mutex_unlock (&s.lock);
+    for (list_t *link; (link = list_take_first (&idle));) {
+        static report_limit_t limit;
+        transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (self->tx && !self->committing && idle_ms)
+            report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
+                            IDLE_MS / 1000);
+        s_destroy (self);
+    }
+}
+
+static void *s_sweeper (void *unused)
+{
+    pthread_mutex_lock (&s.lock);
+    while (!s.stopping) {
+        pthread_cond_timedwait (&s.stop, &s.lock, &(struct timespec){.tv_sec = time (NULL) + SWEEP_S + 1});
+        pthread_mutex_unlock (&s.lock);
+        s_sweep (IDLE_MS);
+        clients_sweep();
+        pthread_mutex_lock (&s.lock);
+    }
+    pthread_mutex_unlock (&s.lock);
+    return unused;
+}
+
+void transactions_start (const api_config_t *config)
+{
+    s.max = config->max_transactions;
+    hash_init (&s.by_gtrid);
+    list_init (&s.by_use);
+    list_init (&s.fresh);
+    int rc = pthread_create (&s.sweeper, NULL, s_sweeper, NULL);
+    ASSERT (rc == 0);
+}
+
+void transactions_interrupt (void)
+{
+    pthread_mutex_lock (&s.lock);
+    LIST_EACH (&s.by_use, link)
+    {
+        const transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (self->held && self->tx)
+            txc_tx_cancel (self->tx);
+    }
+    pthread_mutex_unlock (&s.lock);
+}
+
+void transactions_stop (void)
+{
+    pthread_mutex_lock (&s.lock);
+    s.stopping = true;
+    pthread_cond_signal (&s.stop);
+    pthread_mutex_unlock (&s.lock);
+    pthread_join (s.sweeper, NULL);
+    s_sweep (0);
+    hash_fini (&s.by_gtrid);
+}
+
+unsigned transactions_open (void)
+{
+    pthread_mutex_lock (&s.lock);
+    unsigned open = s.open;
+    pthread_mutex_unlock (&s.lock);
+    return open;
+}
+
+/* --- answers -------------------------------------------------------------------------------- */
+
+static const char *s_state_name (int outcome)
+{
+    switch (outcome) {
+    case TXC_OK:
+        return "committed";
+    case TXC_ROLLED_BACK:
+        return "rolled_back";
+    case TXC_MIXED:
+        return "mixed";
+    case TXC_HAZARD:
+        return "hazard";
+    case TXC_PENDING:
+        return "pending";
+    default:
+        return "unknown";
+    }
+}
+
+static answer_t s_with_state (answer_t answer, int outcome)
+{
+    json_object_set_new (answer.body, "state", json_string (s_state_name (outcome)));
+    return answer;
+}
+
+static answer_t s_invalid (const json_error_t *error)
+{
+    return api_problem (400, TXC_EINVAL, RETRY_NO, "the body is not as /v1/openapi.json describes it: %s",
+                        error->text);
+}
+
+/* The answer to a commit whose transaction has not ended as committed.  error: why; NULL: nobody knows. */
+static answer_t s_not_committed (int outcome, const txc_error_info_t *error)
+{
+    txc_error_info_t plain = {.code = outcome, .text = txc_strerror (outcome)};
+    const txc_error_info_t *why = error && error->code != TXC_OK ? error : &plain;
+    if (outcome == TXC_ROLLED_BACK)
+        return s_with_state (
+            api_error (409, why, !error || txc_error_is_retryable (why) ? RETRY_TRANSACTION : RETRY_NO),
+            outcome);
+    if (outcome == TXC_MIXED || outcome == TXC_HAZARD)
+        return s_with_state (api_error (500, why, RETRY_NO), outcome);
+    if (outcome == TXC_FORGOTTEN || outcome == TXC_EFOREIGN)
+        return s_with_state (api_error (410, why, RETRY_NO), outcome);
+    return s_with_state (api_problem (504, TXC_UNKNOWN, RETRY_REQUEST, "the outcome is not known yet%s%s",
+                                      why == &plain ? "" : ": ", why == &plain ? "" : why->text),
+                         outcome);
+}
+
+static answer_t s_again (const transaction_t *self)
+{
+    return (answer_t){self->end.status, json_deep_copy (self->end.body)};
+}
+
+static answer_t s_end (transaction_t *self, answer_t answer)
+{
+    json_decref (self->end.body);
+    self->end = answer;
+    s_close (self);
+    return s_again (self);
+}
+
+/* No commit was requested, and none will be: so it is rolled back, even if that is not confirmed in time. */
+static answer_t s_fail (transaction_t *self, answer_t problem)
+{
+    ASSERT (!self->committing);
+    int rc = txc_tx_rollback (self->tx);
+    if (rc != TXC_MIXED && rc != TXC_HAZARD)
+        return s_end (self, s_with_state (problem, TXC_ROLLED_BACK));
+    txc_error_info_t error = txc_tx_error (self->tx);
+    json_decref (problem.body);
+    return s_end (self, s_not_committed (rc, &error));
+}
+
+static answer_t s_fail_as_told (transaction_t *self)
+{
+    txc_error_info_t error = txc_tx_error (self->tx);
+    return s_fail (self, s_not_committed (TXC_ROLLED_BACK, &error));
+}
+
+/* Asks the coordinator.  TXC_UNKNOWN if it does not answer. */
+static int s_outcome (const operation_t *operation, uint32_t wait_ms)
+{
+    answer_t problem = {0};
+    gate_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
+    int outcome =
+        client ? txc_client_outcome (client_library (client), operation->gtrid, wait_ms) : TXC_UNKNOWN;
+    client_give_back (&client);
+    json_decref (problem.body);
+    return outcome;
+}
+
+/* --- begin ---------------------------------------------------------------------------------- */
+
+/* Returns the place of a word in a list that ends with NULL; 0 for no word; -1 if it is not there. */
+static int s_choose (const char *word, const char *const *words)
+{
+    for (int i = 0; words[i]; i++)
+        if (!word || strcmp (word, words[i]) == 0)
+            return i;
+    return -1;
+}
+
+static answer_t s_options (json_t *body, txc_tx_options_t *options)
+{
+    static const char *const levels[] = {"default", "read committed", "repeatable read", "serializable",
+                                         NULL};
+    static const char *const modes[] = {"2pc", "3pc", "paxos", NULL};
+    const char *level = NULL, *mode = NULL;
+    json_int_t timeout = 60;
+    json_error_t error;
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{s?I s?s s?s s?s s?s}", "timeout", &timeout, "isolation",
+                        &level, "mode", &mode, "name", &options->name, "traceparent", &options->traceparent))
+        return s_invalid (&error);
+    if (timeout < 1 || timeout > TIMEOUT_MAX_S)
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "timeout must be 1 to %d seconds", TIMEOUT_MAX_S);
+    if (s_choose (level, levels) < 0)
+        return api_problem (400, TXC_EINVAL, RETRY_NO,
+                            "isolation must be \"read committed\", \"repeatable read\" or \"serializable\"");
+    if (s_choose (mode, modes) < 0)
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "mode must be \"2pc\", \"3pc\" or \"paxos\"");
+    options->timeout_ms = (uint32_t) timeout * 1000;
+    options->isolation = (txc_isolation_t) s_choose (level, levels);
+    options->mode = (txc_mode_t) s_choose (mode, modes);
+    options->recorded = 1;
+    return (answer_t){0};
+}
+
+static answer_t s_add (transaction_t *self, const char *base)
+{
+    json_t *body = json_pack ("{ss so}", "id", self->gtrid, "url",
+                              json_sprintf ("%s/v1/transactions/%s", base, self->gtrid));
+    pthread_mutex_lock (&s.lock);
+    bool fits = s_has_room();
+    if (fits) {
+        hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
+        s_touch (self);
+        s_count (self, true);
+        list_append (&s.fresh, &self->fresh);
+    }
+    pthread_mutex_unlock (&s.lock);
+    if (fits)
+        return (answer_t){201, body};
+    json_decref (body);
+    s_destroy (self);
+    return api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST,
+                        "%u transactions are open at this txgate (--max-transactions)", s.max);
+}
+
+answer_t transaction_begin (const caller_t *caller, json_t *body, const char *base)
+{
+    txc_tx_options_t options = {0};
+    answer_t answer = s_options (body, &options);
+    gate_client_t *client = answer.status ? NULL : client_take (caller, FOR_TRANSACTIONS, &answer);
+    txc_tx_t *tx = client ? txc_tx_begin (client_library (client), &options) : NULL;
+    if (client && !tx) {
+        txc_error_info_t error = txc_last_error();
+        answer = error.code == TXC_EINVAL ? api_error (400, &error, RETRY_NO)
+                                          : api_error (503, &error, RETRY_REQUEST);
+        client_give_back (&client);
+    }
+    if (!tx)
+        return answer;
+    transaction_t *self = mem_alloc (sizeof *self);
+    *self = (transaction_t){.owner = caller->principal.id,
+                            .client = client,
+                            .tx = tx,
+                            .isolation = options.isolation,
+                            .timeout_s = options.timeout_ms / 1000,
+                            .rms = json_object(),
+                            .run = json_object()};
+    copy_text (self->gtrid, sizeof self->gtrid, txc_tx_gtrid (tx));
+    pthread_cond_init (&self->released, NULL);
+    list_init (&self->link);
+    list_init (&self->fresh);
+    return s_add (self, base);
+}
+
+/* --- work ------------------------------------------------------------------------------------ */
+
+static answer_t s_too_late (void)
+{
+    return api_problem (409, TXC_EPROTO, RETRY_NO, "the commit of this transaction was already requested");
+}
+
+/* Holds a transaction that can still take work.  NULL: *answer says why not. */
+static transaction_t *s_hold_active (const operation_t *operation, answer_t *answer)
+{
+    transaction_t *self = s_hold (operation, false, answer);
+    if (self && (self->committing || self->end.status))
+        *answer = s_release (self, self->committing ? s_too_late() : s_again (self));
+    else if (!self && !answer->status) {
+        int outcome = s_outcome (operation, OUTCOME_MS);
+        *answer =
+            outcome == TXC_OK || outcome == TXC_MIXED || outcome == TXC_HAZARD
+                ? s_too_late()
+                : api_problem (
+                      409, TXC_ENOTA, RETRY_TRANSACTION,
+                      "this txgate does not have the transaction: it had no request for %d s, or txgate was "
+                      "restarted, or another txgate began it",
+                      IDLE_MS / 1000);
+    }
+    return answer->status ? NULL : self;
+}
+
+/* Status 0: the caller may use it. */
+static answer_t s_check_rm (const operation_t *operation, const char *rm)
+{
+    const principal_t *principal = &operation->caller->principal;
+    if (name_is_valid (rm) && principal_has_rm (principal, rm))
+        return (answer_t){0};
+    return api_problem (403, TXC_EPERM, RETRY_NO,
+                        "the keyring does not grant this resource manager to %s %s, only: %s",
+                        role_name (principal->role), principal->name, principal->rms);
+}
+
+typedef struct statement {
+    const char *rm, *sql, *call;
+    int last, n_params;
+    txc_param_t *params;
+    char **owned; /* for each parameter */
+} statement_t;
+
+static answer_t s_read_statement (json_t *body, statement_t *self)
+{
+    json_t *params = NULL, *content = NULL;
+    json_error_t error;
+    if (json_object_get (body, "call")
+            ? json_unpack_ex (body, &error, JSON_STRICT, "{ss ss s?o}", "rm", &self->rm, "call", &self->call,
+                              "body", &content)
+            : json_unpack_ex (body, &error, JSON_STRICT, "{ss ss s?o s?b}", "rm", &self->rm, "sql",
+                              &self->sql, "params", &params, "last", &self->last))
+        return s_invalid (&error);
+    if (params && (!json_is_array (params) || json_array_size (params) > PARAMS_MAX))
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "params must be an array of at most %d values",
+                            PARAMS_MAX);
+    self->n_params = self->call ? 1 : (int) json_array_size (params);
+    self->params = mem_calloc ((size_t) self->n_params + 1, sizeof *self->params);
+    self->owned = mem_calloc ((size_t) self->n_params + 1, sizeof *self->owned);
+    if (self->call) {
+        self->owned[0] = json_dumps (content ? content : json_null(), JSON_COMPACT | JSON_ENCODE_ANY);
+        self->params[0] = txc_param (TXC_JSON, self->owned[0]);
+    }
+    for (size_t i = 0; i < json_array_size (params); i++)
+        if (!values_param (json_array_get (params, i), &self->params[i], &self->owned[i]))
+            return api_problem (
+                400, TXC_EINVAL, RETRY_NO,
+                "parameter %zu must be null, a boolean, an integer, a string, or a type with a string: "
+                "{\"decimal\": \"5.10\"}; bytes are hexadecimal",
+                i + 1);
+    return (answer_t){0};
+}
+
+/* The service's own result is passed on as JSON. */
+static json_t *s_call_result (const txc_result_t *result)
+{
+    const char *text = txc_result_value (result, 0, 0, NULL);
+    return json_pack ("{so?}", "result", text ? json_loads (text, JSON_DECODE_ANY, NULL) : NULL);
+}
+
+static answer_t s_execute (transaction_t *self, const statement_t *statement, json_t *request)
+{
+    txc_result_t *result = NULL;
+    if ((statement->last || statement->call ? txc_tx_exec_last : txc_tx_exec) (
+            self->tx, statement->rm, statement->call ? statement->call : statement->sql, statement->n_params,
+            statement->params, &result) != TXC_OK)
+        return s_fail_as_told (self);
+    json_t *answer = statement->call ? s_call_result (result) : values_result (result);
+    txc_result_destroy (&result);
+    if (!answer)
+        return s_fail (self, api_problem (409, TXC_EINVAL, RETRY_NO,
+                                          "the result has text that is not UTF-8: select it as bytes"));
+    json_decref (self->statement);
+    json_decref (self->result);
+    self->statements++;
+    self->statement = json_incref (request);
+    self->result = answer;
+    json_object_set_new (self->rms, statement->rm, json_null());
+    return (answer_t){200, json_incref (answer)};
+}
+
+static answer_t s_execute_once (transaction_t *self, const operation_t *operation,
+                                const statement_t *statement)
+{
+    char *end;
+    json_int_t number = strtoll (operation->name, &end, 10);
+    if (!*end && number == self->statements + 1)
+        return s_execute (self, statement, operation->body);
+    if (!*end && number == self->statements && json_equal (self->statement, operation->body))
+        return (answer_t){200, json_incref (self->result)};
+    return api_problem (
+        422, TXC_EPROTO, RETRY_NO,
+        "the next statement has the number %lld; only the last one can be repeated, with the same body",
+        (long long) self->statements + 1);
+}
+
+answer_t transaction_execute (const operation_t *operation)
+{
+    statement_t statement = {0};
+    answer_t answer = s_read_statement (operation->body, &statement);
+    if (!answer.status)
+        answer = s_check_rm (operation, statement.rm);
+    transaction_t *self = answer.status ? NULL : s_hold_active (operation, &answer);
+    if (self)
+        answer = s_release (self, s_execute_once (self, operation, &statement));
+    for (int i = 0; i < statement.n_params; i++)
+        free (statement.owned[i]);
+    free (statement.owned);
+    free (statement.params);
+    return answer;
+}
+
+static answer_t s_enlist (transaction_t *self, const char *rm, txc_dialect_t dialect)
+{
+    json_t *sql = json_object_get (self->rms, rm), *run;
+    if (json_is_object (sql))
+        return (answer_t){200, json_incref (sql)};
+    if (own_enlist (self->tx, &(own_t){dialect, self->isolation, self->timeout_s, rm}, &sql, &run) != TXC_OK)
+        return s_fail_as_told (self);
+    json_object_set (self->rms, rm, sql);
+    if (run)
+        json_object_set_new (self->run, rm, run);
+    return (answer_t){200, sql};
+}
+
+answer_t transaction_enlist (const operation_t *operation)
+{
+    static const char *const dialects[] = {"postgresql", "mariadb", "mysql", NULL};
+    const char *dialect = json_string_value (json_object_get (operation->body, "dialect"));
+    if (!dialect || s_choose (dialect, dialects) < 0 || json_object_size (operation->body) != 1)
+        return api_problem (
+            400, TXC_EINVAL, RETRY_NO,
+            "the body must be {\"dialect\": D}, with \"postgresql\", \"mariadb\" or \"mysql\"");
+    answer_t answer = s_check_rm (operation, operation->name);
+    transaction_t *self = answer.status ? NULL : s_hold_active (operation, &answer);
+    if (self)
+        answer = s_release (self, s_enlist (self, operation->name,
+                                            s_choose (dialect, dialects) == 0 ? TXC_DIALECT_POSTGRESQL
+                                                                              : TXC_DIALECT_MARIADB));
+    return answer;
+}
+
+/* --- ends -------------------------------------------------------------------------------------- */
+
+static answer_t s_committed (const transaction_t *self)
+{
+    json_t *pending = json_array();
+    for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at))
+        if (txc_tx_progress (self->tx, json_object_iter_key (at)) != TXC_OK)
+            json_array_append_new (pending, json_string (json_object_iter_key (at)));
+    return (answer_t){200,
+                      json_pack ("{ss so sO}", "state", "committed", "pending", pending, "run", self->run)};
+}
+
+static bool s_is_decided (const transaction_t *self)
+{
+    void *first = json_object_iter (self->rms);
+    return first && txc_tx_progress (self->tx, json_object_iter_key (first)) != TXC_UNKNOWN;
+}
+
+static answer_t s_commit (transaction_t *self)
+{
+    /* A branch that the program commits itself cannot end before the answer. */
+    if (!self->committing && json_object_size (self->run) > 0)
+        txc_tx_set_commit_return (self->tx, TXC_DECISION_LOGGED);
+    self->committing = true;
+    int rc = TXC_UNKNOWN;
+    for (int waited_ms = 0; rc == TXC_UNKNOWN && waited_ms < COMMIT_MS && !txc_tx_has_ended (self->tx);
+         waited_ms += PENDING_MS) {
+        rc = txc_tx_commit_within (self->tx, PENDING_MS);
+        if (rc == TXC_UNKNOWN && s_is_decided (self))
+            rc = TXC_OK;
+    }
+    if (rc == TXC_OK)
+        return s_end (self, s_committed (self));
+    txc_error_info_t error = txc_tx_error (self->tx);
+    answer_t answer = s_not_committed (rc, &error);
+    if (answer.status != 504)
+        return s_end (self, answer);
+    if (txc_tx_has_ended (self->tx))
+        s_close (self); /* only the coordinator can tell more */
+    return answer;
+}
+
+static answer_t s_commit_checked (transaction_t *self, json_int_t statements)
+{
+    if (statements >= 0 && statements != self->statements && !self->committing)
+        return s_fail (self, api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
+                                          "%lld statements have run, but the commit names %lld",
+                                          (long long) self->statements, (long long) statements));
+    return s_commit (self);
+}
+
+answer_t transaction_commit (const operation_t *operation)
+{
+    json_int_t statements = -1;
+    json_error_t error;
+    answer_t answer;
+    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I}", "statements", &statements))
+        return s_invalid (&error);
+    transaction_t *self = s_hold (operation, false, &answer);
+    if (self)
+        answer = s_release (self, self->end.status ? s_again (self)
+                                  : self->tx       ? s_commit_checked (self, statements)
+                                                   : answer);
+    if (answer.status)
+        return answer;
+    int outcome = s_outcome (operation, COMMIT_MS);
+    if (outcome != TXC_OK)
+        return s_not_committed (outcome, NULL);
+    return (answer_t){200, json_pack ("{ss s[] s{}}", "state", "committed", "pending", "run")};
+}
+
+/* Whether this answer says so. */
+static bool s_is_rolled_back (const answer_t *answer)
+{
+    const char *state = json_string_value (json_object_get (answer->body, "state"));
+    return state && strcmp (state, s_state_name (TXC_ROLLED_BACK)) == 0;
+}
+
+answer_t transaction_roll_back (const operation_t *operation)
+{
+    answer_t answer;
+    transaction_t *self = s_hold (operation, true, &answer);
+    if (self && self->end.status)
+        answer = s_release (self, s_again (self));
+    else if (self && self->tx)
+        answer = s_release (self,
+                            self->committing
+                                ? s_too_late()
+                                : s_fail (self, api_problem (409, TXC_ROLLED_BACK, RETRY_NO,
+                                                             "the program has rolled the transaction back")));
+    else if (self)
+        s_release (self, answer);
+    if (!answer.status) {
+        int outcome = s_outcome (operation, COMMIT_MS);
+        answer = outcome == TXC_OK ? s_too_late() : s_not_committed (outcome, NULL);
+    }
+    if (answer.status != 200 && !s_is_rolled_back (&answer))
+        return answer;
+    json_decref (answer.body);
+    return answer.status == 200 ? s_too_late() : (answer_t){.status = 204};
+}
+
+/* What this txgate knows by itself.  *final: the coordinator cannot know more. */
+static const char *s_own_state (const transaction_t *self, bool *final)
+{
+    *final = self->end.status ? json_array_size (json_object_get (self->end.body, "pending")) == 0
+                              : !self->committing;
+    if (self->end.status)
+        return json_string_value (json_object_get (self->end.body, "state"));
+    return self->committing ? "pending" : "active";
+}
+
+answer_t transaction_state (const operation_t *operation)
+{
+    answer_t answer;
+    bool final = false;
+    transaction_t *self = s_hold (operation, false, &answer);
+    if (self)
+        answer = s_release (self, (answer_t){200, json_pack ("{ss}", "state", s_own_state (self, &final))});
+    else if (answer.status)
+        return answer;
+    int outcome = final ? TXC_PENDING : s_outcome (operation, OUTCOME_MS);
+    if (self && (outcome == TXC_PENDING || outcome == TXC_UNKNOWN))
+        return answer;
+    json_decref (answer.body);
+    return (answer_t){200, json_pack ("{ss}", "state", s_state_name (outcome))};
+}
