@@ -7,7 +7,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "lib"))
 from cluster import Cluster, Failure, poll  # noqa: E402
-from shop import Gate  # noqa: E402
+from shop import Gate, add_shop  # noqa: E402
 
 BEGAN = time.monotonic()
 
@@ -181,20 +181,28 @@ def open_shell(cluster):
     """A shell in which the tools, the clients of both databases and Python find the demonstration; until it ends."""
     top = cluster.source
     tools = ":".join(os.path.dirname(cluster.program(name)) for name in ("txsql", "txctl"))
+    add_shop(cluster)
+    cluster.agents += ("payment",)
+    cluster.start_agent("payment")
+    cluster.wait_ready()
     gate = Gate(cluster).start()
     environment = cluster.environment() | gate.environment() | {
         "PATH": f"{tools}:{os.environ['PATH']}",
         "TXCOORD": f"tcp://127.0.0.1:{cluster.settings['port']}",
         "PYTHONPATH": os.path.join(top, "contrib", "python"),
         "TXCOORD_LIBRARY": os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.0"),
+        "MYSQL_URL": f"mysql://app@localhost/bank?socketPath={cluster.mariadb.socket}",
         "PGHOST": cluster.postgres.folder, "PGUSER": "postgres", "PGDATABASE": "bank"}
     print(f"""
-Everything is running until you leave this shell (exit).  Try:
+Everything is running until you leave this shell (exit).  The console is {gate.url}/.  Try:
 
   txsql                      # \\help
   txctl status
   python3 doc/examples/transfer.py
-  sh doc/examples/http/transfer.sh      # with curl; {gate.url}/ is the console
+  sh doc/examples/http/transfer.sh
+  python3 doc/examples/http/order.py A17 1 1 5.10
+  python3 doc/examples/saga_order.py A18 1 1 5.10 "Main Street"
+  (cd doc/examples/http && npm install && PGUSER=app node transfer.mjs)
   psql -c "SELECT * FROM acct WHERE id = 1"
   mariadb --no-defaults -u root -S {cluster.mariadb.socket} bank -e "SELECT * FROM acct WHERE id = 1"
 """, flush=True)

@@ -8,7 +8,6 @@
 #
 # The daemons reach each other through Unix sockets on shared volumes, so they need no keys. On several machines, use
 # TCP and keys: doc/security.md.
-name: txcoord
 
 x-txcoord: &txcoord
   image: txcoord
@@ -22,14 +21,16 @@ x-txcoord: &txcoord
 x-environment: &environment
   TXCOORD: ipc:///run/txcoord/1,ipc:///run/txcoord/2,ipc:///run/txcoord/3
 
+# Of the agents, and of the databases' superusers. Outside a demonstration, use files (doc/install.md).
 x-password: &password ${BANK_PASSWORD:-demonstration}
+x-root-password: &root-password ${ROOT_PASSWORD:-administration}
 
 services:
   postgres:
     image: postgres:15
     environment:
       POSTGRES_DB: bank
-      POSTGRES_PASSWORD: *password
+      POSTGRES_PASSWORD: *root-password
       BANK_PASSWORD: *password
     command: [postgres, -c, max_prepared_transactions=100]
     volumes:
@@ -40,7 +41,7 @@ services:
   mariadb:
     image: mariadb:10.11
     environment:
-      MARIADB_ROOT_PASSWORD: *password
+      MARIADB_ROOT_PASSWORD: *root-password
       BANK_PASSWORD: *password
     hostname: mariadb
     volumes:
@@ -98,6 +99,7 @@ services:
       MYSQL_PWD: *password
     volumes: *agent-volumes
 
+  # For transactions over HTTP, mount a keyring at /etc/txcoord/keyring (doc/http.md).
   gate:
     <<: *txcoord
     user: txagent

@@ -36,8 +36,8 @@ def ship(tx, order):
     tx.execute("bank_pg", "INSERT INTO shipment VALUES ($1, $2)", [order["receipt"], order["address"]])
 
 
-ORDER = Saga("order", [Step("reserve", reserve, undo=release), Step("pay", pay, undo=refund), Step("ship", ship)],
-             rm="bank_pg", dialect="postgresql")
+STEPS = [Step("reserve", reserve, undo=release), Step("pay", pay, undo=refund), Step("ship", ship)]
+ORDER = Saga("order", STEPS, rm="bank_pg", dialect="postgresql")
 
 
 def main(number, item, card, amount, address):

@@ -7,10 +7,11 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/exact_json.h"
 #include "http/http.h"
 #include "shared/password.h"
 
-enum { ANSWER_MAX = 16 << 20, URL_SIZE = 1024, TOKEN_SIZE = 4096 };
+enum { ANSWER_MAX = 1 << 20, URL_SIZE = 1024, TOKEN_SIZE = 4096 };
 
 txc_rm_status_t http_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
 {
@@ -66,7 +67,7 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
                             txc_rm_error_t *error)
 {
     char url[URL_SIZE], reason[CURL_ERROR_SIZE] = "";
-    char *text = body ? json_dumps (body, JSON_COMPACT) : NULL;
+    char *text = body ? exact_json (body) : NULL;
     http_answer_t answer = {0};
     buffer_t received = {0};
     struct curl_slist *headers = curl_slist_append (NULL, "Cache-Control: no-cache");
@@ -88,16 +89,19 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
     CURLcode rc = no_token ? CURLE_READ_ERROR : curl_easy_perform (conn->curl);
     if (no_token)
         http_fail (error, TXC_RM_LOST, TXC_ECONFIG, "token_file %.120s: %s", conn->rm->token_file, no_token);
+    else if (rc == CURLE_WRITE_ERROR)
+        http_fail (error, TXC_RM_LOST, TXC_ELIMIT, "the service's answer is larger than 1 MiB");
     else if (rc != CURLE_OK)
         http_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the service does not answer: %.200s",
                    reason[0] ? reason : curl_easy_strerror (rc));
     else {
         curl_easy_getinfo (conn->curl, CURLINFO_RESPONSE_CODE, &answer.status);
-        answer.body = json_loadb ((const char *) received.bytes, received.size, JSON_REJECT_DUPLICATES, NULL);
-        http_fail (
-            error, TXC_RM_LOST, TXC_ERMFAIL,
-            "the service answered %s /branches with status %ld, but not with the JSON of doc/services.md",
-            method, answer.status);
+        answer.body = json_loadb ((const char *) received.bytes, received.size,
+                                  JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
+        /* For a caller that does not accept the answer. */
+        http_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
+                   "the service answered %s %.170s with status %ld, not as doc/services.md requires", method,
+                   path, answer.status);
     }
     curl_easy_reset (conn->curl); /* it points to what is freed here */
     curl_slist_free_all (headers);

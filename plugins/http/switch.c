@@ -14,6 +14,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/exact_json.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "http/http.h"
@@ -148,7 +149,8 @@ static txc_rm_status_t s_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 }
 
 /* The statement is the name of the call, and its parameter the body.  NULL with error set. */
-static json_t *s_try (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc_rm_error_t *error)
+static json_t *s_try_request (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
+                              txc_rm_error_t *error)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.";
     const txc_rm_param_t *param = statement->n_params == 1 ? statement->params : NULL;
@@ -172,8 +174,7 @@ static json_t *s_try (const txc_rm_conn_t *conn, const txc_rm_statement_t *state
 /* One row with one column.  False: it is too large. */
 static bool s_give_result (const json_t *result, const txc_rm_sink_t *sink)
 {
-    char *text =
-        json_dumps (result ? result : json_null(), JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION (15));
+    char *text = exact_json (result ? result : json_null());
     size_t size = strlen (text);
     bool fits = sink->columns (sink->arg, 1, (const char *[]){"result"}, (const char *[]){"json"}) == 0 &&
                 sink->row (sink->arg, 1, (const char *[]){text}, &size) == 0;
@@ -199,7 +200,7 @@ static txc_rm_status_t s_execute (txc_rm_conn_t *conn, const txc_rm_statement_t 
                                   txc_rm_status_t *prepare_status, txc_rm_error_t *error)
 {
     char path[PATH_SIZE];
-    json_t *request = s_try (conn, statement, error);
+    json_t *request = s_try_request (conn, statement, error);
     (void) evidence;
     if (!request)
         return TXC_RM_ERROR;
@@ -340,7 +341,7 @@ static txc_rm_status_t s_identity (txc_rm_conn_t *conn, char identity[TXC_RM_EVI
     return valid ? TXC_RM_OK : TXC_RM_RETRY;
 }
 
-static void s_cancel (txc_rm_conn_t *conn)
+static void s_interrupt (txc_rm_conn_t *conn)
 {
     (void) conn; /* a request ends within its time-out */
 }
@@ -363,7 +364,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
                                               .connect = s_connect,
                                               .disconnect = s_disconnect,
                                               .ping = s_nothing_to_do,
-                                              .cancel = s_cancel,
+                                              .cancel = s_interrupt,
                                               .check = s_check,
                                               .identity = s_identity,
                                               .start = s_start,

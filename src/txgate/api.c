@@ -22,13 +22,15 @@ bool api_is_text (const char *text)
     return json != NULL;
 }
 
-/* A database may have cut its text in the middle of a character. */
+/* A database may have cut its text in the middle of a character, or use another encoding. */
 static json_t *s_text (const char *text)
 {
     char ascii[512];
-    json_t *json = json_string (text);
-    if (json)
-        return json;
+    for (size_t cut = 0; cut < 4 && cut <= strlen (text); cut++) {
+        json_t *json = json_stringn (text, strlen (text) - cut);
+        if (json)
+            return json;
+    }
     snprintf (ascii, sizeof ascii, "%s", text);
     for (char *at = ascii; *at; at++)
         if (*at & 0x80)
@@ -78,13 +80,68 @@ static answer_t s_no_route (void)
     return api_problem (404, TXC_EINVAL, RETRY_NO, "there is no such operation: /v1/openapi.json lists them");
 }
 
-static answer_t s_route (const api_request_t *request, const caller_t *caller, json_t *body)
+static bool s_is_json (const char *type)
+{
+    static const char json[] = "application/json";
+    return type && strncasecmp (type, json, strlen (json)) == 0 && strchr ("; ", type[strlen (json)]);
+}
+
+/* An upper limit for the values of a JSON text. */
+static size_t s_count_values (const char *text, size_t size)
+{
+    size_t count = 1;
+    bool in_string = false;
+    for (size_t i = 0; i < size; i++)
+        if (in_string && text[i] == '\\')
+            i++;
+        else if (text[i] == '"')
+            in_string = !in_string;
+        else
+            count += !in_string && (text[i] == ',' || text[i] == '[' || text[i] == '{');
+    return count;
+}
+
+static answer_t s_read_body (const api_request_t *request, json_t **body)
+{
+    json_error_t error;
+    if (request->refusal.status)
+        return (answer_t){request->refusal.status, json_incref (request->refusal.body)};
+    if (strcmp (request->method, "POST") != 0 && strcmp (request->method, "PUT") != 0)
+        return (answer_t){0};
+    if (!s_is_json (request->content_type))
+        return api_problem (415, TXC_EINVAL, RETRY_NO, "send the header Content-Type: application/json");
+    if (s_count_values (request->body, request->size) > API_VALUES_MAX)
+        return api_problem (413, TXC_ELIMIT, RETRY_NO, "the body has more than %d values", API_VALUES_MAX);
+    *body = request->size ? json_loadb (request->body, request->size, JSON_REJECT_DUPLICATES, &error)
+                          : json_object();
+    if (!*body)
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "the body is not valid JSON: %s", error.text);
+    if (values_have_fraction (*body))
+        return api_problem (400, TXC_EINVAL, RETRY_NO,
+                            "a JSON number with a fraction is not exact: send a whole number, {\"decimal\": "
+                            "\"5.10\"} as a parameter, or a string to a service");
+    return (answer_t){0};
+}
+
+static answer_t s_operate (const struct route *route, const api_request_t *request, operation_t *operation)
+{
+    answer_t answer = s_read_body (request, &operation->body);
+    if (!answer.status)
+        answer = route ? route->serve (operation)
+                       : transaction_begin (request->caller, operation->body, request->base);
+    if (answer.status >= 400 && route && route->serve == transaction_execute)
+        transaction_note_refusal (operation);
+    json_decref (operation->body);
+    return answer;
+}
+
+answer_t api_serve (const api_request_t *request)
 {
     static const char prefix[] = "/transactions/";
     char id[GTRID_MAX + 1];
     gtrid_t gtrid;
     if (strcmp (request->path, "/transactions") == 0 && strcmp (request->method, "POST") == 0)
-        return transaction_begin (caller, body, request->base);
+        return s_operate (NULL, request, &(operation_t){0});
     if (strncmp (request->path, prefix, strlen (prefix)) != 0)
         return s_no_route();
     const char *rest = request->path + strlen (prefix);
@@ -98,44 +155,10 @@ static answer_t s_route (const api_request_t *request, const caller_t *caller, j
         bool named = size > 0 && route->path[size - 1] == '/';
         if (strcmp (request->method, route->method) == 0 && strncmp (rest, route->path, size) == 0 &&
             named == (rest[size] != '\0'))
-            return route->serve (&(operation_t){caller, gtrid_format (&gtrid, id), rest + size, body});
+            return s_operate (route, request,
+                              &(operation_t){request->caller, gtrid_format (&gtrid, id), rest + size, NULL});
     }
     return s_no_route();
-}
-
-static bool s_is_json (const char *type)
-{
-    static const char json[] = "application/json";
-    return type && strncasecmp (type, json, strlen (json)) == 0 && strchr ("; ", type[strlen (json)]);
-}
-
-static answer_t s_read_body (const api_request_t *request, json_t **body)
-{
-    json_error_t error;
-    if (strcmp (request->method, "POST") != 0 && strcmp (request->method, "PUT") != 0)
-        return (answer_t){0};
-    if (!s_is_json (request->content_type))
-        return api_problem (415, TXC_EINVAL, RETRY_NO, "send the header Content-Type: application/json");
-    *body = request->size ? json_loadb (request->body, request->size, JSON_REJECT_DUPLICATES, &error)
-                          : json_object();
-    if (!*body)
-        return api_problem (400, TXC_EINVAL, RETRY_NO, "the body is not valid JSON: %s", error.text);
-    if (values_have_fraction (*body))
-        return api_problem (
-            400, TXC_EINVAL, RETRY_NO,
-            "a JSON number with a fraction is not exact: send {\"decimal\": \"5.10\"} or {\"double\": "
-            "\"5.1\"} as a parameter, and a string to a service");
-    return (answer_t){0};
-}
-
-answer_t api_serve (const api_request_t *request)
-{
-    json_t *body = NULL;
-    answer_t answer = s_read_body (request, &body);
-    if (!answer.status)
-        answer = s_route (request, request->caller, body);
-    json_decref (body);
-    return answer;
 }
 
 void api_count (unsigned status)

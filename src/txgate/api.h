@@ -21,6 +21,9 @@
 
 #include "net/keyring.h"
 
+/* Of one request or result.  In memory, a JSON value takes up to a hundred times its text. */
+enum { API_VALUES_MAX = 100000 };
+
 typedef struct answer {
     unsigned status;
     json_t *body; /* its receiver's; NULL: none.  From status 400 on it is a problem (RFC 9457) */
@@ -49,6 +52,7 @@ typedef struct api_request {
     const char *content_type;  /* NULL: none */
     const char *body;
     size_t size;
+    answer_t refusal; /* why the body was not kept; status 0: it was */
 } api_request_t;
 
 void api_start (const api_config_t *config);
@@ -93,7 +97,7 @@ void clients_sweep (void);
 /* --- transactions.c */
 
 void transactions_start (const api_config_t *config);
-/* Cancels the statements that are running. */
+/* Cancels all whose commit was not requested, with their statements. */
 void transactions_interrupt (void);
 void transactions_stop (void);
 unsigned transactions_open (void);
@@ -108,6 +112,8 @@ typedef struct operation {
 
 answer_t transaction_begin (const caller_t *caller, json_t *body, const char *base);
 answer_t transaction_execute (const operation_t *operation);
+/* Notes that a statement was refused.  Until it has run, the transaction cannot commit. */
+void transaction_note_refusal (const operation_t *operation);
 answer_t transaction_enlist (const operation_t *operation);
 answer_t transaction_commit (const operation_t *operation);
 answer_t transaction_roll_back (const operation_t *operation);

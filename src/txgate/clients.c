@@ -1,8 +1,7 @@
 /*
  * clients.c - keys, and the sessions that txgate opens with them.
  *
- * txgate has no rights of its own for transactions: it connects with the key
- * that came with the request.  Unix sockets check no keys, so it also checks
+ * txgate connects with the key that came with the request.  Unix sockets check no keys, so it also checks
  * the keyring itself.
  */
 #include "config.h"

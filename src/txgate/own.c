@@ -24,7 +24,8 @@ static const char *const s_levels[] = {NULL, "READ COMMITTED", "REPEATABLE READ"
 #define POSTGRESQL_GUARD                                                                                     \
     "DO $$DECLARE agent name; BEGIN"                                                                         \
     " IF pg_catalog.current_setting('txcoord.branch', true) IS DISTINCT FROM '%s' THEN"                      \
-    " RAISE 'txcoord: this is not the transaction that the statements of \"begin\" began'; END IF;"          \
+    " RAISE 'txcoord: this is not the transaction that the statements of \"begin\" began."                   \
+    " If the program has run COMMIT, that part stays committed: do not try again'; END IF;"                  \
     " SET CONSTRAINTS ALL IMMEDIATE;"                                                                        \
     " SELECT a.usename INTO agent FROM pg_catalog.pg_locks l JOIN pg_catalog.pg_stat_activity a USING (pid)" \
     " WHERE l.locktype = 'advisory' AND l.objsubid = 1 AND a.datname = pg_catalog.current_database()"        \

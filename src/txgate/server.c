@@ -11,17 +11,61 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/exact_json.h"
+#include "base/list.h"
 #include "base/mem.h"
 #include "txgate/api.h"
 #include "txgate/console.h"
 #include "txgate/metrics.h"
 
-enum { IDLE_S = 10, BODY_MAX = 4 << 20, NAME_SIZE = 256 };
+enum { IDLE_S = 10, BODY_MAX = 4 << 20, SMALL_BODY = 16 << 10, UPLOADED_MAX = 32 << 20, NAME_SIZE = 256 };
 
 static const char s_plain[] = "text/plain; charset=utf-8", s_json[] = "application/json";
 
 static const server_config_t *s_config;
 static _Atomic unsigned s_connections;
+static _Atomic size_t s_uploaded; /* bytes in the bodies of running requests */
+
+/* --- connections ----------------------------------------------------------------------- */
+
+/* Peers without a key must not take all connections.  So the oldest of them makes room for each new one. */
+typedef struct peer {
+    list_t link; /* in s_strangers, until a request has had a valid key */
+    int fd;
+} peer_t;
+
+static pthread_mutex_t s_strangers_lock = PTHREAD_MUTEX_INITIALIZER;
+static list_t s_strangers;
+
+static void s_on_connection (void *arg, struct MHD_Connection *connection, void **state,
+                             enum MHD_ConnectionNotificationCode what)
+{
+    peer_t *self = *state;
+    (void) arg;
+    pthread_mutex_lock (&s_strangers_lock);
+    if (what == MHD_CONNECTION_NOTIFY_STARTED) {
+        list_t *oldest =
+            ++s_connections > s_config->max_connections / 4 * 3 ? list_take_first (&s_strangers) : NULL;
+        if (oldest)
+            shutdown (CONTAINER (oldest, peer_t, link)->fd, SHUT_RDWR);
+        self = *state = mem_alloc (sizeof *self);
+        self->fd = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+        list_append (&s_strangers, &self->link);
+    } else { /* its descriptor is closed after this */
+        s_connections--;
+        list_remove (&self->link);
+        free (self);
+    }
+    pthread_mutex_unlock (&s_strangers_lock);
+}
+
+static void s_trust (struct MHD_Connection *connection)
+{
+    peer_t *self = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+    pthread_mutex_lock (&s_strangers_lock);
+    list_remove (&self->link);
+    pthread_mutex_unlock (&s_strangers_lock);
+}
 
 /* --- answers --------------------------------------------------------------------------- */
 
@@ -63,7 +107,8 @@ static enum MHD_Result s_give_json (struct MHD_Connection *connection, answer_t 
 {
     if (!answer.body)
         return s_give (connection, answer.status, NULL, NULL, 0);
-    char *text = json_dumps (answer.body, JSON_COMPACT);
+    bool has_fractions = json_object_get (answer.body, "result"); /* a service's */
+    char *text = has_fractions ? exact_json (answer.body) : json_dumps (answer.body, JSON_COMPACT);
     ASSERT (text != NULL);
     json_decref (answer.body);
     return s_give (connection, answer.status, answer.status >= 400 ? "application/problem+json" : s_json,
@@ -187,7 +232,10 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
         return s_give (connection, MHD_HTTP_OK, s_json, text, size);
     }
     if (strncmp (url, one, strlen (one)) == 0) {
+        static pthread_mutex_t asking = PTHREAD_MUTEX_INITIALIZER; /* each question takes descriptors */
+        pthread_mutex_lock (&asking);
         char *text = console_transaction (s_config->endpoints, url + strlen (one), &size);
+        pthread_mutex_unlock (&asking);
         return s_give (connection, MHD_HTTP_OK, s_json, text, size);
     }
     return s_say (connection, MHD_HTTP_NOT_FOUND,
@@ -199,6 +247,7 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
 /* A request whose body is being read.  The body of one that is refused already is not kept. */
 typedef struct upload {
     answer_t refusal; /* status 0: none */
+    bool has_caller;
     caller_t caller;
     char base[NAME_SIZE + 16];
     char *body;
@@ -221,6 +270,9 @@ static upload_t *s_upload_new (struct MHD_Connection *connection)
                                      "pages of other origins may not use txgate");
     else
         self->refusal = caller_find (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION), &self->caller);
+    self->has_caller = !self->refusal.status;
+    if (self->has_caller)
+        s_trust (connection);
     return self;
 }
 
@@ -229,8 +281,12 @@ static void s_upload_add (upload_t *self, const char *data, size_t size)
     if (!self->refusal.status && size > BODY_MAX - self->size)
         self->refusal =
             api_problem (413, TXC_ELIMIT, RETRY_NO, "the body is larger than %d MiB", BODY_MAX >> 20);
+    if (!self->refusal.status && self->size + size > SMALL_BODY && s_uploaded > UPLOADED_MAX)
+        self->refusal =
+            api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST, "too many large requests are running");
     if (self->refusal.status)
         return;
+    s_uploaded += size;
     self->body = mem_realloc (self->body, self->size + size);
     memcpy (self->body + self->size, data, size);
     self->size += size;
@@ -245,6 +301,7 @@ static void s_upload_destroy (void *arg, struct MHD_Connection *connection, void
         return;
     json_decref (self->refusal.body);
     caller_clear (&self->caller);
+    s_uploaded -= self->size;
     free (self->body);
     free (self);
     *state = NULL;
@@ -253,8 +310,10 @@ static void s_upload_destroy (void *arg, struct MHD_Connection *connection, void
 static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const char *method, const char *path,
                                     const upload_t *upload)
 {
-    answer_t answer = {upload->refusal.status, json_incref (upload->refusal.body)};
-    if (!answer.status)
+    answer_t answer = upload->refusal;
+    if (!upload->has_caller)
+        json_incref (answer.body);
+    else
         answer =
             api_serve (&(api_request_t){.caller = &upload->caller,
                                         .method = method,
@@ -262,7 +321,8 @@ static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const cha
                                         .base = upload->base,
                                         .content_type = s_header (connection, MHD_HTTP_HEADER_CONTENT_TYPE),
                                         .body = upload->body,
-                                        .size = upload->size});
+                                        .size = upload->size,
+                                        .refusal = upload->refusal});
     api_count (answer.status);
     return s_give_json (connection, answer);
 }
@@ -299,31 +359,24 @@ static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, co
     return s_serve_console (connection, url);
 }
 
-static void s_count_connection (void *arg, struct MHD_Connection *connection, void **state,
-                                enum MHD_ConnectionNotificationCode what)
-{
-    (void) arg, (void) connection, (void) state;
-    if (what == MHD_CONNECTION_NOTIFY_STARTED)
-        s_connections++;
-    else
-        s_connections--;
-}
-
 /* Each connection has a thread, so a commit never waits behind the statements that wait for its locks. */
 server_t *server_start (const server_config_t *config)
 {
-    struct MHD_OptionItem tls[] = {{MHD_OPTION_HTTPS_MEM_CERT, 0, config->tls_cert},
+    static char versions[] = "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1";
+    struct MHD_OptionItem tls[] = {{MHD_OPTION_HTTPS_PRIORITIES, 0, versions},
+                                   {MHD_OPTION_HTTPS_MEM_CERT, 0, config->tls_cert},
                                    {MHD_OPTION_HTTPS_MEM_KEY, 0, config->tls_key},
                                    {MHD_OPTION_END, 0, NULL}};
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_AUTO |
                      MHD_USE_ITC | (config->address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0) |
                      (config->tls_key ? MHD_USE_TLS : 0);
     s_config = config;
+    list_init (&s_strangers);
     return MHD_start_daemon (flags, 0, NULL, NULL, s_serve, NULL, MHD_OPTION_SOCK_ADDR, &config->address,
                              MHD_OPTION_CONNECTION_LIMIT, config->max_connections,
                              MHD_OPTION_CONNECTION_TIMEOUT, (unsigned) IDLE_S, MHD_OPTION_NOTIFY_COMPLETED,
-                             s_upload_destroy, NULL, MHD_OPTION_NOTIFY_CONNECTION, s_count_connection, NULL,
-                             MHD_OPTION_ARRAY, config->tls_key ? tls : tls + 2, MHD_OPTION_END);
+                             s_upload_destroy, NULL, MHD_OPTION_NOTIFY_CONNECTION, s_on_connection, NULL,
+                             MHD_OPTION_ARRAY, config->tls_key ? tls : tls + 3, MHD_OPTION_END);
 }
 
 void server_stop (server_t **self_p)

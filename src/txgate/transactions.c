@@ -1,10 +1,9 @@
 /*
  * transactions.c - the transactions that programs run over HTTP.
  *
- * Every request can be repeated: a transaction keeps its last answer.  Nothing
- * else matters here.  All transactions are `recorded`, so if this process dies,
- * the coordinator rolls back what was not committed, and tells any txgate which
- * of the two happened.
+ * Every request can be repeated: a transaction keeps its last answer.  All
+ * transactions are `recorded`, so if this process dies, the coordinator rolls
+ * back what was not committed, and tells any txgate which of the two happened.
  *
  * One request at a time works on a transaction: it holds it.  The table's lock is
  * never held while a request waits for the cluster.
@@ -24,8 +23,8 @@
 #include "txgate/api.h"
 
 enum {
-    IDLE_MS = 10000, /* without a request a transaction is rolled back, and its answers are forgotten */
-    UNUSED_MS = 500, /* after it a transaction without a request does not count: the answer may be lost */
+    IDLE_MS = 10000, /* without a request a transaction is rolled back; one that has ended is forgotten */
+    UNUSED_MS = 500, /* then a transaction without work gives up its place: the answer to begin may be lost */
     SWEEP_S = 1,
     REPEATED_S = 5,   /* how long a repeated request waits for the first one */
     PENDING_MS = 500, /* how long the answer waits for branches after the decision, at most */
@@ -38,25 +37,27 @@ enum {
 typedef struct transaction {
     hash_node_t node;
     list_t link;  /* in the order of used_ms */
-    list_t fresh; /* until its first request, or UNUSED_MS */
-    bool counts;  /* in s.open */
+    list_t fresh; /* until its first work, or UNUSED_MS */
+    bool counted; /* in s.open */
     char gtrid[GTRID_MAX + 1];
     uint64_t owner; /* principal_t.id */
-    uint64_t used_ms;
+    uint64_t begun_ms, used_ms;
     bool held, awaited; /* by a request; at most one more waits for it */
     pthread_cond_t released;
+    _Atomic json_int_t refused; /* the number that was next when a statement was refused */
     gate_client_t *client;
     txc_tx_t *tx; /* NULL: it has ended */
     /* the rest belongs to the request that holds it */
     txc_isolation_t isolation;
     unsigned timeout_s;
     bool committing;
-    json_int_t statements; /* the number of the last one, */
-    json_t *statement;     /* its request, */
-    json_t *result;        /* and its answer */
-    json_t *rms;           /* by name: the SQL for a connection of the program; null for others */
-    json_t *run;           /* by name: what the program runs after the decision */
-    answer_t end;          /* the answer of every later request; status 0: none yet */
+    _Atomic json_int_t statements; /* the number of the last one, */
+    json_t *statement;             /* its request, */
+    json_t *result;                /* and its answer */
+    json_t *rms;                   /* by name: the SQL for a connection of the program; null for others */
+    json_t *run;                   /* by name: what the program runs after the decision */
+    int outcome;                   /* TXC_PENDING until it has one */
+    answer_t end;                  /* then the answer to its commit */
 } transaction_t;
 
 static struct {
@@ -67,6 +68,7 @@ static struct {
     hash_t by_gtrid;
     list_t by_use, fresh;
     unsigned open, max;
+    unsigned rolling_back; /* threads that do so */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .stop = PTHREAD_COND_INITIALIZER};
 
 /* --- the table ---------------------------------------------------------------------------- */
@@ -84,6 +86,11 @@ static transaction_t *s_find (const char *gtrid)
     return NULL;
 }
 
+static bool s_is_active (const transaction_t *self)
+{
+    return self->tx && !self->committing;
+}
+
 static void s_touch (transaction_t *self)
 {
     self->used_ms = clock_ms();
@@ -91,11 +98,11 @@ static void s_touch (transaction_t *self)
     list_append (&s.by_use, &self->link);
 }
 
-static void s_count (transaction_t *self, bool counts)
+static void s_set_counted (transaction_t *self, bool counted)
 {
     list_remove (&self->fresh);
-    s.open += (unsigned) counts - self->counts;
-    self->counts = counts;
+    s.open += (unsigned) counted - self->counted;
+    self->counted = counted;
 }
 
 static bool s_has_room (void)
@@ -103,11 +110,27 @@ static bool s_has_room (void)
     LIST_EACH (&s.fresh, link)
     {
         transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
-        if (clock_ms() - oldest->used_ms < UNUSED_MS)
+        if (clock_ms() - oldest->begun_ms < UNUSED_MS)
             break;
-        s_count (oldest, false);
+        s_set_counted (oldest, false);
     }
     return s.open < s.max;
+}
+
+static answer_t s_no_room (void)
+{
+    return api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST,
+                        "%u transactions are open at this txgate (--max-transactions)", s.max);
+}
+
+/* Makes sure that it has a place, and keeps it from now on.  False: there is none. */
+static bool s_admit (transaction_t *self)
+{
+    pthread_mutex_lock (&s.lock);
+    bool fits = self->counted || s_has_room();
+    s_set_counted (self, fits);
+    pthread_mutex_unlock (&s.lock);
+    return fits;
 }
 
 /* Returns the transaction, held.  NULL: *problem says why, or has status 0 if this txgate does not know it.
@@ -119,8 +142,7 @@ static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_
     pthread_mutex_lock (&s.lock);
     transaction_t *self = s_find (operation->gtrid);
     if (self && self->owner != operation->caller->principal.id) {
-        *problem =
-            api_problem (403, TXC_EPERM, RETRY_NO, "the transaction was begun with another client's key");
+        *problem = api_problem (403, TXC_EPERM, RETRY_NO, "another client has begun the transaction");
         self = NULL;
     }
     if (self && self->held && cancel && self->tx)
@@ -136,10 +158,8 @@ static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_
                                 "an earlier request of the transaction is still running");
         self = NULL;
     }
-    if (self) {
+    if (self)
         self->held = true;
-        s_count (self, self->tx != NULL);
-    }
     pthread_mutex_unlock (&s.lock);
     return self;
 }
@@ -155,12 +175,12 @@ static answer_t s_release (transaction_t *self, answer_t answer)
 }
 
 /* Gives the library's transaction up: it goes on by itself if it has not ended. */
-static void s_close (transaction_t *self)
+static void s_drop_tx (transaction_t *self)
 {
     pthread_mutex_lock (&s.lock);
     txc_tx_t *tx = self->tx;
     self->tx = NULL;
-    s_count (self, false);
+    s_set_counted (self, false);
     pthread_mutex_unlock (&s.lock);
     txc_tx_destroy (&tx);
     client_give_back (&self->client);
@@ -171,94 +191,12 @@ static void s_close (transaction_t *self)
 
 static void s_destroy (transaction_t *self)
 {
-    s_close (self);
+    s_drop_tx (self);
     json_decref (self->rms);
     json_decref (self->run);
     json_decref (self->end.body);
     pthread_cond_destroy (&self->released);
     free (self);
-}
-
-static void s_sweep (uint64_t idle_ms)
-{
-    list_t idle;
-    list_init (&idle);
-    pthread_mutex_lock (&s.lock);
-    LIST_EACH (&s.by_use, link)
-    {
-        transaction_t *self = CONTAINER (link, transaction_t, link);
-        if (clock_ms() - self->used_ms < idle_ms)
-            break;
-        if (self->held || self->awaited)
-            continue;
-        hash_remove (&s.by_gtrid, &self->node);
-        list_remove (link);
-        list_append (&idle, link);
-    }
-    pthread_mutex_unlock (&s.lock);
-    for (list_t *link; (link = list_take_first (&idle));) {
-        static report_limit_t limit;
-        transaction_t *self = CONTAINER (link, transaction_t, link);
-        if (self->tx && !self->committing && idle_ms)
-            report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
-                            IDLE_MS / 1000);
-        s_destroy (self);
-    }
-}
-
-static void *s_sweeper (void *unused)
-{
-    pthread_mutex_lock (&s.lock);
-    while (!s.stopping) {
-        pthread_cond_timedwait (&s.stop, &s.lock, &(struct timespec){.tv_sec = time (NULL) + SWEEP_S + 1});
-        pthread_mutex_unlock (&s.lock);
-        s_sweep (IDLE_MS);
-        clients_sweep();
-        pthread_mutex_lock (&s.lock);
-    }
-    pthread_mutex_unlock (&s.lock);
-    return unused;
-}
-
-void transactions_start (const api_config_t *config)
-{
-    s.max = config->max_transactions;
-    hash_init (&s.by_gtrid);
-    list_init (&s.by_use);
-    list_init (&s.fresh);
-    int rc = pthread_create (&s.sweeper, NULL, s_sweeper, NULL);
-    ASSERT (rc == 0);
-}
-
-void transactions_interrupt (void)
-{
-    pthread_mutex_lock (&s.lock);
-    LIST_EACH (&s.by_use, link)
-    {
-        const transaction_t *self = CONTAINER (link, transaction_t, link);
-        if (self->held && self->tx)
-            txc_tx_cancel (self->tx);
-    }
-    pthread_mutex_unlock (&s.lock);
-}
-
-void transactions_stop (void)
-{
-    pthread_mutex_lock (&s.lock);
-    s.stopping = true;
-    pthread_cond_signal (&s.stop);
-    pthread_mutex_unlock (&s.lock);
-    pthread_join (s.sweeper, NULL);
-    s_sweep (0);
-    hash_fini (&s.by_gtrid);
-}
-
-unsigned transactions_open (void)
-{
-    pthread_mutex_lock (&s.lock);
-    unsigned open = s.open;
-    pthread_mutex_unlock (&s.lock);
-    return open;
 }
 
 /* --- answers -------------------------------------------------------------------------------- */
@@ -316,30 +254,36 @@ static answer_t s_again (const transaction_t *self)
     return (answer_t){self->end.status, json_deep_copy (self->end.body)};
 }
 
-static answer_t s_end (transaction_t *self, answer_t answer)
+static answer_t s_keep_answer (transaction_t *self, int outcome, answer_t answer)
 {
-    json_decref (self->end.body);
+    ASSERT (self->outcome == TXC_PENDING && outcome != TXC_PENDING);
+    self->outcome = outcome;
     self->end = answer;
-    s_close (self);
+    s_drop_tx (self);
     return s_again (self);
 }
 
 /* No commit was requested, and none will be: so it is rolled back, even if that is not confirmed in time. */
-static answer_t s_fail (transaction_t *self, answer_t problem)
+static answer_t s_roll_back (transaction_t *self, answer_t problem)
 {
     ASSERT (!self->committing);
     int rc = txc_tx_rollback (self->tx);
     if (rc != TXC_MIXED && rc != TXC_HAZARD)
-        return s_end (self, s_with_state (problem, TXC_ROLLED_BACK));
+        return s_keep_answer (self, TXC_ROLLED_BACK, s_with_state (problem, TXC_ROLLED_BACK));
     txc_error_info_t error = txc_tx_error (self->tx);
     json_decref (problem.body);
-    return s_end (self, s_not_committed (rc, &error));
+    return s_keep_answer (self, rc, s_not_committed (rc, &error));
 }
 
-static answer_t s_fail_as_told (transaction_t *self)
+static void s_give_up (transaction_t *self, int code, retry_t retry, const char *why)
+{
+    json_decref (s_roll_back (self, api_problem (409, code, retry, "%s", why)).body);
+}
+
+static answer_t s_roll_back_as_told (transaction_t *self)
 {
     txc_error_info_t error = txc_tx_error (self->tx);
-    return s_fail (self, s_not_committed (TXC_ROLLED_BACK, &error));
+    return s_roll_back (self, s_not_committed (TXC_ROLLED_BACK, &error));
 }
 
 /* Asks the coordinator.  TXC_UNKNOWN if it does not answer. */
@@ -352,6 +296,120 @@ static int s_outcome (const operation_t *operation, uint32_t wait_ms)
     client_give_back (&client);
     json_decref (problem.body);
     return outcome;
+}
+
+/* --- silence, start and stop ---------------------------------------------------------------- */
+
+static void *s_roll_back_silent (void *arg)
+{
+    transaction_t *self = arg;
+    s_give_up (self, TXC_ETIMEDOUT, RETRY_TRANSACTION, "the transaction had no request for 10 s");
+    pthread_mutex_lock (&s.lock);
+    self->held = false;
+    s_touch (self);
+    pthread_cond_signal (&self->released);
+    s.rolling_back--;
+    pthread_cond_signal (&s.stop);
+    pthread_mutex_unlock (&s.lock);
+    return NULL;
+}
+
+/* A rollback can wait for seconds, and must not delay that of others: so it gets a thread. */
+static void s_start_rollback (transaction_t *self)
+{
+    static report_limit_t limit;
+    pthread_t thread;
+    if (pthread_create (&thread, NULL, s_roll_back_silent, self) != 0)
+        return; /* at the next sweep */
+    pthread_detach (thread);
+    self->held = true;
+    s.rolling_back++;
+    s_set_counted (self, false);
+    report_limited (&limit, REPORT_INFO, NULL, "%s is rolled back: no request for %d s", self->gtrid,
+                    IDLE_MS / 1000);
+}
+
+/* idle_ms 0: txgate stops. */
+static void s_sweep (uint64_t idle_ms)
+{
+    list_t idle;
+    list_init (&idle);
+    pthread_mutex_lock (&s.lock);
+    LIST_EACH (&s.by_use, link)
+    {
+        transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (clock_ms() - self->used_ms < idle_ms)
+            break;
+        if (self->held || self->awaited)
+            continue;
+        if (idle_ms && s_is_active (self)) {
+            s_start_rollback (self);
+            continue;
+        }
+        hash_remove (&s.by_gtrid, &self->node);
+        list_remove (link);
+        list_append (&idle, link);
+    }
+    pthread_mutex_unlock (&s.lock);
+    for (list_t *link; (link = list_take_first (&idle));)
+        s_destroy (CONTAINER (link, transaction_t, link));
+}
+
+static void *s_sweeper (void *unused)
+{
+    pthread_mutex_lock (&s.lock);
+    while (!s.stopping) {
+        pthread_cond_timedwait (&s.stop, &s.lock, &(struct timespec){.tv_sec = time (NULL) + SWEEP_S + 1});
+        pthread_mutex_unlock (&s.lock);
+        s_sweep (IDLE_MS);
+        clients_sweep();
+        pthread_mutex_lock (&s.lock);
+    }
+    while (s.rolling_back > 0)
+        pthread_cond_wait (&s.stop, &s.lock);
+    pthread_mutex_unlock (&s.lock);
+    return unused;
+}
+
+void transactions_start (const api_config_t *config)
+{
+    s.max = config->max_transactions;
+    hash_init (&s.by_gtrid);
+    list_init (&s.by_use);
+    list_init (&s.fresh);
+    int rc = pthread_create (&s.sweeper, NULL, s_sweeper, NULL);
+    ASSERT (rc == 0);
+}
+
+void transactions_interrupt (void)
+{
+    pthread_mutex_lock (&s.lock);
+    LIST_EACH (&s.by_use, link)
+    {
+        const transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (self->tx)
+            txc_tx_cancel (self->tx);
+    }
+    pthread_mutex_unlock (&s.lock);
+}
+
+void transactions_stop (void)
+{
+    pthread_mutex_lock (&s.lock);
+    s.stopping = true;
+    pthread_cond_signal (&s.stop);
+    pthread_mutex_unlock (&s.lock);
+    pthread_join (s.sweeper, NULL);
+    s_sweep (0);
+    hash_fini (&s.by_gtrid);
+}
+
+unsigned transactions_open (void)
+{
+    pthread_mutex_lock (&s.lock);
+    unsigned open = s.open;
+    pthread_mutex_unlock (&s.lock);
+    return open;
 }
 
 /* --- begin ---------------------------------------------------------------------------------- */
@@ -399,7 +457,7 @@ static answer_t s_add (transaction_t *self, const char *base)
     if (fits) {
         hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
         s_touch (self);
-        s_count (self, true);
+        s_set_counted (self, true);
         list_append (&s.fresh, &self->fresh);
     }
     pthread_mutex_unlock (&s.lock);
@@ -407,8 +465,7 @@ static answer_t s_add (transaction_t *self, const char *base)
         return (answer_t){201, body};
     json_decref (body);
     s_destroy (self);
-    return api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST,
-                        "%u transactions are open at this txgate (--max-transactions)", s.max);
+    return s_no_room();
 }
 
 answer_t transaction_begin (const caller_t *caller, json_t *body, const char *base)
@@ -427,6 +484,8 @@ answer_t transaction_begin (const caller_t *caller, json_t *body, const char *ba
         return answer;
     transaction_t *self = mem_alloc (sizeof *self);
     *self = (transaction_t){.owner = caller->principal.id,
+                            .begun_ms = clock_ms(),
+                            .outcome = TXC_PENDING,
                             .client = client,
                             .tx = tx,
                             .isolation = options.isolation,
@@ -442,7 +501,7 @@ answer_t transaction_begin (const caller_t *caller, json_t *body, const char *ba
 
 /* --- work ------------------------------------------------------------------------------------ */
 
-static answer_t s_too_late (void)
+static answer_t s_commit_was_requested (void)
 {
     return api_problem (409, TXC_EPROTO, RETRY_NO, "the commit of this transaction was already requested");
 }
@@ -451,18 +510,13 @@ static answer_t s_too_late (void)
 static transaction_t *s_hold_active (const operation_t *operation, answer_t *answer)
 {
     transaction_t *self = s_hold (operation, false, answer);
-    if (self && (self->committing || self->end.status))
-        *answer = s_release (self, self->committing ? s_too_late() : s_again (self));
+    if (self && !s_is_active (self))
+        *answer = s_release (self, self->committing ? s_commit_was_requested() : s_again (self));
+    else if (self && !s_admit (self))
+        *answer = s_release (self, s_no_room());
     else if (!self && !answer->status) {
         int outcome = s_outcome (operation, OUTCOME_MS);
-        *answer =
-            outcome == TXC_OK || outcome == TXC_MIXED || outcome == TXC_HAZARD
-                ? s_too_late()
-                : api_problem (
-                      409, TXC_ENOTA, RETRY_TRANSACTION,
-                      "this txgate does not have the transaction: it had no request for %d s, or txgate was "
-                      "restarted, or another txgate began it",
-                      IDLE_MS / 1000);
+        *answer = outcome == TXC_OK ? s_commit_was_requested() : s_not_committed (outcome, NULL);
     }
     return answer->status ? NULL : self;
 }
@@ -519,7 +573,8 @@ static answer_t s_read_statement (json_t *body, statement_t *self)
 static json_t *s_call_result (const txc_result_t *result)
 {
     const char *text = txc_result_value (result, 0, 0, NULL);
-    return json_pack ("{so?}", "result", text ? json_loads (text, JSON_DECODE_ANY, NULL) : NULL);
+    return json_pack ("{so?}", "result",
+                      text ? json_loads (text, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL) : NULL);
 }
 
 static answer_t s_execute (transaction_t *self, const statement_t *statement, json_t *request)
@@ -528,12 +583,19 @@ static answer_t s_execute (transaction_t *self, const statement_t *statement, js
     if ((statement->last || statement->call ? txc_tx_exec_last : txc_tx_exec) (
             self->tx, statement->rm, statement->call ? statement->call : statement->sql, statement->n_params,
             statement->params, &result) != TXC_OK)
-        return s_fail_as_told (self);
+        return s_roll_back_as_told (self);
+    if ((int64_t) txc_result_rows (result) * (txc_result_columns (result) + 1) > API_VALUES_MAX) {
+        txc_result_destroy (&result);
+        return s_roll_back (self,
+                            api_problem (409, TXC_ELIMIT, RETRY_NO,
+                                         "the result has more than %d rows and values: read it in parts",
+                                         API_VALUES_MAX));
+    }
     json_t *answer = statement->call ? s_call_result (result) : values_result (result);
     txc_result_destroy (&result);
     if (!answer)
-        return s_fail (self, api_problem (409, TXC_EINVAL, RETRY_NO,
-                                          "the result has text that is not UTF-8: select it as bytes"));
+        return s_roll_back (self, api_problem (409, TXC_EINVAL, RETRY_NO,
+                                               "the result has text that is not UTF-8: select it as bytes"));
     json_decref (self->statement);
     json_decref (self->result);
     self->statements++;
@@ -574,13 +636,23 @@ answer_t transaction_execute (const operation_t *operation)
     return answer;
 }
 
+void transaction_note_refusal (const operation_t *operation)
+{
+    json_int_t number = strtoll (operation->name, NULL, 10);
+    pthread_mutex_lock (&s.lock);
+    transaction_t *self = s_find (operation->gtrid);
+    if (self && self->owner == operation->caller->principal.id && (number < 1 || number > self->statements))
+        self->refused = self->statements + 1;
+    pthread_mutex_unlock (&s.lock);
+}
+
 static answer_t s_enlist (transaction_t *self, const char *rm, txc_dialect_t dialect)
 {
     json_t *sql = json_object_get (self->rms, rm), *run;
     if (json_is_object (sql))
         return (answer_t){200, json_incref (sql)};
     if (own_enlist (self->tx, &(own_t){dialect, self->isolation, self->timeout_s, rm}, &sql, &run) != TXC_OK)
-        return s_fail_as_told (self);
+        return s_roll_back_as_told (self);
     json_object_set (self->rms, rm, sql);
     if (run)
         json_object_set_new (self->run, rm, run);
@@ -636,23 +708,36 @@ static answer_t s_commit (transaction_t *self)
             rc = TXC_OK;
     }
     if (rc == TXC_OK)
-        return s_end (self, s_committed (self));
+        return s_keep_answer (self, TXC_OK, s_committed (self));
     txc_error_info_t error = txc_tx_error (self->tx);
     answer_t answer = s_not_committed (rc, &error);
     if (answer.status != 504)
-        return s_end (self, answer);
+        return s_keep_answer (self, rc, answer);
     if (txc_tx_has_ended (self->tx))
-        s_close (self); /* only the coordinator can tell more */
+        s_drop_tx (self); /* only the coordinator can tell more */
     return answer;
 }
 
 static answer_t s_commit_checked (transaction_t *self, json_int_t statements)
 {
+    if (self->refused > self->statements && !self->committing)
+        return s_roll_back (self, api_problem (409, TXC_ECOUNT, RETRY_NO,
+                                               "statement %lld was refused, and has not run since",
+                                               (long long) self->refused));
     if (statements >= 0 && statements != self->statements && !self->committing)
-        return s_fail (self, api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
-                                          "%lld statements have run, but the commit names %lld",
-                                          (long long) self->statements, (long long) statements));
+        return s_roll_back (self, api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
+                                               "%lld statements have run, but the commit names %lld",
+                                               (long long) self->statements, (long long) statements));
     return s_commit (self);
+}
+
+/* Of one that is no longer active.  A branch that was pending may have ended differently since. */
+static int s_outcome_now (const transaction_t *self, const operation_t *operation)
+{
+    bool is_final =
+        self->outcome != TXC_PENDING && json_array_size (json_object_get (self->end.body, "pending")) == 0;
+    int told = is_final ? self->outcome : s_outcome (operation, OUTCOME_MS);
+    return told == TXC_PENDING || told == TXC_UNKNOWN ? self->outcome : told;
 }
 
 answer_t transaction_commit (const operation_t *operation)
@@ -663,11 +748,15 @@ answer_t transaction_commit (const operation_t *operation)
     if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I}", "statements", &statements))
         return s_invalid (&error);
     transaction_t *self = s_hold (operation, false, &answer);
+    if (self && self->outcome != TXC_PENDING) {
+        int now = s_outcome_now (self, operation);
+        return s_release (self, now == self->outcome ? s_again (self) : s_not_committed (now, NULL));
+    }
+    if (self && self->tx)
+        return s_release (self, s_commit_checked (self, statements));
     if (self)
-        answer = s_release (self, self->end.status ? s_again (self)
-                                  : self->tx       ? s_commit_checked (self, statements)
-                                                   : answer);
-    if (answer.status)
+        s_release (self, answer);
+    else if (answer.status)
         return answer;
     int outcome = s_outcome (operation, COMMIT_MS);
     if (outcome != TXC_OK)
@@ -675,59 +764,36 @@ answer_t transaction_commit (const operation_t *operation)
     return (answer_t){200, json_pack ("{ss s[] s{}}", "state", "committed", "pending", "run")};
 }
 
-/* Whether this answer says so. */
-static bool s_is_rolled_back (const answer_t *answer)
-{
-    const char *state = json_string_value (json_object_get (answer->body, "state"));
-    return state && strcmp (state, s_state_name (TXC_ROLLED_BACK)) == 0;
-}
-
 answer_t transaction_roll_back (const operation_t *operation)
 {
-    answer_t answer;
-    transaction_t *self = s_hold (operation, true, &answer);
-    if (self && self->end.status)
-        answer = s_release (self, s_again (self));
-    else if (self && self->tx)
-        answer = s_release (self,
-                            self->committing
-                                ? s_too_late()
-                                : s_fail (self, api_problem (409, TXC_ROLLED_BACK, RETRY_NO,
-                                                             "the program has rolled the transaction back")));
-    else if (self)
-        s_release (self, answer);
-    if (!answer.status) {
-        int outcome = s_outcome (operation, COMMIT_MS);
-        answer = outcome == TXC_OK ? s_too_late() : s_not_committed (outcome, NULL);
-    }
-    if (answer.status != 200 && !s_is_rolled_back (&answer))
-        return answer;
-    json_decref (answer.body);
-    return answer.status == 200 ? s_too_late() : (answer_t){.status = 204};
+    answer_t problem;
+    transaction_t *self = s_hold (operation, true, &problem);
+    if (problem.status)
+        return problem;
+    if (self && s_is_active (self))
+        s_give_up (self, TXC_ROLLED_BACK, RETRY_NO, "the program has rolled the transaction back");
+    int outcome = self ? self->outcome : s_outcome (operation, COMMIT_MS);
+    answer_t answer = {.status = 204};
+    if (outcome == TXC_OK || (self && outcome == TXC_PENDING))
+        answer = s_commit_was_requested();
+    else if (outcome != TXC_ROLLED_BACK)
+        answer = s_not_committed (outcome, NULL);
+    return self ? s_release (self, answer) : answer;
 }
 
-/* What this txgate knows by itself.  *final: the coordinator cannot know more. */
-static const char *s_own_state (const transaction_t *self, bool *final)
+static answer_t s_state (const char *name)
 {
-    *final = self->end.status ? json_array_size (json_object_get (self->end.body, "pending")) == 0
-                              : !self->committing;
-    if (self->end.status)
-        return json_string_value (json_object_get (self->end.body, "state"));
-    return self->committing ? "pending" : "active";
+    return (answer_t){200, json_pack ("{ss}", "state", name)};
 }
 
 answer_t transaction_state (const operation_t *operation)
 {
-    answer_t answer;
-    bool final = false;
-    transaction_t *self = s_hold (operation, false, &answer);
-    if (self)
-        answer = s_release (self, (answer_t){200, json_pack ("{ss}", "state", s_own_state (self, &final))});
-    else if (answer.status)
-        return answer;
-    int outcome = final ? TXC_PENDING : s_outcome (operation, OUTCOME_MS);
-    if (self && (outcome == TXC_PENDING || outcome == TXC_UNKNOWN))
-        return answer;
-    json_decref (answer.body);
-    return (answer_t){200, json_pack ("{ss}", "state", s_state_name (outcome))};
+    answer_t problem;
+    transaction_t *self = s_hold (operation, false, &problem);
+    if (!self)
+        return problem.status ? problem : s_state (s_state_name (s_outcome (operation, OUTCOME_MS)));
+    if (s_is_active (self) && clock_ms() - self->begun_ms >= self->timeout_s * UINT64_C (1000))
+        s_give_up (self, TXC_ETIMEDOUT, RETRY_TRANSACTION, "the transaction's time-out has passed");
+    return s_release (
+        self, s_state (s_is_active (self) ? "active" : s_state_name (s_outcome_now (self, operation))));
 }

@@ -210,6 +210,10 @@ static int s_run (options_t *self)
     }
     report_line (REPORT_NOTICE, NULL, "listening on http%s://%s; the coordinator is %s",
                  self->server.tls_key ? "s" : "", self->listen, self->api.endpoints);
+    if (!self->server.tls_key && !self->server.url && strncmp (self->listen, "127.", 4) != 0 &&
+        strncmp (self->listen, "[::1]", 5) != 0)
+        report_line (REPORT_WARNING, NULL,
+                     "without --tls-cert, the network can read the keys in requests for transactions");
     notify ("READY=1");
     sigwait (&signals, &received);
     notify ("STOPPING=1");

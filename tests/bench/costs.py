@@ -46,13 +46,15 @@ def keys(options):
     plain.keyring = None
     secure.new("client", "shop", "--rm", rms + ",bench_a,bench_b")
     secure.new("agent", "bench", "--rm", "bench_a,bench_b", "--at", "tcp://127.0.0.1:1")
+    secure.new("monitor", "monitor")
     secure.write()
     with bank_cluster(options, 3, secure) as first, bank_cluster(options, 3, plain) as second:
-        first.variables |= {"TXCOORD_KEY": secure.key("shop"), "TXCOORD_KEYRING": secure.keyring,
+        first.variables |= {"TXCOORD_KEY": secure.key("monitor"), "TXCOORD_KEYRING": secure.keyring,
                             "BENCH_AGENT_KEY": secure.key("bench")}
         start(first)
         start(second)
         header(Bench(first, options))
+        first.variables["TXCOORD_KEY"] = secure.key("shop")
 
         def rate(cluster, kind, clients):
             bench = Bench(cluster, options)

@@ -12,6 +12,7 @@ import threading
 
 from cluster import Cluster, Process, poll
 from databases import free_port
+from enlisted import accounts
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 EXAMPLES = os.path.join(TOP, "doc", "examples", "http")
@@ -102,7 +103,7 @@ class Payment:
         return tuple(self.sql(f"SELECT available, held FROM card WHERE id = {number}")[0])
 
     def start(self):
-        self.process = Process([sys.executable, "-B", os.path.join(EXAMPLES, "payment_service.py"), str(self.port), self.dialect,
+        self.process = Process(["/usr/bin/python3", "-B", os.path.join(EXAMPLES, "payment_service.py"), str(self.port), self.dialect,
                                 self.where], self.cluster.path("payment.log"), env=os.environ | {"PAYMENT_TOKEN": TOKEN})
         self.cluster.others.append(self.process)
         poll(lambda: listens(self.port), 30, "the payment service listens")
@@ -164,6 +165,26 @@ def read(*path):
         return file.read()
 
 
+def add_shop(cluster, proxy=False):
+    """Adds what the examples need to a cluster whose databases run; the agent "payment" can be started then.  Returns the service,
+    and the proxy in front of it or None."""
+    accounts(cluster)
+    cluster.postgres.psql("-f", os.path.join(EXAMPLES, "shop.sql"), "-c", "GRANT ALL ON orders, shipment TO txagent",
+                          "-v", "agent=txagent", "-f", os.path.join(TOP, "sql/postgresql/saga.sql"))
+    cluster.mariadb.sql(read(EXAMPLES, "shop.sql"))
+    payment = Payment(cluster, "mariadb").start()
+    between = Proxy(payment.port) if proxy else None
+    token = cluster.write("payment.token", TOKEN + "\n")
+    os.chmod(token, 0o600)
+    cluster.sections["payment"] = f"""    payment
+        plugin = http
+        url = "http://127.0.0.1:{between.server_port if proxy else payment.port}"
+        token_file = "{token}"
+        timeout_ms = 5000
+"""
+    return payment, between
+
+
 class Shop(Cluster):
     """agent_both serves the databases, and agent_payment the service."""
 
@@ -174,18 +195,7 @@ class Shop(Cluster):
     def start(self, *options, proxy=True):
         """options: of txgate."""
         self.start_databases(rows=100)
-        self.postgres.psql("-f", os.path.join(EXAMPLES, "shop.sql"), "-c", "GRANT ALL ON orders, shipment TO txagent")
-        self.mariadb.sql(read(EXAMPLES, "shop.sql"))
-        self.payment = Payment(self, "mariadb").start()
-        self.proxy = Proxy(self.payment.port) if proxy else None
-        token = self.write("payment.token", TOKEN + "\n")
-        os.chmod(token, 0o600)
-        self.sections["payment"] = f"""    payment
-        plugin = http
-        url = "http://127.0.0.1:{self.proxy.server_port if proxy else self.payment.port}"
-        token_file = "{token}"
-        timeout_ms = 5000
-"""
+        self.payment, self.proxy = add_shop(self, proxy)
         self.start_daemons()
         self.gate = Gate(self, *options).start()
 

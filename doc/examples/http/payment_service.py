@@ -4,8 +4,8 @@
 usage: payment_service.py PORT postgresql CONNINFO
        payment_service.py PORT mariadb OPTION_FILE
 
-Its database needs the table of sql/*/service.sql, and the table card of shop.sql.  With PAYMENT_TOKEN in the environment,
-it serves only requests with this bearer token.
+Its database needs the table of sql/*/service.sql, and the table card of shop.sql.  It serves only requests with the bearer
+token that PAYMENT_TOKEN has, and the agent's token_file.
 """
 import contextlib
 import decimal
@@ -16,6 +16,8 @@ import os
 import sys
 
 # --- The payments.  Each function runs in the transaction that changes the branch's row.
+
+NAME = "payment"  # no other service may have it
 
 
 class Refused(Exception):
@@ -87,9 +89,12 @@ def first_try(cursor, branch, request, now):
 def serve_branch(connection, dialect, branch, verb, request):
     """verb: try, confirm, cancel, or ask.  Returns the status and the answer, after the commit."""
     cursor = connection.cursor()
-    cursor.execute(CREATE[dialect], [branch])
+    if verb in ("try", "cancel"):
+        cursor.execute(CREATE[dialect], [branch])
     cursor.execute(LOCK[dialect], [branch])
-    state, tried, answer, now = cursor.fetchone()
+    if not (row := cursor.fetchone()):
+        return 404, {"branch": branch, "state": "unknown"}
+    state, tried, answer, now = row
     before, tried, answer = state, json.loads(tried or "null"), json.loads(answer or "{}")
     if (verb, state) == ("try", "new"):
         tried = request
@@ -102,9 +107,6 @@ def serve_branch(connection, dialect, branch, verb, request):
     elif (verb, state) == ("confirm", "tried"):
         do_confirm(cursor, tried["call"], tried["body"])
         state = "confirmed"
-    if state == "new":
-        connection.rollback()
-        return 404, {"branch": branch, "state": "unknown"}
     if state != before:
         cursor.execute(CHANGE, [state, json.dumps(tried), json.dumps(answer), branch])
     connection.commit()
@@ -123,7 +125,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             case "GET", ["branches"]:
                 cursor = connection.cursor()
                 cursor.execute(LIST)
-                return 200, {"service": "payment", "tried": [row[0] for row in cursor.fetchall()]}
+                return 200, {"service": NAME, "tried": [row[0] for row in cursor.fetchall()]}
             case "GET", ["branches", branch]:
                 return serve_branch(connection, self.server.dialect, branch, "ask", None)
             case "PUT", ["branches", branch]:
@@ -133,12 +135,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return 404, {}
 
     def serve(self):
+        if not hmac.compare_digest(self.headers.get("Authorization", "").encode(), self.server.authorization):
+            self.send_error(401)
+            return
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        token = os.environ.get("PAYMENT_TOKEN")
-        status, answer = 401, {}
-        if not token or hmac.compare_digest(self.headers.get("Authorization", "").encode(), f"Bearer {token}".encode()):
-            with contextlib.closing(self.server.connect()) as connection:  # a real service has a pool
-                status, answer = self.route(connection, body)
+        with contextlib.closing(self.server.connect()) as connection:  # a real service has a pool
+            status, answer = self.route(connection, body)
         text = json.dumps(answer).encode()
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
@@ -152,7 +154,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 def main(port, dialect, where):
     http.server.ThreadingHTTPServer.request_queue_size = 128
     server = http.server.ThreadingHTTPServer(("127.0.0.1", int(port)), Handler)
-    server.dialect = dialect
+    server.dialect, server.authorization = dialect, f"Bearer {os.environ['PAYMENT_TOKEN']}".encode()
     if dialect == "postgresql":
         import psycopg2
         server.connect = lambda: psycopg2.connect(where)
@@ -163,4 +165,4 @@ def main(port, dialect, where):
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 4 else __doc__)
+    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 4 and os.environ.get("PAYMENT_TOKEN") else __doc__)

@@ -9,6 +9,8 @@ import mysql from "mysql2/promise";
 import pg from "pg";
 
 const pgPool = new pg.Pool();
+// Without these, the process ends when the server closes a connection. The next query reports the error.
+pgPool.on("error", () => {}).on("connect", (client) => client.on("error", () => {}));
 const myPool = mysql.createPool(process.env.MYSQL_URL);
 
 // Sends a request until it is answered. Throws txgate's problem, with its `retry`.
@@ -31,7 +33,7 @@ async function run(connection, statements) {
   for (const sql of statements) await connection.query(sql);
 }
 
-// Calls work(pgClient, myConnection) in a global transaction, and commits it.
+// Calls work(pgClient, myConnection) in a global transaction, and commits it. work must not run COMMIT.
 async function transaction(work) {
   const { url } = await request("POST", `${process.env.TXGATE}/v1/transactions`, { timeout: 30 });
   const keepAlive = setInterval(() => request("GET", url).catch(() => {}), 3000);

@@ -389,6 +389,7 @@ static void s_failed (agent_t *self, branch_t *branch, agent_statement_t *statem
     }
     if (branch->state == BRANCH_PREPARING) { /* PREPARE may have left with the statement */
         branch->undo = UNDO_UNASKED;
+        /* A service may still carry the try out: it counts as prepared, so that it is cancelled. */
         bool may_have_effect = agent_protocol_of (self, branch)->sessionless;
         agent_prepare_done (self, branch, may_have_effect ? WORK_OK : WORK_LOST, done);
         return;

@@ -6,8 +6,10 @@
  *   exec.c       statements
  *   one_phase.c  the application ends a branch itself
  *   vote.c       prepare and votes, as far as all commit protocols do it alike
- *   two_phase.c, three_phase.c, paxos_commit.c, last.c, service.c    what each does in its own way
- * (agent_protocol_t) phase2.c     outcomes, and what comes of them at the RM inquiry.c    branches in doubt
+ *   two_phase.c, three_phase.c, paxos_commit.c, last.c, service.c
+ *                what each does in its own way (agent_protocol_t)
+ *   phase2.c     outcomes, and what comes of them at the RM
+ *   inquiry.c    branches in doubt
  *   owner.c      enlisted branches: asking the application that has the connection
  *   member.c, answer.c, terminate.c    members of three-phase commits: their state, their answers to a
  *                terminator, an agent as the terminator of one

@@ -56,8 +56,7 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
     const char *evidence = proof && proof->evidence[0] ? proof->evidence : found->evidence;
     branch->origin = self->rms[rm].is_new ? ORIGIN_FOUND_OLDER : ORIGIN_FOUND;
     branch->home = self->rms[rm].is_new ? 0 : branch->home;
-    /* Nothing shows that a service has gone back to an older state, in which a confirmed try is open again.
-     */
+    /* A service may have gone back unnoticed to a state in which a confirmed try is open. */
     branch->doubt = self->rms[rm].is_new || self->config.rms[rm].service ? DOUBT_RECORDED : DOUBT_PLAIN;
     branch->fate = may_commit ? FATE_COMMIT_SENT : FATE_OPEN;
     branch->vote = VOTE_YES;

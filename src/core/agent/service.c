@@ -19,7 +19,7 @@ static const char *s_refuses (const msg_t *first)
         return "a service takes part only in transactions of mode 2pc";
     return first->exec.last
                ? NULL
-               : "a call is the only statement of its branch: use txc_tx_exec_last, or tx.call in Python";
+               : "a service takes one call, as the only statement of its branch (doc/services.md)";
 }
 
 static bool s_answers (agent_t *self, const msg_t *prepare, uint8_t rm, branch_t *branch)
