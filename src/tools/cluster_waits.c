@@ -3,6 +3,8 @@
 
 #include "tools/cluster.h"
 
+#include <stdio.h>
+
 #include "daemon/system.h"
 #include "tools/admin.h"
 
@@ -52,6 +54,25 @@ static int s_add_clients (const cluster_t *self, json_t *waits, const char *who,
     return rc;
 }
 
+/* For locks of sessions that are not txcoord's.  Plugins begin their description with the session's number.
+ */
+static void s_add_remedies (json_t *waits)
+{
+    json_t *wait;
+    size_t index;
+    char session[21];
+    json_array_foreach (waits, index, wait)
+    {
+        if (!*tool_admin_text (wait, "blocker") &&
+            sscanf (tool_admin_text (wait, "blocker_is"), "session %20[0-9]", session) == 1)
+            json_object_set_new (
+                wait, "remedy",
+                json_sprintf ("let that session end its transaction, or end the session: SELECT "
+                              "pg_terminate_backend(%s) in PostgreSQL, KILL %s in MariaDB",
+                              session, session));
+    }
+}
+
 int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error)
 {
     json_t *agents = cluster_ask (self, "agents", NULL, error);
@@ -62,6 +83,7 @@ int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error)
            cluster_wait (self, since_ms)) {}
     json_decref (agents);
     json_t *waits = json_object_get (answer, "waits");
+    s_add_remedies (waits);
     int rc = s_add_clients (self, waits, "waiter", "client", error);
     return rc == TXC_OK ? s_add_clients (self, waits, "blocker", "blocker_client", error) : rc;
 }

@@ -229,7 +229,7 @@ static json_t *s_lock_waits (agentd_t *self, const json_t *request)
         bool old = rm->target.plugin->lock_waits && (seen_ms == 0 || clock_ms() - seen_ms > within_ms);
         if (old)
             pool_describe_waits (rm->pool);
-        else if (*error)
+        else if (*error && !rm->target.plugin->is_service)
             json_array_append_new (
                 unable, json_pack ("{s:s, s:o}", "rm", rm->target.name, "error", s_foreign (error)));
         looking |= old;

@@ -27,6 +27,8 @@ static void s_print (const json_t *answer)
                 duration_format ((uint64_t) tool_admin_int (one, "waits_ms"), text));
         s_print_party (one, "waits:", "waiter", "client", "waiter_is");
         s_print_party (one, "has the lock:", "blocker", "blocker_client", "blocker_is");
+        if (*tool_admin_text (one, "remedy"))
+            printf ("    %-14s%s\n", "remedy:", tool_admin_text (one, "remedy"));
     }
     printf ("%zu waits for locks\n", json_array_size (tool_admin_list (answer, "waits")));
     json_array_foreach (tool_admin_list (answer, "unable"), index, one)

@@ -81,7 +81,8 @@ function wait_problem(wait) {
   const blocker = wait.blocker ? `${wait.blocker}${wait.blocker_client ? ` of ${wait.blocker_client}` : ""}` : "a session that is not txcoord's";
   return {
     title: `${wait.rm}: a lock was waited for ${duration(wait.waits_ms)}`, gtrid: wait.waiter || wait.blocker,
-    text: `${wait.waiter || wait.waiter_is} waits for ${blocker}: ${wait.blocker_is || "a prepared branch"}`,
+    text: `${wait.waiter || wait.waiter_is} waits for ${blocker}: ${wait.blocker_is || "a prepared branch"}` +
+      (wait.remedy ? `. Remedy: ${wait.remedy}` : ""),
     commands: wait.blocker ? [`txctl show ${wait.blocker}`] : ["txctl waits"],
   };
 }
