@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "base/exact_json.h"
-#include "http/http.h"
+#include "http.h"
+#include "shared/exact_json.h"
 #include "shared/password.h"
 
 enum { ANSWER_MAX = 1 << 20, URL_SIZE = 1024, TOKEN_SIZE = 4096 };

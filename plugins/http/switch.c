@@ -14,10 +14,10 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/exact_json.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "http/http.h"
+#include "http.h"
+#include "shared/exact_json.h"
 
 enum {
     XA_HEURRB = 6,

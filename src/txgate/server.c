@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/exact_json.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "shared/exact_json.h"
 #include "txgate/api.h"
 #include "txgate/console.h"
 #include "txgate/metrics.h"

@@ -52,7 +52,7 @@ static int s_setup (void **state)
     s_make ("FUNCTION", "moves", function, "SET time_zone = '+05:00', sql_select_limit = 1; RETURN 1");
     s_make ("FUNCTION", "variable", function, "SELECT 7 INTO @tenant; RETURN 1");
     s_make ("FUNCTION", "takes", function, "RETURN GET_LOCK('theirs', 0)");
-    s_make ("FUNCTION", "temporary", function,
+    s_make ("FUNCTION", "temporary_acct", function,
             "CREATE TEMPORARY TABLE IF NOT EXISTS acct (id INT, bal INT); RETURN 1");
     s_make ("FUNCTION", "blinds", function,
             "SET session_track_state_change = 0; SET time_zone = '+05:00'; RETURN 1");
@@ -69,7 +69,7 @@ static const char *const s_hostile[] = {
     "SELECT variable()",
     "DO variable()",
     "SELECT takes()",
-    "SELECT temporary()",
+    "SELECT temporary_acct()",
     "SELECT blinds()",
     "DO blinds()",
     "CALL prepares()",

@@ -1,8 +1,8 @@
 /*
  * exact_json.h - JSON text whose numbers keep their value, and look as people wrote them.
  */
-#ifndef BASE_EXACT_JSON_H
-#define BASE_EXACT_JSON_H
+#ifndef SHARED_EXACT_JSON_H
+#define SHARED_EXACT_JSON_H
 
 #include <jansson.h>
 #include <stdlib.h>
