@@ -286,6 +286,11 @@ static void write_without_transactions_votes_no (void **state)
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
     assert_status (fx_exec (&branch, "INSERT INTO plain VALUES (1)"), TXC_RM_ERROR);
+    if (fx_is_mysql && branch.error.native == 1785) { /* with GTIDs the server itself refuses the write */
+        assert_status (fx_rollback_active (&branch), TXC_RM_OK);
+        fx_end (&branch);
+        return;
+    }
     assert_int_equal (branch.error.code, TXC_EBRANCH);
     assert_int_equal (branch.error.native, 1196);
     assert_status (fx_prepare (&branch), TXC_RM_ROLLED_BACK);
