@@ -128,7 +128,7 @@ static void (*const s_ends[]) (fx_branch_t *) = {s_prepare_and_commit, s_prepare
     " UNION ALL SELECT 'database', DATABASE() UNION ALL SELECT 'last insert id', LAST_INSERT_ID()"
 #define S_MYSQL                                                                                              \
     "SELECT VARIABLE_NAME AS name, VARIABLE_VALUE AS value FROM performance_schema.session_variables"        \
-    " WHERE VARIABLE_NAME NOT REGEXP '^(timestamp|pseudo_thread_id|statement_id|gtid_owned|rand_seed.)$'"    \
+    " WHERE VARIABLE_NAME NOT REGEXP '^(timestamp|pseudo_thread_id|statement_id|gtid_.*|rand_seed.)$'"       \
     " UNION ALL SELECT CONCAT('user variable ', VARIABLE_NAME), CONVERT(VARIABLE_VALUE USING utf8mb4)"       \
     " FROM performance_schema.user_variables_by_thread WHERE THREAD_ID = PS_CURRENT_THREAD_ID()" S_MORE
 #define S_MARIADB                                                                                            \
