@@ -22,6 +22,8 @@ static void s_options (void)
     MEMBER (txc_tx_options_t, commit_return);
     MEMBER (txc_tx_options_t, mode);
     MEMBER (txc_tx_options_t, recorded);
+    MEMBER (txc_tx_options_t, name);
+    MEMBER (txc_tx_options_t, traceparent);
     putchar ('\n');
     STRUCT ("Param", txc_param_t);
     MEMBER (txc_param_t, value);
