@@ -222,12 +222,13 @@ static void s_compare_earlier (const txc_rm_conn_t *conn, const s_extent_t *exte
         txc_rm_part_t binary = commits[i].part = s_part_by_gtid (conn, extent, &commits[i]);
         if (commits[i].elsewhere || s_is_of_run (conn, &commits[i]))
             continue;
-        if (commits[i].behind != seen[0]) {
+        if (!commits[i].retried && commits[i].behind != seen[0]) {
             seen[2] = seen[1];
             seen[1] = seen[0];
             seen[0] = commits[i].behind;
         }
-        commits[i].part = s_part_by_position (extent, seen[2], commits[i].behind);
+        /* The searches before a late commit do not tell when it was prepared. */
+        commits[i].part = s_part_by_position (extent, commits[i].retried ? 0 : seen[2], commits[i].behind);
         agrees = agrees && (commits[i].part == TXC_RM_PART_UNSURE || binary == TXC_RM_PART_UNSURE ||
                             commits[i].part == binary);
     }

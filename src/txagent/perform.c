@@ -361,7 +361,8 @@ static txc_rm_status_t s_compare_parts (const target_t *target, txc_rm_conn_t *c
         commits[i] = (txc_rm_commit_t){.evidence = parts[i].evidence,
                                        .behind = parts[i].behind,
                                        .elsewhere = parts[i].elsewhere,
-                                       .lacked = parts[i].lacked};
+                                       .lacked = parts[i].lacked,
+                                       .retried = parts[i].retried};
     txc_rm_status_t status = target->plugin->compare (conn, before, n, commits, error);
     for (uint32_t i = 0; i < n; i++)
         parts[i].here = commits[i].part == TXC_RM_PART_HERE   ? PART_HERE

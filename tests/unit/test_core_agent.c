@@ -958,6 +958,37 @@ static void a_commit_that_comes_to_light_late_is_asked_for (void **state)
     assert_int_equal (count.compared, 1);
 }
 
+/* The second comparison is for the late commit.  What the copy has committed itself since the first one is
+ * there, unless a new connection may lead to other data. */
+static void what_a_copy_has_just_committed_is_not_doubted (void **state)
+{
+    world_t *w = *state;
+    static const char *const copies[] = {"7000/1", "7000/2", "7000/3"};
+    s_scanned (w, copies[0], NULL, 0);
+    for (int reconnected = 0; reconnected <= 1; reconnected++) {
+        uint64_t tx = world_transfer (w);
+        w->status[WORK_COMMIT][0] = WORLD_HOLD;
+        w->status[WORK_COMPARE][0] = WORK_OK;
+        assert_int_equal (world_commit (w, tx), TXC_PENDING);
+        work_t late = w->held;
+        w->status[WORK_COMMIT][0] = WORK_OK;
+        s_scanned (w, copies[1 + reconnected], NULL, 0);
+        msg_t own = s_committed (w);
+        w->held = late;
+        w->status[WORK_COMPARE][0] = WORLD_HOLD;
+        world_answer (w, WORK_OK);
+        work_done_t scan = {.op = WORK_SCAN, .scan = UINT64_MAX, .reconnected = reconnected};
+        strcpy (scan.identity, copies[1 + reconnected]);
+        world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
+        part_t part = {.gtrid = own.gtrid, .token = own.token, .here = PART_UNSURE};
+        work_done_t done = {.op = WORK_COMPARE, .body = blob_new (&part, sizeof part)};
+        world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
+        uint32_t unsure;
+        assert_int_equal (s_count_lost (w, &unsure), 0);
+        assert_int_equal (unsure, reconnected);
+    }
+}
+
 /* Another transaction may have its number at the resource manager by now, which would tell of that one. */
 static void a_commit_that_is_known_to_be_lost_is_not_looked_for (void **state)
 {
@@ -1781,6 +1812,7 @@ int main (void)
         TEST (a_commit_that_the_leader_missed_is_remembered),
         TEST (a_commit_that_is_looked_for_may_be_lost),
         TEST (a_commit_that_comes_to_light_late_is_asked_for),
+        TEST (what_a_copy_has_just_committed_is_not_doubted),
         TEST (a_commit_that_is_known_to_be_lost_is_not_looked_for),
         TEST (a_commit_that_was_begun_before_the_copy_went_back_is_no_proof),
         TEST (a_copy_behind_a_new_connection_is_asked_for_votes),

@@ -21,7 +21,7 @@
 
 /* Flags in the journal. */
 enum { WENT_BACK = 1, UNSETTLED = 2, UNTOLD = 4 }; /* of an identity */
-enum { SETTLED = 1, MOVED = 2 };                   /* of a commit */
+enum { SETTLED = 1, MOVED = 2, RETRIED = 4 };      /* of a commit */
 
 enum {
     LOST_MAX =
@@ -43,6 +43,7 @@ typedef struct commit {
     uint64_t lacking; /* a copy of the data that does not have it ... */
     bool unsure;      /* ... or may not */
     bool moved;       /* it was prepared at another copy than committed */
+    bool retried;     /* its first attempt failed, or was another incarnation's */
     bool settled;     /* when it was committed, its copy had been compared with what was committed before */
     uint8_t rm;
     char evidence[];
@@ -137,7 +138,8 @@ static void s_commit_write (agent_t *self, const commit_t *commit)
                      .number = commit->stamp,
                      .attempt = commit->behind,
                      .slot = commit->copy,
-                     .flags = (commit->moved ? MOVED : 0u) | (commit->settled ? SETTLED : 0u)};
+                     .flags = (commit->moved ? MOVED : 0u) | (commit->settled ? SETTLED : 0u) |
+                              (commit->retried ? RETRIED : 0u)};
     memcpy (record.rm, self->config.rms[commit->rm].name, sizeof record.rm);
     copy_text (record.text, sizeof record.text, commit->evidence);
     agent_journal (self, &record, false);
@@ -150,6 +152,7 @@ void agent_commit_note (agent_t *self, const branch_t *branch)
     agent_rm_state_t *state = &self->rms[branch->rm];
     commit->copy = branch->copy;
     commit->moved = !s_is_this (state, branch->home);
+    commit->retried = branch->retries > 0 || branch->origin != ORIGIN_BEGUN;
     commit->settled = commit->copy == state->copy && !state->is_new && !state->unasked && !state->untold;
     s_commit_write (self, commit);
     if (!state->busy && state->due_ms > agent_copy_due (self, branch->rm))
@@ -178,6 +181,7 @@ void agent_commit_replay (agent_t *self, uint8_t rm, const jrec_t *record)
     commit->behind = record->attempt;
     commit->copy = record->slot;
     commit->moved = record->flags & MOVED;
+    commit->retried = record->flags & RETRIED;
     commit->settled = record->flags & SETTLED;
 }
 
@@ -449,6 +453,7 @@ void agent_copy_scanned (agent_t *self, const work_done_t *done)
     memcpy (state->scanned, done->identity, sizeof state->scanned);
     state->position = done->position;
     state->returns += went_back;
+    state->steady &= same && !went_back && !done->reconnected;
     state->copy = s_copy_number (state->returns, state->scanned);
     if (!state->identity[0] || s_tells_more (state->identity, done->identity))
         s_take_over (self, done->rm);
@@ -505,6 +510,7 @@ static uint32_t s_commits_of (agent_t *self, uint8_t rm, part_t *parts)
         part->stamp = commit->stamp;
         part->behind = commit->behind;
         part->lacked = commit->lacking != 0;
+        part->retried = commit->retried;
         part->elsewhere = commit->moved || !s_is_this (&self->rms[rm], commit->copy);
         copy_text (part->evidence, sizeof part->evidence, commit->evidence);
     }
@@ -649,6 +655,14 @@ static void s_inherit (const agent_t *self, uint8_t rm, part_t *parts, size_t n)
     }
 }
 
+/* The resource manager may be unable to prove a commit that the agent saw it make. */
+static bool s_is_witnessed (const agent_t *self, uint8_t rm, const part_t *part)
+{
+    const commit_t *commit = s_commit_find (self, &part->gtrid, rm, part->token);
+    return self->rms[rm].steady && part->here == PART_UNSURE && commit &&
+           commit->copy == self->rms[rm].copy && !commit->lacking;
+}
+
 void agent_copy_compared (agent_t *self, const work_done_t *done)
 {
     agent_rm_state_t *state = &self->rms[done->rm];
@@ -666,7 +680,7 @@ void agent_copy_compared (agent_t *self, const work_done_t *done)
     s_inherit (self, done->rm, parts, n);
     s_lost_anew (self, done->rm, done->body != NULL);
     for (const part_t *part = parts; part < parts + n; part++) {
-        if (part->here == PART_HERE)
+        if (part->here == PART_HERE || s_is_witnessed (self, done->rm, part))
             continue;
         state->latest++;
         s_lost_add (self, &(lost_t){.gtrid = part->gtrid,
@@ -677,6 +691,7 @@ void agent_copy_compared (agent_t *self, const work_done_t *done)
                                     .unsure = part->here == PART_UNSURE});
     }
     free (parts);
+    state->steady = true;
     state->looked_ms = state->scan_ms;
     memcpy (state->identity, state->scanned, sizeof state->identity);
     if (s_has_older (self, done->rm))

@@ -105,6 +105,7 @@ typedef struct part {
     uint64_t behind;       /* a position of the database's log after the commit; 0: unknown */
     bool elsewhere;        /* committed at a copy that had another identity */
     bool lacked;           /* a copy has lacked it since */
+    bool retried;          /* not committed at the first attempt */
     enum { PART_HERE, PART_LOST, PART_UNSURE } here;
     char evidence[EVIDENCE_MAX + 1];
 } part_t;

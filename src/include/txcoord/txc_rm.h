@@ -58,7 +58,8 @@ typedef struct txc_rm_commit {
     const char *evidence; /* as returned by prepare */
     uint64_t behind;      /* a position of the database's log (see `position`) after the commit; 0: unknown */
     int elsewhere;        /* not 0: it was committed at a copy that had another identity */
-    int lacked; /* not 0: a copy has lacked it since, so its position may belong to something else by now */
+    int lacked;  /* not 0: a copy has lacked it since, so its position may belong to something else by now */
+    int retried; /* not 0: not committed at the first attempt, so perhaps after the server's last start */
     txc_rm_part_t part; /* the answer of the plugin */
 } txc_rm_commit_t;
 
