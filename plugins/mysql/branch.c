@@ -137,6 +137,14 @@ static int s_front_answer (txc_rm_conn_t *conn, const s_front_t *front, const in
     return failed;
 }
 
+static int s_front_send (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
+{
+    for (int i = 0; i < front->n; i++)
+        if (my_send (conn, front->sqls[i], strlen (front->sqls[i]), error) != 0)
+            return MY_LOST;
+    return 0;
+}
+
 static int s_front_read (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
 {
     int rcs[S_FRONT_MAX] = {0};
@@ -173,9 +181,8 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front,
     bool together = MY_PIPELINE && kind != MY_CALLS;
     if (!together && (rc = s_front_run (conn, front, error)) != 0)
         return s_failed (rc);
-    for (int i = 0; together && i < front->n; i++)
-        if (my_send (conn, front->sqls[i], strlen (front->sqls[i]), error) != 0)
-            return s_failed (MY_LOST);
+    if (together && s_front_send (conn, front, error) != 0)
+        return s_failed (MY_LOST);
     if (my_send (conn, statement->sql, statement->size, error) != 0)
         return s_failed (MY_LOST);
     if (together && (rc = s_front_read (conn, front, error)) == MY_LOST)
@@ -187,25 +194,52 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front,
     return my_result_text (conn, kind, sink, error);
 }
 
+/* The statement can be sent without a question to the server; else NULL. */
+static MYSQL_STMT *s_ready_to_send (txc_rm_conn_t *conn, my_kind_t kind, const txc_rm_statement_t *statement)
+{
+    MYSQL_STMT *stmt = my_cache_find (conn->cache, statement->sql, statement->size);
+    bool ready = MY_PIPELINE_PREPARED && kind != MY_CALLS && stmt &&
+                 mysql_stmt_param_count (stmt) == (unsigned long) statement->n_params;
+    for (int i = 0; i < statement->n_params; i++)
+        ready = ready && statement->params[i].type != TXC_DATETIME;
+    return ready ? stmt : NULL;
+}
+
+/* Front and statement in one round trip.  0: the statement's answer comes next; a number, MY_LOST. */
+static int s_send_behind_front (txc_rm_conn_t *conn, const s_front_t *front, MYSQL_STMT *stmt,
+                                const txc_rm_statement_t *statement, txc_rm_error_t *error)
+{
+    if (s_front_send (conn, front, error) != 0)
+        return MY_LOST;
+    int sent = my_send_prepared (conn, stmt, statement, error);
+    int rc = sent == MY_LOST ? MY_LOST : s_front_read (conn, front, error);
+    if (rc > 0 && sent == 0) /* the statement ran where it should not have */
+        my_skip_prepared (conn, stmt);
+    return rc ? rc : sent;
+}
+
 static my_outcome_t s_execute_prepared (txc_rm_conn_t *conn, const s_front_t *front, my_kind_t kind,
                                         const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
                                         txc_rm_error_t *error)
 {
-    int rc = s_front_run (conn, front, error);
-    if (rc != 0)
-        return s_failed (rc);
-    MYSQL_STMT *stmt = my_cache_get (conn, statement->sql, statement->size, &rc, error);
-    if (!stmt)
-        return s_failed (rc);
-    my_outcome_t outcome = {0};
-    unsigned long wanted = mysql_stmt_param_count (stmt);
-    if (wanted != (unsigned long) statement->n_params) {
-        my_fail (error, TXC_RM_ERROR, TXC_EINVAL, "the statement needs %lu parameters, but got %d", wanted,
-                 statement->n_params);
-        outcome.refused = true;
-        return outcome;
+    MYSQL_STMT *stmt = s_ready_to_send (conn, kind, statement);
+    int rc;
+    if (stmt)
+        rc = s_send_behind_front (conn, front, stmt, statement, error);
+    else {
+        rc = s_front_run (conn, front, error);
+        stmt = rc == 0 ? my_cache_get (conn, statement->sql, statement->size, &rc, error) : NULL;
+        if (!stmt)
+            return s_failed (rc);
+        unsigned long wanted = mysql_stmt_param_count (stmt);
+        if (wanted != (unsigned long) statement->n_params) {
+            my_fail (error, TXC_RM_ERROR, TXC_EINVAL, "the statement needs %lu parameters, but got %d",
+                     wanted, statement->n_params);
+            return (my_outcome_t){.refused = true};
+        }
+        rc = my_send_prepared (conn, stmt, statement, error);
     }
-    outcome = my_result_prepared (conn, stmt, kind, statement, sink, error);
+    my_outcome_t outcome = rc == 0 ? my_result_prepared (conn, stmt, kind, sink, error) : s_failed (rc);
     if (outcome.rc != 0)
         my_cache_drop (conn->cache, stmt);
     return outcome;

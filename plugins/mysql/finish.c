@@ -59,16 +59,22 @@ static txc_rm_status_t s_unknown (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, 
     return status == TXC_RM_OK ? my_fail (error, TXC_RM_RETRY, TXC_ERM, S_HELD) : status;
 }
 
-/* How long this branch has been seen held. */
+/* How long this branch has been seen held.  If another one has its place in the table, it is counted from
+ * that one's end. */
 static uint64_t s_held_ms (txc_rm_t *rm, const txc_rm_xid_t *xid)
 {
-    uint64_t branch = digest64 (0, xid->bqual, strlen (xid->bqual)), now_ms = my_now_ms();
+    uint64_t branch = digest64 (0, xid->bqual, strlen (xid->bqual));
     int rc = pthread_mutex_lock (&rm->lock);
     ASSERT (rc == 0);
+    uint64_t now_ms = my_now_ms();
     my_held_t *held = &rm->held[branch % MY_HELD_MAX];
-    if (held->branch != branch)
-        *held = (my_held_t){branch, now_ms};
-    uint64_t held_ms = now_ms - held->since_ms;
+    if (held->branch != branch && now_ms - held->seen_ms > S_PROGRAM_MS)
+        *held = (my_held_t){.branch = branch, .since_ms = now_ms};
+    uint64_t held_ms = 0;
+    if (held->branch == branch) {
+        held->seen_ms = now_ms;
+        held_ms = now_ms - held->since_ms;
+    }
     pthread_mutex_unlock (&rm->lock);
     return held_ms;
 }

@@ -43,6 +43,13 @@
 #endif
 #endif
 
+/* From version 3.2 on it does so with prepared statements, too. */
+#if MY_PIPELINE && MARIADB_PACKAGE_VERSION_ID >= 30200
+#define MY_PIPELINE_PREPARED 1
+#else
+#define MY_PIPELINE_PREPARED 0
+#endif
+
 /* MySQL 8 dropped my_bool. */
 #if defined(MARIADB_PACKAGE_VERSION) || MYSQL_VERSION_ID < 80000
 typedef my_bool my_bool_t;
@@ -84,7 +91,7 @@ enum { MY_LOST = -1 };
 
 /* A branch that a program's session holds, and since when the agent waits for it. */
 typedef struct my_held {
-    uint64_t branch, since_ms;
+    uint64_t branch, since_ms, seen_ms;
 } my_held_t;
 enum { MY_HELD_MAX = 1024 };
 
@@ -266,6 +273,8 @@ my_cache_t *my_cache_new (uint32_t capacity);
 /* Closes every statement. */
 void my_cache_clear (my_cache_t *self);
 void my_cache_destroy (my_cache_t **self_p);
+/* The statement prepared from this text; NULL if the cache does not have it. */
+MYSQL_STMT *my_cache_find (my_cache_t *self, const char *sql, size_t size);
 /* The statement prepared from this text, from the cache or fresh; NULL if the server refused it (*rc, error).
  * It belongs to the cache. */
 MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const char *sql, size_t size, int *rc, txc_rm_error_t *error);
@@ -301,10 +310,15 @@ typedef struct my_outcome {
  * sink. */
 my_outcome_t my_result_text (txc_rm_conn_t *conn, my_kind_t kind, const txc_rm_sink_t *sink,
                              txc_rm_error_t *error);
-/* Executes a prepared statement with these parameters and reads its answer into the sink. */
+/* Sends a prepared statement with these parameters.  With MY_PIPELINE_PREPARED it reads nothing, unless a
+ * parameter is a TXC_DATETIME.  0, a number, MY_LOST. */
+int my_send_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_rm_statement_t *statement,
+                      txc_rm_error_t *error);
+/* Reads its answer into the sink. */
 my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, my_kind_t kind,
-                                 const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
-                                 txc_rm_error_t *error);
+                                 const txc_rm_sink_t *sink, txc_rm_error_t *error);
+/* Reads its answer, which counts for nothing. */
+void my_skip_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt);
 /* --- branch.c ------------------------------------------------------------ */
 
 /* X'gtrid',X'bqual',format; xid has room for MY_XID_SIZE. */

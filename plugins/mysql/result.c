@@ -313,19 +313,65 @@ static int s_bind_params (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_rm_st
     return mysql_stmt_bind_param (stmt, binds) ? s_stmt_error (conn, stmt, error) : 0;
 }
 
+#if MY_PIPELINE_PREPARED
+static int s_send_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
+{
+    my_bool skip = 1;
+    mysql_options (conn->my, MARIADB_OPT_SKIP_READ_RESPONSE, &skip);
+    int rc = mysql_stmt_execute (stmt);
+    skip = 0;
+    mysql_options (conn->my, MARIADB_OPT_SKIP_READ_RESPONSE, &skip);
+    return rc;
+}
+
+static int s_read_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
+{
+    return conn->my->methods->db_read_execute_response (stmt);
+}
+#else
+static int s_send_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
+{
+    (void) conn;
+    return mysql_stmt_execute (stmt);
+}
+
+static int s_read_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
+{
+    (void) conn;
+    (void) stmt;
+    return 0;
+}
+#endif
+
+int my_send_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_rm_statement_t *statement,
+                      txc_rm_error_t *error)
+{
+    MYSQL_BIND *binds = mem_calloc ((size_t) statement->n_params, sizeof *binds);
+    my_value_t *values = mem_calloc ((size_t) statement->n_params, sizeof *values);
+    int rc = s_bind_params (conn, stmt, statement, binds, values, error);
+    if (rc == 0 && s_send_execute (conn, stmt) != 0)
+        rc = s_stmt_error (conn, stmt, error);
+    free (binds);
+    free (values);
+    return rc;
+}
+
+void my_skip_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
+{
+    txc_rm_error_t ignored;
+    if (s_read_execute (conn, stmt) != 0)
+        s_stmt_error (conn, stmt, &ignored);
+    else
+        mysql_stmt_free_result (stmt);
+}
+
 my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, my_kind_t kind,
-                                 const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
-                                 txc_rm_error_t *error)
+                                 const txc_rm_sink_t *sink, txc_rm_error_t *error)
 {
     my_outcome_t outcome = {0};
     txc_rm_error_t late;
-    MYSQL_BIND *binds = mem_calloc ((size_t) statement->n_params, sizeof *binds);
-    my_value_t *values = mem_calloc ((size_t) statement->n_params, sizeof *values);
-    outcome.rc = s_bind_params (conn, stmt, statement, binds, values, error);
-    if (outcome.rc == 0 && mysql_stmt_execute (stmt) != 0)
+    if (s_read_execute (conn, stmt) != 0)
         outcome.rc = s_stmt_error (conn, stmt, error);
-    free (binds);
-    free (values);
     int next = outcome.rc == 0 ? 0 : -1;
     while (next == 0) {
         s_prepared_result (conn, stmt, sink, &outcome, error);

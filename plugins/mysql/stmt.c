@@ -99,18 +99,24 @@ static void s_push (my_cache_t *self, s_entry_t *entry)
     self->entries.next = &entry->node;
 }
 
+MYSQL_STMT *my_cache_find (my_cache_t *self, const char *sql, size_t size)
+{
+    s_entry_t *entry = s_find (self, digest64 (0, sql, size), sql, size);
+    if (!entry)
+        return NULL;
+    list_remove (&entry->node);
+    s_push (self, entry);
+    return entry->stmt;
+}
+
 MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const char *sql, size_t size, int *rc, txc_rm_error_t *error)
 {
     my_cache_t *self = conn->cache;
-    uint64_t hash = digest64 (0, sql, size);
-    s_entry_t *entry = s_find (self, hash, sql, size);
+    MYSQL_STMT *stmt = my_cache_find (self, sql, size);
     *rc = 0;
-    if (entry) {
-        list_remove (&entry->node);
-        s_push (self, entry);
-        return entry->stmt;
-    }
-    MYSQL_STMT *stmt = mysql_stmt_init (conn->my);
+    if (stmt)
+        return stmt;
+    stmt = mysql_stmt_init (conn->my);
     if (!stmt) {
         *rc = my_error (conn, "prepare", error);
         return NULL;
@@ -123,9 +129,9 @@ MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const char *sql, size_t size, int
     }
     if (self->count == self->capacity)
         s_remove (self, s_entry (self->entries.prev));
-    entry = mem_alloc (sizeof *entry + size);
+    s_entry_t *entry = mem_alloc (sizeof *entry + size);
     entry->stmt = stmt;
-    entry->hash = hash;
+    entry->hash = digest64 (0, sql, size);
     entry->size = size;
     memcpy (entry->text, sql, size);
     s_push (self, entry);

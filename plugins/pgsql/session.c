@@ -16,6 +16,7 @@
  */
 #include "pg.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -30,7 +31,7 @@ static void s_draw_seed (char text[32])
     uint64_t bits;
     if (getrandom (&bits, sizeof bits, 0) != (ssize_t) sizeof bits)
         NEVER();
-    snprintf (text, 32, "%.17f", (double) (bits >> 11) / 9007199254740992.0);
+    snprintf (text, 32, "0.%017" PRIu64, bits % UINT64_C (100000000000000000));
 }
 
 static unsigned s_choose (txc_rm_conn_t *conn, bool committed)

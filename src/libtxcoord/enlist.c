@@ -57,10 +57,13 @@ static void s_free (enlisted_t *self)
 
 static char *s_hex (char *to, const char *text)
 {
-    to += sprintf (to, "X'");
-    for (; *text; text++)
-        to += sprintf (to, "%02x", (unsigned) (unsigned char) *text);
-    return to + sprintf (to, "'");
+    static const char digits[] = "0123456789abcdef";
+    to = stpcpy (to, "X'");
+    for (; *text; text++) {
+        *to++ = digits[(unsigned char) *text >> 4];
+        *to++ = digits[*text & 15];
+    }
+    return stpcpy (to, "'");
 }
 
 /* The branch's name, as PostgreSQL and as MariaDB spell it. */
@@ -184,9 +187,13 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm)
 
 /* --- what the session asks for ------------------------------------------------------- */
 
-/* All of them go on at the same time: each has one statement at its server. */
+/* All of them go on at the same time: each has one statement at its server.  MariaDB's answers are read
+ * first: its XA PREPARE follows XA END, and would otherwise wait for PostgreSQL's forced write. */
 static void s_run_all (enlisted_t *const *all, uint32_t n)
 {
+    for (uint32_t i = 0; i < n; i++)
+        if (!all[i]->over && all[i]->driver.dialect == TXC_DIALECT_MARIADB)
+            s_receive (all[i]);
     for (bool any = true; any;) {
         any = false;
         for (uint32_t i = 0; i < n; i++) {

@@ -53,8 +53,8 @@ typedef struct enlisted {
     char name[BRANCH_NAME_SIZE]; /* of the branch as SQL wants it: a gid, an XID */
     char gid[BRANCH_NAME_SIZE];
     char before[BRANCH_NAME_SIZE]; /* PostgreSQL: of the branch that was committed there before */
-    char began[24];                /* PostgreSQL: when the branch's transaction began, in microseconds */
-    char own_role[96];             /* the session's, to go back to; "": it was not left */
+    char began[24];    /* PostgreSQL: when the branch's transaction began, in seconds since 1970 */
+    char own_role[96]; /* the session's, to go back to; "": it was not left */
     greeted_t session;
     char xid[24];
     /* the script that runs */

@@ -202,7 +202,7 @@ static void s_greet (enlisted_t *self, const txc_sql_reply_t *reply)
 }
 
 /* When the transaction began.  No other one of the session did so at the same time. */
-#define BEGAN "(extract(epoch FROM pg_catalog.now()) * 1000000)::int8"
+#define BEGAN "extract(epoch FROM pg_catalog.now())"
 
 /* In front of another BEGIN: the session has been reset (RESET ALL), or is another one of a pooler's. */
 #define SESSION_MARK                                                                                         \
@@ -216,21 +216,28 @@ static void s_idle_limit (const enlisted_t *self, char *text, size_t size)
     int limit_ms = self->left_ms < INT_MAX - LATE_MS ? (int) self->left_ms + LATE_MS : INT_MAX;
     text[0] = '\0';
     if (self->session.may_idle)
-        snprintf (text, size, ", pg_catalog.set_config('idle_in_transaction_session_timeout', '%d', true)",
+        snprintf (text, size,
+                  self->driver.several
+                      ? "; SET LOCAL idle_in_transaction_session_timeout = %d"
+                      : ", pg_catalog.set_config('idle_in_transaction_session_timeout', '%d', true)",
                   limit_ms);
 }
 
 /* begin: in the same text, so that the transaction's time is the statement's. */
 static void s_mark (enlisted_t *self, const char *begin)
 {
-    char idle_limit[96];
+    char marks[2 * sizeof self->gid + 128], idle_limit[96];
+    /* SET costs the server half of what a function does, which it must plan. */
+    snprintf (marks, sizeof marks,
+              self->driver.several ? "; SET LOCAL txcoord.branch = '%s'; SET txcoord.committed = '%s'"
+                                   : ", pg_catalog.set_config('txcoord.branch', '%s', true),"
+                                     " pg_catalog.set_config('txcoord.committed', '%s', false)",
+              self->gid, self->gid);
     s_idle_limit (self, idle_limit, sizeof idle_limit);
     script_sql (self, begin[0] ? STEP_BEGIN_AND_MARK : STEP_MARK,
                 "%s%sSELECT pg_catalog.current_setting('txcoord.committed', true),"
-                " now() = statement_timestamp(), " BEGAN ","
-                " pg_catalog.set_config('txcoord.branch', '%s', true),"
-                " pg_catalog.set_config('txcoord.committed', '%s', false)%s",
-                begin, begin[0] ? "; " : "", self->gid, self->gid, idle_limit);
+                " now() = statement_timestamp(), " BEGAN "%s%s",
+                begin, begin[0] ? "; " : "", marks, idle_limit);
 }
 
 static void s_start (enlisted_t *self, const txc_sql_reply_t *reply)
@@ -277,7 +284,7 @@ static void s_roll_back (enlisted_t *self)
               "SELECT pg_catalog.current_setting('txcoord.committed', true), pg_catalog.pg_backend_pid(),"
               " CASE pg_catalog.current_setting('txcoord.committed', true) WHEN '%s' THEN"
               " (SELECT min(gid) FROM pg_catalog.pg_prepared_xacts WHERE database = current_database()"
-              " AND extract(epoch FROM prepared) * 1000000 >= %s AND gid !~ '[.][0-9a-f]{16}$') END",
+              " AND extract(epoch FROM prepared) >= %s AND gid !~ '[.][0-9a-f]{16}$') END",
               self->gid, self->began[0] ? self->began : "0");
     if (self->step == STEP_ROLLBACK)
         script_sql (self, STEP_LOOK, "%s", look);
@@ -439,13 +446,12 @@ static bool s_can_prepare_at_once (const enlisted_t *self)
 static void s_prepare_at_once (enlisted_t *self)
 {
     const greeted_t *session = &self->session;
-    script_sql (
-        self, STEP_GUARD_AND_PREPARE,
-        "SELECT pg_catalog.pg_current_xact_id_if_assigned()::text, pg_catalog.pg_current_xact_id()::text,"
-        " current_user, 1 / CASE pg_catalog.current_setting('txcoord.branch', true)"
-        " WHEN '%s' THEN 1 WHEN '' THEN (%s = " BEGAN ")::int ELSE 0 END;"
-        " SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL ROLE \"%s\"; PREPARE TRANSACTION '%s'",
-        self->gid, self->began, session->role[0] ? session->role : session->user, self->gid);
+    script_sql (self, STEP_GUARD_AND_PREPARE,
+                "SELECT pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(),"
+                " current_user, 1 / CASE pg_catalog.current_setting('txcoord.branch', true)"
+                " WHEN '%s' THEN 1 WHEN '' THEN (%s = " BEGAN ")::int ELSE 0 END;"
+                " SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL ROLE \"%s\"; PREPARE TRANSACTION '%s'",
+                self->gid, self->began, session->role[0] ? session->role : session->user, self->gid);
 }
 
 static void s_prepared_at_once (enlisted_t *self, const txc_sql_reply_t *reply)

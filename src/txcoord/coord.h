@@ -83,10 +83,11 @@ typedef struct coord {
     member_t members[REPLICAS_MAX];
     uint32_t n_members;
     uint64_t advertise_due_ms;
-    uint64_t snapshot_slot; /* of the checkpoint that is under way */
-    uint64_t snapshot_size; /* of the latest one */
-    bool checkpointing;     /* core has yet to be told that it is durable */
-    bool checkpoint_wanted; /* by core */
+    uint64_t snapshot_slot;   /* of the checkpoint that is under way */
+    uint64_t snapshot_size;   /* of the latest one */
+    uint64_t checkpoint_size; /* log/checkpoint_size */
+    bool checkpointing;       /* core has yet to be told that it is durable */
+    bool checkpoint_wanted;   /* by core */
     int signal_fd;
     uint64_t now_ms;
     uint64_t refused;     /* messages that core dropped */

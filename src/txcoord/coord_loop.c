@@ -97,8 +97,10 @@ static void s_durable (coord_t *self)
         coord_step (self, &(event_t){.type = EVENT_DURABLE, .number = number});
 }
 
-static void s_set_level (const coord_t *self)
+/* Takes the settings that can change at run time. */
+static void s_configure (coord_t *self)
 {
+    self->checkpoint_size = (uint64_t) config_int (self->config, "log/checkpoint_size");
     report_level_t level = REPORT_INFO;
     const char *text =
         self->options.log_level ? self->options.log_level : config_string (self->config, "report/level");
@@ -129,7 +131,7 @@ static void s_reload (coord_t *self)
     else if (net_keyring (self->net, NULL))
         report_line (REPORT_NOTICE, NULL, "the keyring was read again: its digest is %016" PRIx64,
                      net_keyring (self->net, NULL));
-    s_set_level (self);
+    s_configure (self);
     notify ("READY=1");
 }
 
@@ -164,7 +166,7 @@ static int s_check_log (coord_t *self, errinfo_t *error)
                          : "the log has space again: new sessions and commits are accepted");
         coord_step (self, &(event_t){.type = EVENT_SPACE, .low = low});
     }
-    uint64_t slot, limit = (uint64_t) config_int (self->config, "log/checkpoint_size");
+    uint64_t slot, limit = self->checkpoint_size;
     /* A snapshot is worth writing when it frees more than it takes. */
     limit = limit > 2 * self->snapshot_size ? limit : 2 * self->snapshot_size;
     if (coord_log_checkpointed (self, &slot))
@@ -253,7 +255,7 @@ int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
     replica_status_t status;
     s_running = self;
     report_set_label (s_label);
-    s_set_level (self);
+    s_configure (self);
     replica_status (self->replica, &status);
     if (!once)
         coord_peers_update (self, &status);

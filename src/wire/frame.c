@@ -15,13 +15,16 @@
 #define READER_MAGIC 0x7c04ead5u
 
 enum {
-    ROOM_FIRST = 4096,        /* bytes of a new frame */
-    ROOM_KEPT = 256 << 10,    /* bytes that a reset frame keeps */
-    SCRATCH = 16 << 10,       /* bytes in which most messages are encoded without the heap */
-    READER_FIRST = 32 << 10,  /* likewise decoded */
-    TAG_VERSION = 1 << 3,     /* Frame.version: field 1, a varint */
-    TAG_MESSAGE = 2 << 3 | 2, /* Frame.messages: field 2, with its length in front */
-    VARINT_MAX = 5            /* bytes of a length */
+    ROOM_FIRST = 4096,       /* bytes of a new frame */
+    ROOM_KEPT = 256 << 10,   /* bytes that a reset frame keeps */
+    SCRATCH = 16 << 10,      /* bytes in which most messages are encoded without the heap */
+    READER_FIRST = 32 << 10, /* likewise decoded */
+    WITH_LENGTH = 2,         /* wire types of protobuf */
+    FIXED_64 = 1,
+    TAG_CLOCK = 100 << 3 | FIXED_64,    /* Message.clock; the number of a kind is the message's type */
+    TAG_VERSION = 1 << 3,               /* Frame.version: field 1, a varint */
+    TAG_MESSAGE = 2 << 3 | WITH_LENGTH, /* Frame.messages: field 2, with its length in front */
+    VARINT_MAX = 5                      /* bytes of a length */
 };
 
 /* --- writing ----------------------------------------------------------------- */
@@ -115,40 +118,51 @@ static size_t s_put_varint (uint8_t *bytes, size_t value)
     return size;
 }
 
-/* Core's message as a Message of protobuf-c.  TXC_OK, TXC_EINVAL, TXC_ENOMEM. */
-static int s_store (arena_t *arena, const msg_t *message, Txcoord__Message *wire)
+/* Core's message as its kind's structure of protobuf-c.  TXC_OK, TXC_EINVAL, TXC_ENOMEM. */
+static int s_store (arena_t *arena, const msg_t *message, ProtobufCMessage **kind)
 {
     const shape_t *shape = shape_of_message (message->type);
     size_t list_size = 0;
     if (!shape)
         return TXC_EINVAL;
-    ProtobufCMessage *kind = shape_store (shape, message, arena);
-    if (!kind)
+    *kind = shape_store (shape, message, arena);
+    if (!*kind)
         return TXC_ENOMEM;
-    if (!shape_check (shape, kind, &list_size))
-        return TXC_EINVAL;
-    /* The number of a kind is the message's type, and its pointer stands where all kinds have theirs. */
-    wire->kind_case = (Txcoord__Message__KindCase) message->type;
-    wire->session_open = (Txcoord__SessionOpen *) kind;
-    wire->clock = message->clock;
-    return TXC_OK;
+    return shape_check (shape, *kind, &list_size) ? TXC_OK : TXC_EINVAL;
+}
+
+/* Message.clock, unless it is 0. */
+static size_t s_put_clock (uint8_t *bytes, uint64_t clock)
+{
+    size_t size = clock ? s_put_varint (bytes, TAG_CLOCK) : 0;
+    for (unsigned i = 0; clock && i < sizeof clock; i++)
+        bytes[size++] = (uint8_t) (clock >> 8 * i);
+    return size;
 }
 
 int frame_add (frame_t *self, const msg_t *message)
 {
     MAGIC_CHECK (self, FRAME_MAGIC);
-    Txcoord__Message wire = TXCOORD__MESSAGE__INIT;
+    ProtobufCMessage *kind;
     arena_reset (&self->arena, FRAME_MAX); /* what core itself sends is no threat */
-    int rc = s_store (&self->arena, message, &wire);
+    int rc = s_store (&self->arena, message, &kind);
     if (rc)
         return rc;
-    size_t size = txcoord__message__get_packed_size (&wire);
+    /* The Message around it is written here: protobuf-c would walk through all its kinds, twice. */
+    uint8_t head[2 * VARINT_MAX], tail[VARINT_MAX + sizeof message->clock];
+    size_t kind_size = protobuf_c_message_get_packed_size (kind);
+    size_t head_size = s_put_varint (head, (size_t) message->type << 3 | WITH_LENGTH);
+    head_size += s_put_varint (head + head_size, kind_size);
+    size_t tail_size = s_put_clock (tail, message->clock), size = head_size + kind_size + tail_size;
     rc = s_room (self, 1 + VARINT_MAX + size);
     if (rc)
         return rc;
     self->bytes[self->size++] = TAG_MESSAGE;
     self->size += s_put_varint (self->bytes + self->size, size);
-    self->size += txcoord__message__pack (&wire, self->bytes + self->size);
+    uint8_t *at = self->bytes + self->size + head_size;
+    memcpy (at - head_size, head, head_size);
+    memcpy (at + protobuf_c_message_pack (kind, at), tail, tail_size);
+    self->size += size;
     self->count++;
     return TXC_OK;
 }

@@ -41,7 +41,8 @@
 #include "http.h"
 #endif
 
-enum { SAMPLES_MAX = 200000, CLIENTS_MAX = 1024 };
+/* WARM_UP: transfers of each client that are not counted; the first ones of a session fill its caches. */
+enum { SAMPLES_MAX = 200000, CLIENTS_MAX = 1024, WARM_UP = 8 };
 
 typedef struct result {
     uint64_t commits, aborts, elapsed_ns;
@@ -161,6 +162,8 @@ static void *s_run (void *arg)
     if (self->options->enlisted && !(self->own = own_new()))
         exit (1);
 #endif
+    for (int i = 0; i < WARM_UP && !self->options->times; i++)
+        s_once (self);
     atomic_fetch_add (&s_gate->ready, 1);
     while (!atomic_load (&s_gate->go))
         usleep (200);

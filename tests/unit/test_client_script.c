@@ -56,7 +56,7 @@ static void s_over (const enlisted_t *self, work_status_t status)
 
 /* --- PostgreSQL ------------------------------------------------------------------------ */
 
-#define BEGAN "(extract(epoch FROM pg_catalog.now()) * 1000000)::int8"
+#define BEGAN "extract(epoch FROM pg_catalog.now())"
 static const char s_guard[] = "SELECT pg_catalog.current_setting('txcoord.branch', true),"
                               " pg_catalog.pg_current_xact_id_if_assigned()::text,"
                               " pg_catalog.current_setting('transaction_isolation'), current_user, " BEGAN;
@@ -64,11 +64,14 @@ static const char s_guard[] = "SELECT pg_catalog.current_setting('txcoord.branch
     "SELECT pg_catalog.current_setting('txcoord.committed', true), now() = statement_timestamp(), " BEGAN    \
     ", pg_catalog.set_config('txcoord.branch', 'g:b', true),"                                                \
     " pg_catalog.set_config('txcoord.committed', 'g:b', false)"
+#define MARK_BY_SET                                                                                          \
+    "SELECT pg_catalog.current_setting('txcoord.committed', true), now() = statement_timestamp(), " BEGAN    \
+    "; SET LOCAL txcoord.branch = 'g:b'; SET txcoord.committed = 'g:b'"
 #define LOOK                                                                                                 \
     "SELECT pg_catalog.current_setting('txcoord.committed', true), pg_catalog.pg_backend_pid(),"             \
     " CASE pg_catalog.current_setting('txcoord.committed', true) WHEN 'g:b' THEN"                            \
     " (SELECT min(gid) FROM pg_catalog.pg_prepared_xacts WHERE database = current_database()"                \
-    " AND extract(epoch FROM prepared) * 1000000 >= 1700 AND gid !~ '[.][0-9a-f]{16}$') END"
+    " AND extract(epoch FROM prepared) >= 1700 AND gid !~ '[.][0-9a-f]{16}$') END"
 static const char s_take_role[] = "SELECT pg_catalog.quote_ident(pg_catalog.current_setting('role')),"
                                   " pg_catalog.set_config('role', 'txagent', false)";
 
@@ -84,7 +87,7 @@ static txc_sql_reply_t s_guarded (const char *branch, const char *xid)
 
 /* Behind a branch that wrote. */
 static const char s_at_once[] =
-    "SELECT pg_catalog.pg_current_xact_id_if_assigned()::text, pg_catalog.pg_current_xact_id()::text,"
+    "SELECT pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(),"
     " current_user, 1 / CASE pg_catalog.current_setting('txcoord.branch', true) WHEN 'g:b' THEN 1"
     " WHEN '' THEN (1700 = " BEGAN
     ")::int ELSE 0 END; SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL ROLE \"app\"; PREPARE TRANSACTION 'g:b'";
@@ -405,14 +408,15 @@ static void a_driver_of_several_statements_is_asked_less_often (void **state)
     self.driver.several = 1;
     strcpy (self.session.role, "txagent");
     s_begin (&self, SCRIPT_BEGIN, false);
-    s_ok (&self, "BEGIN; " MARK, s_fresh);
+    s_ok (&self, "BEGIN; " MARK_BY_SET, s_fresh);
     s_over (&self, WORK_OK);
     /* A session that was reset has no setting whose return would show a rollback. */
     s_begin (&self, SCRIPT_BEGIN, false);
-    s_ok (&self, "BEGIN; " MARK, (txc_sql_reply_t){.n_values = 5, .values = {"", "t", "1700", "g:b", "g:b"}});
+    s_ok (&self, "BEGIN; " MARK_BY_SET,
+          (txc_sql_reply_t){.n_values = 5, .values = {"", "t", "1700", "g:b", "g:b"}});
     s_ok (&self,
           "ROLLBACK; BEGIN; SELECT pg_catalog.set_config('txcoord.committed', '-', false); COMMIT; "
-          "BEGIN; " MARK,
+          "BEGIN; " MARK_BY_SET,
           s_fresh);
     s_over (&self, WORK_OK);
     s_begin (&self, WORK_PREPARE, false);
@@ -421,7 +425,7 @@ static void a_driver_of_several_statements_is_asked_less_often (void **state)
              "23505");
     s_rolls_back (&self, "");
     s_begin (&self, SCRIPT_BEGIN, false);
-    s_error (&self, "BEGIN; " MARK, 0, "42501");
+    s_error (&self, "BEGIN; " MARK_BY_SET, 0, "42501");
     s_done (&self, "ROLLBACK"); /* the connection is as it was */
     s_over (&self, WORK_ERROR);
 }

@@ -117,6 +117,18 @@ branch_t *agent_branch_begun (const agent_t *self, const gtrid_t *gtrid, uint8_t
     return NULL;
 }
 
+bool agent_branch_has_sibling (const agent_t *self, const branch_t *branch, branch_state_t step)
+{
+    for (hash_node_t *node = hash_first (&self->branches, gtrid_hash (&branch->gtrid)); node;
+         node = hash_next (node)) {
+        const branch_t *other = CONTAINER (node, branch_t, node);
+        if (other != branch && other->state == step && other->busy && !other->enlisted &&
+            gtrid_equal (&other->gtrid, &branch->gtrid))
+            return true;
+    }
+    return false;
+}
+
 branch_t *agent_branch_numbered (const agent_t *self, uint64_t number)
 {
     hash_node_t *node = hash_first (&self->numbers_table, mix64 (number));
@@ -276,6 +288,7 @@ void agent_branch_end (agent_t *self, branch_t *branch, branch_state_t to)
                                                               : TXC_UNKNOWN;
         reply->error = agent_lend_error (self, branch->error);
         branch->client_told = to == BRANCH_COMMITTED;
+        reply->may_wait = branch->client_told && agent_branch_has_sibling (self, branch, BRANCH_COMMITTING);
         branch->client_route = 0;
     }
     if (branch->asked)

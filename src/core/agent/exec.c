@@ -26,6 +26,8 @@ static void s_reply (agent_t *self, const branch_t *branch, const agent_statemen
     reply->exec_reply.code = statement->code;
     reply->exec_reply.vote = statement->vote;
     reply->exec_reply.copy = branch->enlisted ? branch->copy : 0;
+    reply->may_wait =
+        statement->vote == VOTE_YES && agent_branch_has_sibling (self, branch, BRANCH_PREPARING);
     memcpy (reply->exec_reply.evidence, branch->evidence, sizeof reply->exec_reply.evidence);
     reply->error = agent_lend_error (self, statement->error);
     if (statement->code == TXC_OK && statement->body) {

@@ -79,6 +79,15 @@ static msg_t *s_done (agent_t *self, const msg_t *question, bool commit, heur_t 
     return reply;
 }
 
+/* An idle agent acknowledges at once: until the leader knows of a commit, the journal may be its only proof.
+ */
+static bool s_is_more_to_come (const agent_t *self)
+{
+    const branch_t *youngest =
+        list_is_empty (&self->open) ? NULL : CONTAINER (self->open.prev, const branch_t, link);
+    return youngest && youngest->busy && !youngest->enlisted;
+}
+
 /* Tells the leader how a branch ended; a heuristic only where it is not what the leader said. */
 void agent_acknowledge (agent_t *self, branch_t *branch, bool commit)
 {
@@ -99,7 +108,7 @@ void agent_acknowledge (agent_t *self, branch_t *branch, bool commit)
     }
     msg_t *done = s_done (self, &question, commit, heur, heur ? branch->error : NULL);
     done->phase2_done.client_told = branch->client_told && !heur;
-    done->may_wait = done->phase2_done.client_told && branch->enlisted;
+    done->may_wait = done->phase2_done.client_told && (branch->enlisted || s_is_more_to_come (self));
 }
 
 /* The journal must say "committing" before the RM hears of it: it is the only proof that an RM without memory

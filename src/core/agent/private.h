@@ -315,6 +315,9 @@ void agent_deadlock (agent_t *self, const msg_t *message);
 
 /* --- branches */
 branch_t *agent_branch_find (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
+/* A worker of this agent is at the same step with another branch of the transaction.  Nobody can go on
+ * without that one's answer, so this one's may leave with it. */
+bool agent_branch_has_sibling (const agent_t *self, const branch_t *branch, branch_state_t step);
 /* The one that this incarnation began for the gtrid, whatever its token. */
 branch_t *agent_branch_begun (const agent_t *self, const gtrid_t *gtrid, uint8_t rm);
 branch_t *agent_branch_numbered (const agent_t *self, uint64_t number);

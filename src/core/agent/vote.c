@@ -33,7 +33,9 @@ msg_t *agent_say_of (agent_t *self, const branch_t *branch, vote_t vote)
 {
     msg_t question = {.gtrid = branch->gtrid, .token = branch->token};
     memcpy (question.rm, self->config.rms[branch->rm].name, sizeof question.rm);
-    return agent_say (self, &question, vote, branch);
+    msg_t *message = agent_say (self, &question, vote, branch);
+    message->may_wait = vote == VOTE_YES && agent_branch_has_sibling (self, branch, BRANCH_PREPARING);
+    return message;
 }
 
 void agent_vote (agent_t *self, branch_t *branch)
