@@ -18,13 +18,17 @@ enum {
     EVIDENCE_MAX = 95,    /* bytes of a vote's evidence, printable */
     TEXT_MAX = 255,       /* bytes of an error's text on its way between processes */
     SQLSTATE_MAX = 5,
-    LOCK_WAITS_MAX = 1024,  /* that an agent reports at once */
-    WINDOW = 65536,         /* transactions of a session beyond its low-water mark */
-    SESSIONS_NAMED = 4096,  /* sessions that one heartbeat of an agent asks about */
-    RECORD_MAX = 8192,      /* bytes of one encoded log record */
-    FRAME_MAX = 64 << 20,   /* bytes of one wire frame */
-    SNAPSHOT_MAX = 1 << 30, /* bytes of the state that a replica takes from another one */
-    STATEMENT_MAX = 1 << 20 /* bytes of a statement with its parameters */
+    LOCK_WAITS_MAX = 1024,              /* that an agent reports at once */
+    WINDOW = 65536,                     /* transactions of a session beyond its low-water mark */
+    SESSIONS_NAMED = 4096,              /* sessions that one heartbeat of an agent asks about */
+    NODE_NAME_MAX = 127,                /* bytes of the name of a node or a lock */
+    NODE_DATA_MAX = 4096,               /* bytes of a node's data */
+    NAME_ITEMS_MAX = 8192,              /* bytes of the guards and nodes of one transaction */
+    NAMES_WINDOW = 4096,                /* changes of names that a session has beyond its mark */
+    RECORD_MAX = 8256 + NAME_ITEMS_MAX, /* bytes of one encoded log record */
+    FRAME_MAX = 64 << 20,               /* bytes of one wire frame */
+    SNAPSHOT_MAX = 1 << 30,             /* bytes of the state that a replica takes from another one */
+    STATEMENT_MAX = 1 << 20             /* bytes of a statement with its parameters */
 };
 
 #define FORMAT_ID 0x54584331 /* "TXC1": the formatID of our XIDs, positive in 31 bits */

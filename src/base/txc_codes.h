@@ -55,7 +55,10 @@ extern "C" {
     X (TXC_EFOREIGN, -28, "the branch or transaction belongs to another cluster")                    \
     X (TXC_ECOUNT, -29, "a statement of the branch was lost")                                        \
     X (TXC_EPERM, -30, "permission denied")                                                          \
-    X (TXC_EMODE, -31, "this commit protocol is not supported here")
+    X (TXC_EMODE, -31, "this commit protocol is not supported here")                                 \
+    X (TXC_ENONODE, -32, "no such node")                                                             \
+    X (TXC_ECONFLICT, -33, "the node does not have the expected version")                            \
+    X (TXC_ELOST, -34, "the lock is no longer held")
 /* clang-format on */
 
 #define TXC_CODE_ENUM(name, value, text) name = (value),

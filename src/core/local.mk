@@ -6,6 +6,7 @@ noinst_LTLIBRARIES += src/core/common/libcommon.la
 common_sources = \
 	src/core/common/hlc.c src/core/common/hlc.h src/core/common/journal.h src/core/common/leader.c \
 	src/core/common/leader.h src/core/common/message.c src/core/common/message.h \
+	src/core/common/name_items.c src/core/common/name_items.h \
 	src/core/common/numbers.c src/core/common/numbers.h src/core/common/quorum.c src/core/common/quorum.h \
 	src/core/common/record.c src/core/common/record.h src/core/common/transitions.c src/core/common/transitions.h \
 	src/core/common/update.c src/core/common/update.h src/core/common/work.h
@@ -20,13 +21,22 @@ paxos_sources = \
 	src/core/paxos/vote_table.c src/core/paxos/vote_table.h src/core/paxos/votes.c
 src_core_paxos_libpaxos_la_SOURCES = $(paxos_sources)
 
+# nodes, locks, watches, caches
+noinst_LTLIBRARIES += src/core/names/libnames.la
+names_sources = \
+	src/core/names/caches.c src/core/names/locks.c src/core/names/names.c src/core/names/names.h \
+	src/core/names/nodes.c src/core/names/private.h src/core/names/server.c src/core/names/server.h \
+	src/core/names/server_private.h src/core/names/snapshot.c src/core/names/watches.c
+src_core_names_libnames_la_SOURCES = $(names_sources)
+
 # sessions, transactions, recovery
 noinst_LTLIBRARIES += src/core/coordinator/libcoordinator.la
 coordinator_sources = \
 	src/core/coordinator/agents.c src/core/coordinator/commit.c src/core/coordinator/deadlock.c \
 	src/core/coordinator/heuristic.c \
 	src/core/coordinator/history.c src/core/coordinator/history.h src/core/coordinator/inquiry.c \
-	src/core/coordinator/last.c src/core/coordinator/paxos_commit.c src/core/coordinator/private.h \
+	src/core/coordinator/last.c src/core/coordinator/names.c \
+	src/core/coordinator/paxos_commit.c src/core/coordinator/private.h \
 	src/core/coordinator/read.c src/core/coordinator/registry.c src/core/coordinator/registry.h \
 	src/core/coordinator/registry_intent.c src/core/coordinator/registry_member.c \
 	src/core/coordinator/registry_snapshot.c src/core/coordinator/replica.c src/core/coordinator/replica.h \
@@ -50,12 +60,13 @@ src_core_agent_libagent_la_SOURCES = $(agent_sources)
 # the application's session and its transactions
 noinst_LTLIBRARIES += src/core/client/libclient.la
 client_sources = \
+	src/core/client/cache.c src/core/client/names.c src/core/client/names.h \
 	src/core/client/commit.c src/core/client/join.c src/core/client/owner.c src/core/client/private.h \
 	src/core/client/session.c src/core/client/session.h src/core/client/transaction.c
 src_core_client_libclient_la_SOURCES = $(client_sources)
 
 # all of them, for daemons and tests
-core_files = $(common_sources) $(paxos_sources) $(coordinator_sources) $(agent_sources) $(client_sources)
+core_files = $(common_sources) $(paxos_sources) $(names_sources) $(coordinator_sources) $(agent_sources) $(client_sources)
 src_core_libcore_la_SOURCES =
 src_core_libcore_la_LIBADD = src/core/coordinator/libcoordinator.la src/core/paxos/libpaxos.la src/core/agent/libagent.la \
-	src/core/client/libclient.la src/core/common/libcommon.la
+	src/core/names/libnames.la src/core/client/libclient.la src/core/common/libcommon.la

@@ -33,8 +33,9 @@ typedef struct call {
     list_t completed; /* on the pump's list of calls that are done and still to be told */
     list_t owner;     /* on the transaction's list of statements under way */
     sem_t wake;
-    int code; /* these three are valid once done */
+    int code; /* these four are valid once done */
     errinfo_t error;
+    uint64_t number;
     blob_t *body; /* owned */
 } call_t;
 

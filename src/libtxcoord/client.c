@@ -112,19 +112,7 @@ static int s_reopen (txc_client_t *self, errinfo_t *error)
     return rc;
 }
 
-static int s_run (engine_t *engine, session_event_t *event, uint64_t *tx, errinfo_t *error)
-{
-    call_t call;
-    call_init (&call);
-    loop_run (&engine->loop, event, &call, tx);
-    int rc = call.code;
-    *error = call.error;
-    error->code = rc;
-    call_fini (&call);
-    return rc;
-}
-
-int client_run (txc_client_t *self, session_event_t *event, uint64_t *tx, engine_t **engine_p,
+int client_run (txc_client_t *self, session_event_t *event, engine_answer_t *answer, engine_t **engine_p,
                 errinfo_t *error)
 {
     MAGIC_CHECK (self, CLIENT_MAGIC);
@@ -133,10 +121,10 @@ int client_run (txc_client_t *self, session_event_t *event, uint64_t *tx, engine
     engine_t *engine = s_acquire (self, error);
     if (!engine)
         return error->code;
-    int rc = s_run (engine, event, tx, error);
+    int rc = engine_run (engine, event, answer, error);
     /* The session was closed while the application was away: once more, in a new one. */
     if (rc == TXC_ESESSION && (rc = s_reopen (self, error)) == TXC_OK)
-        rc = s_run (engine, event, tx, error);
+        rc = engine_run (engine, event, answer, error);
     if (rc == TXC_OK && engine_p)
         *engine_p = engine;
     else

@@ -15,8 +15,8 @@ enum { CONNECT_TIMEOUT_MS = 5000, OUTCOME_TIMEOUT_MS = 10000 };
 
 /* Runs an operation that begins something new, on the engine of the moment; opens a session first if there is
  * none. Returns its code.  *engine_p, if it is TXC_OK, becomes the caller's reference; otherwise NULL. *error
- * tells why it failed.  *tx as in session_step, may be NULL. */
-int client_run (txc_client_t *self, session_event_t *event, uint64_t *tx, engine_t **engine_p,
+ * tells why it failed.  answer can be NULL. */
+int client_run (txc_client_t *self, session_event_t *event, engine_answer_t *answer, engine_t **engine_p,
                 errinfo_t *error);
 
 /* Keeps error as this thread's last one, see txc_last_error. */

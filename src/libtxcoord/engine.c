@@ -73,8 +73,10 @@ int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, err
 
 engine_t *engine_new (const char *endpoints, const txc_client_options_t *options, errinfo_t *error)
 {
-    session_config_t config = {
-        .nonce = s_random(), .seed = s_random(), .max_transactions = options->max_transactions};
+    session_config_t config = {.nonce = s_random(),
+                               .seed = s_random(),
+                               .max_transactions = options->max_transactions,
+                               .request_ms = options->request_timeout_ms};
     if (calls_parse (endpoints, config.coordinators, &config.n_coordinators, error) != TXC_OK)
         return NULL;
     s_name_process (config.client, sizeof config.client);
@@ -119,14 +121,26 @@ void engine_unref (engine_t **self_p)
     free (self);
 }
 
-void engine_close (engine_t *self, uint32_t timeout_ms)
+int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer, errinfo_t *error)
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
     call_t call;
     call_init (&call);
-    session_event_t event = {.op = OP_CLOSE, .timeout_ms = timeout_ms};
-    loop_run (&self->loop, &event, &call, NULL);
+    uint64_t tx = 0;
+    loop_run (&self->loop, event, &call, &tx);
+    *error = call.error;
+    error->code = call.code;
+    if (answer)
+        *answer = (engine_answer_t){tx, call.number, call.code == TXC_OK ? call_take_body (&call) : NULL};
     call_fini (&call);
+    return error->code;
+}
+
+void engine_close (engine_t *self, uint32_t timeout_ms)
+{
+    session_event_t event = {.op = OP_CLOSE, .timeout_ms = timeout_ms};
+    errinfo_t error;
+    engine_run (self, &event, NULL, &error);
 }
 
 bool engine_is_foreign (const engine_t *self)

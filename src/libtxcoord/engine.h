@@ -37,6 +37,16 @@ int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, err
 /* Rolls back what is open and closes the session; waits at most timeout_ms.  What is begun later fails. */
 void engine_close (engine_t *self, uint32_t timeout_ms);
 
+/* What an operation has brought. */
+typedef struct engine_answer {
+    uint64_t tx;     /* as in session_step */
+    uint64_t number; /* of its completion */
+    blob_t *body;    /* the caller's; NULL unless it has succeeded */
+} engine_answer_t;
+
+/* Runs an operation, and returns its code.  *error tells why it failed.  answer can be NULL. */
+int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer, errinfo_t *error);
+
 /* True if it belongs to a process of which this one is a fork. */
 bool engine_is_foreign (const engine_t *self);
 

@@ -1,5 +1,6 @@
 # src/libtxcoord: the client library.
-pkginclude_HEADERS += src/include/txcoord/txcoord.h src/include/txcoord/txc_rm.h src/include/txcoord/txc_enlist.h
+pkginclude_HEADERS += src/include/txcoord/txcoord.h src/include/txcoord/txc_rm.h src/include/txcoord/txc_enlist.h \
+	src/include/txcoord/txc_names.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord.pc
 EXTRA_DIST += src/libtxcoord/libtxcoord.map
 
@@ -13,7 +14,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/enlist.c src/libtxcoord/enlisted.h \
 	src/libtxcoord/fork.c src/libtxcoord/fork.h src/libtxcoord/greeting.c \
 	src/libtxcoord/link.c src/libtxcoord/link.h \
-	src/libtxcoord/param.c \
+	src/libtxcoord/names.c src/libtxcoord/param.c \
 	src/libtxcoord/pump.c src/libtxcoord/pump.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
 	src/libtxcoord/script.c src/libtxcoord/script_call.c src/libtxcoord/script_my.c src/libtxcoord/script_pg.c \

@@ -288,11 +288,14 @@ static void s_keeper_poll (loop_t *self)
 static void s_keeper_sleep (loop_t *self)
 {
     ASSERT (list_is_empty (&self->pump.done) && list_is_empty (&self->wakes));
-    uint64_t next_ms = pump_next_ms (&self->pump), nap_ms = pump_now_ms() + NAP_MS;
-    self->keeper_until = next_ms < nap_ms ? next_ms : nap_ms;
+    uint64_t next_ms = pump_next_ms (&self->pump), now_ms = pump_now_ms();
+    self->keeper_until = next_ms < now_ms + NAP_MS ? next_ms : now_ms + NAP_MS;
     self->keeper_sleeps = true;
-    struct timespec until = {.tv_sec = (time_t) (self->keeper_until / 1000),
-                             .tv_nsec = (long) (self->keeper_until % 1000) * 1000000};
+    struct timespec until; /* a condition cannot wait by the session's clock */
+    clock_gettime (CLOCK_MONOTONIC, &until);
+    until.tv_nsec += self->keeper_until > now_ms ? (long) (self->keeper_until - now_ms) * 1000000 : 0;
+    until.tv_sec += until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
     pthread_cond_timedwait (&self->keeper_wake, &self->lock, &until);
     self->keeper_sleeps = false;
 }

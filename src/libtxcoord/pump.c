@@ -9,7 +9,7 @@
 uint64_t pump_now_ms (void)
 {
     struct timespec now;
-    clock_gettime (CLOCK_MONOTONIC, &now);
+    clock_gettime (CLOCK_BOOTTIME, &now);
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
@@ -38,6 +38,7 @@ static void s_complete (pump_t *self, completion_t *completion)
     call->done = true;
     call->code = completion->code;
     call->error = completion->error;
+    call->number = completion->number;
     call->body = completion->body;
     completion->body = NULL;
     list_append (&self->done, &call->completed);

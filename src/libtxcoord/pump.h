@@ -30,7 +30,7 @@ void pump_turn (pump_t *self);
 
 uint64_t pump_next_ms (const pump_t *self);
 
-/* The monotonic clock, in milliseconds. */
+/* A monotonic clock, in milliseconds.  It goes on while the machine is suspended, as leases do. */
 uint64_t pump_now_ms (void);
 
 #endif

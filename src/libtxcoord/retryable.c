@@ -84,6 +84,7 @@ int txc_error_is_retryable (const txc_error_info_t *error)
     case TXC_ENOTLEADER:
     case TXC_ENOTREADY:
     case TXC_ECOUNT:
+    case TXC_ECONFLICT: /* if it reads the node again */
         return 1;
     default:
         /* Above all TXC_UNKNOWN, TXC_MIXED, TXC_HAZARD: it may have been committed already. */

@@ -65,9 +65,9 @@ txc_tx_t *txc_tx_join (txc_client_t *client, const char *ticket)
     else {
         session_event_t event = {.op = OP_JOIN, .body = body};
         engine_t *engine;
-        uint64_t handle = 0;
-        if (client_run (client, &event, &handle, &engine, &error) == TXC_OK)
-            self = tx_new (engine, handle);
+        engine_answer_t answer;
+        if (client_run (client, &event, &answer, &engine, &error) == TXC_OK)
+            self = tx_new (engine, answer.tx);
     }
     blob_destroy (&body);
     if (!self)

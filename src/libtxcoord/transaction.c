@@ -96,10 +96,10 @@ static txc_tx_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
                              .flags = options->recorded ? FLAG_RECORDED : 0,
                              .timeout_ms = options->timeout_ms};
     engine_t *engine;
-    uint64_t handle = 0;
-    if (client_run (client, &event, &handle, &engine, error) != TXC_OK)
+    engine_answer_t answer;
+    if (client_run (client, &event, &answer, &engine, error) != TXC_OK)
         return NULL;
-    txc_tx_t *self = tx_new (engine, handle);
+    txc_tx_t *self = tx_new (engine, answer.tx);
     self->commit_return = options->commit_return;
     self->isolation = (uint8_t) options->isolation;
     return self;
@@ -137,13 +137,9 @@ static void s_orphan_calls (txc_tx_t *self)
  * another thread may be in a call. */
 static int s_run_aside (txc_tx_t *self, op_t op)
 {
-    call_t call;
-    call_init (&call);
     session_event_t event = {.op = (uint8_t) op, .tx = self->handle};
-    loop_run (&self->engine->loop, &event, &call, NULL);
-    int rc = call.code;
-    call_fini (&call);
-    return rc;
+    errinfo_t error;
+    return engine_run (self->engine, &event, NULL, &error);
 }
 
 /* What is open on the application's connections is rolled back there; it is the last chance. */

@@ -12,9 +12,12 @@
 #include <zmq.h>
 
 #include "base/mem.h"
+#include "core/common/name_items.h"
 #include "net/endpoint.h"
 
-enum { FILE_MAX = 4 << 20, KEY_BYTES = 32 };
+enum { FILE_MAX = 4 << 20, KEY_BYTES = 32, DEFAULT_QUOTA = 1000 };
+
+#define SPACES " \t\r"
 
 struct keyring {
     uint64_t digest;
@@ -71,7 +74,7 @@ static char *s_line (char **text, unsigned *number)
 {
     for (char *line; (line = strsep (text, "\n")) != NULL;) {
         ++*number;
-        line += strspn (line, " \t\r");
+        line += strspn (line, SPACES);
         if (*line && strcmp (line, "#") != 0 && strncmp (line, "# ", 2) != 0)
             return line;
     }
@@ -105,49 +108,103 @@ bool principal_is_at (const principal_t *self, const char *endpoint)
     return s_has (self->endpoints, endpoint);
 }
 
-/* True if each item of a list is valid: a resource manager's name, or an endpoint. */
-static bool s_is_list (const char *text, bool endpoints)
+static bool s_has_prefix_of (const char *list, const char *name)
 {
-    char *copy = mem_strdup (text), *rest = copy, *item;
-    bool valid = *text;
-    while (valid && (item = strsep (&rest, ",")) != NULL)
-        valid = endpoints ? endpoint_parse (item, false, NULL, NULL) == TXC_OK : name_is_valid (item);
+    for (const char *at = list; *at;) {
+        size_t size = strcspn (at, ",");
+        if (strncmp (name, at, size) == 0)
+            return true;
+        at += size + (at[size] == ',');
+    }
+    return false;
+}
+
+bool principal_may_use (const principal_t *self, const char *name, bool changes)
+{
+    return s_has_prefix_of (self->names, name) || (!changes && s_has_prefix_of (self->readable, name));
+}
+
+static bool s_is_endpoint (const char *text)
+{
+    return endpoint_parse (text, false, NULL, NULL) == TXC_OK;
+}
+
+static bool s_is_quota (const char *text)
+{
+    return *text != '0' && strlen (text) <= 9 && *text && !text[strspn (text, "0123456789")];
+}
+
+enum { RM, AT, NAMES, READ, QUOTA, ATTRIBUTES };
+
+/* What can follow the name. */
+static const struct {
+    const char *key;
+    role_t first, last; /* the roles that can have it */
+    bool (*is_valid) (const char *item);
+    const char *usage;
+} s_attributes[ATTRIBUTES] = {
+    [RM] = {"rm=", ROLE_AGENT, ROLE_OPERATOR, name_is_valid,
+            "write rm=NAME,... once, for an agent, a client or an operator"},
+    [AT] = {"at=", ROLE_REPLICA, ROLE_AGENT, s_is_endpoint,
+            "write at=ENDPOINT,... once, for a replica or an agent"},
+    [NAMES] = {"names=", ROLE_CLIENT, ROLE_OPERATOR, node_name_is_valid,
+               "write names=/PREFIX,... once, for a client or an operator"},
+    [READ] = {"read=", ROLE_CLIENT, ROLE_OPERATOR, node_name_is_valid,
+              "write read=/PREFIX,... once, for a client or an operator"},
+    [QUOTA] = {"quota=", ROLE_CLIENT, ROLE_OPERATOR, s_is_quota,
+               "write quota=NUMBER once, from 1, for a client or an operator"},
+};
+
+/* Notes one word behind the name.  NULL, or what is wrong. */
+static const char *s_parse_attribute (const char *word, role_t role, const char *values[ATTRIBUTES])
+{
+    size_t i = 0;
+    while (i < ATTRIBUTES && strncmp (word, s_attributes[i].key, strlen (s_attributes[i].key)) != 0)
+        i++;
+    if (i == ATTRIBUTES)
+        return "only rm=, at=, names=, read= and quota= can follow the name";
+    bool valid = !*values[i] && role >= s_attributes[i].first && role <= s_attributes[i].last;
+    values[i] = word + strlen (s_attributes[i].key);
+    char *copy = mem_strdup (values[i]), *rest = copy;
+    for (char *item; valid && (item = strsep (&rest, i == QUOTA ? "" : ",")) != NULL;)
+        valid = s_attributes[i].is_valid (item);
     free (copy);
-    return valid;
+    return valid ? NULL : s_attributes[i].usage;
 }
 
 /* Reads a line.  NULL, or what is wrong. */
 static const char *s_parse (char *line, principal_t *owner)
 {
-    char *words[6] = {NULL}, *save;
-    size_t n = 0;
-    for (char *word = strtok_r (line, " \t\r", &save); word && n < 6; word = strtok_r (NULL, " \t\r", &save))
-        words[n++] = word;
-    if (n < 3 || n > 5 || !s_is_key (words[0]))
+    char *save, *key = strtok_r (line, SPACES, &save), *role = strtok_r (NULL, SPACES, &save),
+                *name = strtok_r (NULL, SPACES, &save);
+    if (!name || !s_is_key (key))
         return "write KEY ROLE NAME [rm=NAME,...] [at=ENDPOINT,...]; a comment begins with '# '";
-    copy_text (owner->key, sizeof owner->key, words[0]);
-    owner->role = role_of_name (words[1]);
+    copy_text (owner->key, sizeof owner->key, key);
+    owner->role = role_of_name (role);
     if (owner->role == ROLE_NONE)
         return "the role must be replica, agent, client, operator or monitor";
-    if (!name_is_valid (words[2]))
+    if (!name_is_valid (name))
         return "a name must have 1 to 31 characters of a-z, 0-9, '_' and '-'";
-    copy_text (owner->name, sizeof owner->name, words[2]);
-    const char *rms = "", *endpoints = "";
-    for (size_t i = 3; i < n; i++) {
-        bool rm = strncmp (words[i], "rm=", 3) == 0 && !*rms, at = strncmp (words[i], "at=", 3) == 0;
-        if (rm && owner->role >= ROLE_AGENT && owner->role <= ROLE_OPERATOR &&
-            s_is_list (words[i] + 3, false))
-            rms = words[i] + 3;
-        else if (at && !*endpoints && owner->role <= ROLE_AGENT && s_is_list (words[i] + 3, true))
-            endpoints = words[i] + 3;
-        else
-            return "only rm=NAME,... (agents, clients, operators) and at=ENDPOINT,... (replicas, agents) "
-                   "can follow the name";
-    }
-    owner->rms = mem_strdup (rms);
-    owner->endpoints = mem_strdup (endpoints);
+    copy_text (owner->name, sizeof owner->name, name);
+    const char *values[ATTRIBUTES] = {"", "", "", "", ""}, *wrong;
+    for (char *word; (word = strtok_r (NULL, SPACES, &save)) != NULL;)
+        if ((wrong = s_parse_attribute (word, owner->role, values)) != NULL)
+            return wrong;
+    owner->rms = mem_strdup (values[RM]);
+    owner->endpoints = mem_strdup (values[AT]);
+    owner->names = mem_strdup (values[NAMES]);
+    owner->readable = mem_strdup (values[READ]);
+    owner->quota = *values[QUOTA] ? (uint32_t) strtoul (values[QUOTA], NULL, 10) : DEFAULT_QUOTA;
     owner->id = digest64 ((uint64_t) owner->role, owner->name, sizeof owner->name) | 1;
     return NULL;
+}
+
+static void s_principal_fini (principal_t *self)
+{
+    free (self->rms);
+    free (self->endpoints);
+    free (self->names);
+    free (self->readable);
 }
 
 const char *keyring_check (const char *line)
@@ -156,8 +213,7 @@ const char *keyring_check (const char *line)
     char *copy = mem_strdup (line);
     const char *wrong = s_parse (copy, &owner);
     free (copy);
-    free (owner.rms);
-    free (owner.endpoints);
+    s_principal_fini (&owner);
     return wrong;
 }
 
@@ -177,8 +233,7 @@ keyring_t *keyring_load (const char *file, errinfo_t *error)
         wrong = s_parse (line, &owner);
         if (!wrong && keyring_find (self, owner.key)) {
             wrong = "another line has the same key";
-            free (owner.rms);
-            free (owner.endpoints);
+            s_principal_fini (&owner);
         }
         if (wrong)
             break;
@@ -200,10 +255,8 @@ void keyring_destroy (keyring_t **self_p)
     if (!self)
         return;
     *self_p = NULL;
-    for (size_t i = 0; i < self->n; i++) {
-        free (self->owners[i].rms);
-        free (self->owners[i].endpoints);
-    }
+    for (size_t i = 0; i < self->n; i++)
+        s_principal_fini (&self->owners[i]);
     free (self->owners);
     free (self);
 }
@@ -263,7 +316,7 @@ int key_load (const char *file, key_pair_t *pair, errinfo_t *error)
     unsigned number = 0;
     char *line = s_line (&rest, &number);
     if (line)
-        line[strcspn (line, " \t\r")] = '\0';
+        line[strcspn (line, SPACES)] = '\0';
     bool valid = line && key_of_secret (line, pair);
     explicit_bzero (text, size);
     free (text);

@@ -5,7 +5,7 @@
  *
  *     KEY replica 2 at=tcp://10.0.0.2:7400
  *     KEY agent agent1 rm=bank_pg at=tcp://10.0.0.4:7410,tcp://db1:7410
- *     KEY client shop rm=bank_pg,bank_my
+ *     KEY client shop rm=bank_pg,bank_my names=/shop/ read=/settings/ quota=100
  *     KEY operator anna rm=bank_pg
  *     KEY monitor prometheus
  *
@@ -37,6 +37,9 @@ typedef struct principal {
     uint64_t id;     /* digest of role and name, so it is the same for all keys of this owner; never 0 */
     char *rms;       /* separated by commas; "": none */
     char *endpoints; /* likewise: where a replica or an agent is reached */
+    char *names;     /* prefixes of the nodes and locks that it may use, separated by commas */
+    char *readable;  /* likewise, of more nodes that it may read */
+    uint32_t quota;  /* how many nodes and locks it may have */
 } principal_t;
 
 typedef struct keyring keyring_t;
@@ -66,6 +69,9 @@ bool principal_has_rm (const principal_t *self, const char *rm);
 
 /* The same for an endpoint. */
 bool principal_is_at (const principal_t *self, const char *endpoint);
+
+/* True if the owner may change or lock this name; or, unless `changes`, read all names that begin with it. */
+bool principal_may_use (const principal_t *self, const char *name, bool changes);
 
 typedef struct key_pair {
     char public_key[KEY_TEXT + 1], secret_key[KEY_TEXT + 1];

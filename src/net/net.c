@@ -443,16 +443,22 @@ typedef struct s_visit {
     void *arg;
 } s_visit_t;
 
+static void s_report_refusal (net_t *self, const principal_t *sender, const msg_t *message, const char *why)
+{
+    errinfo_t error;
+    self->counters.refused++;
+    error_set (&error, TXC_EPERM, "refused %s of %s %s: %s", msg_name ((msg_type_t) message->type),
+               role_name (sender->role), sender->name, why);
+    net_report (self, error.text);
+}
+
 /* Reports a message that its sender may not send, and answers it if an answer is expected. */
 static void s_refuse (net_t *self, uint64_t route, const principal_t *sender, const msg_t *message,
                       const char *why)
 {
     errinfo_t error;
     msg_t answer;
-    self->counters.refused++;
-    error_set (&error, TXC_EPERM, "refused %s of %s %s: %s", msg_name ((msg_type_t) message->type),
-               role_name (sender->role), sender->name, why);
-    net_report (self, error.text);
+    s_report_refusal (self, sender, message, why);
     if (role_answer (sender, message, why, &error, &answer))
         net_send (self, route, &answer);
 }
@@ -473,6 +479,11 @@ static void s_visit_message (void *arg, const msg_t *message)
     routed.route = self->route;
     routed.peer = self->peer;
     routed.sender = sender ? sender->id : 0;
+    routed.quota = sender ? sender->quota : 0;
+    routed.denied = sender && role_denies_names (sender, message);
+    if (routed.denied)
+        s_report_refusal (self->net, sender, message,
+                          "its line in the keyring does not grant one of the names (names=, read=)");
     self->net->counters.messages_in++;
     self->visit (self->arg, &routed);
 }

@@ -3,9 +3,11 @@
 #include "net/roles.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/common/name_items.h"
 
 enum {
     REPLICA = 1 << ROLE_REPLICA,
@@ -42,6 +44,11 @@ static const struct {
     [MSG_OUTCOME_QUERY] = {CLIENT | OPERATOR, ALWAYS},
     [MSG_OUTCOME] = {REPLICA, ALWAYS},
     [MSG_DECISION] = {REPLICA, ALWAYS},
+    [MSG_NAMES_CHANGE] = {CLIENT | OPERATOR, ALWAYS}, /* role_denies_names looks at the names */
+    [MSG_NAMES_READ] = {CLIENT | OPERATOR, ALWAYS},
+    [MSG_NAMES_REPLY] = {REPLICA, ALWAYS},
+    [MSG_NAMES_RENEW] = {CLIENT | OPERATOR, ALWAYS},
+    [MSG_NAMES_RENEWED] = {REPLICA, ALWAYS},
     [MSG_EXEC] = {CLIENT | OPERATOR, GRANTED_RM},
     [MSG_EXEC_REPLY] = {AGENT, OWN_RM},
     [MSG_BRANCH_ROLLBACK] = {CLIENT | OPERATOR, GRANTED_RM},
@@ -89,7 +96,7 @@ static const struct {
 
 /* Commands that change nothing. */
 static const char *const s_readable[] = {"status", "directory", "member-list", "list",  "show", "in-doubt",
-                                         "agents", "clients",   "branches",    "waits", "lost"};
+                                         "agents", "clients",   "branches",    "waits", "lost", "lock-list"};
 
 /* --- messages ----------------------------------------------------------------------- */
 
@@ -109,9 +116,9 @@ static const char *s_hello (const principal_t *sender, const msg_t *message)
 
 static const char *s_replica (const principal_t *sender, const msg_t *message)
 {
-    char number[16];
-    snprintf (number, sizeof number, "%u", message->paxos.replica);
-    return strcmp (number, sender->name) == 0 ? NULL : "a replica may speak only under its own number";
+    char *end;
+    bool own = *sender->name >= '1' && strtoul (sender->name, &end, 10) == message->paxos.replica && !*end;
+    return own ? NULL : "a replica may speak only under its own number";
 }
 
 const char *role_refuses (const principal_t *sender, role_t to, const msg_t *message)
@@ -135,6 +142,25 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
     default:
         return NULL;
     }
+}
+
+bool role_denies_names (const principal_t *sender, const msg_t *message)
+{
+    if (message->type == MSG_NAMES_READ)
+        return message->names_read.what != READ_LOCK &&
+               !principal_may_use (sender, message->names_read.name, false);
+    if (message->type != MSG_NAMES_CHANGE && message->type != MSG_COMMIT)
+        return false;
+    name_items_t items = name_items_of (message->body);
+    for (name_item_t item; name_items_next (&items, &item);) {
+        /* A lock can be given up after its right was taken away.  Who caches makes a new leader wait. */
+        bool may = item.kind == NAME_UNLOCK ||
+                   (item.kind == NAME_CACHE ? *sender->names || *sender->readable
+                                            : principal_may_use (sender, item.name, item.kind != NAME_CHECK));
+        if (!may)
+            return true;
+    }
+    return false;
 }
 
 bool role_answer (const principal_t *sender, const msg_t *message, const char *why, errinfo_t *error,

@@ -14,8 +14,12 @@
 /* Returns why sender may not send this message, NULL if it may.  to: the role of this process. */
 const char *role_refuses (const principal_t *sender, role_t to, const msg_t *message);
 
-/* The same for a command of operators.  sender NULL: it needed no key, and may do everything.  audit gets the
- * line for the log, or "" if the command is allowed and changes nothing. */
+/* True if the message has a node or a lock that sender may not use.  Core answers it, since it knows whether
+ * an earlier copy was taken. */
+bool role_denies_names (const principal_t *sender, const msg_t *message);
+
+/* As role_refuses, for a command of operators.  sender NULL: it needed no key, and may do everything.  audit
+ * gets the line for the log, or "" if the command is allowed and changes nothing. */
 const char *role_refuses_command (const principal_t *sender, const char *command, char audit[TEXT_MAX + 1]);
 
 /* Makes the answer to a refused request whose sender would otherwise wait for one in vain.  error, which the

@@ -7,7 +7,7 @@
 #include "wire/shape.h"
 
 /* On the stack: records are small and bounded, so decoding one never asks the heap. */
-enum { SCRATCH = 32 << 10 };
+enum { SCRATCH = 48 << 10 };
 
 static size_t s_encode (const shape_t *shape, const void *core, uint8_t *bytes)
 {
@@ -48,6 +48,7 @@ static bool s_record_is_whole (const rec_t *record)
     case REC_FORMAT:
         return record->cluster != 0;
     case REC_SESSION_CLOSE:
+    case REC_LAPSE:
     case REC_MARK:
         return record->session != 0;
     case REC_COMMIT:
@@ -64,6 +65,8 @@ static bool s_record_is_whole (const rec_t *record)
         return !gtrid_is_none (&record->gtrid) && record->rm[0] && record->n_branches > 0;
     case REC_MEMBERS:
         return record->n_members > 0 || record->nonce != 0;
+    case REC_NAMES:
+        return record->n_items > 0;
     case REC_LOSS:
         return record->number != 0;
     case REC_AGENT:

@@ -177,7 +177,7 @@ static const shape_t s_directory = {.descriptor = &txcoord__directory__descripto
 #define PART commit.
 SHAPE (s_commit, commit, GTRID, BRANCHES, U64 (low), U32 (timeout_ms),
        FLAG (decision_logged, DECISION_LOGGED), FLAG (tell_client, TELL_CLIENT),
-       CHARS (label, PART label, EVIDENCE_MAX, PRINTABLE, false))
+       CHARS (label, PART label, EVIDENCE_MAX, PRINTABLE, false), BODY (NAME_ITEMS_MAX))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Rollback
@@ -301,6 +301,37 @@ SHAPE (s_lock_waits, lock_waits, EPOCH, CHARS (rm, rm, RM_NAME_MAX, NAME, true),
 #define PART deadlock.
 SHAPE (s_deadlock, deadlock, EPOCH, BRANCH, U32 (statement), BOOL (waits),
        SUB (other, PART other, gtrid_t, true))
+#undef WIRE
+#undef PART
+
+#define WIRE Txcoord__NamesChange
+#define PART names_change.
+SHAPE (s_names_change, names_change, U64 (session), U64 (cluster), U64 (number), U64 (low), U64 (sent_ms),
+       BODY (NAME_ITEMS_MAX))
+#undef WIRE
+#undef PART
+#define WIRE Txcoord__NamesRead
+#define PART names_read.
+SHAPE (s_names_read, names_read, U64 (session), U64 (cluster), U64 (number), U64 (sent_ms), U64 (after),
+       ENUM (what, READ_NODE, READ_LOCK), BOOL (keep), BOOL (again),
+       CHARS (name, PART name, NODE_NAME_MAX, ENDPOINT, false))
+#undef WIRE
+#undef PART
+#define WIRE Txcoord__NamesReply
+#define PART names_reply.
+SHAPE (s_names_reply, names_reply, EPOCH, U64 (session), U64 (number), I32 (code), U64 (position),
+       U64 (sent_ms), U32 (lease_ms), BOOL (keep), U64 (invalidated), BODY (BODY_MAX))
+#undef WIRE
+#undef PART
+#define WIRE Txcoord__NamesRenew
+#define PART names_renew.
+SHAPE (s_names_renew, names_renew, EPOCH, U64 (session), U64 (cluster), U64 (sent_ms), U64 (invalidated))
+#undef WIRE
+#undef PART
+#define WIRE Txcoord__NamesRenewed
+#define PART names_renewed.
+SHAPE (s_names_renewed, names_renewed, EPOCH, U64 (session), I32 (code), U64 (sent_ms), U32 (lease_ms),
+       U64 (invalidated), BOOL (drop_all), BODY (BODY_MAX))
 #undef WIRE
 #undef PART
 
@@ -469,6 +500,11 @@ static const shape_t *const s_messages[] = {
     [MSG_LOCK_WAITS] = &s_lock_waits,
     [MSG_DEADLOCK] = &s_deadlock,
     [MSG_DECISION] = &s_outcome,
+    [MSG_NAMES_CHANGE] = &s_names_change,
+    [MSG_NAMES_READ] = &s_names_read,
+    [MSG_NAMES_REPLY] = &s_names_reply,
+    [MSG_NAMES_RENEW] = &s_names_renew,
+    [MSG_NAMES_RENEWED] = &s_names_renewed,
 };
 _Static_assert(sizeof s_messages / sizeof *s_messages == MSG_TYPES, "every message of the map has its shape");
 
@@ -485,7 +521,13 @@ SHAPE (s_record, record, ENUM (type, 1, REC_TYPES - 1), HEUR, VOTE (vote), U32 (
        U64 (clock), EPOCH, U64 (cluster), U64 (nonce), U64 (session), U64 (low), U64 (token), U64 (number),
        SUB (gtrid, gtrid, gtrid_t, false), NO_NAME (rm), NO_NAME (agent), TEXT (text, TEXT_MAX),
        LIST (branches, BRANCHES_MAX, branch_ref_t, false, sizeof (branch_ref_t[BRANCHES_MAX])),
-       LIST (members, REPLICAS_MAX, member_t, false, sizeof (member_t[REPLICAS_MAX])))
+       LIST (members, REPLICAS_MAX, member_t, false, sizeof (member_t[REPLICAS_MAX])), U32 (quota),
+       U32 (max_names),
+       {.kind = FIELD_BYTES,
+        .wire = OFFSET (WIRE, items, BYTES),
+        .core = OFFSET (CORE, items, NAME_ITEMS_MAX),
+        .count = OFFSET (CORE, n_items, 4),
+        .max = NAME_ITEMS_MAX})
 #undef WIRE
 #undef CORE
 

@@ -73,6 +73,7 @@ static bool s_check_field (const field_t *field, const ProtobufCMessage *wire, s
     }
     case FIELD_LIST:
         return s_check_list (field, wire, list_size);
+    case FIELD_BYTES:
     case FIELD_BODY:
         return PEEK (ProtobufCBinaryData, wire, field->wire).len <= field->max;
     }
@@ -142,6 +143,13 @@ static bool s_load_field (const field_t *field, const ProtobufCMessage *wire, vo
         if (text->len)
             memcpy ((char *) core + field->core, text->data, text->len);
         AT (char, core, field->core + text->len) = '\0';
+        return true;
+    }
+    case FIELD_BYTES: {
+        const ProtobufCBinaryData *bytes = &PEEK (ProtobufCBinaryData, wire, field->wire);
+        if (bytes->len)
+            memcpy ((char *) core + field->core, bytes->data, bytes->len);
+        AT (uint32_t, core, field->count) = (uint32_t) bytes->len;
         return true;
     }
     case FIELD_SUB: {
@@ -249,6 +257,10 @@ static bool s_store_field (const field_t *field, const void *core, ProtobufCMess
         return true;
     case FIELD_TEXT:
         s_store_text (field, core, &AT (ProtobufCBinaryData, wire, field->wire));
+        return true;
+    case FIELD_BYTES:
+        AT (ProtobufCBinaryData, wire, field->wire) = (ProtobufCBinaryData){
+            .len = PEEK (uint32_t, core, field->count), .data = (uint8_t *) (uintptr_t) core + field->core};
         return true;
     case FIELD_SUB: {
         const char *sub = (const char *) core + field->core;

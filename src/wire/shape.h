@@ -26,13 +26,14 @@ typedef enum field_kind {
     FIELD_I32,
     FIELD_U64,
     FIELD_BOOL,
-    FIELD_FLAG, /* a bit (max) of an uint32_t there, a bool here */
-    FIELD_ENUM, /* an int there, a uint8_t here; min <= value <= max */
-    FIELD_TEXT, /* bytes there, a char array with a NUL at its end here; at most max bytes, alphabet */
-    FIELD_SUB,  /* a pointer there, a structure here */
-    FIELD_LOAN, /* a pointer on both sides: core's structure is borrowed, NULL if absent */
-    FIELD_LIST, /* an array of pointers there, of structures here (inline or borrowed); at most max */
-    FIELD_BODY  /* bytes there, a blob here; at most max bytes, none: NULL */
+    FIELD_FLAG,  /* a bit (max) of an uint32_t there, a bool here */
+    FIELD_ENUM,  /* an int there, a uint8_t here; min <= value <= max */
+    FIELD_TEXT,  /* bytes there, a char array with a NUL at its end here; at most max bytes, alphabet */
+    FIELD_BYTES, /* bytes there, an array and its count here; at most max bytes */
+    FIELD_SUB,   /* a pointer there, a structure here */
+    FIELD_LOAN,  /* a pointer on both sides: core's structure is borrowed, NULL if absent */
+    FIELD_LIST,  /* an array of pointers there, of structures here (inline or borrowed); at most max */
+    FIELD_BODY   /* bytes there, a blob here; at most max bytes, none: NULL */
 } field_kind_t;
 
 /* What a text may hold. */
@@ -53,7 +54,7 @@ typedef struct field {
     bool borrowed;        /* LIST: core's side is a pointer to the elements */
     uint16_t wire;        /* offset in protobuf-c's structure */
     uint16_t core;        /* offset in core's */
-    uint16_t count;       /* LIST: offset of core's number of elements */
+    uint16_t count;       /* LIST, BYTES: offset of core's number of elements */
     uint8_t min;          /* ENUM */
     uint32_t max;         /* ENUM, TEXT, LIST, BODY; FLAG: the bit */
     const shape_t *shape; /* SUB, LOAN, LIST: of the element */

@@ -15,6 +15,7 @@ static void s_options (void)
     MEMBER (txc_client_options_t, max_transactions);
     MEMBER (txc_client_options_t, key);
     MEMBER (txc_client_options_t, keyring);
+    MEMBER (txc_client_options_t, request_timeout_ms);
     putchar ('\n');
     STRUCT ("TxOptions", txc_tx_options_t);
     MEMBER (txc_tx_options_t, timeout_ms);

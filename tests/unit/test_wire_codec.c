@@ -39,6 +39,11 @@ static void s_record (rec_t *record, rec_type_t type)
     record->n_members = 1 + test_below (REPLICAS_MAX);
     for (uint32_t i = 0; i < record->n_members; i++)
         wire_sample_member (&record->members[i]);
+    record->quota = (uint32_t) wire_sample_u64();
+    record->max_names = (uint32_t) wire_sample_u64();
+    record->n_items = test_below (4) ? 1 + test_below (100) : NAME_ITEMS_MAX;
+    for (uint32_t i = 0; i < record->n_items; i++)
+        record->items[i] = (uint8_t) test_random();
 }
 
 static void s_entry (jrec_t *entry, journal_kind_t kind)
@@ -89,6 +94,7 @@ static void s_records_survive_the_round_trip (void **state)
             assert_memory_equal (&record, &back, offsetof (rec_t, branches));
             assert_memory_equal (record.branches, back.branches, record.n_branches * sizeof *record.branches);
             assert_memory_equal (record.members, back.members, record.n_members * sizeof *record.members);
+            assert_memory_equal (record.items, back.items, record.n_items);
         }
     }
 }
@@ -232,6 +238,7 @@ static void s_damaged_records_are_survived (void **state)
             s_entry (&entry, (journal_kind_t) (type < JOURNAL_KINDS ? type : 1));
             if (record.n_branches > 2)
                 record.n_branches = 2;
+            record.n_items = 20;
             if (entry.n_branches > 2)
                 entry.n_branches = 2;
             size_t size =

@@ -158,6 +158,14 @@ static blob_t *s_body (void)
     return body;
 }
 
+static blob_t *s_items (void)
+{
+    blob_t *body;
+    while (blob_size (body = s_body()) > NAME_ITEMS_MAX)
+        blob_destroy (&body);
+    return body;
+}
+
 static const branch_ref_t *s_branches (wire_sample_t *self, uint32_t *n)
 {
     *n = test_below (4) == 0 ? 0 : test_below (4) ? 1 + test_below (4) : BRANCHES_MAX;
@@ -318,6 +326,7 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->commit.decision_logged = s_bool();
         m->commit.branches = s_branches (self, &m->commit.n_branches);
         wire_sample_printable (m->commit.label, EVIDENCE_MAX);
+        m->body = s_items();
         break;
     case MSG_ROLLBACK:
         m->rollback.branches = s_branches (self, &m->rollback.n_branches);
@@ -527,6 +536,59 @@ static void s_fill_locks (wire_sample_t *self, msg_type_t type)
     }
 }
 
+static void s_fill_names (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    if (type != MSG_NAMES_CHANGE && type != MSG_NAMES_READ)
+        wire_sample_epoch (&m->epoch);
+    switch (type) {
+    case MSG_NAMES_CHANGE:
+        m->names_change.session = s_u64();
+        m->names_change.cluster = s_u64();
+        m->names_change.number = s_u64();
+        m->names_change.low = s_u64();
+        m->names_change.sent_ms = s_u64();
+        m->body = s_items();
+        break;
+    case MSG_NAMES_READ:
+        m->names_read.session = s_u64();
+        m->names_read.cluster = s_u64();
+        m->names_read.number = s_u64();
+        m->names_read.sent_ms = s_u64();
+        m->names_read.after = s_u64();
+        m->names_read.what = READ_NODE + s_below (READ_LOCK);
+        m->names_read.keep = s_bool();
+        m->names_read.again = s_bool();
+        s_letters (m->names_read.name, 0, NODE_NAME_MAX, "/!~az09", 7);
+        break;
+    case MSG_NAMES_REPLY:
+        m->names_reply.session = s_u64();
+        m->names_reply.number = s_u64();
+        m->names_reply.code = s_i32();
+        m->names_reply.position = s_u64();
+        m->names_reply.sent_ms = s_u64();
+        m->names_reply.lease_ms = s_u32();
+        m->names_reply.keep = s_bool();
+        m->names_reply.invalidated = s_u64();
+        m->body = s_body();
+        break;
+    case MSG_NAMES_RENEW:
+        m->names_renew.session = s_u64();
+        m->names_renew.cluster = s_u64();
+        m->names_renew.sent_ms = s_u64();
+        m->names_renew.invalidated = s_u64();
+        break;
+    default: /* NAMES_RENEWED */
+        m->names_renewed.session = s_u64();
+        m->names_renewed.code = s_i32();
+        m->names_renewed.sent_ms = s_u64();
+        m->names_renewed.lease_ms = s_u32();
+        m->names_renewed.invalidated = s_u64();
+        m->names_renewed.drop_all = s_bool();
+        m->body = s_body();
+    }
+}
+
 static void s_fill (wire_sample_t *self, msg_type_t type)
 {
     msg_t *m = &self->message;
@@ -598,6 +660,8 @@ void wire_sample_fill (wire_sample_t *self, msg_type_t type)
     message->clock = s_u64();
     if ((type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN) || type == MSG_PAXOS_VOTED)
         s_fill_paxos (self, type);
+    else if (type >= MSG_NAMES_CHANGE && type <= MSG_NAMES_RENEWED)
+        s_fill_names (self, type);
     else
         s_fill (self, type);
 }

@@ -43,6 +43,9 @@ class Code(enum.IntEnum):
     ECOUNT = -29
     EPERM = -30
     EMODE = -31
+    ENONODE = -32
+    ECONFLICT = -33
+    ELOST = -34
 
     @classmethod
     def _missing_(cls, value: object) -> "Code":

@@ -16,7 +16,8 @@ SQL_VALUES, SQL_VALUE_SIZE = 8, 96
 
 
 class ClientOptions(ctypes.Structure):
-    _fields_ = [("connect_timeout_ms", c_uint32), ("max_transactions", c_uint32), ("key", c_char_p), ("keyring", c_char_p)]
+    _fields_ = [("connect_timeout_ms", c_uint32), ("max_transactions", c_uint32), ("key", c_char_p), ("keyring", c_char_p),
+                ("request_timeout_ms", c_uint32)]
 
 
 class TxOptions(ctypes.Structure):

@@ -117,6 +117,10 @@ static void s_send_commit (session_t *self, client_tx_t *tx, msg_type_t type)
     memcpy (message->commit.label, tx->label, sizeof message->commit.label);
     message->commit.branches = s_branches (self, tx);
     message->commit.n_branches = tx->n_branches;
+    if (!tx->items.size)
+        return;
+    message->body = blob_new (tx->items.bytes, tx->items.size);
+    ASSERT (message->body != NULL); /* as mem_alloc: it must not commit without its guards */
 }
 
 void client_tx_hurry (session_t *self, uint64_t after_ms)
@@ -235,11 +239,12 @@ void client_tx_begin_commit (session_t *self, client_tx_t *tx)
         client_tx_begin_rollback (self, tx);
         return;
     }
-    if (tx->n_branches == 0) {
+    if (tx->n_branches == 0 && !tx->items.size) {
         client_tx_end (self, tx, TXC_OK, NULL);
         return;
     }
-    bool one_phase = (tx->n_branches == 1) && !tx->branches[0].last && !tx->exported && !tx->gtrid.recorded;
+    bool one_phase = (tx->n_branches == 1) && !tx->branches[0].last && !tx->exported && !tx->gtrid.recorded &&
+                     !tx->items.size;
     client_tx_move (tx, one_phase ? CLIENT_TX_ONE_PHASE : CLIENT_TX_COMMITTING);
     client_tx_owner_want (tx, one_phase ? WORK_COMMIT_ONE_PHASE : WORK_PREPARE);
     if (client_tx_owner_votes (tx))

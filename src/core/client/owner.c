@@ -190,7 +190,7 @@ static bool s_is_all_committed (const client_tx_t *tx)
         if (!here && !branch->done)
             return false;
     }
-    return true;
+    return tx->n_branches > 0; /* of one that has only guards and nodes, the leader alone can tell */
 }
 
 static bool s_is_any_open (const client_tx_t *tx)
@@ -360,10 +360,10 @@ static void s_committed_in_one (session_t *self, client_tx_t *tx, client_branch_
 }
 
 /* The caller has its answer as soon as it knows that each branch is committed.  If another process has worked
- * in one, the leader answers, when it has heard of all ends. */
+ * in one, the leader answers, when it has heard of all ends.  And a lock may wait for them. */
 static bool s_is_awaited_elsewhere (const client_tx_t *tx, const client_branch_t *branch)
 {
-    return branch->asked || tx->exported;
+    return branch->asked || tx->exported || tx->items.size > 0;
 }
 
 static void s_finished (session_t *self, client_tx_t *tx, client_branch_t *branch, work_op_t op,

@@ -7,6 +7,8 @@
  *   commit.c       commit, rollback, outcomes
  *   join.c         one transaction in several processes
  *   owner.c        enlisted branches: the work on the application's connections
+ *
+ * names.c and cache.c have a header of their own.
  */
 #ifndef CORE_CLIENT_PRIVATE_H
 #define CORE_CLIENT_PRIVATE_H
@@ -16,6 +18,7 @@
 #include "base/list.h"
 #include "core/common/hlc.h"
 #include "core/common/leader.h"
+#include "core/client/names.h"
 #include "core/client/session.h"
 #include "core/common/transitions.h"
 
@@ -110,6 +113,7 @@ typedef struct client_tx {
     errinfo_t error; /* the reason for the rollback */
     errinfo_t
         waits; /* what the transaction waits for, as the coordinator or an agent has said; code 0: nothing */
+    buffer_t items; /* its guards and nodes */
     uint32_t n_branches;
     client_branch_t *branches;
 } client_tx_t;
@@ -168,6 +172,7 @@ struct session {
         int code;
     } remembered[REMEMBERED];
     uint32_t n_remembered;
+    client_names_t names;
     update_t *update;
 };
 
@@ -211,6 +216,7 @@ bool client_tx_is_waited_for (const client_tx_t *tx);
 uint64_t client_branch_token (const client_branch_t *branch);
 uint64_t client_tx_begin (session_t *self, const session_event_t *event);
 void client_tx_exec (session_t *self, const session_event_t *event);
+void client_tx_add_item (session_t *self, const session_event_t *event);
 void client_tx_exec_reply (session_t *self, const msg_t *message);
 /* Sends the messages that are due, and sets the timer. */
 void client_tx_pump (session_t *self, client_tx_t *tx);

@@ -34,6 +34,7 @@ session_t *session_new (const session_config_t *config)
     list_init (&self->transactions);
     heap_init (&self->timers);
     list_init (&self->queries);
+    client_names_init (&self->names);
     leader_init (&self->leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators, c->n_coordinators);
     return self;
 }
@@ -50,6 +51,7 @@ void session_destroy (session_t **self_p)
     LIST_EACH (&self->queries, link)
     free (CONTAINER (link, query_t, link));
     ASSERT (self->by_handle.count == 0 && self->by_gtrid.count == 0 && self->timers.count == 0);
+    client_names_fini (&self->names);
     hash_fini (&self->by_handle);
     hash_fini (&self->by_gtrid);
     heap_fini (&self->timers);
@@ -138,6 +140,7 @@ static void s_not_leader (session_t *self, const msg_t *message)
         self->directory_ms = self->now_ms + after_ms;
     client_tx_hurry (self, after_ms);
     session_query_hurry (self, after_ms);
+    client_names_hurry (self, after_ms);
 }
 
 /* --- the session ----------------------------------------------------------------- */
@@ -187,6 +190,7 @@ static void s_lost (session_t *self)
         return;
     }
     uint64_t lost = self->number;
+    client_names_end (self);
     self->open = false;
     self->number = 0;
     self->nonce = random_next (&self->random);
@@ -291,6 +295,7 @@ static void s_close (session_t *self, const session_event_t *event)
         return;
     }
     self->closing = true;
+    client_names_end (self); /* before the leader can pass the locks on */
     self->tries = 0;
     s_request (self);
 }
@@ -383,7 +388,8 @@ static int s_message (session_t *self, const msg_t *message)
 {
     if (message->type == MSG_SESSION_OPENED || message->type == MSG_SESSION_ALIVE ||
         message->type == MSG_DIRECTORY_REPLY || message->type == MSG_OUTCOME ||
-        message->type == MSG_DECISION) {
+        message->type == MSG_DECISION || message->type == MSG_NAMES_REPLY ||
+        message->type == MSG_NAMES_RENEWED) {
         self->leader_heard_ms = self->now_ms;
         self->refusal = TXC_OK;
     }
@@ -408,6 +414,13 @@ static int s_message (session_t *self, const msg_t *message)
         if (message->gtrid.session == self->number && message->outcome.low > self->mark)
             self->mark = message->outcome.low;
         (message->type == MSG_OUTCOME ? client_tx_outcome : client_tx_decision) (self, message);
+        return TXC_OK;
+    case MSG_NAMES_REPLY:
+        client_names_reply (self, message);
+        return TXC_OK;
+    case MSG_NAMES_RENEWED:
+        if (!client_names_renewed (self, message))
+            s_lost (self);
         return TXC_OK;
     case MSG_OWNER_WORK:
         client_tx_owner_work (self, message);
@@ -463,6 +476,7 @@ static void s_tick (session_t *self)
     for (heap_node_t *node; (node = heap_pop (&self->timers, self->now_ms)) != NULL;)
         client_tx_timer (self, CONTAINER (node, client_tx_t, timer));
     session_query_tick (self);
+    client_names_tick (self);
 }
 
 /* What holds between two steps. */
@@ -531,6 +545,17 @@ int session_step (session_t *self, const session_event_t *event, uint64_t *tx, u
     case OP_REATTACH:
         client_tx_reattach (self, event);
         break;
+    case OP_NAMES_CHANGE:
+    case OP_NODE_GET:
+    case OP_NODE_LIST:
+    case OP_NODE_WATCH:
+    case OP_LOCK_RELEASE:
+    case OP_LOCK_AWAIT:
+        client_names_event (self, event);
+        break;
+    case OP_TX_ITEM:
+        client_tx_add_item (self, event);
+        break;
     case OP_MESSAGE:
         rc = s_message (self, event->message);
         break;
@@ -558,6 +583,7 @@ uint64_t session_next_ms (const session_t *self)
     next = s_min (next, self->request_ms);
     next = s_min (next, self->directory_ms);
     next = s_min (next, session_query_next (self));
+    next = s_min (next, client_names_next_ms (&self->names));
     if (self->opening.operation)
         next = s_min (next, self->opening.wait_ms);
     if (self->closing_op.operation)

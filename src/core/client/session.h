@@ -14,6 +14,7 @@
 #ifndef CORE_CLIENT_SESSION_H
 #define CORE_CLIENT_SESSION_H
 
+#include "core/common/name_items.h"
 #include "core/common/update.h"
 #include "core/common/work.h"
 
@@ -30,6 +31,7 @@ typedef struct session_config {
     uint32_t retry_max_ms;
     uint32_t timeout_ms;       /* of transactions without their own time-out [60,000] */
     uint32_t max_transactions; /* open at the same time [10,000] */
+    uint32_t request_ms;       /* how long a request about a node or a lock waits for the leader [30,000] */
 } session_config_t;
 
 /* Routes of messages: 0 is the leader (session_leader).  A number from 1 is an agent (session_endpoint). */
@@ -59,9 +61,20 @@ typedef enum op {
     OP_ENLIST,
     /* tx rm done: the result of the caller's work on an enlisted branch (session_work); completes at once */
     OP_OWNED,
-    OP_MESSAGE, /* message */
+    /* item: a put or a delete -> number: the version.  Or a lock, with timeout_ms if it waits (UINT32_MAX:
+     * for ever) -> number: its handle */
+    OP_NAMES_CHANGE,
+    OP_NODE_GET,     /* item: the name; flags(CACHED) -> body: the node, as an item; number: the position */
+    OP_NODE_LIST,    /* item: the prefix -> likewise */
+    OP_NODE_WATCH,   /* item: the prefix and the position; timeout_ms -> likewise */
+    OP_LOCK_RELEASE, /* lock */
+    OP_LOCK_AWAIT,   /* lock seen timeout_ms -> number: its state, when that differs or the time has passed */
+    OP_TX_ITEM,      /* tx item: a guard or a node, for the commit; or error: why there is none.  At once */
+    OP_MESSAGE,      /* message */
     OP_TICK
 } op_t;
+
+typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
 
 typedef struct session_event {
     uint8_t op; /* op_t */
@@ -81,6 +94,10 @@ typedef struct session_event {
     const char *identity;    /* ENLIST: identifies the copy of the data at this connection; NULL: unknown */
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
     const work_done_t *done; /* OWNED: the result, in op, status, evidence and error */
+    const name_item_t *item; /* its name is valid, and its data not too large */
+    const errinfo_t *error;
+    uint64_t lock; /* the handle from NAMES_CHANGE */
+    uint8_t seen;  /* lock_state_t */
 } session_event_t;
 
 /* COMMIT and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It does what
@@ -135,6 +152,10 @@ int session_outcome (const session_t *self, uint64_t tx);
 /* TXC_OK: the branch at rm is known to be committed.  TXC_PENDING: the commit is decided, and the branch may
  * not have ended yet.  TXC_UNKNOWN: no commit is known to be decided. */
 int session_progress (const session_t *self, uint64_t tx, const char *rm);
+
+/* The state of a lock at this time, which the caller has just read from the session's clock. */
+lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms);
+uint64_t session_sequencer (const session_t *self, uint64_t lock);
 
 typedef struct session_status {
     uint64_t session, cluster, low;

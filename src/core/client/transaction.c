@@ -57,7 +57,8 @@ static void s_check (const client_tx_t *tx)
 {
     switch (tx->state) {
     case CLIENT_TX_ONE_PHASE: /* nobody else works in its only branch, or asks for a record */
-        INVARIANT (tx->n_branches == 1 && !tx->branches[0].last && !tx->exported && !tx->gtrid.recorded);
+        INVARIANT (tx->n_branches == 1 && !tx->branches[0].last && !tx->exported && !tx->gtrid.recorded &&
+                   !tx->items.size);
         /* fall through */
     case CLIENT_TX_COMMITTING: /* the application's own rollback can no longer be right */
         INVARIANT (!tx->joined && !tx->rollback_only && tx->attached == 0);
@@ -146,6 +147,7 @@ void client_tx_remove (session_t *self, client_tx_t *tx)
     hash_remove (&self->by_handle, &tx->node);
     hash_remove (&self->by_gtrid, &tx->gtrid_node);
     list_remove (&tx->link);
+    free (tx->items.bytes);
     free (tx->branches);
     free (tx);
 }

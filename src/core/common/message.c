@@ -47,6 +47,20 @@ int error_set (errinfo_t *self, int code, const char *format, ...)
     return code;
 }
 
+uint64_t msg_names_session (const msg_t *self)
+{
+    return self->type == MSG_NAMES_CHANGE ? self->names_change.session
+           : self->type == MSG_NAMES_READ ? self->names_read.session
+                                          : self->names_renew.session;
+}
+
+uint64_t msg_names_cluster (const msg_t *self)
+{
+    return self->type == MSG_NAMES_CHANGE ? self->names_change.cluster
+           : self->type == MSG_NAMES_READ ? self->names_read.cluster
+                                          : self->names_renew.cluster;
+}
+
 /* --- copies ------------------------------------------------------------------ */
 
 /* The list that a message borrows.  No message has two. */

@@ -32,7 +32,8 @@
     X (PAXOS_GRANT, 38) X (PAXOS_FETCH, 39) X (PAXOS_CHOSEN, 40) X (PAXOS_SNAPSHOT_FETCH, 41)                \
     X (PAXOS_SNAPSHOT, 42) X (PAXOS_TRANSFER, 43) X (PAXOS_JOIN, 44) X (PAXOS_VOTED, 45)                     \
     X (OWNER_WORK, 46) X (OWNER_WORD, 47) X (TERMINATE, 48) X (MEMBER_STATE, 49) X (PRE_DECIDE, 50)          \
-    X (PRE_DECIDED, 51) X (DECIDED, 52) X (LOCK_WAITS, 53) X (DEADLOCK, 54) X (DECISION, 55)
+    X (PRE_DECIDED, 51) X (DECIDED, 52) X (LOCK_WAITS, 53) X (DEADLOCK, 54) X (DECISION, 55)      \
+    X (NAMES_CHANGE, 56) X (NAMES_READ, 57) X (NAMES_REPLY, 58) X (NAMES_RENEW, 59) X (NAMES_RENEWED, 60)
 /* clang-format on */
 
 #define MESSAGE_ENUM(name, value) MSG_##name = (value),
@@ -64,8 +65,17 @@ enum {
     FLAG_LAST = 2,            /* the branch's last statement; prepare travels with it */
     FLAG_ENLIST = 4,          /* no statement: it begins a branch on the application's own connection */
     FLAG_RECORDED = 8,        /* the outcome is recorded, however many branches the transaction has */
-    FLAG_KNOWN = 16           /* ENLIST: its agent knows this connection, and is not waited for */
+    FLAG_KNOWN = 16,          /* ENLIST: its agent knows this connection, and is not waited for */
+    FLAG_CACHED = 32          /* a node may be read from the cache, and kept there */
 };
+
+/* What NAMES_READ asks for. */
+typedef enum names_read {
+    READ_NODE = 1,
+    READ_LIST,
+    READ_WATCH,
+    READ_LOCK /* whether the request with this number has got its lock */
+} names_read_t;
 
 /* What went wrong at a resource manager (or in a daemon), passed through to the application. */
 typedef struct error {
@@ -142,6 +152,8 @@ typedef struct msg {
     uint64_t peer;  /* names the process or the address that it came from, given by the shell; 0: not known */
     uint64_t sender; /* digest of whose key it came with, given by the shell; 0: it needed none */
     uint64_t clock;  /* when it left, by its sender's hybrid clock (common/hlc.h) */
+    bool denied;     /* this key may not use one of the message's names, given by the shell */
+    uint32_t quota;  /* of nodes and locks of this key, given by the shell; 0: it has none */
     bool may_wait;   /* in an update: nobody waits for it, so it may leave with later ones */
     epoch_t epoch;   /* the ballot that its sender leads, stands or follows under */
     gtrid_t gtrid;   /* with rm and token: the branch that it is about */
@@ -201,7 +213,8 @@ typedef struct msg {
 
         /* --- the end of a transaction --- */
 
-        /* COMMIT (C -> L): commit a transaction, unless BRANCH_COMMIT does it. */
+        /* COMMIT (C -> L): commit a transaction, unless BRANCH_COMMIT does it.  body: its guards and nodes
+         * (common/name_items.h). */
         struct {
             uint64_t low;
             uint32_t timeout_ms;
@@ -414,6 +427,56 @@ typedef struct msg {
             gtrid_t other;
         } deadlock;
 
+        /* --- names; bodies are lists of items (common/name_items.h) --- */
+
+        /* NAMES_CHANGE (C -> L): apply the item in body, once. */
+        struct {
+            uint64_t session, cluster;
+            uint64_t number;
+            uint64_t low;     /* no answer is needed below this number */
+            uint64_t sent_ms; /* by the library's clock */
+        } names_change;
+
+        /* NAMES_READ (C -> L): a question. */
+        struct {
+            uint64_t session, cluster;
+            uint64_t number, sent_ms;
+            uint64_t after; /* READ_WATCH: the position */
+            uint8_t what;   /* names_read_t */
+            bool keep;      /* READ_NODE: the library wants to keep the answer */
+            bool again;     /* READ_WATCH: answer TXC_PENDING if nothing has changed */
+            char name[NODE_NAME_MAX + 1];
+        } names_read;
+
+        /* NAMES_REPLY (L -> C): answers both; body: nodes. */
+        struct {
+            uint64_t session, number;
+            int32_t code;
+            uint64_t position; /* of a read; the version of a change; the sequencer of a lock */
+            uint64_t
+                sent_ms; /* of the request: locks are held for lease_ms from then; 0: no lease is given */
+            uint32_t lease_ms;
+            bool keep;            /* the answer may be kept, */
+            uint64_t invalidated; /* unless an invalidation after this one has come */
+        } names_reply;
+
+        /* NAMES_RENEW (C -> L): renew the lease of locks and cache; epoch: of the cache. */
+        struct {
+            uint64_t session, cluster, sent_ms;
+            uint64_t invalidated; /* the cache has carried out all invalidations up to this one */
+        } names_renew;
+
+        /* NAMES_RENEWED (L -> C): answers it, or comes unasked.  body: the nodes of all invalidations that
+         * were not acknowledged. */
+        struct {
+            uint64_t session;
+            int32_t code;     /* TXC_ESESSION: the session's lease is over */
+            uint64_t sent_ms; /* as in NAMES_REPLY, and for the cache, too */
+            uint32_t lease_ms;
+            uint64_t invalidated; /* the number of the last one */
+            bool drop_all;        /* they are too many to be listed */
+        } names_renewed;
+
         /* --- operators --- */
 
         /* ADMIN (tools -> L, A): a command of txctl, in body. */
@@ -525,6 +588,10 @@ typedef struct msg {
         } paxos;
     };
 } msg_t;
+
+/* The session and its cluster, of NAMES_CHANGE, NAMES_READ or NAMES_RENEW. */
+uint64_t msg_names_session (const msg_t *self);
+uint64_t msg_names_cluster (const msg_t *self);
 
 /* A copy with all that the message borrows, for who keeps it longer than the call that brought it. */
 msg_t *msg_copy (const msg_t *self);

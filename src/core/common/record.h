@@ -22,7 +22,8 @@
     X (SESSION_OPEN, 3)                                                                                      \
     /* session */                                                                                            \
     X (SESSION_CLOSE, 4)                                                                                     \
-    /* gtrid branches: the branches that voted yes, with their evidence */                                   \
+    /* gtrid branches items quota max_names: the branches that voted yes, with their evidence.  If a         \
+     * condition of the items fails, it is applied as an Abort */                                            \
     X (COMMIT, 5)                                                                                            \
     /* gtrid branches count: branches: may be empty; count: the number of branches, as far as known */       \
     X (ABORT, 6)                                                                                             \
@@ -62,7 +63,12 @@
     X (LOSS, 21)                                                                                             \
     /* agent count: 1: this agent takes part; 0: an operator has removed it.  agent rm number: it has reached this      \
      * database (rm_entry_t) */                                                                              \
-    X (AGENT, 22)
+    X (AGENT, 22)                                                                                            \
+    /* session number low count items quota max_names:                                                       \
+     * a session's request about a node or a lock; count: its lease in ms.  session 0: the leader's own */   \
+    X (NAMES, 23)                                                                                            \
+    /* session: its lease is over, and its SessionClose must wait; its locks are released */                 \
+    X (LAPSE, 24)
 /* clang-format on */
 
 #define RECORD_ENUM(name, value) REC_##name = (value),
@@ -76,9 +82,10 @@ typedef struct rec {
     uint8_t heur; /* heur_t */
     uint8_t vote; /* vote_t */
     uint32_t count;
-    uint32_t n_branches, n_members;
-    epoch_t epoch;    /* the epoch in which the value was first proposed */
-    uint64_t time_ms; /* time of day of the proposer, for operators; no rule uses it */
+    uint32_t n_branches, n_members, n_items;
+    uint32_t quota, max_names; /* nodes and locks: of the session's key (0: no limit), and of all */
+    epoch_t epoch;             /* the epoch in which the value was first proposed */
+    uint64_t time_ms;          /* time of day of the proposer, for operators; no rule uses it */
     /* hybrid timestamp (common/hlc.h), higher than that of every earlier value (except void values and NOOP,
      * which has none) */
     uint64_t clock;
@@ -90,6 +97,7 @@ typedef struct rec {
     char text[TEXT_MAX + 1];
     branch_ref_t branches[BRANCHES_MAX];
     member_t members[REPLICAS_MAX];
+    uint8_t items[NAME_ITEMS_MAX]; /* n_items bytes (common/name_items.h) */
 } rec_t;
 
 /* Converts records to bytes and back.  The caller passes it when it creates a state machine

@@ -53,7 +53,8 @@ typedef struct completion {
     uint64_t operation; /* the caller's own number */
     int code;
     errinfo_t error;
-    blob_t *body; /* one reference, which the caller must release; or NULL */
+    uint64_t number; /* what the operation says */
+    blob_t *body;    /* one reference, which the caller must release; or NULL */
 } completion_t;
 
 /* Reports why a message was refused, for traces.  code: txc_code_t, or TXC_OK if there is none. */

@@ -326,7 +326,7 @@ void replica_abort (replica_t *self, gtx_t *gtx)
     replica_propose (self, record, true);
 }
 
-static void s_record_commit (replica_t *self, const gtx_t *gtx, bool forced)
+rec_t *replica_commit_record (replica_t *self, const gtx_t *gtx)
 {
     rec_t *record = replica_record (self, REC_COMMIT);
     record->gtrid = gtx->gtrid;
@@ -337,20 +337,23 @@ static void s_record_commit (replica_t *self, const gtx_t *gtx, bool forced)
             record->branches[record->n_branches++].owned =
                 false; /* a later leader does not know whether it is */
         }
-    replica_propose (self, record, forced);
+    return record;
 }
 
 void replica_propose_commit (replica_t *self, gtx_t *gtx)
 {
     gtx_move (gtx, GTX_COMMIT_LOGGING);
     heap_set (&self->timers, &gtx->timer, NEVER_MS);
-    s_record_commit (self, gtx, true);
+    if (gtx->items)
+        replica_names_commit (self, gtx);
+    else
+        replica_propose (self, replica_commit_record (self, gtx), true);
 }
 
 void replica_commit_lazily (replica_t *self, gtx_t *gtx)
 {
     INVARIANT (gtx->state == GTX_PREPARING && !gtx->recovered && gtx_is_agreed (gtx));
-    s_record_commit (self, gtx, false);
+    replica_propose (self, replica_commit_record (self, gtx), false);
     s_committed (self, gtx);
 }
 
@@ -378,7 +381,8 @@ static void s_propose_end (replica_t *self, gtx_t *gtx)
     heap_set (&self->timers, &gtx->timer, NEVER_MS);
     rec_t *record = replica_record (self, REC_END);
     record->gtrid = gtx->gtrid;
-    replica_propose (self, record, false);
+    replica_propose (self, record,
+                     names_is_fenced (self->registry.names, &gtx->gtrid)); /* a lock waits for it */
 }
 
 static void s_committed (replica_t *self, gtx_t *gtx)
@@ -419,6 +423,13 @@ void replica_outcome_applied (replica_t *self, const rec_t *record, outcome_t *o
         replica_forgotten (self, gtx);
         return;
     }
+    if (!outcome && gtx->items &&
+        registry_is_lost (&self->registry, &gtx->gtrid)) { /* while it waited for caches */
+        replica_unknown (self, gtx);
+        return;
+    }
+    if (outcome && gtx->items)
+        replica_names_blame (self, gtx, gtx->items, record->n_items > 0);
     if (!outcome) {
         errinfo_t error;
         error_set (&error, TXC_ESESSION, "the session was closed before the transaction was decided");
@@ -502,7 +513,8 @@ void replica_ended (replica_t *self, const gtrid_t *gtrid)
 static bool s_roll_back_again (replica_t *self, const msg_t *message)
 {
     reg_session_t *session = registry_session (&self->registry, message->gtrid.session);
-    if (session->closed || message->commit.decision_logged || message->commit.n_branches == 0 ||
+    if (session->closed ||
+        ((message->commit.decision_logged || message->commit.n_branches == 0) && !message->body) ||
         message->commit.n_branches > BRANCHES_MAX ||
         self->transactions.count >= self->config.max_transactions)
         return false;
@@ -511,8 +523,11 @@ static bool s_roll_back_again (replica_t *self, const msg_t *message)
     replica_transaction_add (self, session, gtx);
     gtx->route = message->route;
     gtx->recovered = true;
+    gtx->decision_logged = message->commit.decision_logged;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         gtx->branches[i].vote = VOTE_YES;
+    if (message->body)
+        replica_names_blame (self, gtx, message->body, false);
     replica_rolled_back (self, gtx);
     return true;
 }
@@ -623,7 +638,8 @@ static reg_session_t *s_admit (replica_t *self, const msg_t *message)
         replica_drop (self, message, "not every agent has accepted the log yet: the application asks again");
     else if (closed && !registry_is_forgotten (&self->registry, gtrid))
         s_refuse (self, message,
-                  message->commit.n_branches >= 2 || gtrid->recorded ? TXC_ROLLED_BACK : TXC_UNKNOWN,
+                  message->commit.n_branches >= 2 || gtrid->recorded || message->body ? TXC_ROLLED_BACK
+                                                                                      : TXC_UNKNOWN,
                   "the session was closed before the transaction was decided");
     else if (registry_is_over (&self->registry, session, gtrid->n))
         s_refuse (self, message, TXC_FORGOTTEN, "whatever became of this transaction is no longer on record");
@@ -631,8 +647,12 @@ static reg_session_t *s_admit (replica_t *self, const msg_t *message)
         s_refuse (self, message, TXC_FORGOTTEN, "the client's low-water mark has passed this transaction");
     else if (registry_is_beyond (session, gtrid->n))
         s_refuse (self, message, TXC_EOVERLOAD, "too many transactions beyond the low-water mark");
-    else if (message->commit.n_branches == 0 || message->commit.n_branches > BRANCHES_MAX)
+    else if ((message->commit.n_branches == 0 && !message->body) || message->commit.n_branches > BRANCHES_MAX)
         s_refuse (self, message, TXC_EINVAL, "a commit names 1 to 32 branches");
+    else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > NAME_ITEMS_MAX ||
+                               !name_items_fit_commit (name_items_of (message->body))))
+        s_refuse (self, message, TXC_EINVAL,
+                  "only a two-phase commit carries items, and only guards and nodes");
     else if (self->space_low)
         s_refuse (self, message, TXC_ENOSPACE, "the coordinator's log is full: free space on its disk");
     else if (self->draining)
@@ -676,7 +696,7 @@ void replica_commit (replica_t *self, const msg_t *message)
                       "members change, or the session is being closed: the application asks again");
         return;
     }
-    session->lease_until_ms = self->now_ms + self->config.lease_ms;
+    replica_session_extend (session, self->now_ms + self->config.lease_ms);
     uint64_t low = message->commit.low, n = message->gtrid.n;
     replica_session_low (self, session, low < n ? low : n, false); /* no mark passes what is committed now */
     gtx_t *gtx =
@@ -695,6 +715,8 @@ void replica_commit (replica_t *self, const msg_t *message)
         return;
     }
     gtx_move (gtx, GTX_PREPARING);
+    if (message->body && !replica_names_admit (self, gtx, message))
+        return;
     if (protocol->votes_travel)
         s_leave_to_owner (self, gtx);
     s_take_votes (self, gtx, message);

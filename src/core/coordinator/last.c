@@ -65,10 +65,12 @@ bool replica_last_try (replica_t *self, gtx_t *gtx)
             two = two || last >= 0;
             last = (int) i;
         }
-    if (two) {
+    if (two || (last >= 0 && gtx->items)) {
         errinfo_t error;
-        error_set (&error, TXC_EINVAL,
-                   "two of its resource managers are last resources: a transaction can have one");
+        error_set (
+            &error, two ? TXC_EINVAL : TXC_EMODE, "%s",
+            two ? "two of its resource managers are last resources: a transaction can have one"
+                : "a transaction with guards or nodes cannot have a last resource, which would decide it");
         gtx_blame (gtx, &error);
         replica_abort (self, gtx);
         return true;

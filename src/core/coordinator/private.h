@@ -8,6 +8,7 @@
  *   last.c       the last resource
  *   inquiry.c    questions about outcomes: from agents, applications, operators
  *   heuristic.c  branches that ended differently from their transaction
+ *   names.c      nodes and locks: connects core/names with sessions and commits
  *   agents.c     registration, directory, whether agents accept this log
  *   read.c       questions to a leader that has no lease
  *   view.c       the state for operators
@@ -64,6 +65,7 @@ struct replica {
     heap_t timers;
     list_t agents;
     refusal_t refusals[REFUSALS];
+    names_server_t *names;    /* while it leads */
     list_t waits;             /* for locks, as agents told last (deadlock.c) */
     uint64_t directory;       /* version of the directory of agents */
     uint64_t lease_due_ms;    /* when leases are checked next */
@@ -107,6 +109,12 @@ void replica_session_closed (replica_t *self, reg_session_t *session);
 /* The log lacks values that an agent has seen: closes all sessions of that time. */
 void replica_sessions_lost (replica_t *self);
 void replica_session_leases (replica_t *self); /* closes the sessions whose lease has ended */
+/* Gives an open session a whole lease from now on. */
+void replica_session_renew (replica_t *self, reg_session_t *session);
+/* A lease is never shortened: locks are held under it. */
+void replica_session_extend (reg_session_t *session, uint64_t until_ms);
+/* A new leader closes the sessions whose locks an earlier one has released. */
+void replica_session_close_lapsed (replica_t *self);
 /* A new leader gives every open session a new lease. */
 void replica_session_renew_all (replica_t *self);
 /* Tells all known clients the new members, and renews their leases from now on. */
@@ -163,6 +171,23 @@ msg_t *replica_answer (replica_t *self, uint64_t route, const gtrid_t *gtrid, in
 bool replica_explain (const replica_t *self, const gtx_t *gtx, errinfo_t *error);
 /* The result of the whole transaction, including heuristic ends. */
 int replica_result (const replica_t *self, const gtx_t *gtx, bool commit);
+
+/* Returns the transaction's Commit record, as replica_record does. */
+rec_t *replica_commit_record (replica_t *self, const gtx_t *gtx);
+
+/* --- names */
+void replica_names_lead (replica_t *self);
+void replica_names_message (replica_t *self, const msg_t *message);
+void replica_names_applied (replica_t *self, uint64_t slot, const rec_t *record, bool valid);
+/* The session's close must wait: releases its locks now. */
+void replica_names_lapse (replica_t *self, const reg_session_t *session);
+int replica_names_break (replica_t *self, const char *lock);
+/* Takes the items of a commit request.  False: its sender may not use them, and it is being aborted. */
+bool replica_names_admit (replica_t *self, gtx_t *gtx, const msg_t *message);
+/* Proposes the Commit record with its items, as soon as the caches allow it. */
+void replica_names_commit (replica_t *self, gtx_t *gtx);
+/* Notes which condition fails, as the reason of a rollback.  refused: its Commit was applied as an Abort. */
+void replica_names_blame (const replica_t *self, gtx_t *gtx, const blob_t *items, bool refused);
 
 /* --- deadlocks */
 /* An agent tells who waits for whom. */

@@ -17,6 +17,7 @@ void registry_init (registry_t *self, const codec_t *codec)
     memset (self, 0, sizeof *self);
     self->codec = codec;
     history_init (&self->history);
+    self->names = names_new (AGES);
     hash_init (&self->sessions);
     hash_init (&self->nonces);
     hash_init (&self->outcomes);
@@ -98,6 +99,7 @@ void registry_fini (registry_t *self)
     ASSERT (self->outcomes.count == 0 && self->intents.count == 0); /* all of them were some session's */
     registry_members_fini (self);
     history_fini (&self->history);
+    names_destroy (&self->names);
     hash_fini (&self->sessions);
     hash_fini (&self->nonces);
     hash_fini (&self->outcomes);
@@ -347,9 +349,10 @@ static reg_session_t *s_apply_open (registry_t *self, uint64_t slot, const rec_t
     return session;
 }
 
-static void s_apply_close (registry_t *self, reg_session_t *session, uint64_t slot)
+static void s_apply_close (registry_t *self, reg_session_t *session, uint64_t slot, uint64_t position)
 {
     ASSERT (!session->closed);
+    names_lapse (self->names, position, session->number);
     session->closed = true;
     session->closed_slot = slot;
     list_append (&self->closed, &session->link);
@@ -357,17 +360,35 @@ static void s_apply_close (registry_t *self, reg_session_t *session, uint64_t sl
     self->n_closed++;
 }
 
-static outcome_t *s_apply_outcome (registry_t *self, reg_session_t *session, const rec_t *record)
+static bool s_apply_names (registry_t *self, uint64_t slot, const reg_session_t *session, const rec_t *record)
 {
+    names_origin_t origin = {s_number (record->epoch, slot), session ? session->number : 0,
+                             session ? session->owner : 0};
+    return record->type == REC_NAMES ? names_apply (self->names, &origin, record)
+                                     : names_commit (self->names, &origin, record) == TXC_OK;
+}
+
+/* Locks pass on when each branch is known to have ended: an operator's word for it is not enough. */
+static void s_lift_fences (registry_t *self, uint64_t slot, const rec_t *record, const outcome_t *outcome)
+{
+    if (outcome && outcome->ended && !outcome->unseen)
+        names_ended (self->names, s_number (record->epoch, slot), &outcome->gtrid);
+}
+
+static outcome_t *s_apply_outcome (registry_t *self, uint64_t slot, reg_session_t *session,
+                                   const rec_t *record)
+{
+    bool refused =
+        record->type == REC_COMMIT && record->n_items && !s_apply_names (self, slot, session, record);
     outcome_t *outcome = mem_calloc (1, sizeof *outcome);
     outcome->gtrid = record->gtrid;
-    outcome->commit = record->type == REC_COMMIT;
+    outcome->commit = record->type == REC_COMMIT && !refused;
     outcome->ended = !outcome->commit;
-    outcome->several = outcome->commit || record->count >= 2;
+    outcome->several = record->type == REC_COMMIT || record->count >= 2;
     outcome->time_ms = record->time_ms;
-    outcome->n_branches = record->n_branches;
-    outcome->branches = mem_calloc (record->n_branches, sizeof *outcome->branches);
-    memcpy (outcome->branches, record->branches, record->n_branches * sizeof *outcome->branches);
+    outcome->n_branches = refused ? 0 : record->n_branches;
+    outcome->branches = mem_calloc (outcome->n_branches, sizeof *outcome->branches);
+    memcpy (outcome->branches, record->branches, outcome->n_branches * sizeof *outcome->branches);
     hash_add (&self->outcomes, &outcome->node, gtrid_hash (&outcome->gtrid));
     list_append (&session->outcomes, &outcome->link);
     unsigned mode = (unsigned) outcome->gtrid.mode - MODE_2PC;
@@ -506,12 +527,13 @@ static bool s_apply_loss (registry_t *self, uint64_t slot, const rec_t *record)
     self->lost = s_newest_under (self, epoch) + 1;
     if (self->newest < self->lost)
         self->newest = self->lost;
+    names_lost (self->names, s_number (record->epoch, slot), self->lost);
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
          node = hash_step (&self->sessions, &cursor)) {
         reg_session_t *session = CONTAINER (node, reg_session_t, node);
         if (!session->closed && session->number < self->lost)
-            s_apply_close (self, session, slot);
+            s_apply_close (self, session, slot, s_number (record->epoch, slot));
     }
     return true;
 }
@@ -559,6 +581,7 @@ static void s_retire (registry_t *self)
         if (!many)
             continue;
         registry_members_remove (self, session->number);
+        names_forget (self->names, session->number);
         s_session_remove (self, session);
     }
 }
@@ -583,6 +606,7 @@ static void s_forget_step (registry_t *self)
 static void s_apply_age (registry_t *self, uint64_t slot, const rec_t *record)
 {
     history_seal (&self->history);
+    names_age (self->names);
     if (self->n_ages == AGES)
         s_forget_step (self);
     while (record->number && self->history.count > record->number && self->n_ages > 0)
@@ -634,14 +658,14 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
     case REC_SESSION_CLOSE:
         if (!*session || (*session)->closed)
             return false;
-        s_apply_close (self, *session, slot ? slot : record->number);
+        s_apply_close (self, *session, slot ? slot : record->number, s_number (record->epoch, slot));
         return true;
     case REC_COMMIT:
     case REC_ABORT:
         if (*outcome || !*session || (slot != 0 && s_is_late (self, *session, record)) ||
             s_is_decided (self, slot, record))
             return false;
-        *outcome = s_apply_outcome (self, *session, record);
+        *outcome = s_apply_outcome (self, slot, *session, record);
         registry_member_remove (self, &record->gtrid);
         registry_intent_remove (self, registry_intent (self, &record->gtrid));
         return true;
@@ -655,6 +679,7 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
             return false;
         (*outcome)->ended = true;
         self->ends++;
+        s_lift_fences (self, slot, record, *outcome);
         if (slot != 0 && s_is_settled (self, *outcome) && s_archive (self, *outcome))
             *outcome = NULL;
         return true;
@@ -670,6 +695,7 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
         else if (slot != 0)
             s_apply_late_heuristic (self, slot, record);
         self->heuristics += *outcome ? (*outcome)->heuristics : 1; /* a branch can be told twice */
+        s_lift_fences (self, slot, record, *outcome);
         if (slot != 0 && *outcome && s_is_settled (self, *outcome) && s_archive (self, *outcome))
             *outcome = NULL;
         return true;
@@ -680,6 +706,12 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
         return s_apply_agent (self, record);
     case REC_LOSS:
         return s_apply_loss (self, slot, record);
+    case REC_NAMES:
+        return (!record->session || (*session && !(*session)->closed)) && !of_gtrid &&
+               s_apply_names (self, slot, *session, record);
+    case REC_LAPSE:
+        names_lapse (self->names, s_number (record->epoch, slot), record->session);
+        return true;
     case REC_MEMBERS: /* handled by paxos/members.c */
     case REC_NOOP:
         return true;

@@ -16,6 +16,7 @@
  *   - these two rules do not apply to the final state of a three-phase commit,
  *     because its members have decided, nor to the outcome of a transaction
  *     with an Intent, because its last resource has decided;
+ *   - a Commit whose guard or comparison fails (core/names) counts as an Abort;
  *   - a value is void if its epoch is below the last barrier;
  *   - a mark never passes a gtrid with an Intent and no outcome;
  *   - a commit that has not ended stays in the table, even below the mark;
@@ -30,6 +31,7 @@
 #include "base/list.h"
 #include "core/coordinator/history.h"
 #include "core/common/record.h"
+#include "core/names/names.h"
 
 enum {
     AGES = 60, /* an outcome is kept for at least this number of Age records */
@@ -129,6 +131,7 @@ typedef struct registry {
     uint32_t n_ages;
     uint64_t ages[AGES]; /* slots of the latest Age records, oldest first */
     history_t history;
+    names_t *names;
     epoch_t barrier;
     hash_t sessions, nonces, outcomes, members, intents;
     list_t closed;

@@ -4,7 +4,7 @@
  * A snapshot is a list of records, each with its slot and size.  If they are
  * applied in this order, the result is the same state: a session, its mark, its
  * outcomes, its close.  The header has what records cannot express.  The
- * history follows unchanged.
+ * names and the history follow in forms of their own.
  */
 #include "core/coordinator/registry.h"
 
@@ -18,7 +18,7 @@ typedef struct snapshot_header {
         lost_round, n_ages;
     uint64_t commits[MODES], aborts[MODES], ends, heuristics, voids;
     uint64_t ages[AGES];
-    uint32_t lost_replica, reserved;
+    uint32_t lost_replica, names_size;
 } snapshot_header_t;
 
 #define SNAPSHOT_MAGIC 0x3230706e73637874u /* "txcsnp02" */
@@ -39,7 +39,7 @@ static void s_save (const snapshot_t *self, uint64_t slot, const rec_t *record)
 
 static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_t *record)
 {
-    memset (record, 0, sizeof *record);
+    memset (record, 0, offsetof (rec_t, branches));
     record->type = outcome->commit ? REC_COMMIT : REC_ABORT;
     record->gtrid = outcome->gtrid;
     record->time_ms = outcome->time_ms;
@@ -50,7 +50,7 @@ static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         if (outcome->heur[i] == HEUR_NONE)
             continue;
-        memset (record, 0, sizeof *record);
+        memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_HEURISTIC;
         record->gtrid = outcome->gtrid;
         record->heur = outcome->heur[i];
@@ -60,7 +60,7 @@ static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_
         s_save (to, 0, record);
     }
     if (outcome->commit && outcome->ended) { /* (an Abort always has this) */
-        memset (record, 0, sizeof *record);
+        memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_END;
         record->gtrid = outcome->gtrid;
         s_save (to, 0, record);
@@ -69,7 +69,7 @@ static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_
 
 static void s_save_session (const snapshot_t *to, const reg_session_t *session, rec_t *record)
 {
-    memset (record, 0, sizeof *record);
+    memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_SESSION_OPEN;
     record->nonce = session->nonce;
     record->token = session->owner;
@@ -79,7 +79,7 @@ static void s_save_session (const snapshot_t *to, const reg_session_t *session, 
         registry_intent_record (CONTAINER (link, const intent_t, link), record);
         s_save (to, 0, record);
     }
-    memset (record, 0, sizeof *record);
+    memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_MARK;
     record->session = session->number;
     record->low = session->sure;
@@ -95,7 +95,7 @@ static void s_save_session (const snapshot_t *to, const reg_session_t *session, 
 
 static void s_save_closed (const snapshot_t *to, const reg_session_t *session, rec_t *record)
 {
-    memset (record, 0, sizeof *record);
+    memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_SESSION_CLOSE;
     record->session = session->number;
     record->number = session->closed_slot;
@@ -134,14 +134,14 @@ void registry_snapshot (const registry_t *self, buffer_t *buffer, parts_t *parts
     for (const list_t *link = self->closed.next; link != &self->closed; link = link->next)
         s_save_closed (&to, CONTAINER (link, const reg_session_t, link), record);
     for (uint32_t i = 0; i < self->n_agents; i++) {
-        memset (record, 0, sizeof *record);
+        memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_AGENT;
         record->count = 1;
         memcpy (record->agent, self->agents[i].name, sizeof record->agent);
         s_save (&to, 0, record);
     }
     for (uint32_t i = 0; i < self->n_rms; i++) {
-        memset (record, 0, sizeof *record);
+        memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_AGENT;
         record->number = self->rms[i].database;
         memcpy (record->agent, self->rms[i].agent, sizeof record->agent);
@@ -149,7 +149,7 @@ void registry_snapshot (const registry_t *self, buffer_t *buffer, parts_t *parts
         s_save (&to, 0, record);
     }
     for (uint32_t i = 0; i < self->n_barriers; i++) {
-        memset (record, 0, sizeof *record);
+        memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_BARRIER;
         record->epoch = self->barriers[i].epoch;
         s_save (&to, self->barriers[i].slot, record);
@@ -160,7 +160,10 @@ void registry_snapshot (const registry_t *self, buffer_t *buffer, parts_t *parts
             if (reg_member_record (CONTAINER (node, reg_member_t, node), i, record))
                 s_save (&to, 0, record);
     free (record);
+    size_t names = buffer->size;
+    names_save (self->names, buffer);
     size_t history = buffer->size;
+    header.names_size = (uint32_t) (history - names);
     history_save (&self->history, buffer, parts);
     header.history_size = buffer->size - history + parts->size - before;
     header.size = buffer->size - start + parts->size - before;
@@ -175,9 +178,9 @@ int registry_restore (registry_t *self, const void *data, size_t size)
         return TXC_ECORRUPT;
     memcpy (&header, bytes, sizeof header);
     if (header.magic != SNAPSHOT_MAGIC || header.size != size || header.history_size > size - sizeof header ||
-        header.n_ages > AGES)
+        header.names_size > size - sizeof header - header.history_size || header.n_ages > AGES)
         return TXC_ECORRUPT;
-    size -= header.history_size;
+    size -= header.history_size + header.names_size;
     rec_t *record = mem_alloc (sizeof *record);
     reg_session_t *session;
     outcome_t *outcome;
@@ -192,14 +195,17 @@ int registry_restore (registry_t *self, const void *data, size_t size)
         memcpy (&slot, bytes + at, sizeof slot);
         memcpy (&length, bytes + at + sizeof slot, sizeof length);
         at += sizeof slot + sizeof length;
-        if (length > size - at || !self->codec->decode (bytes + at, length, record))
+        if (length > size - at || !self->codec->decode (bytes + at, length, record) || record->n_items ||
+            record->type == REC_LOSS)
             rc = TXC_ECORRUPT;
         else
             registry_take (self, slot, record, &session, &outcome);
         at += length;
     }
     free (record);
-    if (rc == TXC_OK && !history_load (&self->history, bytes + size, header.history_size))
+    if (rc == TXC_OK &&
+        (!names_load (self->names, bytes + size, header.names_size) ||
+         !history_load (&self->history, bytes + size + header.names_size, header.history_size)))
         rc = TXC_ECORRUPT;
     self->cluster = header.cluster;
     self->applied_slot = header.applied_slot;

@@ -32,6 +32,8 @@ replica_t *replica_new (const replica_config_t *config)
     c->max_transactions = s_or (c->max_transactions, 20000);
     c->max_sessions = s_or (c->max_sessions, 10000);
     c->max_outcomes = s_or (c->max_outcomes, 1000000);
+    c->max_names = s_or (c->max_names, 20000);
+    c->clock_skew = s_or (c->clock_skew, 50);
     registry_init (&self->registry, c->codec);
     list_init (&self->openings);
     list_init (&self->questions);
@@ -51,6 +53,7 @@ void replica_destroy (replica_t **self_p)
     if (!self)
         return;
     MAGIC_CHECK (self, REPLICA_MAGIC);
+    names_server_destroy (&self->names);
     replica_transactions_forget (self);
     hash_fini (&self->transactions);
     heap_fini (&self->timers);
@@ -136,7 +139,7 @@ static void s_age (replica_t *self)
 {
     const registry_t *registry = &self->registry;
     s_age_later (self, self->now_ms);
-    if (registry->history.count == 0 && registry->n_closed == 0)
+    if (registry->history.count == 0 && registry->n_closed == 0 && !names_has_deletions (registry->names))
         return;
     rec_t *record = replica_record (self, REC_AGE);
     record->number = self->config.max_history;
@@ -154,11 +157,13 @@ static void s_lead (replica_t *self)
     self->lead_ms = self->now_ms;
     memset (self->latencies, 0, sizeof self->latencies); /* those of an earlier leadership were told */
     self->directory = ++self->update->clock;
+    replica_names_lead (self);
     replica_session_renew_all (self);
     replica_agents_welcome (self);
     replica_resume_all (self);
     replica_resume_intents (self);
     replica_votes_recover (self);
+    replica_session_close_lapsed (self);
 }
 
 /* The effects of an applied value.  Nothing that depends on a value happens anywhere else. */
@@ -239,12 +244,18 @@ static bool s_on_chosen (void *arg, uint64_t slot, uint8_t kind, const uint8_t *
     reg_session_t *session;
     outcome_t *outcome;
     bool valid = registry_apply (&self->registry, slot, &record, bytes, size, &session, &outcome);
+    if (valid && record.type == REC_COMMIT && !outcome->commit) { /* a guard or a comparison has failed */
+        record.type = REC_ABORT;
+        record.n_branches = 0;
+    }
     s_see (self, record.clock);
     replica_votes_applied (self, &record);
     if (valid && self->config.applied)
         self->config.applied (self->config.applied_arg, slot, &record);
     if (self->update) /* a replay has no effects */
         s_applied (self, slot, &record, valid, session, outcome);
+    if (self->names) /* watches are answered behind what a commit sends */
+        replica_names_applied (self, slot, &record, valid);
     return valid;
 }
 
@@ -285,6 +296,7 @@ static void s_on_deposed (void *arg)
     replica_t *self = arg;
     self->leading = false;
     self->lease_due_ms = self->age_due_ms = NEVER_MS;
+    names_server_destroy (&self->names);
     replica_transactions_forget (self);
     replica_session_reset_all (self);
     s_forget_openings (self);
@@ -330,7 +342,7 @@ static paxos_t *s_paxos_new (replica_t *self)
         .n_members = c->n_members,
         .heartbeat_ms = s_or (c->heartbeat_ms, 50),
         .election_ms = s_or (c->election_ms, 300),
-        .clock_skew = s_or (c->clock_skew, 50),
+        .clock_skew = c->clock_skew,
         .keep_bytes = c->keep_bytes ? c->keep_bytes : 64 << 20,
         .snapshot_chunk = s_or (c->snapshot_chunk, 256 << 10),
         .learn_direct = c->learn_direct,
@@ -470,6 +482,11 @@ int replica_serve (replica_t *self, const msg_t *message)
     case MSG_OUTCOME_QUERY:
         replica_outcome_query (self, message);
         return TXC_OK;
+    case MSG_NAMES_CHANGE:
+    case MSG_NAMES_READ:
+    case MSG_NAMES_RENEW:
+        replica_names_message (self, message);
+        return TXC_OK;
     case MSG_AGENT_HELLO:
         replica_agent_hello (self, message);
         return TXC_OK;
@@ -509,6 +526,7 @@ static void s_tick (replica_t *self)
         replica_session_leases (self);
     if (self->age_due_ms <= self->now_ms)
         s_age (self);
+    names_server_tick (self->names);
 }
 
 /* The timestamp of a step.  The timestamps of other replicas are accepted without a check, because they are
@@ -547,6 +565,8 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         self->wall_ms = event->wall_ms;
     update->clock = s_clock (self, event->message);
     paxos_begin (self->paxos, update, self->now_ms);
+    if (self->names)
+        names_server_begin (self->names, update, self->now_ms);
     switch (event->type) {
     case EVENT_START:
         self->aged_ms = self->now_ms;
@@ -587,6 +607,9 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     case EVENT_MEMBER_MOVE:
         rc = paxos_move (self->paxos, event->member);
         break;
+    case EVENT_LOCK_BREAK:
+        rc = replica_names_break (self, event->text);
+        break;
     case EVENT_AGENT_FORGET:
         rc = replica_agent_forget (self, event->text);
         break;
@@ -606,6 +629,8 @@ uint64_t replica_next_ms (const replica_t *self)
     uint64_t next = paxos_next_ms (self->paxos), due = heap_next_ms (&self->timers);
     if (!self->leading)
         return next;
+    next = due < next ? due : next;
+    due = names_server_next_ms (self->names);
     next = due < next ? due : next;
     next = self->age_due_ms < next ? self->age_due_ms : next;
     return next < self->lease_due_ms ? next : self->lease_due_ms;

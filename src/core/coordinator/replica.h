@@ -23,6 +23,7 @@
 
 #include "base/parts.h"
 #include "core/common/update.h"
+#include "core/names/server.h"
 
 typedef struct replica replica_t;
 
@@ -54,6 +55,7 @@ typedef struct replica_config {
     uint32_t max_transactions; /* running at the same time [20,000] */
     uint32_t max_sessions;     /* open at the same time [10,000] */
     uint32_t max_outcomes;     /* outcomes that somebody has not confirmed yet [1,000,000] */
+    uint32_t max_names;        /* nodes, and acquisitions of locks [20,000] */
     /* for the replicated log */
     uint32_t heartbeat_ms; /* [50] */
     uint32_t
@@ -83,6 +85,7 @@ typedef enum event_type {
     EVENT_MEMBER_ADD,    /* member: a running replica with a new log */
     EVENT_MEMBER_REMOVE, /* replica */
     EVENT_MEMBER_MOVE,   /* member: id and its new endpoint */
+    EVENT_LOCK_BREAK, /* text: the lock; TXC_ENOTA: it waits for no transaction; TXC_ENOTLEADER, TXC_EINVAL */
     EVENT_AGENT_FORGET /* text: the agent's name; TXC_EINVAL: not registered, TXC_ELOCKED: it may be alive */
 } event_type_t;
 
@@ -235,6 +238,10 @@ uint32_t replica_directory (const replica_t *self, rm_entry_t *entries, uint32_t
 /* Lists every agent, also those that refuse this log: its name and endpoint.  The endpoint is empty if the
  * agent was not heard since this replica started. */
 uint32_t replica_agents (const replica_t *self, rm_entry_t *entries, uint32_t max);
+
+/* Returns the applied nodes and locks, valid until the next step.  counts, unless NULL, receives what only a
+ * leader has. */
+const names_t *replica_names (const replica_t *self, names_server_counts_t *counts);
 
 /* The process of an open session, as it names itself; "": not known yet.  Valid until the next step. */
 const char *replica_client (const replica_t *self, uint64_t session);

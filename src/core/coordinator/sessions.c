@@ -53,10 +53,16 @@ static void s_check (const reg_session_t *session)
     ASSERT (session->closing || !session->close_waits);
 }
 
-static void s_renew (replica_t *self, reg_session_t *session)
+void replica_session_extend (reg_session_t *session, uint64_t until_ms)
+{
+    if (session->lease_until_ms < until_ms)
+        session->lease_until_ms = until_ms;
+}
+
+void replica_session_renew (replica_t *self, reg_session_t *session)
 {
     INVARIANT (!session->closed && !session->closing); /* its lease is over, for good */
-    session->lease_until_ms = self->now_ms + self->config.lease_ms;
+    replica_session_extend (session, self->now_ms + self->config.lease_ms);
     if (session->lease_until_ms < self->lease_due_ms)
         self->lease_due_ms = session->lease_until_ms;
 }
@@ -107,6 +113,11 @@ bool replica_session_is_foreign (const replica_t *self, const msg_t *message)
         break;
     case MSG_SESSION_CLOSE:
         number = message->session_close.session;
+        break;
+    case MSG_NAMES_CHANGE:
+    case MSG_NAMES_READ:
+    case MSG_NAMES_RENEW:
+        number = msg_names_session (message);
         break;
     case MSG_COMMIT:
     case MSG_ROLLBACK:
@@ -161,7 +172,7 @@ void replica_session_opened (replica_t *self, reg_session_t *session, const open
 {
     session->route = opening->route;
     session->peer = opening->peer;
-    s_renew (self, session);
+    replica_session_renew (self, session);
     if (opening->route)
         s_say_opened (self, session, opening->route);
 }
@@ -177,7 +188,7 @@ void replica_session_keepalive (replica_t *self, const msg_t *message)
         session->peer = s_peer (message);
         copy_text (session->client, sizeof session->client, message->session_keepalive.client);
         if (!session->closing)
-            s_renew (self, session);
+            replica_session_renew (self, session);
         replica_session_low (self, session, message->session_keepalive.low, true);
     }
     s_say_alive (self, session, message->session_keepalive.session, message->route);
@@ -193,9 +204,12 @@ static void s_close (replica_t *self, reg_session_t *session)
 {
     if (session->closing && !session->close_waits)
         return;
+    bool is_new = !session->closing;
     session->closing = true;
     session->close_waits = replica_votes_are_open (self, session) || replica_last_is_open (session);
     s_check (session);
+    if (session->close_waits && is_new)
+        replica_names_lapse (self, session);
     if (session->close_waits)
         return;
     rec_t *record = replica_record (self, REC_SESSION_CLOSE);
@@ -254,6 +268,7 @@ void replica_sessions_lost (replica_t *self)
         reg_session_t *session = CONTAINER (node, reg_session_t, node);
         if (!session->closed)
             continue;
+        names_server_forget (self->names, session->number);
         LIST_EACH (&session->transactions, link)
         {
             gtx_t *gtx = CONTAINER (link, gtx_t, link);
@@ -288,8 +303,23 @@ void replica_session_renew_all (replica_t *self)
     for (hash_node_t *node = hash_begin (&self->registry.sessions, &cursor); node;
          node = hash_step (&self->registry.sessions, &cursor)) {
         reg_session_t *session = CONTAINER (node, reg_session_t, node);
-        if (!session->closed)
-            s_renew (self, session);
+        if (session->closed)
+            continue;
+        /* Its library may count on a longer lease of an earlier leader. */
+        session->lease_until_ms =
+            self->now_ms + names_standing (self->registry.names, session->number).lease_ms;
+        replica_session_renew (self, session);
+    }
+}
+
+void replica_session_close_lapsed (replica_t *self)
+{
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->registry.sessions, &cursor); node;
+         node = hash_step (&self->registry.sessions, &cursor)) {
+        reg_session_t *session = CONTAINER (node, reg_session_t, node);
+        if (!session->closed && names_standing (self->registry.names, session->number).lapsed)
+            s_close (self, session);
     }
 }
 
@@ -301,7 +331,7 @@ void replica_session_tell_all (replica_t *self)
         reg_session_t *session = CONTAINER (node, reg_session_t, node);
         if (session->closed || session->closing || !session->route)
             continue;
-        s_renew (self, session);
+        replica_session_renew (self, session);
         s_say_alive (self, session, session->number, session->route);
     }
 }

@@ -107,6 +107,7 @@ void gtx_destroy (gtx_t **self_p)
     MAGIC_CLEAR (self, GTX_MAGIC);
     free (self->error);
     free (self->label);
+    blob_destroy (&self->items);
     free (self);
 }
 
@@ -158,7 +159,7 @@ static void s_check (const gtx_t *self)
         INVARIANT (gtx_is_agreed (self));
         break;
     case GTX_COMMIT_LOGGING:
-        INVARIANT (gtx_is_agreed (self) && (!gtx_is_read_only (self) || self->gtrid.recorded ||
+        INVARIANT (gtx_is_agreed (self) && (!gtx_is_read_only (self) || self->gtrid.recorded || self->items ||
                                             self->gtrid.mode == MODE_PAXOS || self->last >= 0));
         break;
     case GTX_ABORT_LOGGING: /* once a last resource may have been asked, only its no can end it so */
@@ -209,7 +210,7 @@ bool gtx_is_agreed (const gtx_t *self)
     for (uint32_t i = 0; i < self->n_branches; i++)
         if (self->branches[i].vote != VOTE_YES && self->branches[i].vote != VOTE_READ_ONLY)
             return false;
-    return self->n_branches > 0;
+    return self->n_branches > 0 || self->items;
 }
 
 bool gtx_is_owned (const gtx_t *self)

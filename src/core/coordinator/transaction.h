@@ -70,6 +70,8 @@ typedef struct gtx {
     int answer;        /* TXC_PENDING until the client may be told */
     errinfo_t *error;  /* the reason for the rollback; NULL: not known */
     char *label;       /* what the application calls it; NULL: nothing */
+    blob_t *items;     /* its guards and nodes; NULL: none */
+    uint32_t quota;    /* of its client's key, for them */
     quorum_t quorum;   /* 3pc: the state of this terminator */
     uint64_t highest;  /* 3pc: the highest number that was received */
     uint64_t elect_ms; /* 3pc: when the group becomes a terminator (again) */

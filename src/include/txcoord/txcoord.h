@@ -52,6 +52,7 @@ typedef struct txc_client_options {
     uint32_t max_transactions;   /* how many transactions can be open at the same time [10,000] */
     const char *key; /* the file of this program's secret key, for tcp [$TXCOORD_KEY; none: without keys] */
     const char *keyring; /* the file with the public keys [$TXCOORD_KEYRING, or keyring in /etc/txcoord] */
+    uint32_t request_timeout_ms; /* how long a function of txc_names.h waits for a leader, in ms [30,000] */
 } txc_client_options_t;
 
 typedef enum txc_isolation {

@@ -1,0 +1,616 @@
+/*
+ * Nodes, locks and watches, on the application's side.
+ *
+ * Every request belongs to the session in which it was made.  A change is
+ * repeated until its result is known, also when this session is lost: only the
+ * leader can say whether it happened.  A lock is its request, which stays here
+ * until the application releases it.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/client/private.h"
+
+enum {
+    REQUEST_WAIT_MS = 30000, /* a change may wait for an election, and then for a lease */
+    AGAIN_MS = 1000          /* a request that waits at the leader is repeated so often */
+};
+
+#define FIRST_READ                                                                                           \
+    (UINT64_C (1) << 62) /* numbers of reads are apart from those of changes, which have a mark */
+
+typedef enum request_state {
+    REQUEST_CHANGING, /* a change without an answer */
+    REQUEST_READING,
+    REQUEST_QUEUED, /* for a lock */
+    REQUEST_GRANTED,
+    REQUEST_LOST,
+    REQUEST_AWAITING /* no message: it waits for the state of a lock to change */
+} request_state_t;
+
+typedef struct request {
+    hash_node_t node;
+    list_t link, list_link; /* list_link: unanswered, or awaiting */
+    heap_node_t timer;
+    uint8_t state;   /* request_state_t */
+    uint8_t kind;    /* name_item_kind_t of a change, names_read_t of a read, lock_state_t that was seen */
+    bool keep;       /* the answer of a read */
+    bool heard;      /* a leader has said that it waits */
+    bool tries_only; /* a lock that is not waited for */
+    bool overdue;    /* its time has passed, and it waits only for the leader's first answer */
+    int refusal;     /* why the leader does not take it yet */
+    uint64_t number, session, cluster;
+    uint64_t operation; /* 0: nobody waits for it */
+    uint64_t wait_ms, due_ms;
+    uint32_t tries;
+    uint64_t position; /* of a watch; the sequencer of a lock; the number of the lock that is awaited */
+    blob_t *items;
+    char name[NODE_NAME_MAX + 1];
+} request_t;
+
+static bool s_is_lock (const request_t *request)
+{
+    return request->state != REQUEST_READING && request->state != REQUEST_AWAITING &&
+           (request->kind == NAME_LOCK || request->kind == NAME_LOCK_SHARED);
+}
+
+static bool s_is_watch (const request_t *request)
+{
+    return request->state == REQUEST_READING && request->kind == READ_WATCH;
+}
+
+static request_t *s_find (const client_names_t *self, uint64_t number)
+{
+    hash_node_t *at = hash_first (&self->requests, mix64 (number));
+    return at ? CONTAINER (at, request_t, node) : NULL;
+}
+
+static void s_remove (client_names_t *self, request_t *request)
+{
+    self->n_locks -= s_is_lock (request) && request->state != REQUEST_LOST;
+    hash_remove (&self->requests, &request->node);
+    heap_set (&self->timers, &request->timer, NEVER_MS);
+    list_remove (&request->link);
+    list_remove (&request->list_link);
+    blob_destroy (&request->items);
+    free (request);
+}
+
+void client_names_init (client_names_t *self)
+{
+    self->reads = FIRST_READ;
+    self->renew_ms = NEVER_MS;
+    hash_init (&self->requests);
+    heap_init (&self->timers);
+    list_init (&self->all);
+    list_init (&self->unanswered);
+    list_init (&self->awaiting);
+    client_cache_init (&self->cache);
+}
+
+void client_names_fini (client_names_t *self)
+{
+    LIST_EACH (&self->all, link)
+    s_remove (self, CONTAINER (link, request_t, link));
+    ASSERT (self->n_locks == 0);
+    hash_fini (&self->requests);
+    heap_fini (&self->timers);
+    client_cache_fini (&self->cache);
+}
+
+/* --- the lease --------------------------------------------------------------------------- */
+
+lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms)
+{
+    const request_t *request = s_find (&self->names, lock);
+    if (!request || request->state != REQUEST_GRANTED)
+        return LOCK_LOST;
+    return now_ms < self->names.until_ms ? LOCK_HELD : LOCK_UNCERTAIN;
+}
+
+uint64_t session_sequencer (const session_t *self, uint64_t lock)
+{
+    const request_t *request = s_find (&self->names, lock);
+    return request ? request->position : 0;
+}
+
+static void s_set_timer (session_t *self, request_t *request)
+{
+    heap_set (&self->names.timers, &request->timer,
+              request->due_ms < request->wait_ms ? request->due_ms : request->wait_ms);
+}
+
+/* Completes the call if the state is no longer the one that its caller has seen. */
+static void s_look (session_t *self, request_t *request)
+{
+    lock_state_t state = session_lock_state (self, request->position, self->now_ms);
+    if (state == request->kind && request->wait_ms > self->now_ms) {
+        request->due_ms = state == LOCK_HELD ? self->names.until_ms : NEVER_MS;
+        s_set_timer (self, request);
+        return;
+    }
+    update_complete (self->update, request->operation, TXC_OK)->number = state;
+    s_remove (&self->names, request);
+}
+
+static void s_look_all (session_t *self)
+{
+    LIST_EACH (&self->names.awaiting, link)
+    s_look (self, CONTAINER (link, request_t, list_link));
+}
+
+/* The leader has renewed the session, for a message that left at sent_ms. */
+static void s_leased (session_t *self, uint64_t sent_ms, uint32_t lease_ms)
+{
+    if (!lease_ms || sent_ms > self->now_ms || sent_ms + lease_ms <= self->names.until_ms)
+        return;
+    self->names.until_ms = sent_ms + lease_ms;
+    s_look_all (self);
+}
+
+static void s_renew (session_t *self)
+{
+    client_names_t *names = &self->names;
+    names->renew_ms = NEVER_MS;
+    if (names->n_locks == 0 && names->caching != CACHE_ON)
+        return;
+    ASSERT (self->open && !self->closing);
+    if (names->tries > 0)
+        session_doubt (self);
+    msg_t *message = update_message (self->update, MSG_NAMES_RENEW, ROUTE_LEADER);
+    message->epoch = names->cache.epoch;
+    message->names_renew.session = self->number;
+    message->names_renew.cluster = self->cluster;
+    message->names_renew.sent_ms = self->now_ms;
+    message->names_renew.invalidated = names->cache.invalidated;
+    uint64_t wait = session_backoff (self, names->tries++);
+    names->renew_ms = self->now_ms + (wait < self->lease_ms / 10 ? wait : self->lease_ms / 10) + 1;
+}
+
+/* Returns true if it is the epoch of the cache.  A new leader waits until it hears that the cache is empty.
+ */
+static bool s_epoch (session_t *self, epoch_t epoch, bool *is_new)
+{
+    int order = epoch_compare (epoch, self->names.cache.epoch);
+    if (order > 0)
+        client_cache_reset (&self->names.cache, epoch);
+    *is_new = order > 0 && self->names.caching != CACHE_UNUSED;
+    return order >= 0;
+}
+
+bool client_names_renewed (session_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_NAMES_RENEWED);
+    client_names_t *names = &self->names;
+    uint64_t sent_ms = message->names_renewed.sent_ms;
+    if (!self->open || self->closing || message->names_renewed.session != self->number ||
+        sent_ms > self->now_ms)
+        return true;
+    if (message->names_renewed.code != TXC_OK)
+        return false;
+    s_leased (self, sent_ms, message->names_renewed.lease_ms);
+    bool is_new, is_current = s_epoch (self, message->epoch, &is_new);
+    bool acknowledges = is_current && client_cache_renewed (&names->cache, message);
+    /* An acknowledgement that is lost is repeated, until the list of invalidations is empty. */
+    if (sent_ms && !(is_current && message->body)) {
+        uint32_t lease_ms =
+            message->names_renewed.lease_ms ? message->names_renewed.lease_ms : self->lease_ms;
+        names->tries = 0;
+        names->renew_ms = sent_ms + lease_ms / 3 > self->now_ms ? sent_ms + lease_ms / 3 : self->now_ms + 1;
+    }
+    if (is_new || acknowledges) {
+        names->tries = 0;
+        s_renew (self);
+    }
+    return true;
+}
+
+/* --- sending ------------------------------------------------------------------------------ */
+
+static void s_send_change (session_t *self, const request_t *request)
+{
+    uint64_t low = CONTAINER (self->names.unanswered.next, request_t, list_link)->number;
+    if (request->number - low >= NAMES_WINDOW)
+        return;
+    msg_t *message = update_message (self->update, MSG_NAMES_CHANGE, ROUTE_LEADER);
+    message->names_change.session = request->session;
+    message->names_change.cluster = request->cluster;
+    message->names_change.number = request->number;
+    message->names_change.low = low;
+    message->names_change.sent_ms = self->now_ms;
+    message->body = blob_ref (request->items);
+}
+
+static void s_send_read (session_t *self, const request_t *request, bool again)
+{
+    msg_t *message = update_message (self->update, MSG_NAMES_READ, ROUTE_LEADER);
+    message->names_read.session = request->session;
+    message->names_read.cluster = request->cluster;
+    message->names_read.number = request->number;
+    message->names_read.what = request->state == REQUEST_QUEUED ? READ_LOCK : request->kind;
+    message->names_read.after = s_is_watch (request) ? request->position : 0;
+    message->names_read.sent_ms = self->now_ms;
+    message->names_read.keep = request->keep;
+    message->names_read.again = again;
+    memcpy (message->names_read.name, request->name, sizeof request->name);
+}
+
+/* quiet: a watch that is not answered until something changes, so that it costs one message. */
+static void s_send (session_t *self, request_t *request, bool quiet)
+{
+    if (request->tries > 0)
+        session_doubt (self);
+    if (request->state == REQUEST_CHANGING)
+        s_send_change (self, request);
+    else
+        s_send_read (self, request, !quiet);
+    uint64_t wait = quiet ? AGAIN_MS : session_backoff (self, request->tries++);
+    request->due_ms = self->now_ms + (wait < AGAIN_MS ? wait : AGAIN_MS);
+    s_set_timer (self, request);
+}
+
+static request_t *s_add (session_t *self, request_state_t state, uint64_t operation, uint32_t wait_ms)
+{
+    client_names_t *names = &self->names;
+    request_t *request = mem_calloc (1, sizeof *request);
+    request->state = (uint8_t) state;
+    request->number = state == REQUEST_CHANGING ? ++names->numbers : ++names->reads;
+    request->session = self->number;
+    request->cluster = self->cluster;
+    request->operation = operation;
+    request->wait_ms = wait_ms == UINT32_MAX ? NEVER_MS : self->now_ms + wait_ms;
+    hash_add (&names->requests, &request->node, mix64 (request->number));
+    list_append (&names->all, &request->link);
+    list_init (&request->list_link);
+    if (state != REQUEST_READING)
+        list_append (state == REQUEST_CHANGING ? &names->unanswered : &names->awaiting, &request->list_link);
+    return request;
+}
+
+static request_t *s_change (session_t *self, const name_item_t *item, uint64_t operation, uint32_t wait_ms)
+{
+    request_t *request = s_add (self, REQUEST_CHANGING, operation, wait_ms);
+    buffer_t items = {0};
+    name_items_add (&items, item->kind, item->name, item->number, item->data, item->size);
+    request->items = name_items_finish (&items);
+    request->kind = item->kind;
+    memcpy (request->name, item->name, sizeof request->name);
+    s_send (self, request, false);
+    return request;
+}
+
+/* Gives up a lock, or the request for it.  The unlock is repeated until the leader knows. */
+static void s_unlock (session_t *self, request_t *lock, uint64_t operation, uint32_t wait_ms)
+{
+    name_item_t item = {.kind = NAME_UNLOCK, .number = lock->number};
+    ASSERT (s_is_lock (lock) && lock->state != REQUEST_LOST && lock->session == self->number);
+    memcpy (item.name, lock->name, sizeof item.name);
+    s_remove (&self->names, lock);
+    s_look_all (self);
+    s_change (self, &item, operation, wait_ms);
+}
+
+/* --- operations ------------------------------------------------------------------------------ */
+
+static uint32_t s_wait_ms (const session_t *self)
+{
+    return self->config.request_ms ? self->config.request_ms : REQUEST_WAIT_MS;
+}
+
+static void s_fail (session_t *self, uint64_t operation, int code, const char *text)
+{
+    errinfo_t error;
+    error_set (&error, code, "%s", text);
+    session_complete (self, operation, code, &error);
+}
+
+static void s_begin_change (session_t *self, const session_event_t *event)
+{
+    const name_item_t *item = event->item;
+    client_names_t *names = &self->names;
+    bool locks = item->kind == NAME_LOCK || item->kind == NAME_LOCK_SHARED;
+    ASSERT (locks || name_item_changes_node (item));
+    bool waits = locks && item->number;
+    request_t *request =
+        s_change (self, item, event->operation, waits ? event->timeout_ms : s_wait_ms (self));
+    request->tries_only = locks && !waits;
+    names->n_locks += locks;
+    if (locks && names->renew_ms == NEVER_MS)
+        names->renew_ms = self->now_ms + self->lease_ms / 4;
+}
+
+static void s_begin_read (session_t *self, const session_event_t *event)
+{
+    client_names_t *names = &self->names;
+    const name_item_t *item = event->item;
+    bool keep = event->flags & FLAG_CACHED, watches = event->op == OP_NODE_WATCH;
+    if (keep && client_cache_answer (&names->cache, item->name, self->now_ms, self->update, event->operation))
+        return;
+    if (keep && names->caching == CACHE_UNUSED) {
+        names->caching = CACHE_ASKED;
+        s_change (self, &(name_item_t){.kind = NAME_CACHE, .name = "/"}, 0, UINT32_MAX);
+    }
+    /* A watch that cannot wait long is answered at once, so that its caller learns whether there is a leader.
+     */
+    bool quiet = watches && event->timeout_ms > 2 * AGAIN_MS;
+    request_t *request =
+        s_add (self, REQUEST_READING, event->operation, watches ? event->timeout_ms : s_wait_ms (self));
+    request->kind = watches ? READ_WATCH : event->op == OP_NODE_LIST ? READ_LIST : READ_NODE;
+    request->keep = keep;
+    request->position = item->number;
+    memcpy (request->name, item->name, sizeof request->name);
+    s_send (self, request, quiet);
+}
+
+static void s_release (session_t *self, const session_event_t *event)
+{
+    request_t *lock = s_find (&self->names, event->lock);
+    ASSERT (lock && (lock->state == REQUEST_GRANTED || lock->state == REQUEST_LOST));
+    if (lock->state == REQUEST_GRANTED) {
+        s_unlock (self, lock, event->operation, s_wait_ms (self));
+        return;
+    }
+    s_remove (&self->names, lock);
+    s_fail (self, event->operation, TXC_ELOST, "the lock was lost before: the session's lease has ended");
+}
+
+void client_names_event (session_t *self, const session_event_t *event)
+{
+    if (event->op == OP_LOCK_RELEASE) {
+        s_release (self, event);
+    } else if (event->op == OP_LOCK_AWAIT) {
+        request_t *request = s_add (self, REQUEST_AWAITING, event->operation, event->timeout_ms);
+        request->position = event->lock;
+        request->kind = event->seen;
+        s_look (self, request);
+    } else if (!self->open || self->closing)
+        s_fail (self, event->operation, TXC_ESESSION, "no session is open");
+    else if (event->op == OP_NAMES_CHANGE)
+        s_begin_change (self, event);
+    else
+        s_begin_read (self, event);
+}
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+static const char *s_text (int code)
+{
+    switch (code) {
+    case TXC_ELOCKED:
+        return "another acquisition holds the lock, or waits for it";
+    case TXC_ECONFLICT:
+        return "the node does not have the expected version";
+    case TXC_EPERM:
+        return "the keyring does not grant this name to this key (names=, read=)";
+    case TXC_FORGOTTEN:
+        return "the changes after this position are no longer known: begin again with position 0";
+    case TXC_UNKNOWN:
+        return "the coordinator no longer knows the session, so the change may have happened: read the node";
+    default:
+        return txc_strerror (code);
+    }
+}
+
+static void s_finish (session_t *self, request_t *request, int code, const msg_t *reply)
+{
+    if (request->operation) {
+        completion_t *completion = update_complete (self->update, request->operation, code);
+        bool reads = request->state == REQUEST_READING;
+        if (code != TXC_OK)
+            error_set (&completion->error, code, "%s: %s", request->name,
+                       code != TXC_ELIMIT ? s_text (code)
+                       : reads            ? "the nodes have more than 16 MiB: use a longer prefix"
+                                          : NAMES_QUOTA_TEXT);
+        completion->number = reply ? reply->names_reply.position : request->position;
+        completion->body = reply ? blob_ref (reply->body) : NULL;
+    }
+    s_remove (&self->names, request);
+}
+
+/* It waits at a leader that is alive. */
+static void s_waits (session_t *self, request_t *request)
+{
+    request->heard = true;
+    if (request->overdue)
+        request->wait_ms = self->now_ms;
+    request->tries = 0;
+    request->due_ms = self->now_ms + AGAIN_MS;
+    s_set_timer (self, request);
+}
+
+/* The caller is told that it has the lock only while the lease says so. */
+static void s_lock_reply (session_t *self, request_t *lock, const msg_t *reply)
+{
+    int code = reply->names_reply.code;
+    if (code != TXC_OK && code != TXC_PENDING) {
+        s_finish (self, lock, code == TXC_ELOST || code == TXC_UNKNOWN ? TXC_ESESSION : code, NULL);
+        return;
+    }
+    lock->state = REQUEST_QUEUED;
+    list_remove (&lock->list_link);
+    s_waits (self, lock);
+    if (code == TXC_PENDING)
+        return;
+    if (self->names.until_ms <= self->now_ms) {
+        lock->due_ms = self->now_ms + (reply->names_reply.sent_ms ? self->config.retry_ms : 0);
+        s_set_timer (self, lock);
+        return;
+    }
+    lock->state = REQUEST_GRANTED;
+    lock->position = reply->names_reply.position;
+    heap_set (&self->names.timers, &lock->timer, NEVER_MS);
+    update_complete (self->update, lock->operation, TXC_OK)->number = lock->number;
+    lock->operation = 0;
+}
+
+static void s_take_reply (session_t *self, request_t *request, const msg_t *message)
+{
+    int code = message->names_reply.code;
+    if (code == TXC_ENOTREADY || code == TXC_EOVERLOAD || code == TXC_ENOSPACE) {
+        request->refusal = code; /* another copy of the request may be taken */
+        request->tries = 0;
+    } else if (s_is_lock (request)) {
+        s_lock_reply (self, request, message);
+    } else if (code == TXC_PENDING) {
+        if (s_is_watch (request) && request->position < message->names_reply.position)
+            request->position = message->names_reply.position;
+        s_waits (self, request);
+    } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK) {
+        s_finish (self, request, code == TXC_OK ? TXC_OK : TXC_ELOST, NULL);
+    } else {
+        if (request->state == REQUEST_READING && request->keep)
+            client_cache_fill (&self->names.cache, request->name, message);
+        s_finish (self, request, code, message);
+    }
+}
+
+void client_names_reply (session_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_NAMES_REPLY);
+    client_names_t *names = &self->names;
+    bool renews = false;
+    if (self->open && !self->closing && message->names_reply.session == self->number) {
+        s_leased (self, message->names_reply.sent_ms, message->names_reply.lease_ms);
+        s_epoch (self, message->epoch, &renews);
+    }
+    request_t *request = s_find (names, message->names_reply.number);
+    if (request && request->session == message->names_reply.session && request->state <= REQUEST_QUEUED) {
+        if (request->state == REQUEST_CHANGING && request->kind == NAME_CACHE &&
+            message->names_reply.code == TXC_OK) {
+            names->caching = CACHE_ON;
+            renews = true;
+        }
+        s_take_reply (self, request, message);
+    }
+    if (renews)
+        s_renew (self);
+}
+
+/* --- time, and the end of the session ------------------------------------------------------------ */
+
+void client_names_end (session_t *self)
+{
+    client_names_t *names = &self->names;
+    LIST_EACH (&names->all, link)
+    {
+        request_t *request = CONTAINER (link, request_t, link);
+        bool changes_node = request->state == REQUEST_CHANGING && request->kind <= NAME_DELETE;
+        if (request->state == REQUEST_GRANTED) {
+            request->state = REQUEST_LOST;
+            names->n_locks--;
+        } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK)
+            s_finish (self, request, self->closing ? TXC_OK : TXC_ELOST, NULL);
+        else if (request->state <= REQUEST_QUEUED && !changes_node)
+            s_finish (self, request, TXC_ESESSION, NULL);
+    }
+    ASSERT (names->n_locks == 0);
+    s_look_all (self);
+    names->until_ms = names->tries = 0;
+    names->renew_ms = NEVER_MS;
+    names->caching = CACHE_UNUSED;
+    client_cache_reset (&names->cache, (epoch_t){0});
+}
+
+static void s_give_up (session_t *self, request_t *request)
+{
+    uint64_t operation = request->operation;
+    const char *why = request->refusal && request->refusal != TXC_ENOTREADY ? txc_strerror (request->refusal)
+                      : request->refusal ? "the change waits for a cache, or for the log"
+                                         : "no leader has answered in time";
+    errinfo_t error;
+    if (s_is_watch (request) && request->heard && request->tries < 2) {
+        s_finish (self, request, TXC_OK, NULL);
+    } else if (s_is_lock (request)) {
+        bool busy = request->state == REQUEST_QUEUED && !request->tries_only;
+        error_set (&error, busy ? TXC_ELOCKED : TXC_ETIMEDOUT, "%s: %s", request->name,
+                   busy ? "the lock was not free in time" : why);
+        session_complete (self, operation, error.code, &error);
+        s_unlock (self, request, 0, UINT32_MAX);
+    } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK) {
+        s_fail (self, operation, TXC_ETIMEDOUT,
+                "no leader has answered in time: the library goes on releasing the lock");
+        request->operation = 0;
+        request->wait_ms = NEVER_MS;
+        s_set_timer (self, request);
+    } else {
+        bool changes = request->state == REQUEST_CHANGING;
+        error_set (&error, changes ? TXC_UNKNOWN : TXC_ETIMEDOUT, "%s: %s%s", request->name, why,
+                   changes ? "; the change may have happened, or may yet happen" : "");
+        session_complete (self, operation, error.code, &error);
+        s_remove (&self->names, request);
+    }
+}
+
+void client_names_tick (session_t *self)
+{
+    client_names_t *names = &self->names;
+    for (heap_node_t *node; (node = heap_pop (&names->timers, self->now_ms)) != NULL;) {
+        request_t *request = CONTAINER (node, request_t, timer);
+        if (request->state == REQUEST_AWAITING)
+            s_look (self, request);
+        else if (request->wait_ms > self->now_ms)
+            s_send (self, request, false);
+        else if (!request->heard && !request->overdue &&
+                 (s_is_watch (request) || (s_is_lock (request) && !request->tries_only))) {
+            /* A short wait is for a change or for the lock, not for the first answer. */
+            request->overdue = true;
+            request->wait_ms = self->now_ms + s_wait_ms (self);
+            s_send (self, request, false);
+        } else
+            s_give_up (self, request);
+    }
+    if (names->renew_ms <= self->now_ms)
+        s_renew (self);
+}
+
+void client_names_hurry (session_t *self, uint64_t after_ms)
+{
+    client_names_t *names = &self->names;
+    uint64_t due_ms = self->now_ms + after_ms;
+    LIST_EACH (&names->all, link)
+    {
+        request_t *request = CONTAINER (link, request_t, link);
+        if (request->state > REQUEST_QUEUED || request->due_ms <= due_ms)
+            continue;
+        request->due_ms = due_ms;
+        s_set_timer (self, request);
+    }
+    if (names->renew_ms != NEVER_MS && names->renew_ms > due_ms)
+        names->renew_ms = due_ms;
+}
+
+uint64_t client_names_next_ms (const client_names_t *self)
+{
+    uint64_t next = heap_next_ms (&self->timers);
+    return next < self->renew_ms ? next : self->renew_ms;
+}
+
+/* --- in a transaction ------------------------------------------------------------------------------ */
+
+void client_tx_add_item (session_t *self, const session_event_t *event)
+{
+    client_tx_t *tx = client_tx_by_handle (self, event->tx);
+    const name_item_t *item = event->item;
+    errinfo_t error = {0};
+    if (!tx || tx->state != CLIENT_TX_ACTIVE) {
+        s_fail (self, event->operation, TXC_EPROTO, "the transaction is over, or being ended");
+        return;
+    }
+    if (!item)
+        error = *event->error;
+    else if (tx->joined)
+        error_set (&error, TXC_EPROTO, "only the process that began a transaction can add guards and nodes");
+    else if (tx->gtrid.mode != MODE_2PC)
+        error_set (&error, TXC_EMODE,
+                   "guards and nodes need two-phase commit: begin the transaction with TXC_MODE_2PC");
+    else if (tx->items.size + name_item_size (item->name, item->size) > NAME_ITEMS_MAX)
+        error_set (&error, TXC_ELIMIT, "the guards and nodes of one transaction can have %d bytes",
+                   NAME_ITEMS_MAX);
+    else
+        name_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
+    if (error.code != TXC_OK) /* or it would commit without its guard */
+        client_tx_blame (tx, error.code, &error, NULL);
+    session_complete (self, event->operation, error.code, &error);
+}

@@ -1,0 +1,90 @@
+/*
+ * name_items.h - lists of items about nodes and locks, as the body of a message
+ * or of a record.
+ *
+ * An item is its kind (1 byte), the size of its name (1), the size of its data
+ * (2), a number (8), the name, and the data.  Numbers are little-endian.
+ */
+#ifndef CORE_COMMON_NAME_ITEMS_H
+#define CORE_COMMON_NAME_ITEMS_H
+
+#include <stdbool.h>
+
+#include "base/blob.h"
+#include "base/bounds.h"
+#include "base/buffer.h"
+
+/* In a change, the number of a node's item is the version that it must have.  In an answer it is the version
+ * that it has. */
+typedef enum name_item_kind {
+    NAME_NODE = 1,  /* put; a node */
+    NAME_EPHEMERAL, /* the same, for as long as the session */
+    NAME_DELETE,    /* delete; a deleted node; an invalidation */
+    NAME_CHECK,     /* only compare */
+    NAME_GUARD,     /* number: a sequencer that must hold */
+    NAME_LOCK,      /* number 1: wait; 0: only try */
+    NAME_LOCK_SHARED,
+    NAME_UNLOCK, /* number: of the request for the lock */
+    NAME_CACHE,  /* the session will cache nodes; no name is meant */
+    NAME_BREAK   /* an operator lets the lock pass on, although guarded transactions have not ended */
+} name_item_kind_t;
+
+#define VERSION_ANY UINT64_MAX
+
+#define NAMES_QUOTA_TEXT                                                                                     \
+    "there are too many nodes and locks: delete some, or raise quota= in the keyring, or names/max"
+
+typedef struct name_item {
+    uint8_t kind; /* name_item_kind_t */
+    uint64_t number;
+    char name[NODE_NAME_MAX + 1];
+    const uint8_t *data; /* borrowed */
+    size_t size;
+} name_item_t;
+
+/* What is left of a list. */
+typedef struct name_items {
+    const uint8_t *at;
+    size_t left;
+} name_items_t;
+
+/* '/', and then printable ASCII without space and comma. */
+bool node_name_is_valid (const char *name);
+
+static inline bool node_name_has_prefix (const char *name, const char *prefix)
+{
+    while (*prefix && *prefix == *name) {
+        prefix++;
+        name++;
+    }
+    return !*prefix;
+}
+
+static inline bool name_item_changes_node (const name_item_t *self)
+{
+    return self->kind == NAME_NODE || self->kind == NAME_EPHEMERAL || self->kind == NAME_DELETE;
+}
+
+/* The name must be valid, and size at most NODE_DATA_MAX. */
+void name_items_add (buffer_t *to, name_item_kind_t kind, const char *name, uint64_t number, const void *data,
+                     size_t size);
+
+/* How many bytes that adds. */
+size_t name_item_size (const char *name, size_t size);
+
+/* Turns the buffer into a blob, and empties it.  NULL if it was empty. */
+blob_t *name_items_finish (buffer_t *from);
+
+/* NULL is an empty list. */
+name_items_t name_items_of (const blob_t *body);
+
+/* Takes the next item.  False at the end, or if it is not valid: then self->left is not 0. */
+bool name_items_next (name_items_t *self, name_item_t *item);
+
+/* True if the whole list is valid, and has only items that a transaction may carry. */
+bool name_items_fit_commit (name_items_t items);
+
+/* True if the list is one valid item that a session may ask for, which it takes. */
+bool name_items_fit_request (name_items_t items, name_item_t *item);
+
+#endif

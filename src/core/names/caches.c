@@ -1,0 +1,249 @@
+/*
+ * The caches of libraries, as the leader knows them.  A node changes only when
+ * each cache that may have it has dropped it, or has outlived its lease.
+ */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/names/server_private.h"
+
+enum {
+    COPIES_MAX = 4096, /* of one session */
+    ALL_COPIES_MAX = 1000000,
+    NAMED_MAX = 64 /* invalidations in one message; if there are more, it empties the cache */
+};
+
+/* A name that caches have, or that is being changed. */
+typedef struct interest {
+    hash_node_t node;
+    list_t copies;
+    uint32_t changes;
+    char name[];
+} interest_t;
+
+/* One session may have one node. */
+typedef struct copy {
+    hash_node_t node; /* while it is kept */
+    list_t peer_link, interest_link;
+    names_peer_t *peer;
+    interest_t *interest; /* NULL: no change waits for it any more */
+    uint64_t number;      /* of its invalidation; 0: it is kept */
+    uint64_t until_ms;    /* then: the end of the lease under which it can be used */
+    char name[];
+} copy_t;
+
+static interest_t *s_interest (names_server_t *self, const char *name, bool add)
+{
+    for (hash_node_t *at = hash_first (&self->interests, names_hash (name)); at; at = hash_next (at))
+        if (strcmp (CONTAINER (at, interest_t, node)->name, name) == 0)
+            return CONTAINER (at, interest_t, node);
+    ASSERT (add);
+    interest_t *interest = mem_calloc (1, sizeof *interest + strlen (name) + 1);
+    memcpy (interest->name, name, strlen (name));
+    list_init (&interest->copies);
+    hash_add (&self->interests, &interest->node, names_hash (name));
+    return interest;
+}
+
+static void s_interest_tidy (names_server_t *self, interest_t *interest)
+{
+    if (interest->changes > 0 || !list_is_empty (&interest->copies))
+        return;
+    hash_remove (&self->interests, &interest->node);
+    free (interest);
+}
+
+/* No change has to wait for this copy. */
+static void s_detach (names_server_t *self, copy_t *copy)
+{
+    interest_t *interest = copy->interest;
+    list_remove (&copy->interest_link);
+    copy->interest = NULL;
+    if (interest)
+        s_interest_tidy (self, interest);
+}
+
+static void s_remove (names_server_t *self, copy_t *copy)
+{
+    s_detach (self, copy);
+    list_remove (&copy->peer_link);
+    if (!copy->number)
+        hash_remove (&self->kept, &copy->node);
+    copy->peer->n_copies--;
+    self->n_copies--;
+    free (copy);
+}
+
+void names_caches_init (names_server_t *self)
+{
+    hash_cursor_t cursor;
+    const hash_t *users = &self->names->users;
+    for (hash_node_t *at = hash_begin (users, &cursor); at; at = hash_step (users, &cursor)) {
+        const names_user_t *user = CONTAINER (at, names_user_t, node);
+        if (!user->caches || user->lapsed)
+            continue;
+        names_peer_get (self, user->session)->unheard = true;
+        self->n_unheard++;
+        if (self->unheard_until_ms < self->now_ms + user->lease_ms)
+            self->unheard_until_ms = self->now_ms + user->lease_ms;
+    }
+}
+
+/* --- invalidations -------------------------------------------------------------------- */
+
+/* The message lists all invalidations that the peer has not acknowledged. */
+static msg_t *s_tell (names_server_t *self, names_peer_t *peer)
+{
+    msg_t *message = update_message (self->update, MSG_NAMES_RENEWED, peer->route);
+    buffer_t items = {0};
+    uint32_t n = 0;
+    list_remove (&peer->untold_link);
+    LIST_EACH (&peer->invalid, link)
+    {
+        message->names_renewed.drop_all = ++n > NAMED_MAX;
+        if (message->names_renewed.drop_all)
+            break;
+        name_items_add (&items, NAME_DELETE, CONTAINER (link, copy_t, peer_link)->name, 0, NULL, 0);
+    }
+    message->body = name_items_finish (&items);
+    message->epoch = self->config.epoch;
+    message->names_renewed.session = peer->session;
+    message->names_renewed.invalidated = peer->invalidated;
+    return message;
+}
+
+static void s_tell_all (names_server_t *self)
+{
+    while (!list_is_empty (&self->untold))
+        s_tell (self, CONTAINER (self->untold.next, names_peer_t, untold_link));
+}
+
+static void s_invalidate (names_server_t *self, copy_t *copy)
+{
+    names_peer_t *peer = copy->peer;
+    ASSERT (copy->number == 0);
+    hash_remove (&self->kept, &copy->node);
+    copy->number = ++peer->invalidated;
+    copy->until_ms = peer->until_ms; /* a later renewal brings the invalidation along */
+    list_remove (&copy->peer_link);
+    list_append (&peer->invalid, &copy->peer_link);
+    if (list_is_empty (&peer->untold_link))
+        list_append (&self->untold, &peer->untold_link);
+}
+
+void names_caches_hold (names_server_t *self, const blob_t *items)
+{
+    name_items_t rest = name_items_of (items);
+    for (name_item_t item; name_items_next (&rest, &item);) {
+        interest_t *interest = name_item_changes_node (&item) ? s_interest (self, item.name, true) : NULL;
+        if (!interest || interest->changes++ > 0)
+            continue;
+        LIST_EACH (&interest->copies, link)
+        if (!CONTAINER (link, copy_t, interest_link)->number)
+            s_invalidate (self, CONTAINER (link, copy_t, interest_link));
+    }
+    s_tell_all (self);
+}
+
+void names_caches_release (names_server_t *self, const blob_t *items)
+{
+    name_items_t rest = name_items_of (items);
+    for (name_item_t item; name_items_next (&rest, &item);) {
+        if (!name_item_changes_node (&item))
+            continue;
+        interest_t *interest = s_interest (self, item.name, false);
+        ASSERT (interest->changes > 0);
+        interest->changes--;
+        s_interest_tidy (self, interest);
+    }
+}
+
+uint64_t names_caches_used_until (names_server_t *self, const blob_t *items)
+{
+    name_items_t rest = name_items_of (items);
+    for (name_item_t item; name_items_next (&rest, &item);) {
+        if (!name_item_changes_node (&item))
+            continue;
+        if (self->n_unheard > 0 && self->unheard_until_ms > self->now_ms)
+            return self->unheard_until_ms;
+        interest_t *interest = s_interest (self, item.name, false);
+        LIST_EACH (&interest->copies, link)
+        {
+            copy_t *copy = CONTAINER (link, copy_t, interest_link);
+            INVARIANT (copy->number != 0);
+            if (copy->until_ms > self->now_ms)
+                return copy->until_ms;
+            s_detach (self, copy);
+        }
+    }
+    return 0;
+}
+
+/* --- one cache ------------------------------------------------------------------------- */
+
+static uint64_t s_copy_hash (const names_peer_t *peer, const char *name)
+{
+    return names_hash (name) ^ mix64 (peer->session);
+}
+
+bool names_cache_keep (names_server_t *self, names_peer_t *peer, const char *name)
+{
+    const names_user_t *user = names_user (self->names, peer->session);
+    if (!user || !user->caches)
+        return false; /* a new leader would not wait for it */
+    for (hash_node_t *at = hash_first (&self->kept, s_copy_hash (peer, name)); at; at = hash_next (at))
+        if (CONTAINER (at, copy_t, node)->peer == peer &&
+            strcmp (CONTAINER (at, copy_t, node)->name, name) == 0)
+            return true;
+    if (peer->n_copies == COPIES_MAX || self->n_copies == ALL_COPIES_MAX) {
+        if (!list_is_empty (&peer->kept)) /* there is room when it has dropped the oldest one */
+            s_invalidate (self, CONTAINER (peer->kept.next, copy_t, peer_link));
+        s_tell_all (self);
+        return false;
+    }
+    interest_t *interest = s_interest (self, name, true);
+    if (interest->changes > 0)
+        return false;
+    copy_t *copy = mem_calloc (1, sizeof *copy + strlen (name) + 1);
+    memcpy (copy->name, name, strlen (name));
+    copy->peer = peer;
+    copy->interest = interest;
+    hash_add (&self->kept, &copy->node, s_copy_hash (peer, name));
+    list_append (&peer->kept, &copy->peer_link);
+    list_append (&interest->copies, &copy->interest_link);
+    peer->n_copies++;
+    self->n_copies++;
+    return true;
+}
+
+static void s_heard (names_server_t *self, names_peer_t *peer)
+{
+    self->n_unheard -= peer->unheard;
+    peer->unheard = false;
+}
+
+void names_cache_renew (names_server_t *self, names_peer_t *peer, const msg_t *message)
+{
+    ASSERT (message->type == MSG_NAMES_RENEW);
+    if (epoch_compare (message->epoch, self->config.epoch) == 0) {
+        s_heard (self, peer);
+        LIST_EACH (&peer->invalid, link)
+        if (CONTAINER (link, copy_t, peer_link)->number <= message->names_renew.invalidated)
+            s_remove (self, CONTAINER (link, copy_t, peer_link));
+    }
+    peer->until_ms = self->now_ms + self->config.lease_ms;
+    msg_t *reply = s_tell (self, peer);
+    reply->names_renewed.sent_ms = message->names_renew.sent_ms;
+    reply->names_renewed.lease_ms = names_lease_ms (self, peer->session);
+}
+
+void names_cache_forget (names_server_t *self, names_peer_t *peer)
+{
+    ASSERT (list_is_empty (&peer->untold_link));
+    s_heard (self, peer);
+    LIST_EACH (&peer->kept, link)
+    s_remove (self, CONTAINER (link, copy_t, peer_link));
+    LIST_EACH (&peer->invalid, link)
+    s_remove (self, CONTAINER (link, copy_t, peer_link));
+}

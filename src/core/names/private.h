@@ -1,0 +1,145 @@
+/*
+ * private.h - the applied state of names, shared by the files of this folder.
+ *
+ *   names.c     sessions, and what each record does
+ *   nodes.c     nodes, and markers of deleted ones
+ *   locks.c     queues and fences
+ *   snapshot.c  the state as bytes
+ *
+ * The leader's files (server_private.h) only read it.
+ */
+#ifndef CORE_NAMES_PRIVATE_H
+#define CORE_NAMES_PRIVATE_H
+
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/list.h"
+#include "core/names/names.h"
+
+enum { NAMES_AGES_MAX = 64 };
+
+/* A session that has used names. */
+typedef struct names_user {
+    hash_node_t node;
+    list_t orphan_link; /* while it has lapsed, and still has ephemeral nodes */
+    uint64_t session;
+    uint64_t low;     /* requests below it are ignored */
+    uint64_t highest; /* number of a request with a result */
+    uint32_t lease_ms;
+    uint32_t n_results, n_acquisitions;
+    bool caches, lapsed;
+    bool forgotten; /* it goes with its last ephemeral node */
+    list_t results, acquisitions, ephemerals;
+} names_user_t;
+
+typedef struct names_result {
+    list_t link;
+    uint64_t number;
+    int code; /* TXC_PENDING: the request has joined the queue of a lock, which tells the rest */
+    uint64_t version;
+} names_result_t;
+
+typedef struct names_node {
+    hash_node_t node;
+    list_t change_link; /* of all, in the order of versions */
+    list_t link;        /* of its user's ephemeral ones, or of the deleted ones */
+    uint64_t version;
+    uint64_t owner;     /* whose quota it counts against */
+    names_user_t *user; /* NULL: it is not ephemeral */
+    bool deleted;
+    size_t size;
+    uint8_t *data;
+    char name[];
+} names_node_t;
+
+typedef struct names_lock {
+    hash_node_t node;
+    list_t queue;
+    char name[];
+} names_lock_t;
+
+typedef struct acquisition {
+    list_t link, user_link;
+    list_t fences;
+    names_lock_t *lock;
+    uint64_t session, number; /* of its request */
+    uint64_t owner;
+    uint64_t sequencer; /* 0: it waits */
+    bool shared, released;
+} acquisition_t;
+
+/* A transaction that was committed under an acquisition, and has not ended. */
+typedef struct names_fence {
+    hash_node_t node;
+    list_t link;
+    gtrid_t gtrid;
+    acquisition_t *acquisition;
+} names_fence_t;
+
+/* Is told of effects while a record is applied.  It must not change the state. */
+typedef struct names_listener {
+    void *arg;
+    void (*granted) (void *arg, const acquisition_t *acquisition); /* to one that had to wait */
+    void (*changed) (void *arg, const names_node_t *node);
+} names_listener_t;
+
+struct names {
+    uint64_t position;  /* the last number that was given as a version or a sequencer */
+    uint64_t forgotten; /* deletions up to this position may be unknown */
+    hash_t users, nodes, locks, fences;
+    hash_t usages;  /* nodes and acquisitions of each owner */
+    uint64_t usage; /* of all */
+    uint64_t n_results, n_acquisitions, n_deleted;
+    list_t changes, deleted, orphans;
+    uint32_t max_ages, n_ages;
+    uint64_t ages[NAMES_AGES_MAX]; /* the position at each of the latest steps, oldest first */
+    names_listener_t listener;     /* all NULL: there is none */
+};
+
+static inline uint64_t names_hash (const char *name)
+{
+    return digest64 (0, name, strlen (name));
+}
+
+/* --- names.c */
+names_user_t *names_user (const names_t *self, uint64_t session);
+names_user_t *names_user_get (names_t *self, uint64_t session); /* adds it if it is new */
+/* Frees the user if nothing is left of it. */
+void names_user_tidy (names_t *self, names_user_t *user);
+const names_result_t *names_result (const names_user_t *user, uint64_t number);
+void names_result_add (names_t *self, names_user_t *user, uint64_t number, int code, uint64_t version);
+/* Returns a number that was never given: the record's position, if that is high enough. */
+uint64_t names_next (names_t *self, uint64_t position);
+/* An owner has one node or acquisition more (1), or less (-1). */
+void names_use (names_t *self, uint64_t owner, int change);
+
+/* --- nodes.c */
+names_node_t *names_node (const names_t *self, const char *name); /* also a deleted one */
+uint64_t names_version (const names_t *self, const char *name);   /* 0: there is no such node */
+/* Puts or deletes, as the item says.  user: of an ephemeral node. */
+void names_node_set (names_t *self, const name_item_t *item, uint64_t version, uint64_t owner,
+                     names_user_t *user);
+/* Adds the node to a list of items. */
+void names_node_add_item (const names_node_t *node, buffer_t *to);
+/* Forgets the deletions up to this position. */
+void names_forget_deletions (names_t *self, uint64_t position);
+void names_nodes_fini (names_t *self);
+
+/* --- locks.c */
+/* The acquisition would not have to wait. */
+bool names_lock_is_free (const names_t *self, const char *name, bool shared);
+/* Adds it at the end of the queue; it holds nothing yet.  user: NULL if it is released. */
+acquisition_t *names_acquisition_add (names_t *self, const char *name, names_user_t *user,
+                                      const acquisition_t *model);
+/* NULL: it has been released, or never was. */
+acquisition_t *names_acquisition_of (const names_user_t *user, uint64_t number);
+/* The one with this sequencer, if it has not been released. */
+acquisition_t *names_holder (const names_t *self, const char *name, uint64_t sequencer);
+void names_release (names_t *self, uint64_t position, names_user_t *user, acquisition_t *acquisition);
+void names_fence_add (names_t *self, acquisition_t *acquisition, const gtrid_t *gtrid);
+/* Removes the fences of the lock's released acquisitions.  False: there were none. */
+bool names_break (names_t *self, uint64_t position, const char *name);
+void names_locks_fini (names_t *self);
+
+#endif

@@ -1,0 +1,74 @@
+/*
+ * server.h - what the leader does for names: it answers reads and watches,
+ * invalidates caches, and proposes changes.
+ *
+ * It exists for one leadership, and nothing of it is in the log.  Its owner
+ * gives it only messages that a leader may answer (coordinator/read.c).
+ */
+#ifndef CORE_NAMES_SERVER_H
+#define CORE_NAMES_SERVER_H
+
+#include "core/common/update.h"
+#include "core/names/names.h"
+
+typedef struct names_server names_server_t;
+
+/* Something that is to be in the log. */
+typedef struct names_change {
+    uint64_t session; /* 0: the leader's own */
+    uint64_t number, low;
+    gtrid_t gtrid;  /* none, or the transaction whose Commit carries the items */
+    uint32_t quota; /* of the session's key; 0: none */
+    blob_t *items;
+} names_change_t;
+
+typedef struct names_server_config {
+    epoch_t epoch;
+    uint32_t lease_ms;   /* by which the owner renews a session at each of its messages */
+    uint32_t clock_skew; /* permille */
+    void *arg;
+    /* No cache has what the change touches: proposes its record, and returns the slot. */
+    uint64_t (*propose) (void *arg, const names_change_t *change);
+} names_server_config_t;
+
+/* How far a session has come, by the owner's knowledge. */
+typedef enum names_session {
+    NAMES_SESSION_OPEN,   /* and its lease was renewed for this message */
+    NAMES_SESSION_ENDING, /* its lease is over, and a record will say so */
+    NAMES_SESSION_CLOSED,
+    NAMES_SESSION_UNKNOWN
+} names_session_t;
+
+/* It listens to the state until it is destroyed, and begins with a step. */
+names_server_t *names_server_new (names_t *names, const names_server_config_t *config, update_t *update,
+                                  uint64_t now_ms);
+void names_server_destroy (names_server_t **self_p);
+
+/* Begins a step of the owner. */
+void names_server_begin (names_server_t *self, update_t *update, uint64_t now_ms);
+
+/* Handles NAMES_CHANGE, NAMES_READ or NAMES_RENEW.  refusal: TXC_OK, or why nothing new may be stored. */
+void names_server_message (names_server_t *self, const msg_t *message, names_session_t session, int refusal);
+
+/* Has a change proposed, as soon as the caches allow it.  Takes a reference to its items. */
+void names_server_submit (names_server_t *self, const names_change_t *change);
+
+/* A record was applied, valid or void: answers those who wait for it, and then the watches. */
+void names_server_applied (names_server_t *self, uint64_t slot);
+
+/* The session has lapsed: forgets its cache and its watches. */
+void names_server_forget (names_server_t *self, uint64_t session);
+
+/* True if the session has used names, or has asked to. */
+bool names_server_knows (const names_server_t *self, uint64_t session);
+
+void names_server_tick (names_server_t *self);
+uint64_t names_server_next_ms (const names_server_t *self);
+
+typedef struct names_server_counts {
+    uint64_t watches, copies;
+    uint64_t waiting; /* changes that wait for caches */
+} names_server_counts_t;
+names_server_counts_t names_server_counts (const names_server_t *self);
+
+#endif

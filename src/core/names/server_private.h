@@ -1,0 +1,83 @@
+/*
+ * server_private.h - the leader's state for names.
+ *
+ *   server.c   requests and their answers; changes that wait
+ *   caches.c   who may have which node, and invalidations
+ *   watches.c  reads of a prefix, and those that wait for a change
+ */
+#ifndef CORE_NAMES_SERVER_PRIVATE_H
+#define CORE_NAMES_SERVER_PRIVATE_H
+
+#include "base/heap.h"
+#include "core/names/private.h"
+#include "core/names/server.h"
+
+/* A session, as far as this leader has heard of it. */
+typedef struct names_peer {
+    hash_node_t node;
+    uint64_t session, route;
+    list_t changes; /* that it has asked for, and that are not applied yet */
+    uint32_t n_changes, n_watches;
+    list_t watches;
+    /* its cache */
+    bool unheard;         /* it may have any node from an earlier leader */
+    uint64_t until_ms;    /* the end of the cache's lease */
+    uint64_t invalidated; /* the number of its last invalidation */
+    list_t kept;          /* copies that it may use, oldest first */
+    list_t invalid;       /* copies whose invalidation it has not acknowledged, in order */
+    uint32_t n_copies;
+    list_t untold_link; /* while an invalidation has not been sent */
+} names_peer_t;
+
+struct names_server {
+    names_t *names;
+    names_server_config_t config;
+    update_t *update;
+    uint64_t now_ms;
+    hash_t peers;
+    /* changes */
+    list_t waiting, proposed;
+    uint32_t n_changes, n_waiting;
+    uint64_t due_ms; /* when a lease ends for which one of them waits */
+    bool reaping;    /* one of them deletes ephemeral nodes */
+    /* caches */
+    hash_t interests, kept; /* by name; copies that may be used, by session and name */
+    list_t untold;
+    uint64_t n_copies;
+    uint32_t n_unheard;
+    uint64_t unheard_until_ms;
+    /* watches */
+    hash_t watches, watched; /* by session and number; by prefix */
+    list_t by_age, woken;
+    uint32_t prefix_sizes[NODE_NAME_MAX + 1]; /* how many watches have a prefix of each size */
+};
+
+/* --- server.c */
+names_peer_t *names_peer (const names_server_t *self, uint64_t session);
+names_peer_t *names_peer_get (names_server_t *self, uint64_t session); /* adds it if it is new */
+/* Adds an answer.  Its other fields are 0. */
+msg_t *names_reply (names_server_t *self, uint64_t route, uint64_t session, uint64_t number, int code);
+/* For how long the session's library may count on a renewal, by its own clock. */
+uint32_t names_lease_ms (const names_server_t *self, uint64_t session);
+
+/* --- caches.c */
+/* Takes every session that caches for one that has all nodes. */
+void names_caches_init (names_server_t *self);
+/* Notes that the peer keeps the node.  False: it must not. */
+bool names_cache_keep (names_server_t *self, names_peer_t *peer, const char *name);
+/* These items will change nodes: invalidates them, and lets nobody keep them until names_caches_release. */
+void names_caches_hold (names_server_t *self, const blob_t *items);
+void names_caches_release (names_server_t *self, const blob_t *items);
+/* Until when a cache may still use one of them, for all that is known; 0: none does. */
+uint64_t names_caches_used_until (names_server_t *self, const blob_t *items);
+void names_cache_renew (names_server_t *self, names_peer_t *peer, const msg_t *message);
+void names_cache_forget (names_server_t *self, names_peer_t *peer);
+
+/* --- watches.c */
+void names_list (names_server_t *self, const msg_t *message);
+void names_watch (names_server_t *self, names_peer_t *peer, const msg_t *message);
+void names_watches_changed (void *arg, const names_node_t *node);
+void names_watches_answer (names_server_t *self);
+void names_watches_forget (names_server_t *self, names_peer_t *peer);
+
+#endif

@@ -1,0 +1,174 @@
+/*
+ * Lists and watches.  A watch is a question that waits here until it has an
+ * answer.  Nothing is queued for a watcher: its next question finds the latest
+ * states in the list of nodes, which is in the order of versions.
+ */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/names/server_private.h"
+
+enum {
+    LIST_MAX = 16 << 20,  /* bytes of an answer */
+    PAGE_MAX = 256 << 10, /* after so many, the answer to a watch ends with the version that it has reached */
+    WATCHES_MAX = 4096,   /* of one session */
+    ALL_WATCHES_MAX = 100000,
+    FRESH_MS = 5000 /* a watch that was not repeated for so long has been given up */
+};
+
+typedef struct watch {
+    hash_node_t node, prefix_node;
+    list_t link, peer_link; /* link: by age, or woken */
+    names_peer_t *peer;
+    uint64_t number, after, heard_ms;
+    char prefix[];
+} watch_t;
+
+void names_list (names_server_t *self, const msg_t *message)
+{
+    const names_t *names = self->names;
+    buffer_t items = {0};
+    for (list_t *link = names->changes.next; link != &names->changes && items.size <= LIST_MAX;
+         link = link->next) {
+        const names_node_t *node = CONTAINER (link, names_node_t, change_link);
+        if (!node->deleted && node_name_has_prefix (node->name, message->names_read.name))
+            names_node_add_item (node, &items);
+    }
+    int code = items.size > LIST_MAX ? TXC_ELIMIT : TXC_OK;
+    items.size = code == TXC_OK ? items.size : 0;
+    msg_t *reply =
+        names_reply (self, message->route, message->names_read.session, message->names_read.number, code);
+    reply->names_reply.position = names->position;
+    reply->body = name_items_finish (&items);
+}
+
+/* Adds the nodes that have changed.  Returns the position up to which it has looked. */
+static uint64_t s_changes (const names_t *names, const char *prefix, uint64_t after, buffer_t *items)
+{
+    const list_t *link = &names->changes;
+    while (link->prev != &names->changes &&
+           CONTAINER (link->prev, names_node_t, change_link)->version > after)
+        link = link->prev;
+    for (; link != &names->changes; link = link->next) {
+        const names_node_t *node = CONTAINER (link, const names_node_t, change_link);
+        if (items->size >= PAGE_MAX && node->version > after)
+            return after;
+        after = node->version;
+        if (node_name_has_prefix (node->name, prefix))
+            names_node_add_item (node, items);
+    }
+    return names->position;
+}
+
+/* False: nothing has changed yet. */
+static bool s_answer (names_server_t *self, const names_peer_t *peer, uint64_t number, const char *prefix,
+                      uint64_t after)
+{
+    const names_t *names = self->names;
+    if (after < names->forgotten || after > names->position) {
+        names_reply (self, peer->route, peer->session, number, TXC_FORGOTTEN);
+        return true;
+    }
+    buffer_t items = {0};
+    uint64_t position = s_changes (names, prefix, after, &items);
+    if (items.size == 0)
+        return false;
+    msg_t *reply = names_reply (self, peer->route, peer->session, number, TXC_OK);
+    reply->names_reply.position = position;
+    reply->body = name_items_finish (&items);
+    return true;
+}
+
+/* --- watches that wait ------------------------------------------------------------------ */
+
+static uint64_t s_hash (const names_peer_t *peer, uint64_t number)
+{
+    return mix64 (mix64 (peer->session) ^ number);
+}
+
+static void s_remove (names_server_t *self, watch_t *watch)
+{
+    hash_remove (&self->watches, &watch->node);
+    hash_remove (&self->watched, &watch->prefix_node);
+    list_remove (&watch->link);
+    list_remove (&watch->peer_link);
+    self->prefix_sizes[strlen (watch->prefix)]--;
+    watch->peer->n_watches--;
+    free (watch);
+}
+
+/* Removes the earlier copy of this question, and the questions that nobody repeats. */
+static void s_make_room (names_server_t *self, const names_peer_t *peer, uint64_t number)
+{
+    for (hash_node_t *at = hash_first (&self->watches, s_hash (peer, number)); at; at = hash_next (at)) {
+        watch_t *watch = CONTAINER (at, watch_t, node);
+        if (watch->peer == peer && watch->number == number) {
+            s_remove (self, watch);
+            break;
+        }
+    }
+    LIST_EACH (&self->by_age, link)
+    {
+        if (CONTAINER (link, watch_t, link)->heard_ms + FRESH_MS > self->now_ms)
+            return;
+        s_remove (self, CONTAINER (link, watch_t, link));
+    }
+}
+
+void names_watch (names_server_t *self, names_peer_t *peer, const msg_t *message)
+{
+    const char *prefix = message->names_read.name;
+    uint64_t number = message->names_read.number;
+    ASSERT (list_is_empty (&self->woken));
+    s_make_room (self, peer, number);
+    if (s_answer (self, peer, number, prefix, message->names_read.after))
+        return;
+    if (message->names_read.again) /* so that its library knows that this is still the leader */
+        names_reply (self, peer->route, peer->session, number, TXC_PENDING)->names_reply.position =
+            self->names->position;
+    if (peer->n_watches == WATCHES_MAX || self->watches.count == ALL_WATCHES_MAX)
+        return; /* it hears of a change when it asks again */
+    watch_t *watch = mem_calloc (1, sizeof *watch + strlen (prefix) + 1);
+    memcpy (watch->prefix, prefix, strlen (prefix));
+    watch->peer = peer;
+    watch->number = number;
+    watch->after = self->names->position;
+    watch->heard_ms = self->now_ms;
+    hash_add (&self->watches, &watch->node, s_hash (peer, number));
+    hash_add (&self->watched, &watch->prefix_node, names_hash (prefix));
+    list_append (&self->by_age, &watch->link);
+    list_append (&peer->watches, &watch->peer_link);
+    self->prefix_sizes[strlen (prefix)]++;
+    peer->n_watches++;
+}
+
+void names_watches_changed (void *arg, const names_node_t *node)
+{
+    names_server_t *self = arg;
+    for (size_t size = strlen (node->name); size > 0; size--) {
+        hash_node_t *at =
+            self->prefix_sizes[size] ? hash_first (&self->watched, digest64 (0, node->name, size)) : NULL;
+        for (; at; at = hash_next (at)) {
+            watch_t *watch = CONTAINER (at, watch_t, prefix_node);
+            list_remove (&watch->link);
+            list_append (&self->woken, &watch->link);
+        }
+    }
+}
+
+void names_watches_answer (names_server_t *self)
+{
+    LIST_EACH (&self->woken, link)
+    {
+        watch_t *watch = CONTAINER (link, watch_t, link);
+        s_answer (self, watch->peer, watch->number, watch->prefix, watch->after);
+        s_remove (self, watch);
+    }
+}
+
+void names_watches_forget (names_server_t *self, names_peer_t *peer)
+{
+    LIST_EACH (&peer->watches, link)
+    s_remove (self, CONTAINER (link, watch_t, peer_link));
+}
