@@ -406,6 +406,26 @@ static void a_commit_that_was_begun_at_another_copy_is_no_proof (void **state)
     }
 }
 
+/* The restored server has given the id of the branch's transaction to another one, which has committed. */
+static void a_commit_that_nobody_has_tried_is_not_believed_after_a_restore (void **state)
+{
+    world_t *w = *state;
+    work_done_t scan = {.op = WORK_SCAN, .scan = UINT64_MAX, .identity = "7000/1", .reconnected = true};
+    s_scanned (w, "7000/1", NULL, 0);
+    w->status[WORK_COMMIT][0] = WORK_ABSENT;
+    w->status[WORK_EVIDENCE][0] = WORK_OK;
+    for (unsigned starts = 1; starts <= 2; starts++) { /* after one, the server itself can tell */
+        uint64_t tx = world_transfer (w);
+        w->drop = MSG_PHASE2_COMMIT;
+        assert_int_equal (world_commit (w, tx), TXC_PENDING);
+        for (unsigned i = 0; i < starts; i++)
+            world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
+        w->drop = 0;
+        world_pass (w, 10000);
+        assert_int_equal (world_count (w, "!HEURISTIC"), starts - 1);
+    }
+}
+
 /* A later plugin may tell more of the same copy. */
 static void an_identity_may_become_more_exact (void **state)
 {
@@ -1815,6 +1835,7 @@ int main (void)
         TEST (what_a_copy_has_just_committed_is_not_doubted),
         TEST (a_commit_that_is_known_to_be_lost_is_not_looked_for),
         TEST (a_commit_that_was_begun_before_the_copy_went_back_is_no_proof),
+        TEST (a_commit_that_nobody_has_tried_is_not_believed_after_a_restore),
         TEST (a_copy_behind_a_new_connection_is_asked_for_votes),
         TEST (what_was_no_longer_listed_was_not_committed),
         TEST (what_is_listed_again_was_not_committed_by_hand),

@@ -143,6 +143,7 @@ branch_t *agent_branch_add (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uin
     MAGIC_SET (branch, BRANCH_MAGIC);
     branch->rm = rm;
     branch->home = self->rms[rm].copy;
+    branch->connections = self->rms[rm].connections;
     branch->gtrid = *gtrid;
     branch->token = token;
     branch->number = ++self->numbers;

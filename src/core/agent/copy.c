@@ -453,6 +453,7 @@ void agent_copy_scanned (agent_t *self, const work_done_t *done)
     memcpy (state->scanned, done->identity, sizeof state->scanned);
     state->position = done->position;
     state->returns += went_back;
+    state->connections += done->reconnected;
     state->steady &= same && !went_back && !done->reconnected;
     state->copy = s_copy_number (state->returns, state->scanned);
     if (!state->identity[0] || s_tells_more (state->identity, done->identity))

@@ -436,10 +436,19 @@ static void s_disproved (agent_t *self, branch_t *branch, const work_done_t *don
                          : "decided commit, but the resource manager says that it rolled the branch back");
 }
 
+/* Nobody has tried to commit the branch, and the server may have started twice since it began.  If an earlier
+ * state was restored at the first start, it has given the branch's id to another transaction, and cannot tell
+ * any more. */
+static bool s_is_others_commit (const agent_t *self, const branch_t *branch)
+{
+    return branch->origin == ORIGIN_BEGUN && !branch->enlisted && branch->fate == FATE_OPEN &&
+           self->rms[branch->rm].connections - branch->connections >= 2;
+}
+
 void agent_evidence_done (agent_t *self, branch_t *branch, const work_done_t *done)
 {
     ASSERT (branch->state == BRANCH_PROVING);
-    switch (done->status) {
+    switch (done->status == WORK_OK && s_is_others_commit (self, branch) ? WORK_UNKNOWN : done->status) {
     case WORK_OK:
         s_committed (self, branch);
         break;

@@ -162,6 +162,7 @@ typedef struct branch {
     uint32_t count, expected; /* statements run; how many the commit names, if the leader has asked */
     uint64_t copy;            /* of the RM's data, when its end was asked for last; enlisted: when it began */
     uint64_t home;            /* likewise, when it was begun: where its evidence is from; 0: another one */
+    uint32_t connections;     /* of its resource manager, at that time */
     bool client_told;         /* its client knows that it is committed, so nobody waits for its end */
     uint64_t vote_copy;       /* enlisted: likewise, as the Commit says that carries its vote; 0: none does */
     uint64_t ended_scan;      /* the latest scan given out when it ended */
@@ -240,7 +241,8 @@ typedef struct agent_rm_state {
     uint32_t lost, unsure, latest, asked; /* lost_count_t; asked: compared */
     list_t committed;                     /* the latest commits, oldest first */
     uint32_t commits;
-    uint64_t copy; /* a digest that names it, and how often an earlier state was put back: */
+    uint64_t copy;        /* a digest that names it, and how often an earlier state was put back: */
+    uint32_t connections; /* how often a scan has found the server on a new connection */
     uint64_t returns;
     uint64_t position;   /* how far its log had come; 0: not known */
     uint64_t scan_stamp; /* when the last scan was given out */
