@@ -28,6 +28,34 @@ static bool s_one_in (liar_t *self, uint64_t n)
     return random_next (&self->random) % n == 0;
 }
 
+/* Small numbers and few names, so that the messages have to do with each other. */
+static void s_use_names (liar_t *self, msg_t *lie)
+{
+    gtrid_t gtrid = world_gtrid (&s_world, self->tx);
+    uint64_t number = random_next (&self->random) % 8,
+             known = s_world.last[MSG_NAMES_REPLY].names_reply.position;
+    const char *name = s_one_in (self, 2) ? "/a" : "/b";
+    buffer_t items = {0};
+    name_items_add (&items, 1 + random_next (&self->random) % NAME_BREAK, name,
+                    s_one_in (self, 2) ? known : number - 1, "x", 1);
+    if (lie->type == MSG_NAMES_CHANGE)
+        *lie = (msg_t){
+            .type = lie->type,
+            .names_change = {gtrid.session, gtrid.cluster, lie->names_change.number % 8, number / 4, 1}};
+    if (lie->type == MSG_NAMES_READ) {
+        lie->names_read.session = gtrid.session;
+        lie->names_read.cluster = gtrid.cluster;
+        lie->names_read.number = number;
+        lie->names_read.after = known;
+        strcpy (lie->names_read.name, name);
+    }
+    if (lie->type == MSG_NAMES_RENEW) {
+        lie->names_renew.session = gtrid.session;
+        lie->names_renew.cluster = gtrid.cluster;
+    }
+    lie->body = name_items_finish (&items);
+}
+
 static void s_visit (void *arg, const msg_t *message)
 {
     liar_t *self = arg;
@@ -47,8 +75,13 @@ static void s_visit (void *arg, const msg_t *message)
         strcpy (lie.rm, s_one_in (self, 2) ? "bank_pg" : "bank_my");
     if (s_one_in (self, 2))
         lie.token = self->token;
+    bool names = (lie.type >= MSG_NAMES_CHANGE || lie.type == MSG_COMMIT) && !s_one_in (self, 4);
+    if (names)
+        s_use_names (self, &lie);
     s_world.trace[0] = '\0';
     world_forge (&s_world, s_one_in (self, 2) ? 'L' : 'A', lie);
+    if (names)
+        blob_destroy (&lie.body);
     if (s_one_in (self, 8))
         world_pass (&s_world, s_one_in (self, 4) ? 20000 : 300);
     if (s_one_in (self, 8))

@@ -17,7 +17,8 @@ SIM_SOURCES = \
 	tests/sim/sim_check_private.h \
 	tests/sim/sim_count.c tests/sim/sim_count.h tests/sim/sim_client.c tests/sim/sim_client.h tests/sim/sim_coordinator.c tests/sim/sim_coordinator.h \
 	tests/sim/sim_faults.c tests/sim/sim_faults.h tests/sim/sim_group.c tests/sim/sim_group.h tests/sim/sim_log.c tests/sim/sim_log.h tests/sim/sim_loss.c tests/sim/sim_loss.h \
-	tests/sim/sim_main.c tests/sim/sim_members.c tests/sim/sim_members.h tests/sim/sim_net.c tests/sim/sim_net.h tests/sim/sim_owner.c tests/sim/sim_reflog.c tests/sim/sim_reflog.h \
+	tests/sim/sim_main.c tests/sim/sim_members.c tests/sim/sim_members.h tests/sim/sim_names.c tests/sim/sim_names.h \
+	tests/sim/sim_names_check.c tests/sim/sim_names_model.c tests/sim/sim_names_model.h tests/sim/sim_net.c tests/sim/sim_net.h tests/sim/sim_owner.c tests/sim/sim_reflog.c tests/sim/sim_reflog.h \
 	tests/sim/sim_rm.c tests/sim/sim_rm.h tests/sim/sim_rm_copy.c tests/sim/sim_rm_run.c tests/sim/sim_service.c tests/sim/sim_run.c \
 	tests/sim/sim_trace.c tests/sim/sim_trace.h tests/sim/sim_truth.c tests/sim/sim_truth.h \
 	tests/sim/sim_votes.c tests/sim/sim_votes.h \

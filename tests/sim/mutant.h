@@ -143,6 +143,34 @@
     X (OTHER_COPY_PROVES, "the journal proves a commit that was begun at another copy of the data") \
     X (LISTED_MAY_BE_COMMITTED, "the journal proves the commit of a branch that was listed after it was written") \
     X (WINDOW_PASSED, "what lies beyond its session's window is settled and rolled back on record") \
+    X (GUARD_UNCHECKED, "a Commit is applied although its lock was released") \
+    X (GUARDED_ONE_PHASE, "a guarded transaction with one branch commits in one phase") \
+    X (GUARDED_READS_UNLOGGED, "a guarded transaction that only reads commits without a record") \
+    X (GUARDED_ANY_MODE, "guards are taken in mode paxos") \
+    X (GUARDED_LAST_DECIDES, "a last resource decides a guarded transaction") \
+    X (GUARDED_NOTHING_IS_DONE, "a guarded transaction without branches counts as committed whatever the leader says") \
+    X (LOCK_PASSES_BEFORE_END, "a lock passes on while a transaction that it has guarded is in phase 2") \
+    X (LOCK_WAITS_FOR_CLOSE, "a lapsed session keeps its locks while its SessionClose waits") \
+    X (LOCK_RENEWED_WHILE_CLOSING, "a lease is renewed although the session's end has been proposed") \
+    X (LOCK_LEASE_FROM_ANSWER, "a library counts the lease of its locks from the answer") \
+    X (LOCK_LEASE_WITHOUT_MARGIN, "a library's lease is not shortened by the drift of clocks") \
+    X (LOCK_HELD_UNTIL_TOLD, "a library says \"held\" until it hears otherwise") \
+    X (LOCK_OVERTAKEN_STAYS, "a request for a lock counts although its unlock came first") \
+    X (CACHE_LEASE_FROM_ANSWER, "a library counts the lease of its cache from the answer") \
+    X (CACHE_OUTLIVES_LEASE, "a cache is used beyond its lease") \
+    X (CACHE_OUTLIVES_EPOCH, "the first word of a new leader does not empty the cache") \
+    X (CACHE_FILLED_BY_OLD_LEADER, "what an older leader still says is kept") \
+    X (CACHE_KEEPS_CHANGING, "a node may be kept between its invalidation and its change") \
+    X (CACHE_KEEPS_OVERTAKEN, "an answer is kept although a later invalidation has come") \
+    X (CACHE_ACK_UNNUMBERED, "any acknowledgement counts for all invalidations") \
+    X (CACHE_UNKNOWN_TO_NEW_LEADER, "a new leader does not wait for the caches of an earlier one") \
+    X (CACHE_RENEWED_UNTOLD, "a renewal does not repeat the open invalidations") \
+    X (CACHE_RENEWAL_DELAYS, "a change waits for a lease that was renewed without an acknowledgement") \
+    X (NAMES_REQUEST_TWICE, "a repeated request is applied again") \
+    X (NAMES_WATCH_ONE_LEVEL, "a change wakes only the watches of its whole name") \
+    X (HISTORY_OLD_READ, "history: a read returns the nodes as they were before the last change that was told") \
+    X (HISTORY_TORN_LIST, "history: one node of an answer is from another moment than the others") \
+    X (HISTORY_CONFLICT_IS_OK, "history: a put whose comparison has failed is told done") \
     X (SYNC_SKIPPED, "shell: what was only written is reported durable")                                             \
     X (DURABLE_TOLD_EARLY, "shell: entries are reported durable when they are written")                              \
     X (WORK_BEFORE_JOURNAL, "shell: work begins before entries are written to the journal")                          \

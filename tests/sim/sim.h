@@ -143,6 +143,7 @@ typedef struct sim_stats {
         records;
     uint64_t faults[SIM_FAULTS];
     uint64_t tries, repeated_calls, expired_tries; /* at services */
+    uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
 } sim_stats_t;
 
 struct sim {
@@ -197,6 +198,7 @@ struct sim {
     list_t tx_list;            /* the same, in order of birth */
     struct sim_group *group;   /* what the replicas' disks say together (sim_group.h) */
     struct sim_reflog *reflog; /* the harness's reading of the chosen log */
+    struct sim_names *names;   /* NULL without --names */
     uint64_t cluster;          /* what the coordinator's log says; 0: not formatted yet */
     uint64_t statements;       /* numbers of statements, unique in the world */
 
@@ -242,6 +244,7 @@ void sim_proc_begin (sim_t *sim, sim_proc_t *proc);
 extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
 extern bool sim_services;     /* some resource managers are services */
+extern bool sim_with_names;   /* applications also use nodes and locks */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
 extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */
 extern unsigned sim_mode;     /* of every transaction, commit_mode_t; 0: drawn from those that are served */

@@ -7,6 +7,7 @@
 #include "sim_agent.h"
 #include "sim_check_private.h"
 #include "sim_coordinator.h"
+#include "sim_names.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
 #include "sim_votes.h"
@@ -601,6 +602,8 @@ void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, bool c
                     sim_violation (sim, "completed-not-applied", "%s is told completed to %s, not at %s",
                                    gtrid, who, branch->rm->proc.name);
             }
+        if (tx->items_size && sim_names_are_checked (sim))
+            sim_names_check_committed (sim, tx);
         tx->told_committed = true;
     } else if (code == TXC_ROLLED_BACK) {
         if (tx->told_committed && wrote > 0)

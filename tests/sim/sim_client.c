@@ -10,6 +10,7 @@
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
+#include "sim_names.h"
 #include "sim_net.h"
 #include "sim_trace.h"
 
@@ -69,7 +70,10 @@ static void s_complete (sim_t *sim, sim_client_t *self, const completion_t *comp
             sim_trace (sim, self->proc.name, "is told: %s %s -> %s %s", s_op_name (pending.op), gtrid,
                        txc_code_name (completion->code), completion->error.text);
         }
-        sim_client_completed (sim, self, &pending, completion);
+        if (pending.op >= OP_NAMES_CHANGE && pending.op <= OP_TX_ITEM)
+            sim_names_completed (sim, self, &pending, completion);
+        else
+            sim_client_completed (sim, self, &pending, completion);
         return;
     }
     sim_violation (sim, "completion-unknown",
@@ -102,6 +106,8 @@ static void s_step (sim_t *sim, sim_client_t *self, session_event_t *event, uint
     update_clear (&update);
     update_fini (&self->spare);
     self->spare = update;
+    if (sim_names_are_checked (sim))
+        sim_names_check_holders (sim);
     if (self->proc.up)
         sim_proc_tick_at (sim, &self->proc, session_next_ms (self->core), s_on_tick);
 }
@@ -165,6 +171,8 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
     self->config.retry_ms = (uint32_t) sim_between (sim, 20, 300);
     self->config.retry_max_ms = (uint32_t) sim_between (sim, 500, 3000);
     self->config.timeout_ms = (uint32_t) sim_between (sim, 2000, 15000);
+    if (sim->names && !sim->calm)
+        self->config.request_ms = (uint32_t) sim_between (sim, 10, 30000 >> sim_below (sim, 10));
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         self->slots[i].left = auditor ? 0 : (uint32_t) sim_between (sim, 1, 8);
     self->guest.state = SIM_SLOT_OVER;
@@ -179,8 +187,9 @@ static void s_clear_slot (sim_slot_t *slot)
     slot->state = slot->left ? SIM_SLOT_IDLE : SIM_SLOT_OVER;
 }
 
-static void s_forget (sim_client_t *self)
+static void s_forget (sim_t *sim, sim_client_t *self)
 {
+    sim_names_forget (sim, self);
     session_destroy (&self->core);
     self->n_pending = 0;
     self->open = self->closing = false;
@@ -192,7 +201,7 @@ void sim_client_destroy (sim_t *sim, uint32_t index)
 {
     sim_client_t *self = sim->clients[index];
     if (self->core)
-        s_forget (self);
+        s_forget (sim, self);
     for (uint32_t i = 0; i <= SIM_SLOTS; i++)
         blob_destroy (&sim_client_slot (self, i)->ticket);
     update_fini (&self->spare);
@@ -223,7 +232,7 @@ static void s_on_renew (sim_t *sim, sim_event_t *event)
     sim_client_t *self = sim->clients[event->owner->index];
     sim_owner_lose (sim, self, NULL);
     self->proc.up = false;
-    s_forget (self);
+    s_forget (sim, self);
     sim_client_start (sim, self);
 }
 
@@ -246,7 +255,7 @@ void sim_client_crash (sim_t *sim, sim_client_t *self)
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         if (self->slots[i].state != SIM_SLOT_IDLE && self->slots[i].left)
             self->slots[i].left--;
-    s_forget (self);
+    s_forget (sim, self);
 }
 
 void sim_client_outrun (sim_t *sim, sim_client_t *self)

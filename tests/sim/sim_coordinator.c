@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "sim_check.h"
 #include "sim_group.h"
+#include "sim_names.h"
 #include "sim_net.h"
 #include "sim_trace.h"
 #include "wire/codec.h"
@@ -74,8 +75,11 @@ static int s_step (sim_t *sim, sim_coordinator_t *self, event_t *event)
     event->now_ms = sim_proc_ms (sim, &self->proc);
     event->wall_ms = 1700000000000 + sim->now / SIM_MS + self->wall_ahead_ms;
     self->awaited = !replica_is_accepted (self->core);
+    uint64_t waiting = sim->names ? sim_names_waiting (self) : 0;
     int rc = replica_step (self->core, event, &self->update);
     sim_group_stepped (sim, self);
+    if (sim_names_are_checked (sim))
+        sim_names_check_step (sim, self, event->message, waiting);
     self->checkpoint_wanted |= self->update.checkpoint;
     s_carry_out (sim, self);
     update_clear (&self->update);
@@ -293,6 +297,8 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
         .clock_skew = sim_percent (sim, 33) ? 1000 : 50,
         .n_members = sim->n_founders,
     };
+    if (sim_with_names && sim_percent (sim, 20))
+        self->config.max_names = (uint32_t) sim_between (sim, 3, 8);
     self->config.election_ms = self->config.heartbeat_ms * (uint32_t) sim_between (sim, 4, 8);
     memcpy (self->config.endpoint, self->proc.name, sizeof self->proc.name);
     for (uint32_t i = 0; i < sim->n_founders; i++) {

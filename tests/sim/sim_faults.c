@@ -11,6 +11,7 @@
 #include "sim_loss.h"
 #include "sim_members.h"
 #include "sim_reflog.h"
+#include "sim_names.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 
@@ -563,6 +564,8 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
             sim->coordinators[0]->config.clock_skew < 1000)
             break;
         sim_count (sim, SIM_FAULT_CLOCK_JUMPED);
+        if (sim->names && proc->kind == SIM_COORDINATOR)
+            sim->names->jumped = true;
         proc->clock_ms += sim_between (sim, 1, 30000);
         sim_trace (sim, proc->name, "its clock jumps forward");
         break;

@@ -47,7 +47,7 @@ static bool s_choose_mutant (const char *name)
 static int s_usage (void)
 {
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
-           "[--group-gone] [--goes-back] [--hostile] [--services] [--mutant "
+           "[--group-gone] [--goes-back] [--hostile] [--services] [--names] [--mutant "
            "NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
@@ -128,6 +128,12 @@ static unsigned s_summary (const sim_stats_t *stats)
     if (sim_services)
         printf ("%" PRIu64 " tries, %" PRIu64 " refused after their deadline; %" PRIu64 " calls repeated\n",
                 stats->tries, stats->expired_tries, stats->repeated_calls);
+    if (sim_with_names)
+        printf ("%" PRIu64 " operations on names: %" PRIu64 " reads from a cache, %" PRIu64
+                " changes that waited for one, %" PRIu64 " locks (%" PRIu64 " broken); %" PRIu64
+                " commits with guards or nodes, %" PRIu64 " refused; %" PRIu64 " mishaps\n",
+                stats->name_operations, stats->cached_reads, stats->waiting_changes, stats->locks,
+                stats->broken_locks, stats->guarded, stats->refused, stats->mishaps);
     printf ("faults:\n");
     for (int i = 0; i < SIM_FAULTS; i++) {
         printf ("  %10" PRIu64 "  %s\n", stats->faults[i], sim_fault_text ((sim_fault_t) i));
@@ -194,6 +200,7 @@ int main (int argc, char **argv)
         OPT_ALONE,
         OPT_HOSTILE,
         OPT_SERVICES,
+        OPT_NAMES,
         OPT_SCHEDULE
     };
     static const struct option names[] = {{"seeds", required_argument, NULL, OPT_SEEDS},
@@ -209,6 +216,7 @@ int main (int argc, char **argv)
                                           {"goes-back", no_argument, NULL, OPT_BACK},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"services", no_argument, NULL, OPT_SERVICES},
+                                          {"names", no_argument, NULL, OPT_NAMES},
                                           {"members-alone", no_argument, NULL, OPT_ALONE},
                                           {"schedule", required_argument, NULL, OPT_SCHEDULE},
                                           {NULL, 0, NULL, 0}};
@@ -253,6 +261,9 @@ int main (int argc, char **argv)
         case OPT_SERVICES:
             sim_services = true;
             break;
+        case OPT_NAMES:
+            sim_with_names = true;
+            break;
         case OPT_SCHEDULE:
             options.schedule = optarg;
             break;
@@ -286,7 +297,7 @@ int main (int argc, char **argv)
     unsigned missing = options.quiet || options.alone ? 0 : s_summary (&stats);
     /* Other modes have fewer statements with a hint; without a group many faults have nothing to strike. */
     uint64_t enough = sim_mode == MODE_2PC ? SEEDS_FOR_COVERAGE : 10 * SEEDS_FOR_COVERAGE;
-    bool covered = missing == 0 || stats.seeds < enough || sim_gone || sim_hostile;
+    bool covered = missing == 0 || stats.seeds < enough || sim_gone || sim_hostile || sim_with_names;
     if (!covered)
         printf ("%u kinds of faults never struck\n", missing);
     printf ("%" PRIu64 " seeds, %" PRIu64 " violations\n", stats.seeds, stats.violations);

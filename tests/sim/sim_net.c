@@ -7,6 +7,7 @@
 #include "sim_agent.h"
 #include "sim_client.h"
 #include "sim_coordinator.h"
+#include "sim_names.h"
 #include "sim_trace.h"
 #include "wire/frame.h"
 
@@ -132,6 +133,8 @@ static void s_launch (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t rou
     if (late)
         delay += sim_percent (sim, 80) ? sim_between (sim, SIM_MS, 200 * SIM_MS)
                                        : sim_between (sim, SIM_S, 20 * SIM_S);
+    if (sim->names)
+        delay += sim_names_mishap (sim, from, to, message);
     uint64_t clogged = sim->clogged[from->number][to->number];
     if (clogged > sim->now + delay)
         delay = clogged - sim->now; /* what was held back arrives at once, in its order */

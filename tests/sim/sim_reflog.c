@@ -7,6 +7,7 @@
 #include "core/coordinator/registry.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
+#include "sim_names.h"
 #include "sim_trace.h"
 #include "sim_truth.h"
 #include "sim_votes.h"
@@ -58,6 +59,15 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
                                            (sim_reflog_session (self, tx->gtrid.session) != SIM_REF_OPEN ||
                                             sim_reflog_passed (self, &tx->gtrid))))
         return; /* void */
+    if (record->n_items && sim_names_are_checked (sim)) {
+        tx->refused = sim_names_model_commit (&sim->names->model, sim, self->last_slot, record, tx);
+        sim->stats->guarded++;
+        sim->stats->refused += tx->refused != TXC_OK;
+    }
+    if (tx->refused) {
+        tx->logged = SIM_OUTCOME_ABORT;
+        return;
+    }
     tx->logged = SIM_OUTCOME_COMMIT;
     if (learned && sim_check_decided (tx) != VOTE_YES)
         sim_violation (sim, "learned-not-decided", "a COMMIT is on record that no majority has decided");
@@ -200,4 +210,8 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
     default:
         break;
     }
+    if (!sim_names_are_checked (sim))
+        return;
+    sim_names_model_add (&sim->names->model, sim, slot, record, tx);
+    sim_names_check_record (sim, record, tx);
 }

@@ -15,6 +15,7 @@
 #include "sim_faults.h"
 #include "sim_group.h"
 #include "sim_members.h"
+#include "sim_names.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
@@ -24,7 +25,7 @@
 enum { BOUND_S = 240 /* after healing everything ends within this virtual time */ };
 
 uint32_t sim_replicas;
-bool sim_gone, sim_goes_back, sim_hostile, sim_services;
+bool sim_gone, sim_goes_back, sim_hostile, sim_services, sim_with_names;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -84,6 +85,8 @@ static void s_build (sim_t *sim)
     sim_faults_draw (sim);
     sim->group = sim_group_new (sim->n_founders);
     sim->reflog = mem_calloc (1, sizeof *sim->reflog);
+    if (sim_with_names)
+        sim_names_new (sim);
     for (uint32_t i = 0; i < sim->n_replicas; i++)
         sim_coordinator_new (sim, i);
     for (uint32_t i = 0; i < sim->n_rms; i++)
@@ -112,6 +115,7 @@ static void s_demolish (sim_t *sim)
         sim_coordinator_destroy (sim, i);
     sim_group_destroy (&sim->group);
     free (sim->reflog);
+    free (sim->names);
     sim_truth_fini (sim);
     for (uint32_t i = 0; i < sim->n_rms; i++)
         free (sim->rms[i]);
@@ -122,7 +126,8 @@ static void s_demolish (sim_t *sim)
 static bool s_clients_are_over (const sim_t *sim)
 {
     for (uint32_t i = 0; i < sim->n_clients; i++)
-        if (!sim_client_is_over (sim->clients[i]))
+        if (!sim_client_is_over (sim->clients[i]) ||
+            (!sim->clients[i]->gone && !sim_names_is_over (sim, sim->clients[i])))
             return false;
     return true;
 }
@@ -150,6 +155,11 @@ static const sim_tx_t *s_unended (const sim_t *sim)
     return NULL;
 }
 
+static bool s_names_are_at_rest (const sim_t *sim)
+{
+    return !sim->names || sim_names_model_is_at_rest (&sim->names->model);
+}
+
 static void s_explain_stuck (sim_t *sim)
 {
     char text[GTRID_MAX + 1];
@@ -170,6 +180,9 @@ static void s_explain_stuck (sim_t *sim)
     if (tx)
         sim_violation (sim, "never-ended", "%s is committed, its End is not on record",
                        gtrid_format (&tx->gtrid, text));
+    if (!s_names_are_at_rest (sim))
+        sim_violation (sim, "name-for-ever", "a lock or an ephemeral node is left %u s after healing",
+                       (unsigned) BOUND_S);
     if (!sim_members_is_over (sim))
         sim_violation (sim, "members-stuck", "the operator waits for a change of members %u s after healing",
                        (unsigned) BOUND_S);
@@ -198,7 +211,8 @@ static bool s_run_until (sim_t *sim, uint64_t for_us, bool (*is_done) (const sim
 
 static bool s_is_at_rest (const sim_t *sim)
 {
-    return s_clients_are_over (sim) && !s_unfinished (sim) && !s_unended (sim) && sim_members_is_over (sim);
+    return s_clients_are_over (sim) && !s_unfinished (sim) && !s_unended (sim) && sim_members_is_over (sim) &&
+           s_names_are_at_rest (sim);
 }
 
 static bool s_is_audited (const sim_t *sim)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/common/name_items.h"
 #include "core/common/work.h"
 #include "core/paxos/paxos.h"
 
@@ -142,6 +143,49 @@ static void s_add_client (s_line_t *line, const msg_t *m)
     }
 }
 
+static void s_add_items (s_line_t *line, name_items_t items)
+{
+    static const char *const kinds[] = {"",     "node",   "ephemeral", "delete", "check", "guard",
+                                        "lock", "shared", "unlock",    "cache",  "break"};
+    for (name_item_t item; name_items_next (&items, &item);)
+        s_add (line, " [%s %s %" PRIx64 "]", kinds[item.kind], item.name, item.number);
+}
+
+static void s_add_names (s_line_t *line, const msg_t *m)
+{
+    switch (m->type) {
+    case MSG_NAMES_CHANGE:
+        s_add (line, " session=%" PRIx64 " #%" PRIx64 " low=%" PRIx64, m->names_change.session,
+               m->names_change.number, m->names_change.low);
+        break;
+    case MSG_NAMES_READ:
+        s_add (line, " #%" PRIx64 " what=%u %s after=%" PRIx64, m->names_read.number, m->names_read.what,
+               m->names_read.name, m->names_read.after);
+        break;
+    case MSG_NAMES_REPLY:
+        s_add (line, " #%" PRIx64 " position=%" PRIx64 " lease=%u invalidated=%" PRIu64,
+               m->names_reply.number, m->names_reply.position, m->names_reply.lease_ms,
+               m->names_reply.invalidated);
+        s_add_bool (line, m->names_reply.keep, "keep");
+        s_add_code (line, m->names_reply.code);
+        break;
+    case MSG_NAMES_RENEW:
+        s_add (line, " session=%" PRIx64 " invalidated=%" PRIu64, m->names_renew.session,
+               m->names_renew.invalidated);
+        break;
+    case MSG_NAMES_RENEWED:
+        s_add (line, " lease=%u invalidated=%" PRIu64, m->names_renewed.lease_ms,
+               m->names_renewed.invalidated);
+        s_add_code (line, m->names_renewed.code);
+        break;
+    case MSG_COMMIT:
+        break;
+    default:
+        return;
+    }
+    s_add_items (line, name_items_of (m->body));
+}
+
 /* Messages between agents and the leader. */
 static void s_add_agent (s_line_t *line, const msg_t *m)
 {
@@ -217,6 +261,7 @@ char *sim_show_message (const msg_t *m, char *text)
     s_add_gtrid (&line, &m->gtrid);
     s_add_branch (&line, m->rm, m->token);
     s_add_client (&line, m);
+    s_add_names (&line, m);
     s_add_agent (&line, m);
     if (m->epoch.round)
         s_add (&line, " epoch=%" PRIu64, m->epoch.round);
@@ -248,6 +293,7 @@ char *sim_show_record (const rec_t *r, uint64_t slot, char *text)
     s_add (&line, " epoch=%" PRIu64, r->epoch.round);
     for (uint32_t i = 0; i < r->n_branches; i++)
         s_add_branch (&line, r->branches[i].rm, r->branches[i].token);
+    s_add_items (&line, (name_items_t){r->items, r->n_items});
     return text;
 }
 

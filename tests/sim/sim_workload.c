@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "sim_check.h"
 #include "sim_client.h"
+#include "sim_names.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 
@@ -135,7 +136,10 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->gtrid = session_gtrid (self->core, slot->tx);
     sim_tx_get (sim, &slot->gtrid);
     slot->state = SIM_SLOT_EXECUTING;
-    s_advance (sim, self, index);
+    if (sim->names)
+        sim_names_add_items (sim, self, index);
+    if (self->proc.up)
+        s_advance (sim, self, index);
 }
 
 /* --- statements -------------------------------------------------------------------------- */
@@ -490,10 +494,12 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     if (s_is_outcome (completion->code))
         sim_check_told (sim, self->proc.name, tx, completion->code, completed);
     sim_check_own_commit (sim, self->proc.name, tx, completion->code);
+    int reason = completion->error.code;
+    bool refused = tx->refused ? reason == tx->refused : tx->items_size && reason == TXC_EMODE;
     if (sim->calm && !self->closing && pending->op == OP_COMMIT && !slot->failed && !slot->borrowed &&
-        completion->code != TXC_OK && completion->code != TXC_UNKNOWN)
-        sim_violation (sim, "needless-abort", "%s: commit answers %s although nothing went wrong",
-                       self->proc.name, txc_code_name (completion->code));
+        completion->code != TXC_OK && completion->code != TXC_UNKNOWN && !refused)
+        sim_violation (sim, "needless-abort", "%s: commit answers %s (%s) although nothing went wrong",
+                       self->proc.name, txc_code_name (completion->code), txc_code_name (reason));
     if (completion->code == TXC_EATTACHED && slot->asked == 0) {
         slot->asked++;
         s_roll_back (sim, self, index);
@@ -574,6 +580,8 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
     }
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         s_advance (sim, self, i);
+    if (sim->names)
+        sim_names_start (sim, self);
     /* A process that was killed comes back and asks what became of its work. */
     LIST_EACH (&sim->tx_list, link)
     {

@@ -3,7 +3,8 @@ if HAVE_CMOCKA
 core_tests = tests/unit/test_core tests/unit/test_core_session tests/unit/test_core_ticket tests/unit/test_core_votes \
 	tests/unit/test_core_quorum tests/unit/test_core_past tests/unit/test_core_member tests/unit/test_core_peer \
 	tests/unit/test_core_replica tests/unit/test_core_last tests/unit/test_core_agent tests/unit/test_core_group tests/unit/test_core_leader \
-	tests/unit/test_core_owner tests/unit/test_core_orphan tests/unit/test_core_told tests/unit/test_core_deadlock
+	tests/unit/test_core_owner tests/unit/test_core_orphan tests/unit/test_core_told tests/unit/test_core_deadlock \
+	tests/unit/test_core_names
 check_PROGRAMS += $(core_tests)
 TESTS += $(core_tests)
 check_LTLIBRARIES += tests/unit/libcoreworld.la
@@ -61,4 +62,7 @@ tests_unit_test_core_peer_LDADD = $(core_ldadd)
 tests_unit_test_core_member_SOURCES = tests/unit/test_core_member.c
 tests_unit_test_core_member_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_test_core_member_LDADD = $(core_ldadd)
+tests_unit_test_core_names_SOURCES = tests/unit/test_core_names.c
+tests_unit_test_core_names_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_test_core_names_LDADD = $(core_ldadd)
 endif

@@ -37,13 +37,13 @@ typedef struct request {
     uint8_t state;   /* request_state_t */
     uint8_t kind;    /* name_item_kind_t of a change, names_read_t of a read, lock_state_t that was seen */
     bool keep;       /* the answer of a read */
-    bool heard;      /* a leader has said that it waits */
     bool tries_only; /* a lock that is not waited for */
     bool overdue;    /* its time has passed, and it waits only for the leader's first answer */
     int refusal;     /* why the leader does not take it yet */
     uint64_t number, session, cluster;
     uint64_t operation; /* 0: nobody waits for it */
     uint64_t wait_ms, due_ms;
+    uint64_t heard_ms; /* when a leader has last said that it waits; 0: never */
     uint32_t tries;
     uint64_t position; /* of a watch; the sequencer of a lock; the number of the lock that is awaited */
     blob_t *items;
@@ -412,7 +412,7 @@ static void s_finish (session_t *self, request_t *request, int code, const msg_t
 /* It waits at a leader that is alive. */
 static void s_waits (session_t *self, request_t *request)
 {
-    request->heard = true;
+    request->heard_ms = self->now_ms + 1;
     if (request->overdue)
         request->wait_ms = self->now_ms;
     request->tries = 0;
@@ -520,7 +520,7 @@ static void s_give_up (session_t *self, request_t *request)
                       : request->refusal ? "the change waits for a cache, or for the log"
                                          : "no leader has answered in time";
     errinfo_t error;
-    if (s_is_watch (request) && request->heard && request->tries < 2) {
+    if (s_is_watch (request) && request->heard_ms && self->now_ms < request->heard_ms + 3 * AGAIN_MS) {
         s_finish (self, request, TXC_OK, NULL);
     } else if (s_is_lock (request)) {
         bool busy = request->state == REQUEST_QUEUED && !request->tries_only;
@@ -552,7 +552,7 @@ void client_names_tick (session_t *self)
             s_look (self, request);
         else if (request->wait_ms > self->now_ms)
             s_send (self, request, false);
-        else if (!request->heard && !request->overdue &&
+        else if (!request->heard_ms && !request->overdue &&
                  (s_is_watch (request) || (s_is_lock (request) && !request->tries_only))) {
             /* A short wait is for a change or for the lock, not for the first answer. */
             request->overdue = true;

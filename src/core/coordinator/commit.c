@@ -423,7 +423,7 @@ void replica_outcome_applied (replica_t *self, const rec_t *record, outcome_t *o
         replica_forgotten (self, gtx);
         return;
     }
-    if (!outcome && gtx->items &&
+    if (!outcome && gtx->items && gtx->state == GTX_COMMIT_LOGGING &&
         registry_is_lost (&self->registry, &gtx->gtrid)) { /* while it waited for caches */
         replica_unknown (self, gtx);
         return;
