@@ -104,6 +104,15 @@ static engine_t *s_acquire (txc_client_t *self, errinfo_t *error)
     return engine;
 }
 
+engine_t *client_engine (txc_client_t *self)
+{
+    MAGIC_CHECK (self, CLIENT_MAGIC);
+    fork_lock();
+    engine_t *engine = self->engine && !engine_is_foreign (self->engine) ? engine_ref (self->engine) : NULL;
+    fork_unlock();
+    return engine;
+}
+
 static int s_reopen (txc_client_t *self, errinfo_t *error)
 {
     fork_lock();

@@ -19,6 +19,9 @@ enum { CONNECT_TIMEOUT_MS = 5000, OUTCOME_TIMEOUT_MS = 10000 };
 int client_run (txc_client_t *self, session_event_t *event, engine_answer_t *answer, engine_t **engine_p,
                 errinfo_t *error);
 
+/* Returns a reference to the engine of the moment, or NULL if this process has none. */
+engine_t *client_engine (txc_client_t *self);
+
 /* Keeps error as this thread's last one, see txc_last_error. */
 void client_set_last_error (const errinfo_t *error);
 

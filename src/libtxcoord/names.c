@@ -60,6 +60,7 @@ static int s_run (txc_client_t *client, session_event_t *event, const void *resu
                   engine_t **engine_p)
 {
     errinfo_t error;
+    event->caller = (uintptr_t) pthread_self();
     if (!client || !result)
         error_set (&error, TXC_EINVAL, "%s is missing",
                    client ? "the argument for the result" : "the client");
@@ -266,12 +267,28 @@ txc_lock_state_t txc_lock_await (txc_lock_t *self, txc_lock_state_t seen, uint32
 {
     if (!s_is_usable (self))
         return TXC_LOCK_LOST;
-    session_event_t event = {
-        .op = OP_LOCK_AWAIT, .lock = self->handle, .seen = (uint8_t) seen, .timeout_ms = wait_ms};
+    session_event_t event = {.op = OP_LOCK_AWAIT,
+                             .lock = self->handle,
+                             .seen = (uint8_t) seen,
+                             .timeout_ms = wait_ms,
+                             .caller = (uintptr_t) pthread_self()};
     errinfo_t error;
     if (seen != TXC_LOCK_LOST) /* nothing follows that */
         engine_run (self->engine, &event, NULL, &error);
     return txc_lock_state (self); /* of now: this thread may have waited for the processor */
+}
+
+/* --- ending a wait ------------------------------------------------------------------- */
+
+void txc_client_interrupt (txc_client_t *client, pthread_t thread)
+{
+    engine_t *engine = client && thread ? client_engine (client) : NULL;
+    if (!engine)
+        return;
+    session_event_t event = {.op = OP_INTERRUPT, .caller = (uintptr_t) thread};
+    errinfo_t error;
+    engine_run (engine, &event, NULL, &error);
+    engine_unref (&engine);
 }
 
 /* --- in a transaction ------------------------------------------------------------------ */

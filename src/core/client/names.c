@@ -43,6 +43,7 @@ typedef struct request {
     int refusal;     /* why the leader does not take it yet */
     uint64_t number, session, cluster;
     uint64_t operation; /* 0: nobody waits for it */
+    uint64_t caller;    /* who waits for it; 0: it cannot be interrupted */
     uint64_t wait_ms, due_ms;
     uint32_t tries;
     uint64_t position; /* of a watch; the sequencer of a lock; the number of the lock that is awaited */
@@ -316,6 +317,7 @@ static void s_begin_change (session_t *self, const session_event_t *event)
     request_t *request =
         s_change (self, item, event->operation, waits ? event->timeout_ms : s_wait_ms (self));
     request->tries_only = locks && !waits;
+    request->caller = locks ? event->caller : 0;
     names->n_locks += locks;
     if (locks && names->renew_ms == NEVER_MS)
         names->renew_ms = self->now_ms + self->lease_ms / 4;
@@ -339,6 +341,7 @@ static void s_begin_read (session_t *self, const session_event_t *event)
         s_add (self, REQUEST_READING, event->operation, watches ? event->timeout_ms : s_wait_ms (self));
     request->kind = watches ? READ_WATCH : event->op == OP_NODE_LIST ? READ_LIST : READ_NODE;
     request->keep = keep;
+    request->caller = event->caller;
     request->position = item->number;
     memcpy (request->name, item->name, sizeof request->name);
     s_send (self, request, quiet);
@@ -356,14 +359,35 @@ static void s_release (session_t *self, const session_event_t *event)
     s_fail (self, event->operation, TXC_ELOST, "the lock was lost before: the session's lease has ended");
 }
 
+static void s_interrupt (session_t *self, uint64_t caller)
+{
+    ASSERT (caller);
+    LIST_EACH (&self->names.all, link)
+    {
+        request_t *request = CONTAINER (link, request_t, link);
+        if (request->caller != caller || !request->operation)
+            continue;
+        s_fail (self, request->operation, TXC_ECANCELED, "the call was interrupted");
+        if (s_is_lock (request))
+            s_unlock (self, request, 0, UINT32_MAX); /* the leader may have granted it already */
+        else
+            s_remove (&self->names, request);
+        return; /* a thread makes one call at a time */
+    }
+}
+
 void client_names_event (session_t *self, const session_event_t *event)
 {
-    if (event->op == OP_LOCK_RELEASE) {
+    if (event->op == OP_INTERRUPT) {
+        s_interrupt (self, event->caller);
+        session_complete (self, event->operation, TXC_OK, NULL);
+    } else if (event->op == OP_LOCK_RELEASE) {
         s_release (self, event);
     } else if (event->op == OP_LOCK_AWAIT) {
         request_t *request = s_add (self, REQUEST_AWAITING, event->operation, event->timeout_ms);
         request->position = event->lock;
         request->kind = event->seen;
+        request->caller = event->caller;
         s_look (self, request);
     } else if (!self->open || self->closing)
         s_fail (self, event->operation, TXC_ESESSION, "no session is open");

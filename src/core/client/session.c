@@ -551,6 +551,7 @@ int session_step (session_t *self, const session_event_t *event, uint64_t *tx, u
     case OP_NODE_WATCH:
     case OP_LOCK_RELEASE:
     case OP_LOCK_AWAIT:
+    case OP_INTERRUPT:
         client_names_event (self, event);
         break;
     case OP_TX_ITEM:

@@ -69,8 +69,9 @@ typedef enum op {
     OP_NODE_WATCH,   /* item: the prefix and the position; timeout_ms -> likewise */
     OP_LOCK_RELEASE, /* lock */
     OP_LOCK_AWAIT,   /* lock seen timeout_ms -> number: its state, when that differs or the time has passed */
-    OP_TX_ITEM,      /* tx item: a guard or a node, for the commit; or error: why there is none.  At once */
-    OP_MESSAGE,      /* message */
+    OP_INTERRUPT, /* caller: its read, LOCK_AWAIT or request for a lock ends with TXC_ECANCELED.  At once */
+    OP_TX_ITEM,   /* tx item: a guard or a node, for the commit; or error: why there is none.  At once */
+    OP_MESSAGE,   /* message */
     OP_TICK
 } op_t;
 
@@ -96,8 +97,9 @@ typedef struct session_event {
     const work_done_t *done; /* OWNED: the result, in op, status, evidence and error */
     const name_item_t *item; /* its name is valid, and its data not too large */
     const errinfo_t *error;
-    uint64_t lock; /* the handle from NAMES_CHANGE */
-    uint8_t seen;  /* lock_state_t */
+    uint64_t lock;   /* the handle from NAMES_CHANGE */
+    uint8_t seen;    /* lock_state_t */
+    uint64_t caller; /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
 } session_event_t;
 
 /* COMMIT and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It does what

@@ -21,6 +21,8 @@
 #ifndef TXC_NAMES_H
 #define TXC_NAMES_H
 
+#include <pthread.h>
+
 #include <txcoord/txcoord.h>
 
 #ifdef __cplusplus
@@ -120,6 +122,14 @@ txc_lock_state_t txc_lock_state (txc_lock_t *self);
 
 /* Waits up to wait_ms until the state differs from `seen` or is TXC_LOCK_LOST, and returns the state. */
 txc_lock_state_t txc_lock_await (txc_lock_t *self, txc_lock_state_t seen, uint32_t wait_ms);
+
+/* --- ending a wait ------------------------------------------------------ */
+
+/* Ends the call in which another thread waits at this moment.  txc_node_get, txc_node_list, txc_node_watch
+ * and txc_lock_acquire return TXC_ECANCELED, and leave no lock behind.  txc_lock_await returns the state.
+ * Other calls continue.  A call that does not wait for the leader yet is not affected: repeat this function
+ * until the call has returned.  A signal handler must not call it. */
+void txc_client_interrupt (txc_client_t *client, pthread_t thread);
 
 /* --- in a transaction --------------------------------------------------- */
 
