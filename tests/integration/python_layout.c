@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include <txcoord/txc_enlist.h>
+#include <txcoord/txc_names.h>
 
 #define STRUCT(name, type)   printf ("%s %zu", name, sizeof (type))
 #define MEMBER(type, member) printf (" %s %zu", #member, offsetof (type, member))
@@ -67,9 +68,28 @@ static void s_enlisting (void)
     putchar ('\n');
 }
 
+static void s_names (void)
+{
+    STRUCT ("NodeInfo", txc_node_t);
+    MEMBER (txc_node_t, name);
+    MEMBER (txc_node_t, data);
+    MEMBER (txc_node_t, size);
+    MEMBER (txc_node_t, version);
+    MEMBER (txc_node_t, position);
+    MEMBER (txc_node_t, ephemeral);
+    MEMBER (txc_node_t, deleted);
+    putchar ('\n');
+    STRUCT ("NodesInfo", txc_nodes_t);
+    MEMBER (txc_nodes_t, items);
+    MEMBER (txc_nodes_t, count);
+    MEMBER (txc_nodes_t, position);
+    putchar ('\n');
+}
+
 int main (void)
 {
     s_options();
     s_enlisting();
+    s_names();
     return 0;
 }

@@ -13,12 +13,14 @@ RolledBack, Mixed, Hazard, OutcomeUnknown.
 The library is found as the system's loader finds libtxcoord.so.0, or where TXCOORD_LIBRARY says.
 """
 from .client import Client, is_retryable, run
-from .codes import Code, CommitReturn, Isolation, Mode
+from .codes import Code, CommitReturn, Isolation, LockState, Mode
 from .enlist import MARIADB, POSTGRESQL, Driver, Reply
-from .errors import Error, Hazard, Mixed, OutcomeError, OutcomeUnknown, RolledBack
+from .errors import Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoNode, OutcomeError, OutcomeUnknown, RolledBack
+from .names import NO_NODE, Lock, Node, Nodes, Watch
 from .result import Column, Result, Value
 from .transaction import Parameter, Transaction
 
-__all__ = ["Client", "Code", "Column", "CommitReturn", "Driver", "Error", "Hazard", "Isolation", "MARIADB", "Mixed", "Mode",
+__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Error", "Forgotten", "Hazard", "Isolation", "Lock",
+           "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode", "NO_NODE", "NoNode", "Node", "Nodes",
            "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Reply", "Result", "RolledBack", "Transaction",
-           "Value", "is_retryable", "run"]
+           "Value", "Watch", "is_retryable", "run"]

@@ -15,20 +15,21 @@ import asyncio
 import contextlib
 import functools
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Generator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from types import TracebackType
-from typing import Any, Optional, TypeVar
+from typing import Any, Optional, TypeVar, Union
 
 from . import client as blocking
-from . import transaction
+from . import names, transaction
 from .aio_enlist import driver_for
-from .codes import Code
+from .codes import Code, LockState
+from .names import Acquisition, Data, Node, Nodes, Wait
 from .native import plain_error
 from .result import Result
 from .transaction import Parameter
 
-__all__ = ["Client", "Transaction", "run"]
+__all__ = ["Client", "Lock", "Transaction", "Watch", "run"]
 
 Returned = TypeVar("Returned")
 
@@ -40,9 +41,10 @@ class Client:
     """
 
     def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
-                 key: Optional[str] = None, keyring: Optional[str] = None) -> None:
+                 key: Optional[str] = None, keyring: Optional[str] = None, request_timeout: Optional[float] = None) -> None:
         self._connect = functools.partial(blocking.Client, endpoints, connect_timeout=connect_timeout,
-                                          max_transactions=max_transactions, key=key, keyring=keyring)
+                                          max_transactions=max_transactions, key=key, keyring=keyring,
+                                          request_timeout=request_timeout)
         self._client: Optional[blocking.Client] = None
         self._threads = self._new_threads()
 
@@ -107,6 +109,121 @@ class Client:
     async def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
         """What became of a transaction; as txcoord.Client.outcome."""
         return await self._call(self._opened().outcome, gtrid, timeout=timeout)
+
+    async def get_node(self, name: str, *, cached: bool = False) -> Node:
+        """Reads a node, or raises NoNode."""
+        return await self._call(self._opened().get_node, name, cached=cached)
+
+    async def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
+        """Creates or replaces a node, and returns its version."""
+        return await self._call(self._opened().put_node, name, data, expected=expected, ephemeral=ephemeral)
+
+    async def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes a node."""
+        await self._call(self._opened().delete_node, name, expected=expected)
+
+    async def list_nodes(self, prefix: str) -> Nodes:
+        """Reads all nodes whose names begin with the prefix, at one moment, sorted by name."""
+        return await self.watch(prefix).__anext__()
+
+    def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> "Watch":
+        """Returns the changes of nodes with the prefix, for `async for`."""
+        return Watch(self, self._opened().watch(prefix, after=after, timeout=timeout))
+
+    def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> "_LockRequest":
+        """`async with` or `await` acquires the lock, and gives a Lock.  A task that is cancelled meanwhile leaves the queue."""
+        return _LockRequest(self, name, shared, timeout)
+
+
+class Watch:
+    """A txcoord.Watch, for `async for`.  A task that is cancelled loses no change: the next step gives it."""
+
+    def __init__(self, client: Client, blocked: names.Watch) -> None:
+        self._client = client
+        self._watch = blocked
+
+    @property
+    def position(self) -> int:
+        """As txcoord.Watch.position."""
+        return self._watch.position
+
+    def __aiter__(self) -> "Watch":
+        return self
+
+    async def __anext__(self) -> Nodes:
+        wait = Wait(self._client._opened())
+        return self._watch._advance(await self._client._call(self._watch._read, wait, cancel=wait.cancel))
+
+
+class Lock:
+    """A txcoord.Lock, whose methods say more; Client.lock makes one."""
+
+    def __init__(self, client: Client, blocked: names.Lock) -> None:
+        self._client = client
+        self._lock = blocked
+        self.name, self.sequencer = blocked.name, blocked.sequencer
+
+    def __repr__(self) -> str:
+        return f"<txcoord.aio.Lock {self.name} {self.sequencer}>"
+
+    def __del__(self) -> None:
+        """A forgotten lock is released in a thread, so that the event loop does not wait."""
+        if self._lock._handles:
+            with contextlib.suppress(RuntimeError):  # the program ends
+                self._client._threads.submit(self._lock._drop)
+
+    async def __aenter__(self) -> "Lock":
+        return self
+
+    async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                        traceback: Optional[TracebackType]) -> None:
+        await self._client._call(self._lock.__exit__, kind, value, traceback)
+
+    @property
+    def state(self) -> LockState:
+        """The state at this moment; costs no message."""
+        return self._lock.state
+
+    async def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
+        """Waits until the state differs from seen or is LOST, and returns it."""
+        wait = Wait(self._client._opened(), self._lock)
+        return await self._client._call(self._lock._await, wait, seen, timeout, cancel=wait.cancel)
+
+    async def release(self) -> None:
+        """Releases the lock; raises LockLost if it was lost before."""
+        await self._client._call(self._lock.release)
+
+
+class _LockRequest:
+    """What Client.lock returns.  It can be used once."""
+
+    def __init__(self, client: Client, name: str, shared: bool, timeout: Optional[float]) -> None:
+        self._client, self._name, self._shared, self._timeout = client, name, shared, timeout
+        self._used = False
+
+    async def _acquire(self) -> Lock:
+        if self._used:
+            raise plain_error(Code.EPROTO, "call Client.lock again for each acquisition")
+        self._used = True
+        client = self._client._opened()
+        lock, wait = names.Lock(client, self._name), Wait(client)
+        try:
+            await self._client._call(lock._acquire, wait, self._shared, self._timeout, cancel=wait.cancel)
+        except asyncio.CancelledError:
+            await self._client._call(lock._drop)  # it may have been granted at the same moment
+            raise
+        return Lock(self._client, lock)
+
+    def __await__(self) -> Generator[Any, None, Lock]:
+        return self._acquire().__await__()
+
+    async def __aenter__(self) -> Lock:
+        self._lock = await self._acquire()
+        return self._lock
+
+    async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                        traceback: Optional[TracebackType]) -> None:
+        await self._lock.__aexit__(kind, value, traceback)
 
 
 class Transaction:
@@ -181,6 +298,22 @@ class Transaction:
     async def fail(self, rm: str) -> None:
         """Says that a statement on the enlisted connection failed, where its driver cannot tell: the branch votes no."""
         await self._do(self._transaction.fail, rm)
+
+    async def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:
+        """The transaction commits only if the lock is still held."""
+        await self._do(self._transaction.guard, lock, sequencer)
+
+    async def check_node(self, name: str, expected: int) -> None:
+        """The transaction commits only if the node has this version, or NO_NODE."""
+        await self._do(self._transaction.check_node, name, expected)
+
+    async def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> None:
+        """Creates or replaces a node, if and when the transaction commits."""
+        await self._do(self._transaction.put_node, name, data, expected=expected, ephemeral=ephemeral)
+
+    async def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes a node, if and when the transaction commits."""
+        await self._do(self._transaction.delete_node, name, expected=expected)
 
     async def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits; raises what txcoord.Transaction.commit does."""

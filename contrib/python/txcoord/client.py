@@ -8,13 +8,14 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator
-from ctypes import byref, c_void_p
+from ctypes import POINTER, byref, c_uint64, c_void_p
 from types import TracebackType
 from typing import Any, Optional, TypeVar, Union
 
 from .codes import Code, CommitReturn, Isolation, Mode
 from .errors import Error, has_no_server, is_driver_error, server_number, with_causes
-from .native import ClientOptions, ErrorInfo, TxOptions, count, encode, lib, make_error, milliseconds, plain_error
+from .names import Data, Lock, Node, Nodes, Wait, Watch, check, expected_version, put_arguments, read_node
+from .native import CACHED, ClientOptions, ErrorInfo, NodeInfo, TxOptions, count, encode, lib, make_error, milliseconds, plain_error
 from .transaction import MARK, Transaction
 
 Returned = TypeVar("Returned")
@@ -28,12 +29,14 @@ class Client:
     """
 
     def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
-                 key: Optional[str] = None, keyring: Optional[str] = None) -> None:
+                 key: Optional[str] = None, keyring: Optional[str] = None, request_timeout: Optional[float] = None) -> None:
         """connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's default.
         key: the file of this program's secret key, for tcp [$TXCOORD_KEY]; keyring: the file with the public keys
-        [$TXCOORD_KEYRING, or keyring in /etc/txcoord]."""
+        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about a node or a lock waits
+        for a leader [30]."""
         options = ClientOptions(milliseconds(connect_timeout, "connect_timeout"), count(max_transactions, "max_transactions"),
-                                encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None)
+                                encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None,
+                                milliseconds(request_timeout, "request_timeout"))
         self._transactions: dict[int, weakref.ref[Transaction]] = {}
         self._renew_locks()
         self._uses = 1  # of the handle: this object, calls under way, transactions; the last one frees it
@@ -46,6 +49,7 @@ class Client:
     def _renew_locks(self) -> None:
         """Also in a forked child: the threads that had them are not there."""
         self._lock = threading.RLock()  # a transaction may be collected, and leave, while this thread has it
+        self._waits: set[Wait] = set()
         for one in list(self._transactions.values()):
             transaction = one()
             if transaction is not None:
@@ -63,12 +67,15 @@ class Client:
             self.close()
 
     def close(self) -> None:
-        """Rolls back what is open and closes the session.  May be called again."""
+        """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for locks and
+        watches.  May be called again."""
         with self._lock:
             if self._closed:
                 return
             self._closed = True
             transactions = [one() for one in list(self._transactions.values())]
+        for wait in self._waits.copy():
+            wait.cancel()
         for transaction in transactions:
             if transaction is not None:
                 transaction.close()
@@ -77,10 +84,13 @@ class Client:
 
     # --- uses of the handle
 
+    def _check_open(self) -> None:
+        if self._closed:
+            raise plain_error(Code.EPROTO, "the client is closed")
+
     def _use(self) -> c_void_p:
         with self._lock:
-            if self._closed:
-                raise plain_error(Code.EPROTO, "the client is closed")
+            self._check_open()
             self._uses += 1
             return self._handle
 
@@ -147,6 +157,55 @@ class Client:
             error.retryable = False  # the transaction may have been committed
             raise error
         return Code(code)
+
+    # --- nodes and locks
+
+    def _call(self, function: Callable[..., int], *arguments: object) -> None:
+        handle = self._use()
+        try:
+            check(function(handle, *arguments))
+        finally:
+            self._unuse()
+
+    def get_node(self, name: str, *, cached: bool = False) -> Node:
+        """Reads a node, or raises NoNode.  cached: the library keeps the answer until the node changes.  The answer is never
+        stale, but a change of the node then waits for this client, for one lease at most."""
+        node = POINTER(NodeInfo)()
+        try:
+            self._call(lib.txc_node_get, encode(name, "name"), CACHED if cached else 0, byref(node))
+            return read_node(node.contents)
+        finally:
+            lib.txc_node_destroy(byref(node))
+
+    def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
+        """Creates or replaces a node, and returns its version.  A str is stored as UTF-8.  expected: the version that it must
+        have, or NO_NODE; otherwise this raises Conflict.  ephemeral: it is deleted when this client's session has ended.
+
+        OutcomeUnknown: the change may have happened, or may yet happen.
+        """
+        version = c_uint64()
+        self._call(lib.txc_node_put, *put_arguments(name, data, expected, ephemeral), byref(version))
+        return version.value
+
+    def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes a node.  Raises as put_node does, or NoNode."""
+        self._call(lib.txc_node_delete, encode(name, "name"), expected_version(expected))
+
+    def list_nodes(self, prefix: str) -> Nodes:
+        """Reads all nodes whose names begin with the prefix, at one moment, sorted by name."""
+        return next(self.watch(prefix))
+
+    def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> Watch:
+        """Returns an endless iterator over the changes of nodes with the prefix.  after: the position of an earlier read; with
+        0 it first gives all nodes.  timeout: after so many seconds without a change it gives an empty list."""
+        return Watch(self, prefix, after, timeout)
+
+    def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> Lock:
+        """Acquires a lock, for `with`.  Clients get it in the order of their requests.  It is not recursive.  shared: other
+        shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit."""
+        lock = Lock(self, name)
+        lock._acquire(Wait(self), shared, timeout)
+        return lock
 
 
 _clients: weakref.WeakSet[Client] = weakref.WeakSet()

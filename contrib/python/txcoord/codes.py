@@ -82,6 +82,14 @@ class CommitReturn(enum.IntEnum):
     DECISION_LOGGED = 1  # the decision is durable
 
 
+class LockState(enum.IntEnum):
+    """Of one acquisition of a lock."""
+
+    HELD = 0  # nobody else holds it at this moment
+    UNCERTAIN = 1  # the lease has run out without an answer: stop the work; it may be held again
+    LOST = 2  # or released; this is final
+
+
 class Mode(enum.IntEnum):
     """The protocol that commits a transaction."""
 

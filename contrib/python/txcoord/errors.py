@@ -59,17 +59,52 @@ class OutcomeUnknown(OutcomeError):
     """Not known yet, which is not "rolled back": ask Client.outcome with the gtrid."""
 
 
-OUTCOMES: dict[Code, type[Error]] = {
+class NoNode(Error):
+    """There is no node with this name."""
+
+
+class Conflict(Error):
+    """A node does not have the expected version.  Read it again, and try again."""
+
+
+class Locked(Error):
+    """The lock was not free in time."""
+
+
+class LockLost(Error):
+    """The lock is no longer held; this is final."""
+
+
+class Forgotten(Error):
+    """The coordinator no longer knows the deletions after a watch's position.  Discard what you know of the nodes."""
+
+
+class RolledBackByConflict(RolledBack, Conflict):
+    """The commit found that a node does not have the expected version."""
+
+
+class RolledBackByLostLock(RolledBack, LockLost):
+    """The commit found that the lock of a guard is no longer held."""
+
+
+_CLASSES: dict[Code, type[Error]] = {
     Code.ROLLED_BACK: RolledBack,
     Code.MIXED: Mixed,
     Code.HAZARD: Hazard,
     Code.UNKNOWN: OutcomeUnknown,
     Code.PENDING: OutcomeUnknown,
+    Code.ENONODE: NoNode,
+    Code.ECONFLICT: Conflict,
+    Code.ELOCKED: Locked,
+    Code.ELOST: LockLost,
 }
+_ROLLED_BACK_BY: dict[int, type[Error]] = {Code.ECONFLICT: RolledBackByConflict, Code.ELOST: RolledBackByLostLock}
 
 
-def error_class(code: int) -> type[Error]:
-    return OUTCOMES.get(Code(code), Error)
+def error_class(code: int, cause: int) -> type[Error]:
+    if code == Code.ROLLED_BACK and cause in _ROLLED_BACK_BY:
+        return _ROLLED_BACK_BY[cause]
+    return _CLASSES.get(Code(code), Error)
 
 
 def with_causes(error: Optional[BaseException]) -> list[BaseException]:

@@ -5,7 +5,7 @@ import ctypes
 import ctypes.util
 import enum
 import os
-from ctypes import CFUNCTYPE, POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_void_p
+from ctypes import CFUNCTYPE, POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint, c_uint32, c_uint64, c_ulong, c_void_p
 from typing import Any, Optional
 
 from .codes import Code
@@ -13,6 +13,8 @@ from .errors import Error, error_class
 
 SONAME = "libtxcoord.so.0"
 SQL_VALUES, SQL_VALUE_SIZE = 8, 96
+ANY_VERSION, FOREVER = (1 << 64) - 1, (1 << 32) - 1
+CACHED, EPHEMERAL, SHARED = 1, 2, 4
 
 
 class ClientOptions(ctypes.Structure):
@@ -43,6 +45,15 @@ class SqlReply(ctypes.Structure):
                 ("warned", c_int), ("n_values", c_int), ("values", (c_char * SQL_VALUE_SIZE) * SQL_VALUES)]
 
 
+class NodeInfo(ctypes.Structure):
+    _fields_ = [("name", c_char_p), ("data", c_void_p), ("size", c_size_t), ("version", c_uint64), ("position", c_uint64),
+                ("ephemeral", c_int), ("deleted", c_int)]
+
+
+class NodesInfo(ctypes.Structure):
+    _fields_ = [("items", POINTER(NodeInfo)), ("count", c_size_t), ("position", c_uint64)]
+
+
 RunFunction = CFUNCTYPE(None, c_void_p, c_char_p, POINTER(SqlReply))
 ReleaseFunction = CFUNCTYPE(None, c_void_p)
 FailedFunction = CFUNCTYPE(c_int, c_void_p)
@@ -57,6 +68,7 @@ class EnlistDriver(ctypes.Structure):
 
 # name: result, arguments
 _EXEC = (c_void_p, c_char_p, c_char_p, c_int, POINTER(Param))
+_PUT = (c_void_p, c_char_p, c_char_p, c_size_t, c_uint64, c_uint)
 _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_strerror": (c_char_p, (c_int,)),
     "txc_code_name": (c_char_p, (c_int,)),
@@ -94,6 +106,22 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_result_kind": (c_int, (c_void_p, c_int)),
     "txc_result_value": (c_void_p, (c_void_p, c_int, c_int, POINTER(c_size_t))),
     "txc_result_tag": (c_char_p, (c_void_p,)),
+    "txc_node_get": (c_int, (c_void_p, c_char_p, c_uint, POINTER(POINTER(NodeInfo)))),
+    "txc_node_destroy": (None, (POINTER(POINTER(NodeInfo)),)),
+    "txc_node_put": (c_int, (*_PUT, POINTER(c_uint64))),
+    "txc_node_delete": (c_int, (c_void_p, c_char_p, c_uint64)),
+    "txc_node_watch": (c_int, (c_void_p, c_char_p, c_uint64, c_uint32, POINTER(POINTER(NodesInfo)))),
+    "txc_nodes_destroy": (None, (POINTER(POINTER(NodesInfo)),)),
+    "txc_lock_acquire": (c_int, (c_void_p, c_char_p, c_uint, c_uint32, POINTER(c_void_p))),
+    "txc_lock_release": (c_int, (POINTER(c_void_p),)),
+    "txc_lock_sequencer": (c_uint64, (c_void_p,)),
+    "txc_lock_state": (c_int, (c_void_p,)),
+    "txc_lock_await": (c_int, (c_void_p, c_int, c_uint32)),
+    "txc_client_interrupt": (None, (c_void_p, c_ulong)),
+    "txc_tx_guard": (c_int, (c_void_p, c_char_p, c_uint64)),
+    "txc_tx_check_node": (c_int, (c_void_p, c_char_p, c_uint64)),
+    "txc_tx_put_node": (c_int, _PUT),
+    "txc_tx_delete_node": (c_int, (c_void_p, c_char_p, c_uint64)),
 }
 
 
@@ -126,7 +154,7 @@ def make_error(info: ErrorInfo, gtrid: str = "", code: Optional[int] = None) -> 
     """The exception for an error of the library; valid beyond the library's next call.  code: the outcome that it is
     the cause of."""
     what = Code(info.code if code is None else code)
-    return error_class(what)(what, text(info.text), rm=text(info.rm), sqlstate=text(info.sqlstate), native=info.native,
+    return error_class(what, info.code)(what, text(info.text), rm=text(info.rm), sqlstate=text(info.sqlstate), native=info.native,
                              retryable=bool(lib.txc_error_is_retryable(byref(info))), gtrid=gtrid, cause=Code(info.code))
 
 

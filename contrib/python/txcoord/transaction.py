@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Optional, Union
 from .codes import Code
 from .enlist import Enlisted
 from .errors import Error, is_driver_error, with_causes
+from .names import Acquisition, Data, expected_version, number, put_arguments
 from .native import ErrorInfo, Param, Type, encode, lib, make_error, milliseconds, plain_error, take_string, text
 from .result import Result, read_result
 from .uninterrupted import uninterrupted
@@ -269,6 +270,38 @@ class Transaction:
         """Says that a statement on the enlisted connection failed, where its driver cannot tell: the branch votes no."""
         with self._lock:
             self._call(lib.txc_tx_enlist_failed, encode(rm, "rm"))
+
+    # --- guards and nodes: these send nothing; the commit compares and changes all at once
+
+    @uninterrupted
+    def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:
+        """The transaction commits only if the lock is still held; otherwise the commit raises an error that is both RolledBack
+        and LockLost.  lock: a Lock; or its name, with the sequencer, which may be another process's."""
+        if not isinstance(lock, str) and sequencer is None:
+            sequencer, lock = lock.sequencer, lock.name
+        if not isinstance(lock, str) or sequencer is None:
+            raise TypeError("guard takes a Lock, or a name and a sequencer")
+        with self._lock:
+            self._call(lib.txc_tx_guard, encode(lock, "lock"), number(sequencer, "sequencer"))
+
+    @uninterrupted
+    def check_node(self, name: str, expected: int) -> None:
+        """The transaction commits only if the node has this version, or NO_NODE; otherwise the commit raises an error that is
+        both RolledBack and Conflict."""
+        with self._lock:
+            self._call(lib.txc_tx_check_node, encode(name, "name"), number(expected, "expected"))
+
+    @uninterrupted
+    def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> None:
+        """Does the same as Client.put_node, if and when the transaction commits."""
+        with self._lock:
+            self._call(lib.txc_tx_put_node, *put_arguments(name, data, expected, ephemeral))
+
+    @uninterrupted
+    def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes the node, if and when the transaction commits.  Without expected it need not exist."""
+        with self._lock:
+            self._call(lib.txc_tx_delete_node, encode(name, "name"), expected_version(expected))
 
     # --- the end
 

@@ -12,7 +12,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import Any, Optional, TypeVar, cast
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 
@@ -22,11 +22,23 @@ def uninterrupted(method: Method) -> Method:
     one, is the __context__."""
     @functools.wraps(method)
     def call(*arguments: Any, **more: Any) -> Any:
-        if threading.get_ident() == threading.main_thread().ident and not sys.is_finalizing():
+        if _handles_signals():
             return _call_apart(functools.partial(method, *arguments, **more))
         return method(*arguments, **more)
 
     return cast(Method, call)
+
+
+def interruptible(function: Callable[[], None], cancel: Callable[[], None]) -> None:
+    """For a call that may wait without limit.  If a signal handler raises meanwhile, cancel ends the call."""
+    if _handles_signals():
+        _call_apart(function, cancel)
+    else:
+        function()
+
+
+def _handles_signals() -> bool:
+    return threading.get_ident() == threading.main_thread().ident and not sys.is_finalizing()
 
 
 class _Worker:
@@ -50,7 +62,7 @@ _idle: list[_Worker] = []  # one, or several if a signal handler calls the libra
 os.register_at_fork(after_in_child=_idle.clear)
 
 
-def _call_apart(function: Callable[[], Any]) -> Any:
+def _call_apart(function: Callable[[], Any], cancel: Optional[Callable[[], None]] = None) -> Any:
     returned: list[Any] = []
     failures: list[BaseException] = []
     interrupts: list[BaseException] = []
@@ -69,11 +81,14 @@ def _call_apart(function: Callable[[], Any]) -> Any:
     worker.begin.release()
     while True:
         try:
+            if interrupts and cancel is not None:
+                cancel()
             while not returned and not failures:
                 worker.end.acquire()
             break
         except BaseException as interrupt:
             interrupts.append(interrupt)
+    worker.function = lambda: None  # or the idle thread would keep a forgotten lock alive
     _idle.append(worker)
     try:
         if failures:

@@ -1,0 +1,268 @@
+"""Nodes, watches and locks (txcoord/txc_names.h).  doc/names.md says what is guaranteed."""
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import dataclasses
+import operator
+import threading
+from collections.abc import Callable, Iterable
+from ctypes import POINTER, byref, c_void_p
+from types import TracebackType
+from typing import TYPE_CHECKING, Optional, Protocol, Union
+
+from .codes import Code, LockState
+from .errors import Error, Forgotten
+from .native import ANY_VERSION, EPHEMERAL, FOREVER, SHARED, NodeInfo, NodesInfo, encode, lib, make_error, milliseconds, text
+from .uninterrupted import interruptible, uninterrupted
+
+if TYPE_CHECKING:
+    from .client import Client
+
+NO_NODE = 0  # as the expected version: the node must not exist
+Data = Union[str, bytes, bytearray, memoryview]
+
+
+@dataclasses.dataclass(frozen=True)
+class Node:
+    """A node, as it was read."""
+
+    name: str
+    data: bytes
+    version: int  # of its last change
+    position: int = dataclasses.field(compare=False)  # at which it was read: a watch can continue there
+    ephemeral: bool
+    deleted: bool  # only a watch gives such a node
+
+    @property
+    def text(self) -> str:
+        """The data, decoded as UTF-8."""
+        return self.data.decode()
+
+
+class Nodes(list[Node]):
+    """Nodes that were read at one moment.  A watch can continue at the position."""
+
+    def __init__(self, nodes: Iterable[Node], position: int) -> None:
+        super().__init__(nodes)
+        self.position = position
+
+
+def read_node(info: NodeInfo) -> Node:
+    return Node(text(info.name), ctypes.string_at(info.data, info.size), info.version, info.position, bool(info.ephemeral),
+                bool(info.deleted))
+
+
+# --- arguments and results
+
+
+def number(value: int, what: str) -> int:
+    """A version, a position or a sequencer.  ctypes would turn -1 into "any version"."""
+    if not 0 <= operator.index(value) < 1 << 63:
+        raise ValueError(f"{what} is to be at least 0 and below 2**63")
+    return value
+
+
+def expected_version(expected: Optional[int]) -> int:
+    return ANY_VERSION if expected is None else number(expected, "expected")
+
+
+def put_arguments(name: str, data: Data, expected: Optional[int], ephemeral: bool) -> tuple[bytes, bytes, int, int, int]:
+    if not isinstance(data, (str, bytes, bytearray, memoryview)):  # bytes(5) would be five zeros
+        raise TypeError(f"data is to be a str or bytes, not {type(data).__name__}")
+    raw = data.encode() if isinstance(data, str) else bytes(data)
+    return encode(name, "name"), raw, len(raw), expected_version(expected), EPHEMERAL if ephemeral else 0
+
+
+def _wait_ms(timeout: Optional[float]) -> int:
+    return FOREVER if timeout is None else 0 if timeout == 0 else milliseconds(timeout, "timeout")
+
+
+def check(code: int) -> None:
+    """Raises the error of the library's last call in this thread."""
+    if code != Code.OK:
+        raise make_error(lib.txc_last_error())
+
+
+class Wait:
+    """One call that may wait without limit.  A signal handler that raises ends it, and so does cancel.
+
+    Client.close and Lock.release first mark their object, then cancel its calls, and then free the handle.  A call first registers
+    itself, and then reads the mark.  So no call uses a handle that was freed.
+    """
+
+    def __init__(self, client: "Client", lock: Optional["Lock"] = None) -> None:
+        self.lock = lock  # which the call uses
+        self._client = client
+        self._canceled = False
+        self._thread = 0  # which runs it
+        self._calls = False  # it has found the client open
+        self._changed = threading.Condition()
+
+    def run(self, function: Callable[..., int], *arguments: object) -> None:
+        """Calls function with the client's handle and the arguments, and raises its error."""
+        try:
+            interruptible(lambda: self._run(function, *arguments), self.cancel)
+        finally:
+            self.cancel()  # a signal may have come just when the other thread began
+
+    def _run(self, function: Callable[..., int], *arguments: object) -> None:
+        try:
+            self._thread = threading.get_ident()
+            self._client._waits.add(self)
+            self._calls = not self._canceled and not self._client._closed
+            code = function(self._client._handle, *arguments) if self._calls else Code.ECANCELED
+            error = None if code in (Code.OK, Code.ECANCELED) else make_error(lib.txc_last_error())
+        finally:
+            with self._changed:
+                self._thread = 0
+                self._changed.notify_all()
+            self._client._waits.discard(self)
+        if code != Code.OK:
+            self._client._check_open()
+            raise error or Error(Code.ECANCELED, "the call was interrupted")
+
+    def cancel(self) -> None:
+        """Returns when the library's function has returned, or will not be called."""
+        with self._changed:
+            self._canceled = True
+            while self._thread:
+                if self._calls:
+                    lib.txc_client_interrupt(self._client._handle, self._thread)
+                self._changed.wait(0.01)  # then again: the call may not have begun to wait
+
+
+class Watch:
+    """An endless iterator; Client.watch makes one.  Each step waits, and gives Nodes: the latest state of each node that has
+    changed since the step before, in the order of their versions.
+
+    After an error it can be used again, and no change is lost.  The exception is Forgotten: then the next step gives all nodes.
+    """
+
+    def __init__(self, client: "Client", prefix: str, after: int, timeout: Optional[float]) -> None:
+        self._client = client
+        self._prefix, self._wait_ms = encode(prefix, "prefix"), _wait_ms(timeout)
+        self.position = number(after, "after")  # the changes up to here were given
+
+    def __iter__(self) -> "Watch":
+        return self
+
+    def __next__(self) -> Nodes:
+        return self._advance(self._read(Wait(self._client)))
+
+    def _read(self, wait: Wait) -> Optional[Nodes]:
+        """Does not change the position, because an interrupted caller does not get the answer.  None: it is forgotten."""
+        nodes = POINTER(NodesInfo)()
+        try:
+            wait.run(lib.txc_node_watch, self._prefix, self.position, self._wait_ms, byref(nodes))
+            return Nodes(map(read_node, nodes.contents.items[:nodes.contents.count]), nodes.contents.position)
+        except Error as error:
+            if error.code != Code.FORGOTTEN:
+                raise
+            return None
+        finally:
+            lib.txc_nodes_destroy(byref(nodes))
+
+    def _advance(self, nodes: Optional[Nodes]) -> Nodes:
+        if nodes is None:
+            self.position = 0
+            raise Forgotten(Code.FORGOTTEN, f"{text(self._prefix)}: deletions may have been missed: read all nodes again")
+        self.position = nodes.position
+        return nodes
+
+
+class Acquisition(Protocol):
+    """A Lock of txcoord or of txcoord.aio."""
+
+    name: str
+    sequencer: int
+
+
+class Lock:
+    """One acquisition of a lock; Client.lock makes one.
+
+    As a context manager it is released at the end of the block.  That raises LockLost if the lock was lost before, unless another
+    exception leaves the block.  A lock that is collected as garbage is released.  Any thread can use it.
+    """
+
+    def __init__(self, client: "Client", name: str) -> None:
+        self._client = client
+        self._handle = c_void_p()
+        self._handles = [self._handle]  # the one thread that takes it from here frees it
+        self._released = False
+        self.name = name
+        self.sequencer = 0  # every later acquisition has a higher one
+
+    def _acquire(self, wait: Wait, shared: bool, timeout: Optional[float]) -> None:
+        name, wait_ms = encode(self.name, "name"), _wait_ms(timeout)
+        try:
+            wait.run(lib.txc_lock_acquire, name, SHARED if shared else 0, wait_ms, byref(self._handle))
+            self.sequencer = lib.txc_lock_sequencer(self._handle)
+        except BaseException:
+            self._drop()  # it may have been granted at the moment of an interrupt
+            raise
+
+    def __repr__(self) -> str:
+        return f"<txcoord.Lock {self.name} {self.sequencer}>"
+
+    def __enter__(self) -> "Lock":
+        return self
+
+    def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                 traceback: Optional[TracebackType]) -> None:
+        if kind is None:
+            self.release()
+        else:
+            self._drop()
+
+    def __del__(self) -> None:
+        if getattr(self, "_handle", None):
+            lib.txc_lock_release(byref(self._handle))
+
+    @property
+    def state(self) -> LockState:
+        """The state at this moment; costs no message.  LOST also after release, after Client.close, and in a forked child."""
+        with self._client._lock:
+            return LockState.LOST if self._released or self._client._closed else LockState(lib.txc_lock_state(self._handle))
+
+    def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
+        """Waits until the state differs from seen or is LOST, for timeout seconds at most.  Returns the state."""
+        return self._await(Wait(self._client, self), seen, timeout)
+
+    def _await(self, wait: Wait, seen: LockState, timeout: Optional[float]) -> LockState:
+        seen, wait_ms = LockState(seen), _wait_ms(timeout)
+
+        def call(_client: c_void_p) -> int:
+            if not self._released:
+                lib.txc_lock_await(self._handle, seen, wait_ms)
+            return Code.OK
+
+        try:
+            wait.run(call)
+        except Error:
+            if not self._client._closed:
+                raise
+        return self.state
+
+    def release(self) -> None:
+        """Releases the lock; raises LockLost if it was lost before.  After ETIMEDOUT the library goes on trying.  May be called
+        again.  In a forked child it does nothing to the parent's lock."""
+        with self._client._lock:  # in this thread, which may have that lock if a signal handler calls this
+            self._released = True
+        self._free()
+
+    @uninterrupted
+    def _free(self) -> None:
+        for wait in self._client._waits.copy():
+            if wait.lock is self:
+                wait.cancel()
+        try:
+            handle = self._handles.pop()
+        except IndexError:
+            return
+        check(lib.txc_lock_release(byref(handle)))
+
+    def _drop(self) -> None:
+        """Releases the lock, and raises no error of the library."""
+        with contextlib.suppress(Error):
+            self.release()

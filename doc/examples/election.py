@@ -1,0 +1,52 @@
+#!/usr/bin/env python3
+"""Workers elect a leader.  Only the leader moves money from PostgreSQL to MariaDB, and all workers know its address.
+
+usage: election.py ADDRESS [ENDPOINTS]      start it three times, with three addresses; then kill or stop the leader
+"""
+import asyncio
+import sys
+
+import txcoord.aio
+
+LEADER = "/bank/leader"  # the name of the lock, and of the node with the address
+
+
+async def follow(client):
+    async for nodes in client.watch(LEADER):
+        for node in nodes:
+            print("there is no leader" if node.deleted else f"the leader is {node.text}", flush=True)
+
+
+async def lead(client, lock, address):
+    async def announce(tx):
+        await tx.guard(lock)
+        await tx.put_node(LEADER, address, ephemeral=True)  # deleted when this worker's session has ended
+
+    async def transfer(tx):
+        await tx.guard(lock)  # a leader that was paused and replaced cannot commit
+        await tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (1, 1))
+        await tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (1, 1))
+
+    await txcoord.aio.run(client, announce, timeout=10)
+    while True:
+        await txcoord.aio.run(client, transfer, timeout=10)
+        print(f"moved 1, with sequencer {lock.sequencer}", flush=True)
+        await asyncio.sleep(0.2)
+
+
+async def campaign(client, address):
+    while True:
+        try:
+            async with client.lock(LEADER) as lock:  # waits until this worker is the leader
+                await lead(client, lock, address)
+        except (txcoord.LockLost, txcoord.OutcomeUnknown) as error:
+            print(f"no longer the leader: {error}", flush=True)
+
+
+async def main(address, endpoints="tcp://127.0.0.1:7400"):
+    async with txcoord.aio.Client(endpoints) as client:
+        await asyncio.gather(follow(client), campaign(client, address))
+
+
+if __name__ == "__main__":
+    sys.exit(asyncio.run(main(*sys.argv[1:])) if len(sys.argv) in (2, 3) else __doc__)
