@@ -289,7 +289,7 @@ json_t *tool_admin_ask (const char *endpoints, const json_t *request, uint32_t t
     return answer;
 }
 
-json_t *tool_admin_ask_all (const json_t *list, const json_t *request, uint32_t timeout_ms)
+json_t *tool_admin_hear_all (const json_t *list, const json_t *request, uint32_t timeout_ms)
 {
     s_asking_t *asking = mem_calloc (1, sizeof *asking);
     s_place_t *places[AGENTS_MAX];
@@ -309,10 +309,19 @@ json_t *tool_admin_ask_all (const json_t *list, const json_t *request, uint32_t 
     while (waiting > 0 && s_wait (asking, asking->until_ms, true))
         waiting--;
     for (size_t i = 0; i < json_array_size (list); i++) {
-        bool ok = i < n && tool_admin_bool (places[i]->answer, "ok");
-        json_array_append_new (answers, ok ? json_incref (places[i]->answer) : json_null());
+        bool heard = i < n && json_is_object (places[i]->answer);
+        json_array_append_new (answers, heard ? json_incref (places[i]->answer) : json_null());
     }
     s_end (asking);
+    return answers;
+}
+
+json_t *tool_admin_ask_all (const json_t *list, const json_t *request, uint32_t timeout_ms)
+{
+    json_t *answers = tool_admin_hear_all (list, request, timeout_ms);
+    for (size_t i = 0; i < json_array_size (answers); i++)
+        if (!tool_admin_bool (json_array_get (answers, i), "ok"))
+            json_array_set_new (answers, i, json_null());
     return answers;
 }
 

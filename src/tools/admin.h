@@ -18,6 +18,9 @@ json_t *tool_admin_ask (const char *endpoints, const json_t *request, uint32_t t
  * same order, which are the caller's; null where no good one came within timeout_ms. */
 json_t *tool_admin_ask_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
 
+/* The same, but a refusal is returned, too: it has no "ok":true. */
+json_t *tool_admin_hear_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
+
 /* A member of an answer, with what it is when it is missing or of another type. */
 const char *tool_admin_text (const json_t *object, const char *key);   /* "" */
 long long tool_admin_int (const json_t *object, const char *key);      /* 0 */

@@ -66,6 +66,11 @@ static json_t *s_replica (const json_t *member, const json_t *answer)
                               json_is_null (answer) ? "does not answer" : tool_admin_text (answer, "state"));
     if (json_is_null (answer))
         return line;
+    if (!tool_admin_bool (answer, "ok")) {
+        json_object_set_new (line, "state", json_string ("refuses"));
+        json_object_set_new (line, "error", json_string (tool_admin_text (answer, "error")));
+        return line;
+    }
     json_object_set_new (line, "leading", json_boolean (tool_admin_bool (answer, "leading")));
     json_object_set_new (
         line, "epoch",
@@ -101,7 +106,7 @@ void cluster_add_replicas (const cluster_t *self, json_t *status)
     const json_t *members = tool_admin_list (status, "members");
     json_t *request = json_pack ("{s:s}", "command", "status");
     json_t *replicas = json_array(), *one,
-           *answers = tool_admin_ask_all (members, request, cluster_others_ms (self));
+           *answers = tool_admin_hear_all (members, request, cluster_others_ms (self));
     json_decref (request);
     size_t index;
     json_array_foreach (answers, index, one)

@@ -121,13 +121,20 @@ static ctl_status_t s_judge (const json_t *replicas)
 {
     size_t index, n = json_array_size (replicas), answer = 0, lead = 0;
     json_t *replica;
+    const char *refusal = NULL;
     json_array_foreach (replicas, index, replica)
     {
+        if (json_object_get (replica, "error"))
+            refusal = tool_admin_text (replica, "error");
         answer += json_object_get (replica, "applied_slot") != NULL;
         lead += tool_admin_bool (replica, "leading");
     }
     if (lead > 0)
         return CTL_OK;
+    if (refusal) {
+        fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
+        return CTL_REFUSED;
+    }
     fprintf (stderr,
              "txctl: no replica leads: %zu of %zu answer, and at least %zu must run and reach each other\n",
              answer, n, n / 2 + 1);
