@@ -6,7 +6,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/check.h"
 #include "core/common/hlc.h"
+#include "core/common/name_items.h"
 #include "wire/codec.h"
 
 /* --- members: what is zero was not set, and is left out ------------------------------- */
@@ -95,6 +97,41 @@ static void s_set_members (json_t *line, const member_t *members, uint32_t n)
     json_object_set_new (line, "members", list);
 }
 
+/* The data of a node is left out: it may be secret. */
+static json_t *s_item (const name_item_t *item)
+{
+    static const struct {
+        const char *kind, *number; /* number: what the item's number is */
+    } kinds[] = {[NAME_NODE] = {"put", "expected"},
+                 [NAME_EPHEMERAL] = {"put-ephemeral", "expected"},
+                 [NAME_DELETE] = {"delete", "expected"},
+                 [NAME_CHECK] = {"check", "expected"},
+                 [NAME_GUARD] = {"guard", "sequencer"},
+                 [NAME_LOCK] = {"lock", "wait"},
+                 [NAME_LOCK_SHARED] = {"lock-shared", "wait"},
+                 [NAME_UNLOCK] = {"unlock", "request"},
+                 [NAME_CACHE] = {"cache", NULL},
+                 [NAME_BREAK] = {"break", NULL}};
+    ASSERT (item->kind >= NAME_NODE && item->kind < sizeof kinds / sizeof *kinds);
+    json_t *one = json_pack ("{s:s}", "kind", kinds[item->kind].kind);
+    s_set_text (one, "name", item->kind == NAME_CACHE ? "" : item->name);
+    if (kinds[item->kind].number && item->number != VERSION_ANY)
+        json_object_set_new (one, kinds[item->kind].number, json_integer ((json_int_t) item->number));
+    s_set_number (one, "bytes", item->size);
+    return one;
+}
+
+static void s_set_items (json_t *line, const rec_t *record)
+{
+    if (record->n_items == 0)
+        return;
+    json_t *list = json_array();
+    name_items_t items = {record->items, record->n_items};
+    for (name_item_t item; name_items_next (&items, &item);)
+        json_array_append_new (list, s_item (&item));
+    json_object_set_new (line, "items", list);
+}
+
 /* disk: it says whose disk this is. */
 static void s_set_record (json_t *line, const rec_t *record, bool disk)
 {
@@ -107,6 +144,7 @@ static void s_set_record (json_t *line, const rec_t *record, bool disk)
     s_set_number (line, disk ? "replica" : "count", record->count);
     s_set_gtrid (line, &record->gtrid);
     s_set_number (line, "session", record->session);
+    s_set_number (line, "request", record->type == REC_NAMES ? record->number : 0);
     s_set_number (line, "low", record->low);
     s_set_text (line, "rm", record->rm);
     s_set_hex (line, "token", record->token);
@@ -115,6 +153,7 @@ static void s_set_record (json_t *line, const rec_t *record, bool disk)
     s_set_text (line, "text", record->text);
     s_set_branches (line, record->branches, record->n_branches);
     s_set_members (line, record->members, record->n_members);
+    s_set_items (line, record);
 }
 
 /* --- entries -------------------------------------------------------------------------------- */
@@ -134,6 +173,9 @@ json_t *tool_dump_record (const void *bytes, size_t size)
     if (!entry.size)
         return line;
     s_set_record (line, &record, entry.form == ENTRY_DISK);
+    if (record.type == REC_COMMIT &&
+        record.n_items) /* only a replay tells whether it was applied as an Abort */
+        s_set_text (line, "type", "COMMIT_IF");
     return line;
 }
 

@@ -51,15 +51,19 @@ typedef struct s_read {
     char gap[160]; /* where it could not go on */
 } s_read_t;
 
+/* A Commit whose conditions have failed arrives here as an Abort. */
 static void s_applied (void *arg, uint64_t slot, const rec_t *record)
 {
-    tool_history_t *self = ((s_read_t *) arg)->history;
+    const s_read_t *read = arg;
+    tool_history_t *self = read->history;
     switch ((rec_type_t) record->type) {
     case REC_BARRIER:
     case REC_MEMBERS:
     case REC_COMMIT:
     case REC_ABORT:
     case REC_HEURISTIC:
+    case REC_NAMES:
+    case REC_LAPSE:
         break;
     default:
         return;
@@ -68,7 +72,12 @@ static void s_applied (void *arg, uint64_t slot, const rec_t *record)
         self->room = self->room ? self->room * 2 : 256;
         self->decisions = mem_realloc (self->decisions, self->room * sizeof *self->decisions);
     }
-    self->decisions[self->count++] = (s_decision_t){slot, tool_dump_value (slot, record)};
+    json_t *line = tool_dump_value (slot, record);
+    int code =
+        record->type == REC_NAMES ? names_request_code (replica_names (read->replica, NULL), record) : TXC_OK;
+    if (code < 0)
+        json_object_set_new (line, "refused", json_string (txc_code_name (code)));
+    self->decisions[self->count++] = (s_decision_t){slot, line};
 }
 
 static replica_t *s_replica_new (s_read_t *read)

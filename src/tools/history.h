@@ -19,10 +19,10 @@ typedef struct tool_history tool_history_t;
 tool_history_t *tool_history_new (void);
 void tool_history_destroy (tool_history_t **self_p);
 
-/* Adds what the log in folder holds: commits, aborts, heuristic outcomes, new leaders and new members.  The
- * log may be in use.  note (its text: one line) tells of slots that the log does not hold any more.  TXC_OK;
- * TXC_EFOREIGN: it is another group's, or says something else of a slot than those before; TXC_ENOTREADY: it
- * was recycled meanwhile; errors of log_dump. */
+/* Adds what the log in folder holds: commits, aborts, heuristic outcomes, new leaders, new members, and
+ * requests about nodes and locks.  The log may be in use.  note (its text: one line) tells of slots that the
+ * log does not hold any more.  TXC_OK; TXC_EFOREIGN: it is another group's, or says something else of a slot
+ * than those before; TXC_ENOTREADY: it was recycled meanwhile; errors of log_dump. */
 int tool_history_add (tool_history_t *self, const char *folder, void (*note) (void *arg, const char *text),
                       void *arg, errinfo_t *error);
 

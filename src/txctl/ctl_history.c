@@ -32,6 +32,21 @@ static void s_print_parties (const json_t *line)
         printf (" %s %s", s_text (line, "rm"), s_text (line, "heur"));
 }
 
+static void s_print_names (const json_t *line)
+{
+    size_t i;
+    json_t *item;
+    const json_t *items = json_object_get (line, "items"), *session = json_object_get (line, "session");
+    if (session) /* as in a gtrid */
+        printf ("session %llx", (unsigned long long) json_integer_value (session));
+    json_array_foreach (items, i, item)
+    {
+        printf (" [%s%s%s]", s_text (item, "kind"), *s_text (item, "name") ? " " : "", s_text (item, "name"));
+    }
+    if (*s_text (line, "refused"))
+        printf (" refused: %s", s_text (line, "refused"));
+}
+
 static void s_print (const ctl_options_t *options, const json_t *line)
 {
     if (options->json) {
@@ -43,6 +58,7 @@ static void s_print (const ctl_options_t *options, const json_t *line)
             (long long) json_integer_value (json_object_get (line, "slot")), s_text (line, "origin"),
             s_text (line, "type"), s_text (line, "gtrid"));
     s_print_parties (line);
+    s_print_names (line);
     putchar ('\n');
 }
 

@@ -165,6 +165,14 @@ void names_result_add (names_t *self, names_user_t *user, uint64_t number, int c
         user->highest = number;
 }
 
+int names_request_code (const names_t *self, const rec_t *record)
+{
+    ASSERT (record->type == REC_NAMES);
+    const names_user_t *user = names_user (self, record->session);
+    const names_result_t *result = user ? names_result (user, record->number) : NULL;
+    return result ? result->code : TXC_OK; /* the leader's own records have no result */
+}
+
 names_standing_t names_standing (const names_t *self, uint64_t session)
 {
     const names_user_t *user = names_user (self, session);

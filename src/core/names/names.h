@@ -78,6 +78,9 @@ typedef struct names_counts {
 } names_counts_t;
 names_counts_t names_counts (const names_t *self);
 
+/* The result of a request whose record has just been applied.  TXC_PENDING: it has joined a lock's queue. */
+int names_request_code (const names_t *self, const rec_t *record);
+
 /* One place in the queue of a lock. */
 typedef struct acquisition_view {
     const char *lock;
