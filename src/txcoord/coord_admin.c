@@ -8,6 +8,8 @@
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
  *   {"command": "clients", "sessions": [HEX, ...]}                     the leader
+ *   {"command": "lock-list", "obstructed": BOOL}                       the leader; obstructed may be missing
+ *   {"command": "lock-break", "lock": TEXT, "operator": TEXT}          the leader
  *   {"command": "resolve", "gtrid": TEXT, "verdict": "commit" or "rollback", "operator": TEXT}   the leader
  *   {"command": "leader-transfer", "replica": ID}                      the leader; no replica, or 0: to any
  *   {"command": "member-add", "replica": ID, "endpoint": TEXT}         the leader; endpoint may be missing
@@ -43,7 +45,7 @@
 #include "net/roles.h"
 #include "txcoord/coord_answer.h"
 
-enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000 };
+enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000, ACQUISITIONS_SHOWN = 10000 };
 
 /* --- status ----------------------------------------------------------------------------- */
 
@@ -141,6 +143,36 @@ static json_t *s_log (const coord_t *self)
                       (json_int_t) stats.segments, "free_bytes", (json_int_t) stats.free_bytes);
 }
 
+typedef struct s_waiting {
+    uint64_t acquisitions, locks;
+    const char *counted; /* the last of these locks */
+} s_waiting_t;
+
+static bool s_count_waiting (void *arg, const acquisition_view_t *view)
+{
+    s_waiting_t *waiting = arg;
+    waiting->acquisitions += view->sequencer == 0;
+    if (view->released && strcmp (view->lock, waiting->counted) != 0) {
+        waiting->counted = view->lock;
+        waiting->locks++;
+    }
+    return true;
+}
+
+static json_t *s_names (const coord_t *self)
+{
+    names_server_counts_t server;
+    const names_t *names = replica_names (self->replica, &server);
+    names_counts_t counts = names_counts (names);
+    s_waiting_t waiting = {.counted = ""};
+    names_each_acquisition (names, s_count_waiting, &waiting);
+    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "nodes", (json_int_t) counts.nodes, "locks",
+                      (json_int_t) counts.locks, "lock_waiters", (json_int_t) waiting.acquisitions,
+                      "locks_obstructed", (json_int_t) waiting.locks, "watches", (json_int_t) server.watches,
+                      "cached_copies", (json_int_t) server.copies, "changes_waiting",
+                      (json_int_t) server.waiting);
+}
+
 /* Agents on record that have not accepted this leader's log. */
 static void s_set_awaited (const coord_t *self, json_t *answer)
 {
@@ -191,6 +223,7 @@ static json_t *s_status (const coord_t *self)
     json_object_set_new (answer, "modes", s_modes (&status));
     json_object_set_new (answer, "latencies", s_latencies (self));
     json_object_set_new (answer, "log", s_log (self));
+    json_object_set_new (answer, "names", s_names (self));
     json_object_set_new (answer, "rms", s_directory (self));
     json_object_set_new (answer, "agents", s_agents (self));
     json_object_set_new (answer, "refused_agents", s_refusals (self));
@@ -386,6 +419,81 @@ static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request
                                   "the agent is forgotten; the coordinator no longer waits for it"));
 }
 
+/* --- locks ---------------------------------------------------------------------------------- */
+
+static json_t *s_acquisition (const coord_t *self, const acquisition_view_t *view)
+{
+    const char *state = view->released ? "released" : view->sequencer ? "holds" : "waits";
+    json_t *one =
+        json_pack ("{s:s, s:s, s:s, s:o, s:o, s:s, s:i}", "lock", view->lock, "state", state, "mode",
+                   view->shared ? "shared" : "exclusive", "sequencer",
+                   view->sequencer ? coord_answer_u64 (view->sequencer) : json_null(), "session",
+                   json_sprintf ("%" PRIx64, view->session), "client",
+                   replica_client (self->replica, view->session), "transactions", (int) view->n_fences);
+    gtx_view_t oldest;
+    if (view->released && replica_find (self->replica, &view->fence, &oldest))
+        json_object_set_new (one, "oldest", s_transaction (self, &oldest));
+    return one;
+}
+
+typedef struct s_queues {
+    const coord_t *coord;
+    json_t *acquisitions;
+    const char *obstructed; /* the last lock that had a released acquisition */
+    bool only_obstructed;   /* only released acquisitions, and those behind them */
+    bool cut;
+} s_queues_t;
+
+static bool s_add_acquisition (void *arg, const acquisition_view_t *view)
+{
+    s_queues_t *queues = arg;
+    if (view->released)
+        queues->obstructed = view->lock;
+    if (queues->only_obstructed && strcmp (view->lock, queues->obstructed) != 0)
+        return true;
+    queues->cut = json_array_size (queues->acquisitions) >= ACQUISITIONS_SHOWN;
+    if (!queues->cut)
+        json_array_append_new (queues->acquisitions, s_acquisition (queues->coord, view));
+    return !queues->cut;
+}
+
+static json_t *s_list_locks (const coord_t *self, const json_t *request)
+{
+    s_queues_t queues = {.coord = self,
+                         .acquisitions = json_array(),
+                         .obstructed = "",
+                         .only_obstructed = json_is_true (json_object_get (request, "obstructed"))};
+    names_each_acquisition (replica_names (self->replica, NULL), s_add_acquisition, &queues);
+    return json_pack ("{s:b, s:o, s:b}", "ok", 1, "acquisitions", queues.acquisitions, "truncated",
+                      queues.cut);
+}
+
+/* The answers tell the lock's state, not its cause: the transactions can end before the record is applied,
+ * and a request is repeated after a change of leader. */
+static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
+{
+    const char *lock = json_string_value (json_object_get (request, "lock"));
+    const char *who = json_string_value (json_object_get (request, "operator"));
+    if (!coord_answer_may_hold (self)) {
+        coord_answer (self, route, coord_answer_busy());
+        return;
+    }
+    int rc = coord_step (self, &(event_t){.type = EVENT_LOCK_BREAK, .text = lock ? lock : ""});
+    if (rc) {
+        const char *why = rc == TXC_ENOTA
+                              ? "there is nothing to break: this lock does not wait for a transaction "
+                                "of a former holder now"
+                          : rc == TXC_EINVAL ? "the name of the lock is not valid"
+                                             : txc_strerror (rc);
+        coord_answer (self, route, coord_answer_error (rc, why));
+        return;
+    }
+    report_line (REPORT_WARNING, NULL, "operator %.60s breaks the lock %s", who ? who : "?", lock);
+    coord_answer_hold (self, route, 0,
+                       json_pack ("{s:b, s:s}", "ok", 1, "text",
+                                  "the lock no longer waits for the transactions of its former holders"));
+}
+
 /* --- requests --------------------------------------------------------------------------- */
 
 static json_t *s_request (const msg_t *message)
@@ -427,6 +535,10 @@ static void s_answer_as_leader (coord_t *self, uint64_t route, const char *comma
         s_resolve (self, route, request);
     else if (strcmp (command, "agent-forget") == 0)
         s_forget_agent (self, route, request);
+    else if (strcmp (command, "lock-break") == 0)
+        s_break_lock (self, route, request);
+    else if (strcmp (command, "lock-list") == 0)
+        coord_answer (self, route, s_list_locks (self, request));
     else if (strcmp (command, "list") == 0)
         coord_answer (self, route, s_list (self, false));
     else if (strcmp (command, "in-doubt") == 0) {
@@ -445,7 +557,7 @@ static void s_answer_as_leader (coord_t *self, uint64_t route, const char *comma
             coord_answer_error (TXC_EINVAL,
                                 "the commands are status, list, in-doubt, show, directory, agents, "
                                 "clients, resolve, leader-transfer, member-list, member-add, member-remove, "
-                                "member-move, agent-forget"));
+                                "member-move, agent-forget, lock-list, lock-break"));
 }
 
 void coord_admin (coord_t *self, const msg_t *message)

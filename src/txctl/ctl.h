@@ -5,6 +5,7 @@
 #define TXCTL_CTL_H
 
 #include <jansson.h>
+#include <txcoord/txc_names.h>
 
 #include "core/common/message.h"
 #include "tools/cluster.h"
@@ -13,19 +14,28 @@ typedef enum ctl_status {
     CTL_OK = 0,
     CTL_USAGE = 1,   /* wrong usage, or nobody answered */
     CTL_REFUSED = 2, /* the daemon refused, or there is no such transaction */
-    CTL_FOUND = 3    /* in-doubt: there is something in doubt; status: the group has no leader */
+    CTL_FOUND = 3,   /* in-doubt: there is something in doubt; status: the group has no leader */
+    /* lock run, which otherwise has the status of its command */
+    CTL_NOT_FREE = 124,
+    CTL_LOCK_LOST = 125,
+    CTL_CANNOT_RUN = 126,
+    CTL_NO_COMMAND = 127
 } ctl_status_t;
 
 typedef struct ctl_options {
     char *endpoints;         /* of the coordinators, or of the agent */
     const char *coordinator; /* as -C says it; NULL: it was not given */
     bool agent, json, yes;
-    bool anyway;            /* resolve: against the coordinator's decision */
-    bool journal;           /* log dump: of an agent's journal */
-    const char *rm, *token; /* resolve at an agent; key new: rm */
-    const char *at;         /* key new */
+    bool anyway;                           /* resolve: against the coordinator's decision */
+    bool journal;                          /* log dump: of an agent's journal */
+    const char *rm, *token;                /* resolve at an agent; key new: rm */
+    const char *at, *names, *read, *quota; /* key new */
+    bool shared;                           /* lock run */
+    uint32_t wait_ms;                      /* lock run */
+    uint64_t expected;                     /* node put, node delete: the version */
     uint32_t timeout_ms;
-    uint32_t older_ms; /* in-doubt: what has waited for less is no news */
+    uint32_t request_ms; /* the same, for the library; 0: it was not given */
+    uint32_t older_ms;   /* in-doubt: what has waited for less is no news */
 } ctl_options_t;
 
 /* Asks the daemon and gives *answer to the caller; otherwise tells on stderr why there is none. */
@@ -36,6 +46,15 @@ cluster_t ctl_cluster (const ctl_options_t *options);
 
 /* The status for a code of tool_admin_ask or cluster.h; tells on stderr what went wrong. */
 ctl_status_t ctl_told (int rc, const errinfo_t *error);
+
+/* Opens a session, which the caller must destroy.  NULL: txc_last_error says why. */
+txc_client_t *ctl_client (const ctl_options_t *options);
+
+/* As ctl_told, for a code of the library. */
+ctl_status_t ctl_library_told (int rc);
+
+/* Tells on stderr how a command is written. */
+ctl_status_t ctl_usage (const char *text);
 
 /* Who decides, as the record shows it: user@host. */
 void ctl_operator (char *text, size_t size);
@@ -88,6 +107,20 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words);
 
 /* ctl_waits.c */
 ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words);
+
+/* ctl_lock.c */
+ctl_status_t ctl_lock (const ctl_options_t *options, int n, char **words);
+
+/* Prints each lock among these acquisitions that waits for a transaction, and what the transaction waits for.
+ */
+void ctl_print_obstructed (const json_t *acquisitions);
+
+/* ctl_lock_run.c.  command ends with NULL. */
+ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command);
+
+/* ctl_node.c */
+ctl_status_t ctl_node (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_watch (const ctl_options_t *options, int n, char **words);
 
 /* ctl_lost.c */
 ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words);

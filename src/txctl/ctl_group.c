@@ -20,12 +20,6 @@ static int s_number (const char *word)
     return (int) number;
 }
 
-static ctl_status_t s_usage (const char *text)
-{
-    fprintf (stderr, "txctl: usage: %s\n", text);
-    return CTL_USAGE;
-}
-
 /* replica 0: none is named.  endpoint may be NULL. */
 static ctl_status_t s_change (const ctl_options_t *options, const char *command, int replica,
                               const char *endpoint)
@@ -42,7 +36,7 @@ ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words)
 {
     int replica = n == 2 ? s_number (words[1]) : 0;
     if (strcmp (words[0], "transfer") != 0 || (n == 2 && !replica))
-        return s_usage ("leader transfer [REPLICA]");
+        return ctl_usage ("leader transfer [REPLICA]");
     return s_change (options, "leader-transfer", replica, NULL);
 }
 
@@ -100,7 +94,7 @@ ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words)
     for (size_t i = 0; replica && i < sizeof changes / sizeof *changes; i++)
         if (strcmp (words[0], changes[i].name) == 0 && n >= changes[i].min && n <= changes[i].max)
             return s_change (options, changes[i].command, replica, n == 3 ? words[2] : NULL);
-    return s_usage (
+    return ctl_usage (
         "member list, member add REPLICA [ENDPOINT], member remove REPLICA, or member move REPLICA "
         "ENDPOINT");
 }

@@ -2,27 +2,38 @@
 #include "config.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "net/keyring.h"
 #include "txctl/ctl.h"
 
-/* key new ROLE NAME [FILE] */
-ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words)
+/* The line for the keyring, with a key that is nobody's.  The caller frees it. */
+static char *s_line (const ctl_options_t *options, const char *role, const char *name)
 {
-    char file[AGENT_NAME_MAX + 8], line[1024], whose[64];
+    const char *const attributes[][2] = {{"rm", options->rm},
+                                         {"at", options->at},
+                                         {"names", options->names},
+                                         {"read", options->read},
+                                         {"quota", options->quota}};
+    char *line;
+    size_t size;
+    FILE *out = open_memstream (&line, &size);
+    ASSERT (out != NULL);
+    fprintf (out, "%0*d %s %s", KEY_TEXT, 0, role, name);
+    for (size_t i = 0; i < sizeof attributes / sizeof *attributes; i++)
+        if (attributes[i][1])
+            fprintf (out, " %s=%s", attributes[i][0], attributes[i][1]);
+    fclose (out);
+    return line;
+}
+
+/* The line is checked before a file is written. */
+static ctl_status_t s_create (const char *path, const char *whose, const char *line)
+{
     key_pair_t pair;
     errinfo_t error;
-    if (n < 3 || strcmp (words[0], "new") != 0) {
-        fputs ("txctl: write key new ROLE NAME [FILE]; see --help\n", stderr);
-        return CTL_USAGE;
-    }
-    snprintf (file, sizeof file, "%.31s.key", words[2]);
-    const char *path = n > 3 ? words[3] : file;
-    snprintf (whose, sizeof whose, "%.20s %.31s", words[1], words[2]);
-    /* Checked with a key that is nobody's, before a file is written. */
-    snprintf (line, sizeof line, "%040d %s %s%s%s%s%s", 0, words[1], words[2], options->rm ? " rm=" : "",
-              options->rm ? options->rm : "", options->at ? " at=" : "", options->at ? options->at : "");
     const char *wrong = keyring_check (line);
     if (wrong) {
         fprintf (stderr, "txctl: %s\n", wrong);
@@ -36,4 +47,20 @@ ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words)
     fprintf (stderr, "txctl: %s has the secret key; add the line above to the keyring of every machine\n",
              path);
     return CTL_OK;
+}
+
+/* key new ROLE NAME [FILE] */
+ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words)
+{
+    char file[AGENT_NAME_MAX + 8], whose[64];
+    if (n < 3 || strcmp (words[0], "new") != 0) {
+        fputs ("txctl: write key new ROLE NAME [FILE]; see --help\n", stderr);
+        return CTL_USAGE;
+    }
+    snprintf (file, sizeof file, "%.31s.key", words[2]);
+    snprintf (whose, sizeof whose, "%.20s %.31s", words[1], words[2]);
+    char *line = s_line (options, words[1], words[2]);
+    ctl_status_t status = s_create (n > 3 ? words[3] : file, whose, line);
+    free (line);
+    return status;
 }

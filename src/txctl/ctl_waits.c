@@ -40,6 +40,20 @@ static void s_print (const json_t *answer)
         printf ("%s does not answer%s: its databases are not listed\n", tool_admin_text (one, "agent"),
                 ctl_key_hint (tool_admin_text (one, "endpoint")));
     }
+    ctl_print_obstructed (tool_admin_list (answer, "acquisitions"));
+}
+
+/* Adds "acquisitions": of named locks that wait for a transaction. */
+static int s_add_locks (const ctl_options_t *options, json_t *answer, errinfo_t *error)
+{
+    json_t *request = json_pack ("{s:s, s:b}", "command", "lock-list", "obstructed", 1);
+    json_t *locks = tool_admin_ask (options->endpoints, request, options->timeout_ms, error);
+    json_decref (request);
+    if (!locks) /* an older coordinator knows neither the command nor locks */
+        return error->code == TXC_EINVAL ? TXC_OK : error->code;
+    json_object_update (answer, locks);
+    json_decref (locks);
+    return TXC_OK;
 }
 
 ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words)
@@ -48,7 +62,8 @@ ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words)
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
     json_t *answer = json_pack ("{s:b}", "ok", 1);
-    ctl_status_t status = ctl_told (cluster_add_waits (&cluster, answer, &error), &error);
+    int rc = cluster_add_waits (&cluster, answer, &error);
+    ctl_status_t status = ctl_told (rc == TXC_OK ? s_add_locks (options, answer, &error) : rc, &error);
     if (status == CTL_OK && options->json)
         ctl_print_json (answer);
     else if (status == CTL_OK)

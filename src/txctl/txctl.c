@@ -4,6 +4,7 @@
 #include "config.h"
 
 #include <getopt.h>
+#include <limits.h>
 #include <locale.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,6 +45,9 @@ static const struct {
     {"leader", 1, 2, COORDINATOR, ctl_leader},
     {"member", 1, 3, COORDINATOR, ctl_member},
     {"agent", 2, 2, COORDINATOR, ctl_agent},
+    {"lock", 1, INT_MAX, COORDINATOR, ctl_lock},
+    {"node", 2, 3, COORDINATOR, ctl_node},
+    {"watch", 1, 1, COORDINATOR, ctl_watch},
     {"branches", 0, 0, ANYBODY, ctl_branches},
     {"accept-log", 0, 0, AGENT, ctl_accept_log},
     {"log", 2, 2, NOBODY, ctl_log},
@@ -69,6 +73,13 @@ static const char s_usage[] =
     "  member remove REPLICA           remove a replica from the group; its number cannot be used again\n"
     "  member move REPLICA ENDPOINT    set the new endpoint of a member that is down\n"
     "  agent forget NAME               say that an agent is gone for good, with everything that it knew\n"
+    "  lock list                       the holders of named locks, and who waits for them\n"
+    "  lock run NAME COMMAND...        run a command while this lock is held\n"
+    "  lock break NAME                 pass a lock on before its former holder's transactions have ended\n"
+    "  node get|delete NAME            print the data of a node, or delete the node\n"
+    "  node put NAME [DATA]            create or replace a node [with standard input]\n"
+    "  node list PREFIX                the nodes whose names begin with PREFIX\n"
+    "  watch PREFIX                    print these nodes, and then their changes\n"
     "  branches [--agent ENDPOINT]     the branches of all agents, or of one\n"
     "  accept-log --agent ENDPOINT     let an agent accept a coordinator with an older log\n"
     "  log dump FOLDER                 print the log of a coordinator, or with --journal of an agent\n"
@@ -83,6 +94,12 @@ static const char s_usage[] =
     "      --rm RM, --token TOKEN      the branch that \"resolve\" ends at an agent\n"
     "      --rm RM,..., --at ENDPOINT,...  what the line of \"key new\" grants, and where a daemon is "
     "reached\n"
+    "      --names PREFIX,...          \"key new\": the nodes and locks that the key may use\n"
+    "      --read PREFIX,...           \"key new\": more nodes, which it may only read\n"
+    "      --quota NUMBER              \"key new\": how many nodes and locks it may have [1000]\n"
+    "      --shared                    \"lock run\" allows other shared holders\n"
+    "      --wait SECONDS              how long \"lock run\" waits for the lock [no limit]\n"
+    "      --expect VERSION            change the node only if it has this version; 0: if it does not exist\n"
     "      --journal                   the folder of \"log dump\" is an agent's journal\n"
     "  -j, --json                      print the answer as JSON\n"
     "  -y, --yes                       do not ask for confirmation\n"
@@ -92,7 +109,14 @@ static const char s_usage[] =
     "  -V, --version                   print the version\n"
     "\n"
     "Exit status: 0 success; 1 command line not valid, or no answer; 2 refused, or no such transaction;\n"
-    "3 in-doubt or lost found something, or status found no leader.\n";
+    "3 in-doubt or lost found something, or status found no leader.\n"
+    "lock run: that of its command; 124 the lock was not free in time; 125 it may have been lost.\n";
+
+ctl_status_t ctl_usage (const char *text)
+{
+    fprintf (stderr, "txctl: usage: %s\n", text);
+    return CTL_USAGE;
+}
 
 ctl_status_t ctl_told (int rc, const errinfo_t *error)
 {
@@ -107,6 +131,22 @@ ctl_status_t ctl_ask (const ctl_options_t *options, json_t *request, json_t **an
     errinfo_t error;
     *answer = tool_admin_ask (options->endpoints, request, options->timeout_ms, &error);
     return ctl_told (*answer ? TXC_OK : error.code, &error);
+}
+
+txc_client_t *ctl_client (const ctl_options_t *options)
+{
+    return txc_client_new (options->endpoints,
+                           &(txc_client_options_t){.connect_timeout_ms = options->timeout_ms,
+                                                   .request_timeout_ms = options->request_ms});
+}
+
+ctl_status_t ctl_library_told (int rc)
+{
+    if (rc == TXC_OK)
+        return CTL_OK;
+    fprintf (stderr, "txctl: %s [%s]\n", txc_last_error().text, txc_code_name (rc));
+    bool silent = rc == TXC_ECONN || rc == TXC_ETIMEDOUT || rc == TXC_UNKNOWN;
+    return silent || rc == TXC_ECONFIG || rc == TXC_EINVAL ? CTL_USAGE : CTL_REFUSED;
 }
 
 cluster_t ctl_cluster (const ctl_options_t *options)
@@ -130,7 +170,13 @@ enum {
     OPTION_JOURNAL,
     OPTION_TIMEOUT,
     OPTION_OLDER,
-    OPTION_ANYWAY
+    OPTION_ANYWAY,
+    OPTION_NAMES,
+    OPTION_READ,
+    OPTION_QUOTA,
+    OPTION_SHARED,
+    OPTION_WAIT,
+    OPTION_EXPECT
 };
 
 static const struct option s_options[] = {{"coordinator", required_argument, NULL, 'C'},
@@ -138,6 +184,12 @@ static const struct option s_options[] = {{"coordinator", required_argument, NUL
                                           {"rm", required_argument, NULL, OPTION_RM},
                                           {"token", required_argument, NULL, OPTION_TOKEN},
                                           {"at", required_argument, NULL, OPTION_AT},
+                                          {"names", required_argument, NULL, OPTION_NAMES},
+                                          {"read", required_argument, NULL, OPTION_READ},
+                                          {"quota", required_argument, NULL, OPTION_QUOTA},
+                                          {"shared", no_argument, NULL, OPTION_SHARED},
+                                          {"wait", required_argument, NULL, OPTION_WAIT},
+                                          {"expect", required_argument, NULL, OPTION_EXPECT},
                                           {"journal", no_argument, NULL, OPTION_JOURNAL},
                                           {"json", no_argument, NULL, 'j'},
                                           {"yes", no_argument, NULL, 'y'},
@@ -155,6 +207,13 @@ static bool s_take_time (uint32_t unit, uint32_t min, uint32_t max, uint32_t *ms
     unsigned long number = strtoul (optarg, &end, 10);
     *ms = (uint32_t) number * unit;
     return *optarg >= '0' && *optarg <= '9' && !*end && number >= min && number <= max;
+}
+
+static bool s_take_version (uint64_t *version)
+{
+    char *end;
+    *version = strtoull (optarg, &end, 10);
+    return *optarg >= '0' && *optarg <= '9' && !*end && *version <= INT64_MAX;
 }
 
 static bool s_take_option (int option, ctl_options_t *options, const char **endpoints)
@@ -177,6 +236,22 @@ static bool s_take_option (int option, ctl_options_t *options, const char **endp
     case OPTION_AT:
         options->at = optarg;
         return true;
+    case OPTION_NAMES:
+        options->names = optarg;
+        return true;
+    case OPTION_READ:
+        options->read = optarg;
+        return true;
+    case OPTION_QUOTA:
+        options->quota = optarg;
+        return true;
+    case OPTION_SHARED:
+        options->shared = true;
+        return true;
+    case OPTION_WAIT:
+        return s_take_time (1000, 0, DAY_S, &options->wait_ms);
+    case OPTION_EXPECT:
+        return s_take_version (&options->expected);
     case OPTION_JOURNAL:
         options->journal = true;
         return true;
@@ -190,7 +265,8 @@ static bool s_take_option (int option, ctl_options_t *options, const char **endp
         options->anyway = true;
         return true;
     case OPTION_TIMEOUT:
-        return s_take_time (1, 1, TIMEOUT_MAX_MS, &options->timeout_ms);
+        return s_take_time (1, 1, TIMEOUT_MAX_MS, &options->timeout_ms) &&
+               s_take_time (1, 1, TIMEOUT_MAX_MS, &options->request_ms);
     case OPTION_OLDER:
         return s_take_time (1000, 0, DAY_S, &options->older_ms);
     default:
@@ -230,13 +306,26 @@ static ctl_status_t s_run (ctl_options_t *options, const char *endpoints, int n,
     return status;
 }
 
+/* The options behind the first word of the command of "lock run" belong to this command. */
+static bool s_has_command (int n, char **words)
+{
+    return n > 3 && strcmp (words[0], "lock") == 0 && strcmp (words[1], "run") == 0;
+}
+
 int main (int argc, char **argv)
 {
     setlocale (LC_ALL, "");
-    ctl_options_t options = {.timeout_ms = TIMEOUT_MS, .older_ms = OLDER_MS};
+    ctl_options_t options = {
+        .timeout_ms = TIMEOUT_MS, .older_ms = OLDER_MS, .wait_ms = TXC_FOREVER, .expected = TXC_ANY_VERSION};
     const char *endpoints = NULL;
-    int option;
-    while ((option = getopt_long (argc, argv, "C:a:jyhV", s_options, NULL)) >= 0) {
+    char **words = argv + 1; /* they take the places of the arguments that were read */
+    int option, n = 0;
+    while (!s_has_command (n, words) &&
+           (option = getopt_long (argc, argv, "-C:a:jyhV", s_options, NULL)) >= 0) {
+        if (option == 1) { /* no option */
+            words[n++] = optarg;
+            continue;
+        }
         if (option == 'h') {
             fputs (s_usage, stdout);
             return CTL_OK;
@@ -250,6 +339,9 @@ int main (int argc, char **argv)
             return CTL_USAGE;
         }
     }
-    ctl_status_t status = s_run (&options, endpoints, argc - optind, argv + optind);
+    while (optind < argc)
+        words[n++] = argv[optind++];
+    words[n] = NULL;
+    ctl_status_t status = s_run (&options, endpoints, n, words);
     return tool_output_end ("txctl") ? (int) status : CTL_USAGE;
 }

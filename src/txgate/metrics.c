@@ -182,7 +182,16 @@ static void s_print_transactions (FILE *out, const json_t *leader)
          "Transactions from the request for their commit until all has ended.", NULL, "transactions", 1},
         {"txcoord_sessions", "gauge", "Open sessions of applications.", NULL, "sessions", 1},
         {"txcoord_outcomes_unconfirmed", "gauge",
-         "Outcomes that an agent or application has not confirmed yet.", NULL, "outcomes", 1}};
+         "Outcomes that an agent or application has not confirmed yet.", NULL, "outcomes", 1},
+        {"txcoord_nodes", "gauge", "Nodes that exist.", "names", "nodes", 1},
+        {"txcoord_locks", "gauge", "Named locks that are not free.", "names", "locks", 1},
+        {"txcoord_lock_waiters", "gauge", "Requests that wait for a named lock.", "names", "lock_waiters", 1},
+        {"txcoord_locks_obstructed", "gauge",
+         "Named locks that were released, and wait for the end of a guarded transaction.", "names",
+         "locks_obstructed", 1},
+        {"txcoord_watches", "gauge", "Watches that wait for a change of a node.", "names", "watches", 1},
+        {"txcoord_node_changes_waiting", "gauge",
+         "Changes of nodes that wait for the caches of applications.", "names", "changes_waiting", 1}};
     family_t decided = {out, "txcoord_transactions_total", "counter",
                         "Transactions that were decided in the log.", false};
     size_t index;

@@ -18,6 +18,7 @@
 #include <zmq.h>
 
 #include "base/mem.h"
+#include "core/common/name_items.h"
 #include "net/net.h"
 #include "net/roles.h"
 
@@ -330,6 +331,19 @@ static void test_wrong_lines_of_a_keyring (void **state)
                                         "client shop rm=a,,b",
                                         "client shop at=tcp://a:1",
                                         "client Shop",
+                                        "client shop names=",
+                                        "client shop names=shop",
+                                        "client shop names=/a,,/b",
+                                        "client shop names=/a names=/b",
+                                        "client shop read=a",
+                                        "client shop quota=",
+                                        "client shop quota=0",
+                                        "client shop quota=-1",
+                                        "client shop quota=1,2",
+                                        "client shop quota=4294967296",
+                                        "monitor anna read=/",
+                                        "agent a names=/",
+                                        "replica 1 quota=1",
                                         "boss anna",
                                         "monitor anna rm=a",
                                         "replica 1 at=tcp://a",
@@ -347,6 +361,29 @@ static void test_wrong_lines_of_a_keyring (void **state)
     assert_non_null (strstr (error.text, "same key"));
     s_write (self, "#%s client a\n", key); /* a key can begin with '#' */
     assert_null (keyring_load (self->keyring, &error));
+}
+
+static void test_a_line_grants_names_by_prefix (void **state)
+{
+    s_world_t *self = *state;
+    errinfo_t error;
+    s_write (self, "%s client shop quota=7 read=/etc/ names=/shop/,/b\n%s operator anna\n",
+             self->client.public_key, self->other.public_key);
+    keyring_t *keyring = keyring_load (self->keyring, &error);
+    assert_non_null (keyring);
+    const principal_t *shop = keyring_find (keyring, self->client.public_key);
+    const principal_t *anna = keyring_find (keyring, self->other.public_key);
+    assert_int_equal (shop->quota, 7);
+    assert_true (principal_may_use (shop, "/shop/a", true));
+    assert_true (principal_may_use (shop, "/bank", true));
+    assert_true (principal_may_use (shop, "/shop/", false));
+    assert_true (principal_may_use (shop, "/etc/a", false));
+    assert_false (principal_may_use (shop, "/etc/a", true));
+    assert_false (principal_may_use (shop, "/shop", false));
+    assert_false (principal_may_use (shop, "/", false));
+    assert_int_equal (anna->quota, 1000);
+    assert_false (principal_may_use (anna, "/shop/a", false));
+    keyring_destroy (&keyring);
 }
 
 static void test_a_secret_key_stays_secret (void **state)
@@ -418,6 +455,58 @@ static void test_agents_speak_for_their_own (void **state)
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &hello));
 }
 
+/* The item is the second one of its message, behind one that needs no right. */
+static bool s_denies (const principal_t *sender, msg_type_t type, name_item_kind_t kind, const char *name)
+{
+    buffer_t items = {0};
+    name_items_add (&items, NAME_UNLOCK, "/other", 1, NULL, 0);
+    name_items_add (&items, kind, name, 1, NULL, 0);
+    msg_t message = {.type = type, .body = name_items_finish (&items)};
+    bool denied = role_denies_names (sender, &message);
+    blob_destroy (&message.body);
+    return denied;
+}
+
+static void test_each_item_needs_its_right (void **state)
+{
+    (void) state;
+    char names[] = "/mine/", readable[] = "/read/", none[] = "";
+    const principal_t shop = {.names = names, .readable = readable},
+                      reader = {.names = none, .readable = readable},
+                      plain = {.names = none, .readable = none};
+    static const msg_type_t types[] = {MSG_NAMES_CHANGE, MSG_COMMIT};
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++)
+        for (name_item_kind_t kind = NAME_NODE; kind <= NAME_LOCK_SHARED; kind++) {
+            assert_false (s_denies (&shop, types[i], kind, "/mine/a"));
+            assert_int_equal (s_denies (&shop, types[i], kind, "/read/a"), kind != NAME_CHECK);
+            assert_true (s_denies (&shop, types[i], kind, "/other"));
+            assert_true (s_denies (&plain, types[i], kind, "/mine/a"));
+        }
+    assert_false (s_denies (&plain, MSG_NAMES_CHANGE, NAME_UNLOCK, "/other"));
+    assert_false (s_denies (&reader, MSG_NAMES_CHANGE, NAME_CACHE, "/"));
+    assert_true (s_denies (&plain, MSG_NAMES_CHANGE, NAME_CACHE, "/"));
+    assert_false (role_denies_names (&plain, &(msg_t){.type = MSG_COMMIT}));
+}
+
+static void test_a_read_needs_its_whole_prefix (void **state)
+{
+    (void) state;
+    char names[] = "/mine/", readable[] = "/read/";
+    const principal_t shop = {.names = names, .readable = readable};
+    static const struct {
+        const char *name;
+        bool denied;
+    } cases[] = {{"/mine/", false}, {"/read/a", false}, {"/mine", true}, {"/", true}, {"", true}};
+    static const uint8_t reads[] = {READ_NODE, READ_LIST, READ_WATCH, READ_LOCK};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        for (size_t j = 0; j < sizeof reads; j++) {
+            msg_t message = {.type = MSG_NAMES_READ, .names_read.what = reads[j]};
+            copy_text (message.names_read.name, sizeof message.names_read.name, cases[i].name);
+            /* READ_LOCK asks for a request of the session itself, not for a name. */
+            assert_int_equal (role_denies_names (&shop, &message), cases[i].denied && reads[j] != READ_LOCK);
+        }
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
@@ -431,9 +520,12 @@ int main (void)
         TEST (test_a_server_can_replace_its_key),
         TEST (test_a_peer_cannot_choose_its_routing_id),
         TEST (test_wrong_lines_of_a_keyring),
+        TEST (test_a_line_grants_names_by_prefix),
         TEST (test_a_secret_key_stays_secret),
         TEST (test_every_message_has_a_role),
         TEST (test_agents_speak_for_their_own),
+        TEST (test_each_item_needs_its_right),
+        TEST (test_a_read_needs_its_whole_prefix),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -1,0 +1,171 @@
+/* ctl_node.c - node, watch: the nodes of the coordinator, through the client library. */
+#include "config.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "txctl/ctl.h"
+
+/* --- output ------------------------------------------------------------------------- */
+
+/* "data" if it is UTF-8 without NUL bytes, otherwise "hex". */
+static void s_set_data (json_t *object, const txc_node_t *node)
+{
+    json_t *text = strlen (node->data) == node->size ? json_string (node->data) : NULL;
+    char hex[2 * TXC_NODE_MAX + 1] = "";
+    for (size_t i = 0; !text && i < node->size && i < TXC_NODE_MAX; i++)
+        snprintf (hex + 2 * i, 3, "%02x", (unsigned char) node->data[i]);
+    json_object_set_new (object, text ? "data" : "hex", text ? text : json_string (hex));
+}
+
+static json_t *s_json (const txc_node_t *node)
+{
+    json_t *object = json_pack ("{s:s, s:I}", "name", node->name, "version", (json_int_t) node->version);
+    if (node->deleted)
+        return object;
+    json_object_set_new (object, "ephemeral", json_boolean (node->ephemeral));
+    json_object_set_new (object, "bytes", json_integer ((json_int_t) node->size));
+    s_set_data (object, node);
+    return object;
+}
+
+/* Takes the answer over. */
+static void s_print_answer (json_t *answer)
+{
+    json_object_set_new (answer, "ok", json_true());
+    ctl_print_json (answer);
+    json_decref (answer);
+}
+
+/* --- node --------------------------------------------------------------------------- */
+
+static ctl_status_t s_get (const ctl_options_t *options, txc_client_t *client, char **words)
+{
+    txc_node_t *node;
+    int rc = txc_node_get (client, words[0], 0, &node);
+    if (rc == TXC_OK && options->json)
+        s_print_answer (s_json (node));
+    else if (rc == TXC_OK)
+        fwrite (node->data, 1, node->size, stdout);
+    txc_node_destroy (&node);
+    return ctl_library_told (rc);
+}
+
+static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, char **words)
+{
+    char input[TXC_NODE_MAX + 1];
+    uint64_t version;
+    size_t size = words[1] ? strlen (words[1]) : fread (input, 1, sizeof input, stdin);
+    if (ferror (stdin)) {
+        perror ("txctl: standard input");
+        return CTL_USAGE;
+    }
+    if (size > TXC_NODE_MAX) {
+        fprintf (stderr, "txctl: a node can have at most %d bytes\n", TXC_NODE_MAX);
+        return CTL_USAGE;
+    }
+    int rc =
+        txc_node_put (client, words[0], words[1] ? words[1] : input, size, options->expected, 0, &version);
+    if (rc == TXC_OK && options->json)
+        s_print_answer (json_pack ("{s:I}", "version", (json_int_t) version));
+    else if (rc == TXC_OK)
+        printf ("%" PRIu64 "\n", version);
+    return ctl_library_told (rc);
+}
+
+static ctl_status_t s_delete (const ctl_options_t *options, txc_client_t *client, char **words)
+{
+    int rc = txc_node_delete (client, words[0], options->expected);
+    if (rc == TXC_OK && options->json)
+        s_print_answer (json_object());
+    return ctl_library_told (rc);
+}
+
+static ctl_status_t s_list (const ctl_options_t *options, txc_client_t *client, char **words)
+{
+    static const ctl_column_t columns[] = {
+        {"name", "name"}, {"version", "version"}, {"bytes", "bytes"}, {"ephemeral", "ephemeral"}};
+    txc_nodes_t *nodes;
+    int rc = txc_node_list (client, words[0], &nodes);
+    if (rc != TXC_OK)
+        return ctl_library_told (rc);
+    json_t *list = json_array();
+    for (size_t i = 0; i < nodes->count; i++)
+        json_array_append_new (list, s_json (&nodes->items[i]));
+    if (options->json)
+        s_print_answer (json_pack ("{s:O}", "nodes", list));
+    else {
+        ctl_print_list (list, columns, sizeof columns / sizeof *columns);
+        printf ("%zu nodes\n", nodes->count);
+    }
+    json_decref (list);
+    txc_nodes_destroy (&nodes);
+    return CTL_OK;
+}
+
+/* words: the name, and what follows it; they end with NULL. */
+typedef ctl_status_t (s_command_fn) (const ctl_options_t *options, txc_client_t *client, char **words);
+
+static ctl_status_t s_in_session (const ctl_options_t *options, s_command_fn *command, char **words)
+{
+    txc_client_t *client = ctl_client (options);
+    ctl_status_t status =
+        client ? command (options, client, words) : ctl_library_told (txc_last_error().code);
+    txc_client_destroy (&client);
+    return status;
+}
+
+ctl_status_t ctl_node (const ctl_options_t *options, int n, char **words)
+{
+    static const struct {
+        const char *name;
+        int max; /* words, with the name */
+        s_command_fn *run;
+    } commands[] = {{"get", 2, s_get}, {"put", 3, s_put}, {"delete", 2, s_delete}, {"list", 2, s_list}};
+    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
+        if (strcmp (words[0], commands[i].name) == 0 && n <= commands[i].max)
+            return s_in_session (options, commands[i].run, words + 1);
+    return ctl_usage ("node get NAME, node put NAME [DATA], node delete NAME, or node list PREFIX");
+}
+
+/* --- watch -------------------------------------------------------------------------- */
+
+/* node NULL: the event is about all nodes. */
+static void s_print_event (const ctl_options_t *options, const char *event, const txc_node_t *node)
+{
+    json_t *line = node ? s_json (node) : json_object();
+    json_object_set_new (line, "event", json_string (event));
+    if (options->json)
+        json_dumpf (line, stdout, JSON_COMPACT);
+    else if (node)
+        printf ("%s %s %" PRIu64, event, node->name, node->version);
+    else
+        fputs (event, stdout);
+    putchar ('\n');
+    json_decref (line);
+}
+
+/* Ends only with an error, or when nobody takes the output. */
+static ctl_status_t s_watch (const ctl_options_t *options, txc_client_t *client, char **words)
+{
+    for (uint64_t position = 0; fflush (stdout) == 0;) {
+        txc_nodes_t *nodes;
+        int rc = txc_node_watch (client, words[0], position, TXC_FOREVER, &nodes);
+        if (rc != TXC_OK && rc != TXC_FORGOTTEN)
+            return ctl_library_told (rc);
+        if (rc == TXC_FORGOTTEN)
+            s_print_event (options, "reset", NULL);
+        for (size_t i = 0; nodes && i < nodes->count; i++)
+            s_print_event (options, nodes->items[i].deleted ? "delete" : "put", &nodes->items[i]);
+        position = nodes ? nodes->position : 0;
+        txc_nodes_destroy (&nodes);
+    }
+    return CTL_USAGE;
+}
+
+ctl_status_t ctl_watch (const ctl_options_t *options, int n, char **words)
+{
+    (void) n;
+    return s_in_session (options, s_watch, words);
+}
