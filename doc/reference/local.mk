@@ -26,7 +26,7 @@ TXC_TX_ERROR_LINKS = doc/man/links/txc_last_error.3 doc/man/links/txc_tx_is_roll
 	doc/man/links/txc_error_is_retryable.3
 TXC_STRERROR_LINKS = doc/man/links/txc_code_name.3
 TXC_LOCK_LINKS = doc/man/links/txc_lock_release.3 doc/man/links/txc_lock_sequencer.3 doc/man/links/txc_lock_state.3 \
-	doc/man/links/txc_lock_await.3
+	doc/man/links/txc_lock_await.3 doc/man/links/txc_client_interrupt.3
 TXC_NODE_LINKS = doc/man/links/txc_node_put.3 doc/man/links/txc_node_delete.3 doc/man/links/txc_node_list.3 \
 	doc/man/links/txc_node_watch.3 doc/man/links/txc_node_destroy.3 doc/man/links/txc_nodes_destroy.3
 TXC_TX_GUARD_LINKS = doc/man/links/txc_tx_check_node.3 doc/man/links/txc_tx_put_node.3 doc/man/links/txc_tx_delete_node.3

@@ -3,7 +3,9 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +27,7 @@ typedef struct s_child {
     bool has_group;   /* it leads a process group, so that its own children get the signals, too */
     uint64_t kill_ms; /* 0: it was not told to end */
     sigset_t signals; /* that this process waits for */
+    sigset_t before;  /* the mask with which it was started */
 } s_child_t;
 
 /* A signal that the caller ignores, as nohup does, stays ignored. */
@@ -56,15 +59,13 @@ static _Noreturn void s_exec (pid_t parent, const char *name, uint64_t sequencer
 
 static bool s_start (s_child_t *child, const char *name, uint64_t sequencer, char **command)
 {
-    sigset_t before;
     pid_t parent = getpid();
-    s_block_signals (&child->signals, &before);
     child->has_group = !isatty (STDIN_FILENO); /* another group could not read from the terminal */
     child->pid = fork();
     if (child->pid >= 0 && child->has_group) /* in both processes: either can run first */
         setpgid (child->pid, child->pid);
     if (child->pid == 0) {
-        pthread_sigmask (SIG_SETMASK, &before, NULL);
+        pthread_sigmask (SIG_SETMASK, &child->before, NULL);
         s_exec (parent, name, sequencer, command);
     }
     if (child->pid < 0)
@@ -111,9 +112,9 @@ static ctl_status_t s_lost (const char *name, const char *consequence)
     return CTL_LOCK_LOST;
 }
 
-static ctl_status_t s_run (const ctl_options_t *options, txc_lock_t *lock, const char *name, char **command)
+static ctl_status_t s_run (const ctl_options_t *options, s_child_t child, txc_lock_t *lock, const char *name,
+                           char **command)
 {
-    s_child_t child = {0};
     int status = 0;
     if (txc_lock_await (lock, TXC_LOCK_UNCERTAIN, options->timeout_ms) != TXC_LOCK_HELD)
         return s_lost (name, "the command was not started");
@@ -123,19 +124,62 @@ static ctl_status_t s_run (const ctl_options_t *options, txc_lock_t *lock, const
     waitpid (child.pid, &status, 0);
     if (held)
         return (ctl_status_t) (WIFEXITED (status) ? WEXITSTATUS (status) : BY_SIGNAL + WTERMSIG (status));
-    pthread_sigmask (SIG_UNBLOCK, &child.signals, NULL); /* the release may wait long for a leader */
     return s_lost (name, "the command was terminated, unless it had ended");
+}
+
+/* The wait for the lock, in a thread of its own. */
+typedef struct s_request {
+    const ctl_options_t *options;
+    txc_client_t *client;
+    const char *name;
+    txc_lock_t *lock;
+    ctl_status_t status;
+    atomic_bool done;
+} s_request_t;
+
+static void *s_acquire (void *arg)
+{
+    s_request_t *self = arg;
+    int rc = txc_lock_acquire (self->client, self->name, self->options->shared ? TXC_SHARED : 0,
+                               self->options->wait_ms, &self->lock);
+    self->status = rc == TXC_OK ? CTL_OK : ctl_library_told (rc);
+    self->status = rc == TXC_ELOCKED ? CTL_NOT_FREE : self->status;
+    self->done = true;
+    kill (getpid(), SIGCHLD);
+    return NULL;
+}
+
+/* A signal ends the wait, so that the request does not keep its place in the queue for a whole lease. */
+static ctl_status_t s_await (s_request_t *request, const sigset_t *signals)
+{
+    pthread_t thread;
+    int ended_by = 0, rc = pthread_create (&thread, NULL, s_acquire, request);
+    if (rc != 0) {
+        fprintf (stderr, "txctl: cannot start a thread: %s\n", strerror (rc));
+        return CTL_CANNOT_RUN;
+    }
+    while (!request->done) {
+        int number = sigtimedwait (signals, NULL, &(struct timespec){.tv_nsec = LOOK_MS * 1000000L});
+        ended_by = number > 0 && number != SIGCHLD ? number : ended_by;
+        if (ended_by)
+            txc_client_interrupt (request->client, thread);
+    }
+    pthread_join (thread, NULL);
+    return ended_by ? (ctl_status_t) (BY_SIGNAL + ended_by) : request->status;
 }
 
 ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command)
 {
-    txc_lock_t *lock = NULL;
-    txc_client_t *client = ctl_client (options);
-    int rc = client
-                 ? txc_lock_acquire (client, name, options->shared ? TXC_SHARED : 0, options->wait_ms, &lock)
-                 : txc_last_error().code;
-    ctl_status_t status = rc == TXC_OK ? s_run (options, lock, name, command) : ctl_library_told (rc);
-    txc_lock_release (&lock); /* if this fails, the lock ends with the session */
-    txc_client_destroy (&client);
-    return rc == TXC_ELOCKED ? CTL_NOT_FREE : status;
+    s_request_t request = {.options = options, .client = ctl_client (options), .name = name};
+    s_child_t child = {0};
+    if (!request.client)
+        return ctl_library_told (txc_last_error().code);
+    s_block_signals (&child.signals, &child.before);
+    ctl_status_t status = s_await (&request, &child.signals);
+    if (status == CTL_OK)
+        status = s_run (options, child, request.lock, name, command);
+    pthread_sigmask (SIG_UNBLOCK, &child.signals, NULL); /* the release may wait long for a leader */
+    txc_lock_release (&request.lock);                    /* if this fails, the lock ends with the session */
+    txc_client_destroy (&request.client);
+    return status;
 }

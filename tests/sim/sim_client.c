@@ -19,9 +19,9 @@ static void s_on_tick (sim_t *sim, sim_event_t *event);
 static const char *s_op_name (op_t op)
 {
     static const char *const names[] = {
-        "none",   "open",   "close",   "begin",  "exec",     "commit",  "rollback", "cancel", "outcome",
-        "forget", "export", "join",    "detach", "reattach", "enlist",  "owned",    "change", "get",
-        "list",   "watch",  "release", "await",  "item",     "message", "tick"};
+        "none",   "open",   "close",   "begin",  "exec",      "commit", "rollback", "cancel", "outcome",
+        "forget", "export", "join",    "detach", "reattach",  "enlist", "owned",    "change", "get",
+        "list",   "watch",  "release", "await",  "interrupt", "item",   "message",  "tick"};
     return names[op];
 }
 

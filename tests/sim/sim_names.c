@@ -221,6 +221,7 @@ static void s_ask (sim_t *sim, sim_client_t *client, uint32_t index, session_eve
 {
     sim_actor_t *actor = &sim->names->actors[client->proc.index][index];
     actor->left -= actor->left > 0;
+    ask->caller = index + 1;
     actor->busy = true;
     actor->cached = ask->flags;
     actor->floor = sim->names->floor;
@@ -255,6 +256,11 @@ static void s_on_advance (sim_t *sim, sim_event_t *event)
     sim_actor_t *actor = &sim->names->actors[client->proc.index][index];
     if (sim->healed && actor->left > 2)
         actor->left = 2;
+    if (actor->busy && !sim->calm && sim_percent (sim, 10)) {
+        sim_client_do (sim, client, &(session_event_t){.op = OP_INTERRUPT, .caller = index + 1}, SIM_SLOTS,
+                       index, NULL);
+        return;
+    }
     if (actor->busy || (!actor->left && !actor->handle))
         return;
     actor->value = ++sim->statements;
@@ -277,10 +283,10 @@ static void s_on_advance (sim_t *sim, sim_event_t *event)
 void sim_names_completed (sim_t *sim, sim_client_t *client, const sim_pending_t *pending,
                           const completion_t *completion)
 {
-    if (pending->op == OP_TX_ITEM) {
+    if (pending->op == OP_TX_ITEM)
         client->slots[pending->slot].failed |= completion->code != TXC_OK;
+    if (pending->op == OP_TX_ITEM || pending->op == OP_INTERRUPT)
         return;
-    }
     sim_actor_t *actor = &sim->names->actors[client->proc.index][pending->statement];
     bool locks = actor->item.kind == NAME_LOCK || actor->item.kind == NAME_LOCK_SHARED;
     if (locks && completion->code == TXC_OK) {

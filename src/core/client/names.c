@@ -319,6 +319,10 @@ static void s_begin_change (session_t *self, const session_event_t *event)
     request->tries_only = locks && !waits;
     request->caller = locks ? event->caller : 0;
     names->n_locks += locks;
+    if (locks && names->named != self->number && self->tries == 0) {
+        names->named = self->number;
+        self->request_ms = self->now_ms; /* a keepalive names this process to operators */
+    }
     if (locks && names->renew_ms == NEVER_MS)
         names->renew_ms = self->now_ms + self->lease_ms / 4;
 }
