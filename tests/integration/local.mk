@@ -13,3 +13,4 @@ include tests/integration/enlist.mk
 include tests/integration/xa.mk
 include tests/integration/sessions.mk
 include tests/integration/security.mk
+include tests/integration/names.mk
