@@ -29,7 +29,6 @@ import (
 )
 
 const (
-	dialTimeout        = 3 * time.Second
 	putTimeout         = 10 * time.Second
 	warmUp             = 400 * time.Millisecond
 	keys               = 10000 // values overwrite one another
@@ -73,39 +72,6 @@ func parseOptions(args []string) (o options, err error) {
 		o.connections = o.concurrency
 	}
 	return o, nil
-}
-
-// leaderOf returns the endpoint of the cluster's leader.
-func leaderOf(endpoints []string) (string, error) {
-	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: dialTimeout})
-	if err != nil {
-		return "", err
-	}
-	defer client.Close()
-	for _, endpoint := range endpoints {
-		ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
-		status, err := client.Status(ctx, endpoint)
-		cancel()
-		if err == nil && status.Leader == status.Header.MemberId {
-			return endpoint, nil
-		}
-	}
-	return "", errors.New("none of the endpoints is the leader")
-}
-
-func connect(endpoint string, connections int) ([]*clientv3.Client, error) {
-	clients := make([]*clientv3.Client, connections)
-	for i := range clients {
-		client, err := clientv3.New(clientv3.Config{
-			Endpoints:   []string{endpoint},
-			DialTimeout: dialTimeout,
-		})
-		if err != nil {
-			return nil, err
-		}
-		clients[i] = client
-	}
-	return clients, nil
 }
 
 func put(client *clientv3.Client, key, value string) error {

@@ -21,17 +21,17 @@ def csv(arguments, environment=None):
 # --- log ---------------------------------------------------------------------------------------------------------------
 
 
-def etcd_puts(cluster):
+def etcd_program(cluster, name):
     """The program, built if need be; None, with a line that says why, where that cannot be."""
     lacking = [program for program in ("go", "etcd", "etcdctl") if not shutil.which(program)]
     if lacking:
         print(f"without etcd: {', '.join(lacking)} missing; 'contrib/packages etcd' installs it")
         return None
-    done = subprocess.run(["make", "-s", "tests/bench/etcd_puts"], cwd=cluster.build, capture_output=True, text=True,
+    done = subprocess.run(["make", "-s", f"tests/bench/{name}"], cwd=cluster.build, capture_output=True, text=True,
                           check=False)
     if done.returncode:
-        raise Failure(f"etcd_puts: {done.stderr}")
-    return os.path.join(cluster.build, "tests/bench/etcd_puts")
+        raise Failure(f"{name}: {done.stderr}")
+    return os.path.join(cluster.build, f"tests/bench/{name}")
 
 
 def start_etcd(cluster):
@@ -58,7 +58,7 @@ def log(options):
         bench = Bench(cluster, options)
         cluster.group.start_all()
         cluster.group.leader()
-        puts = etcd_puts(cluster)
+        puts = etcd_program(cluster, "etcd_puts")
         etcd, endpoints = start_etcd(cluster) if puts else (None, None)
         floor = [bench.program("replicated_log_floor"), cluster.path("floor")]
         decisions = [bench.program("decisions"), cluster.endpoint]

@@ -21,6 +21,9 @@ tests_bench_held_LDADD = src/libtxcoord/libtxcoord.la
 EXTRA_PROGRAMS += tests/bench/latency
 tests_bench_latency_SOURCES = tests/bench/latency.c
 tests_bench_latency_LDADD = src/libtxcoord/libtxcoord.la
+EXTRA_PROGRAMS += tests/bench/names
+tests_bench_names_SOURCES = tests/bench/names.c
+tests_bench_names_LDADD = src/libtxcoord/libtxcoord.la
 EXTRA_PROGRAMS += tests/bench/outcomes
 tests_bench_outcomes_SOURCES = tests/bench/outcomes.c
 tests_bench_outcomes_LDADD = src/wire/libwire.la src/core/libcore.la src/base/libbase.la
@@ -45,14 +48,15 @@ tests_bench_decision_logger_LDADD = $(ZMQ_LIBS)
 endif
 endif
 EXTRA_DIST += tests/bench/run tests/bench/bench.py tests/bench/costs.py tests/bench/groups.py tests/bench/modes.py \
-	tests/bench/run_etcd tests/bench/etcd_puts.go
+	tests/bench/names.py tests/bench/run_etcd $(etcd_sources)
 CLEANFILES += $(EXTRA_PROGRAMS)
 
 # Of the packages that "contrib/packages etcd" installs; no other program needs them.
-tests/bench/etcd_puts: $(srcdir)/tests/bench/etcd_puts.go
+etcd_sources = tests/bench/etcd.go tests/bench/etcd_names.go tests/bench/etcd_puts.go
+tests/bench/etcd_names tests/bench/etcd_puts: $(etcd_sources)
 	GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE=$(abs_builddir)/tests/bench/go-cache \
-		go build -o $@ $(srcdir)/tests/bench/etcd_puts.go
-CLEANFILES += tests/bench/etcd_puts
+		go build -o $@ $(srcdir)/$@.go $(srcdir)/tests/bench/etcd.go
+CLEANFILES += tests/bench/etcd_names tests/bench/etcd_puts
 clean-local:
 	-rm -rf tests/bench/go-cache
 
