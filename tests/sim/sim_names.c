@@ -207,12 +207,16 @@ static void s_draw_lock (sim_t *sim, sim_actor_t *actor, session_event_t *event)
     copy_text (item->name, sizeof item->name, sim_lock_names[sim_below (sim, SIM_LOCKS)]);
 }
 
-/* Each actor watches one prefix. */
+/* Each actor watches one prefix.  Two of them can share their question. */
 static void s_draw_watch (sim_t *sim, sim_actor_t *actor, uint32_t index, session_event_t *event)
 {
-    static const char *const prefixes[SIM_READER] = {"/", "/a/", "/b/1"};
+    static const char *const prefixes[SIM_READER] = {"/", "/a/", "/a/"};
     event->op = actor->position && sim_percent (sim, 90) ? OP_NODE_WATCH : OP_NODE_LIST;
     event->timeout_ms = s_wait_ms (sim);
+    if (index == 2 && actor[-1].position) {
+        actor->position = actor[-1].position;
+        memcpy (actor->mirror, actor[-1].mirror, sizeof actor->mirror);
+    }
     actor->item.number = actor->position;
     copy_text (actor->item.name, sizeof actor->item.name, prefixes[index]);
 }

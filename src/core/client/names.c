@@ -15,7 +15,8 @@
 
 enum {
     REQUEST_WAIT_MS = 30000, /* a change may wait for an election, and then for a lease */
-    AGAIN_MS = 1000          /* a request that waits at the leader is repeated so often */
+    ALIKE_MAX = 32, /* among so many of the latest requests a watch looks for one that asks the same */
+    AGAIN_MS = 1000 /* a request that waits at the leader is repeated so often */
 };
 
 #define FIRST_READ                                                                                           \
@@ -32,7 +33,7 @@ typedef enum request_state {
 
 typedef struct request {
     hash_node_t node;
-    list_t link, list_link; /* list_link: unanswered, or awaiting */
+    list_t link, list_link; /* list_link: unanswered; awaiting; or the ring of watches that ask the same */
     heap_node_t timer;
     uint8_t state;   /* request_state_t */
     uint8_t kind;    /* name_item_kind_t of a change, names_read_t of a read, lock_state_t that was seen */
@@ -70,6 +71,12 @@ static request_t *s_find (const client_names_t *self, uint64_t number)
 
 static void s_remove (client_names_t *self, request_t *request)
 {
+    if (s_is_watch (request) && request->due_ms != NEVER_MS && !list_is_empty (&request->list_link)) {
+        request_t *next =
+            CONTAINER (request->list_link.next, request_t, list_link); /* it asks in its place */
+        next->due_ms = 0;
+        heap_set (&self->timers, &next->timer, 0);
+    }
     self->n_locks -= s_is_lock (request) && request->state != REQUEST_LOST;
     hash_remove (&self->requests, &request->node);
     heap_set (&self->timers, &request->timer, NEVER_MS);
@@ -199,7 +206,10 @@ bool client_names_renewed (session_t *self, const msg_t *message)
         uint32_t lease_ms =
             message->names_renewed.lease_ms ? message->names_renewed.lease_ms : self->lease_ms;
         names->tries = 0;
-        names->renew_ms = sent_ms + lease_ms / 3 > self->now_ms ? sent_ms + lease_ms / 3 : self->now_ms + 1;
+        /* A new leader changes no node until each cache has found it. */
+        uint64_t due_ms =
+            sent_ms + (names->caching == CACHE_ON && lease_ms / 3 > AGAIN_MS ? AGAIN_MS : lease_ms / 3);
+        names->renew_ms = due_ms > self->now_ms ? due_ms : self->now_ms + 1;
     }
     if (is_new || acknowledges) {
         names->tries = 0;
@@ -327,6 +337,23 @@ static void s_begin_change (session_t *self, const session_event_t *event)
         names->renew_ms = self->now_ms + self->lease_ms / 4;
 }
 
+/* Threads that watch the same prefix at the same position share one question.  False: there is none yet. */
+static bool s_join (session_t *self, request_t *watch)
+{
+    list_t *link = watch->link.prev;
+    for (unsigned i = 0; i < ALIKE_MAX && link != &self->names.all; i++, link = link->prev) {
+        request_t *other = CONTAINER (link, request_t, link);
+        if (!s_is_watch (other) || other->position != watch->position ||
+            strcmp (other->name, watch->name) != 0)
+            continue;
+        list_append (&other->list_link, &watch->list_link);
+        watch->due_ms = NEVER_MS;
+        s_set_timer (self, watch);
+        return true;
+    }
+    return false;
+}
+
 static void s_begin_read (session_t *self, const session_event_t *event)
 {
     client_names_t *names = &self->names;
@@ -348,7 +375,8 @@ static void s_begin_read (session_t *self, const session_event_t *event)
     request->caller = event->caller;
     request->position = item->number;
     memcpy (request->name, item->name, sizeof request->name);
-    s_send (self, request, quiet);
+    if (!quiet || !s_join (self, request))
+        s_send (self, request, quiet);
 }
 
 static void s_release (session_t *self, const session_event_t *event)
@@ -473,9 +501,27 @@ static void s_lock_reply (session_t *self, request_t *lock, const msg_t *reply)
     lock->operation = 0;
 }
 
+/* The answer holds for all watches of the ring. */
+static void s_share (session_t *self, request_t *watch, const msg_t *reply)
+{
+    LIST_EACH (&watch->list_link, link)
+    {
+        request_t *other = CONTAINER (link, request_t, list_link);
+        if (reply->names_reply.code != TXC_PENDING) {
+            s_finish (self, other, reply->names_reply.code, reply);
+            continue;
+        }
+        other->heard_ms = self->now_ms + 1;
+        if (other->position < reply->names_reply.position)
+            other->position = reply->names_reply.position;
+    }
+}
+
 static void s_take_reply (session_t *self, request_t *request, const msg_t *message)
 {
     int code = message->names_reply.code;
+    if (s_is_watch (request))
+        s_share (self, request, message);
     if (code == TXC_ENOTREADY || code == TXC_EOVERLOAD || code == TXC_ENOSPACE) {
         request->refusal = code; /* another copy of the request may be taken */
         request->tries = 0;
@@ -600,7 +646,7 @@ void client_names_hurry (session_t *self, uint64_t after_ms)
     LIST_EACH (&names->all, link)
     {
         request_t *request = CONTAINER (link, request_t, link);
-        if (request->state > REQUEST_QUEUED || request->due_ms <= due_ms)
+        if (request->state > REQUEST_QUEUED || request->due_ms <= due_ms || request->due_ms == NEVER_MS)
             continue;
         request->due_ms = due_ms;
         s_set_timer (self, request);

@@ -117,8 +117,9 @@ txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t 
  * destroy the client's transactions.  No other thread may use the client. */
 void txc_client_destroy (txc_client_t **self_p);
 
-/* Returns the error of this thread's last failed txc_client_new, txc_tx_begin or txc_tx_join.  Its strings
- * are valid until the next failure of one of them in this thread. */
+/* Returns the error of this thread's last failed txc_client_new, txc_tx_begin, txc_tx_join, or function of a
+ * client or a lock in txc_names.h.  Its strings are valid until the next failure of one of them in this
+ * thread. */
 txc_error_info_t txc_last_error (void);
 
 /* Returns 1 if the same transaction can succeed when it runs again from its start: after serialization
