@@ -6,9 +6,12 @@
 static int transfer (txc_tx_t *tx)
 {
     txc_param_t account = txc_param_int (1);
-    int rc = txc_tx_exec (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = $1", 1, &account, NULL);
+    /* Both run at the same time.  The 1 at the end says that it is the last statement in its database. */
+    int rc = txc_tx_exec_async (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = $1", 1, &account, 1);
     if (rc == TXC_OK)
-        rc = txc_tx_exec (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", 1, &account, NULL);
+        rc = txc_tx_exec_async (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", 1, &account, 1);
+    if (rc == TXC_OK)
+        rc = txc_tx_wait (tx);
     return rc == TXC_OK ? txc_tx_commit (tx) : rc;
 }
 

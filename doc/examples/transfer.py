@@ -9,8 +9,9 @@ import txcoord
 
 
 def transfer(tx):
-    tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (5, 1))
-    tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1))
+    """Both statements run at the same time, and the commit waits for them."""
+    tx.start("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (5, 1), last=True)
+    tx.start("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1), last=True)
     return tx.gtrid
 
 

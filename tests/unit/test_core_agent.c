@@ -426,6 +426,24 @@ static void a_commit_that_nobody_has_tried_is_not_believed_after_a_restore (void
     }
 }
 
+/* Its first evidence has the position of that scan, which the standby had not reached. */
+static void a_branch_that_another_copy_lists_gets_its_evidence (void **state)
+{
+    world_t *w = *state;
+    found_t found = {.gtrid = s_statement (w, 200).gtrid, .token = 9, .evidence = "primary"};
+    w->drop = MSG_INQUIRY;
+    s_scanned (w, "7000/1", &found, 1);
+    strcpy (found.evidence, "standby");
+    s_scanned (w, "7000/2", &found, 1);
+    w->status[WORK_FENCE_AND_LOOK][0] = WORLD_HOLD;
+    msg_t commit = world_about (&w->last[MSG_AGENT_WELCOME], MSG_PHASE2_COMMIT);
+    commit.gtrid = found.gtrid;
+    commit.token = found.token;
+    strcpy (commit.rm, "bank_pg");
+    world_forge (w, 'A', commit);
+    assert_string_equal (w->held.evidence, "standby");
+}
+
 /* A later plugin may tell more of the same copy. */
 static void an_identity_may_become_more_exact (void **state)
 {
@@ -1835,6 +1853,7 @@ int main (void)
         TEST (what_a_copy_has_just_committed_is_not_doubted),
         TEST (a_commit_that_is_known_to_be_lost_is_not_looked_for),
         TEST (a_commit_that_was_begun_before_the_copy_went_back_is_no_proof),
+        TEST (a_branch_that_another_copy_lists_gets_its_evidence),
         TEST (a_commit_that_nobody_has_tried_is_not_believed_after_a_restore),
         TEST (a_copy_behind_a_new_connection_is_asked_for_votes),
         TEST (what_was_no_longer_listed_was_not_committed),

@@ -34,6 +34,9 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
     if (branch && !branch_is_ended (branch)) {
         branch->found_scan = scan;
         branch->unlisted = false;
+        /* An earlier list has named a position that this copy may never have had. */
+        if (self->rms[rm].is_new && branch->origin != ORIGIN_BEGUN && !branch->enlisted && found->evidence[0])
+            memcpy (branch->evidence, found->evidence, sizeof branch->evidence);
         agent_judge (self, branch);
         agent_owner_found (self, branch);
         return;
