@@ -42,10 +42,10 @@ typedef struct request {
     bool overdue;    /* its time has passed, and it waits only for the leader's first answer */
     int refusal;     /* why the leader does not take it yet */
     uint64_t number, session, cluster;
-    uint64_t operation; /* 0: nobody waits for it */
-    uint64_t caller;    /* who waits for it; 0: it cannot be interrupted */
-    uint64_t wait_ms, due_ms;
-    uint64_t heard_ms; /* when a leader has last said that it waits; 0: never */
+    uint64_t operation;           /* 0: nobody waits for it */
+    uint64_t caller;              /* who waits for it; 0: it cannot be interrupted */
+    uint64_t deadline_ms, due_ms; /* due_ms: when it is repeated */
+    uint64_t heard_ms;            /* when a leader has last said that it waits; 0: never */
     uint32_t tries;
     uint64_t position; /* of a watch; the sequencer of a lock; the number of the lock that is awaited */
     blob_t *items;
@@ -55,7 +55,7 @@ typedef struct request {
 static bool s_is_lock (const request_t *request)
 {
     return request->state != REQUEST_READING && request->state != REQUEST_AWAITING &&
-           (request->kind == NAME_LOCK || request->kind == NAME_LOCK_SHARED);
+           name_kind_is_lock (request->kind);
 }
 
 static bool s_is_watch (const request_t *request)
@@ -127,14 +127,14 @@ uint64_t session_sequencer (const session_t *self, uint64_t lock)
 static void s_set_timer (session_t *self, request_t *request)
 {
     heap_set (&self->names.timers, &request->timer,
-              request->due_ms < request->wait_ms ? request->due_ms : request->wait_ms);
+              request->due_ms < request->deadline_ms ? request->due_ms : request->deadline_ms);
 }
 
 /* Completes the call if the state is no longer the one that its caller has seen. */
 static void s_look (session_t *self, request_t *request)
 {
     lock_state_t state = session_lock_state (self, request->position, self->now_ms);
-    if (state == request->kind && request->wait_ms > self->now_ms) {
+    if (state == request->kind && request->deadline_ms > self->now_ms) {
         request->due_ms = state == LOCK_HELD ? self->names.until_ms : NEVER_MS;
         s_set_timer (self, request);
         return;
@@ -271,7 +271,7 @@ static request_t *s_add (session_t *self, request_state_t state, uint64_t operat
     request->session = self->number;
     request->cluster = self->cluster;
     request->operation = operation;
-    request->wait_ms = wait_ms == UINT32_MAX ? NEVER_MS : self->now_ms + wait_ms;
+    request->deadline_ms = wait_ms == UINT32_MAX ? NEVER_MS : self->now_ms + wait_ms;
     hash_add (&names->requests, &request->node, mix64 (request->number));
     list_append (&names->all, &request->link);
     list_init (&request->list_link);
@@ -321,7 +321,7 @@ static void s_begin_change (session_t *self, const session_event_t *event)
 {
     const name_item_t *item = event->item;
     client_names_t *names = &self->names;
-    bool locks = item->kind == NAME_LOCK || item->kind == NAME_LOCK_SHARED;
+    bool locks = name_kind_is_lock (item->kind);
     ASSERT (locks || name_item_changes_node (item));
     bool waits = locks && item->number;
     request_t *request =
@@ -470,7 +470,7 @@ static void s_waits (session_t *self, request_t *request)
 {
     request->heard_ms = self->now_ms + 1;
     if (request->overdue)
-        request->wait_ms = self->now_ms;
+        request->deadline_ms = self->now_ms;
     request->tries = 0;
     request->due_ms = self->now_ms + AGAIN_MS;
     s_set_timer (self, request);
@@ -606,7 +606,7 @@ static void s_give_up (session_t *self, request_t *request)
         s_fail (self, operation, TXC_ETIMEDOUT,
                 "no leader has answered in time: the library goes on releasing the lock");
         request->operation = 0;
-        request->wait_ms = NEVER_MS;
+        request->deadline_ms = NEVER_MS;
         s_set_timer (self, request);
     } else {
         bool changes = request->state == REQUEST_CHANGING;
@@ -624,13 +624,13 @@ void client_names_tick (session_t *self)
         request_t *request = CONTAINER (node, request_t, timer);
         if (request->state == REQUEST_AWAITING)
             s_look (self, request);
-        else if (request->wait_ms > self->now_ms)
+        else if (request->deadline_ms > self->now_ms)
             s_send (self, request, false);
         else if (!request->heard_ms && !request->overdue &&
                  (s_is_watch (request) || (s_is_lock (request) && !request->tries_only))) {
             /* A short wait is for a change or for the lock, not for the first answer. */
             request->overdue = true;
-            request->wait_ms = self->now_ms + s_wait_ms (self);
+            request->deadline_ms = self->now_ms + s_wait_ms (self);
             s_send (self, request, false);
         } else
             s_give_up (self, request);

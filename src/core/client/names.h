@@ -40,7 +40,7 @@ typedef struct client_names {
 void client_names_init (client_names_t *self);
 void client_names_fini (client_names_t *self);
 
-/* OP_NAMES_*, except those of transactions. */
+/* OP_NAMES_CHANGE, OP_NODE_*, OP_LOCK_* and OP_INTERRUPT. */
 void client_names_event (session_t *self, const session_event_t *event);
 void client_names_reply (session_t *self, const msg_t *message);
 /* False: the session has lapsed. */

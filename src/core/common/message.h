@@ -154,7 +154,7 @@ typedef struct msg {
     uint64_t clock;  /* when it left, by its sender's hybrid clock (common/hlc.h) */
     bool denied;     /* this key may not use one of the message's names, given by the shell */
     uint32_t quota;  /* of nodes and locks of this key, given by the shell; 0: it has none */
-    bool may_wait;   /* in an update: nobody waits for it, so it may leave with later ones */
+    bool may_wait;   /* in an update: it may wait up to 20 ms for other messages to the same peer */
     epoch_t epoch;   /* the ballot that its sender leads, stands or follows under */
     gtrid_t gtrid;   /* with rm and token: the branch that it is about */
     char rm[RM_NAME_MAX + 1];

@@ -60,6 +60,11 @@ static inline bool node_name_has_prefix (const char *name, const char *prefix)
     return !*prefix;
 }
 
+static inline bool name_kind_is_lock (uint8_t kind)
+{
+    return kind == NAME_LOCK || kind == NAME_LOCK_SHARED;
+}
+
 static inline bool name_item_changes_node (const name_item_t *self)
 {
     return self->kind == NAME_NODE || self->kind == NAME_EPHEMERAL || self->kind == NAME_DELETE;

@@ -36,13 +36,13 @@ static uint64_t s_propose (void *arg, const names_change_t *change)
 
 void replica_names_lead (replica_t *self)
 {
-    ASSERT (self->leading && !self->names);
+    ASSERT (self->leading && !self->names_server);
     names_server_config_t config = {.epoch = self->epoch,
                                     .lease_ms = self->config.lease_ms,
                                     .clock_skew = self->config.clock_skew,
                                     .arg = self,
                                     .propose = s_propose};
-    self->names = names_server_new (self->registry.names, &config, self->update, self->now_ms);
+    self->names_server = names_server_new (self->registry.names, &config, self->update, self->now_ms);
 }
 
 void replica_names_message (replica_t *self, const msg_t *message)
@@ -57,19 +57,19 @@ void replica_names_message (replica_t *self, const msg_t *message)
         state = NAMES_SESSION_ENDING;
     else
         replica_session_renew (self, session);
-    names_server_message (self->names, message, state, self->space_low ? TXC_ENOSPACE : TXC_OK);
+    names_server_message (self->names_server, message, state, self->space_low ? TXC_ENOSPACE : TXC_OK);
 }
 
 void replica_names_applied (replica_t *self, uint64_t slot, const rec_t *record, bool valid)
 {
     if (valid && (record->type == REC_SESSION_CLOSE || record->type == REC_LAPSE))
-        names_server_forget (self->names, record->session);
-    names_server_applied (self->names, slot);
+        names_server_forget (self->names_server, record->session);
+    names_server_applied (self->names_server, slot);
 }
 
 void replica_names_lapse (replica_t *self, const reg_session_t *session)
 {
-    if (!names_server_knows (self->names, session->number))
+    if (!names_server_knows (self->names_server, session->number))
         return;
     rec_t *record = replica_record (self, REC_LAPSE);
     record->session = session->number;
@@ -87,7 +87,7 @@ int replica_names_break (replica_t *self, const char *lock)
     buffer_t items = {0};
     name_items_add (&items, NAME_BREAK, lock, 0, NULL, 0);
     names_change_t change = {.items = name_items_finish (&items)};
-    names_server_submit (self->names, &change);
+    names_server_submit (self->names_server, &change);
     blob_destroy (&change.items);
     return TXC_OK;
 }
@@ -112,7 +112,7 @@ bool replica_names_admit (replica_t *self, gtx_t *gtx, const msg_t *message)
 void replica_names_commit (replica_t *self, gtx_t *gtx)
 {
     INVARIANT (gtx->state == GTX_COMMIT_LOGGING && gtx->last < 0);
-    names_server_submit (self->names,
+    names_server_submit (self->names_server,
                          &(names_change_t){.gtrid = gtx->gtrid, .quota = gtx->quota, .items = gtx->items});
 }
 
@@ -122,7 +122,9 @@ void replica_names_blame (const replica_t *self, gtx_t *gtx, const blob_t *items
     if (names_check (self->registry.names, name_items_of (items), &error) != TXC_OK)
         gtx_blame (gtx, &error);
     else if (refused) {
-        error_set (&error, TXC_ELIMIT, "%s", NAMES_QUOTA_TEXT);
+        bool lapsed = names_standing (self->registry.names, gtx->gtrid.session).lapsed;
+        error_set (&error, lapsed ? TXC_ESESSION : TXC_ELIMIT, "%s",
+                   lapsed ? "the session's lease has ended" : NAMES_QUOTA_TEXT);
         gtx_blame (gtx, &error);
     }
 }
@@ -130,6 +132,6 @@ void replica_names_blame (const replica_t *self, gtx_t *gtx, const blob_t *items
 const names_t *replica_names (const replica_t *self, names_server_counts_t *counts)
 {
     if (counts)
-        *counts = self->names ? names_server_counts (self->names) : (names_server_counts_t){0};
+        *counts = self->names_server ? names_server_counts (self->names_server) : (names_server_counts_t){0};
     return self->registry.names;
 }

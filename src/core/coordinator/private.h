@@ -65,14 +65,14 @@ struct replica {
     heap_t timers;
     list_t agents;
     refusal_t refusals[REFUSALS];
-    names_server_t *names;    /* while it leads */
-    list_t waits;             /* for locks, as agents told last (deadlock.c) */
-    uint64_t directory;       /* version of the directory of agents */
-    uint64_t lease_due_ms;    /* when leases are checked next */
-    uint64_t greedy;          /* a peer that has its share of sessions ... */
-    uint64_t greedy_until_ms; /* ... as was counted not long ago */
-    uint64_t aged_ms;         /* when the last AGE was applied, or this replica started */
-    uint64_t age_due_ms;      /* when the next Age record is due */
+    names_server_t *names_server; /* while it leads */
+    list_t waits;                 /* for locks, as agents told last (deadlock.c) */
+    uint64_t directory;           /* version of the directory of agents */
+    uint64_t lease_due_ms;        /* when leases are checked next */
+    uint64_t greedy;              /* a peer that has its share of sessions ... */
+    uint64_t greedy_until_ms;     /* ... as was counted not long ago */
+    uint64_t aged_ms;             /* when the last AGE was applied, or this replica started */
+    uint64_t age_due_ms;          /* when the next Age record is due */
     uint64_t
         votes_held_ms; /* until then no Paxos Commit begins, because the members of the group will change */
     /* of this leadership's barrier: transactions that began after it began under this leader */

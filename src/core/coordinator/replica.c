@@ -53,7 +53,7 @@ void replica_destroy (replica_t **self_p)
     if (!self)
         return;
     MAGIC_CHECK (self, REPLICA_MAGIC);
-    names_server_destroy (&self->names);
+    names_server_destroy (&self->names_server);
     replica_transactions_forget (self);
     hash_fini (&self->transactions);
     heap_fini (&self->timers);
@@ -254,7 +254,7 @@ static bool s_on_chosen (void *arg, uint64_t slot, uint8_t kind, const uint8_t *
         self->config.applied (self->config.applied_arg, slot, &record);
     if (self->update) /* a replay has no effects */
         s_applied (self, slot, &record, valid, session, outcome);
-    if (self->names) /* watches are answered behind what a commit sends */
+    if (self->names_server) /* watches are answered behind what a commit sends */
         replica_names_applied (self, slot, &record, valid);
     return valid;
 }
@@ -296,7 +296,7 @@ static void s_on_deposed (void *arg)
     replica_t *self = arg;
     self->leading = false;
     self->lease_due_ms = self->age_due_ms = NEVER_MS;
-    names_server_destroy (&self->names);
+    names_server_destroy (&self->names_server);
     replica_transactions_forget (self);
     replica_session_reset_all (self);
     s_forget_openings (self);
@@ -526,7 +526,7 @@ static void s_tick (replica_t *self)
         replica_session_leases (self);
     if (self->age_due_ms <= self->now_ms)
         s_age (self);
-    names_server_tick (self->names);
+    names_server_tick (self->names_server);
 }
 
 /* The timestamp of a step.  The timestamps of other replicas are accepted without a check, because they are
@@ -565,8 +565,8 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         self->wall_ms = event->wall_ms;
     update->clock = s_clock (self, event->message);
     paxos_begin (self->paxos, update, self->now_ms);
-    if (self->names)
-        names_server_begin (self->names, update, self->now_ms);
+    if (self->names_server)
+        names_server_begin (self->names_server, update, self->now_ms);
     switch (event->type) {
     case EVENT_START:
         self->aged_ms = self->now_ms;
@@ -630,7 +630,7 @@ uint64_t replica_next_ms (const replica_t *self)
     if (!self->leading)
         return next;
     next = due < next ? due : next;
-    due = names_server_next_ms (self->names);
+    due = names_server_next_ms (self->names_server);
     next = due < next ? due : next;
     next = self->age_due_ms < next ? self->age_due_ms : next;
     return next < self->lease_due_ms ? next : self->lease_due_ms;

@@ -268,8 +268,8 @@ void replica_sessions_lost (replica_t *self)
         reg_session_t *session = CONTAINER (node, reg_session_t, node);
         if (!session->closed)
             continue;
-        if (self->names)
-            names_server_forget (self->names, session->number);
+        if (self->names_server)
+            names_server_forget (self->names_server, session->number);
         LIST_EACH (&session->transactions, link)
         {
             gtx_t *gtx = CONTAINER (link, gtx_t, link);

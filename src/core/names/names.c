@@ -350,7 +350,7 @@ static bool s_apply_request (names_t *self, const names_origin_t *origin, const 
         user->caches = true;
     else if (item.kind == NAME_UNLOCK)
         code = s_unlock (self, origin->position, user, item.number, record->number);
-    else if (item.kind == NAME_LOCK || item.kind == NAME_LOCK_SHARED)
+    else if (name_kind_is_lock (item.kind))
         code = s_lock (self, origin, record, &item, user);
     else if (item.kind == NAME_DELETE && !names_version (self, item.name))
         code = TXC_ENONODE;

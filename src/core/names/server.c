@@ -87,7 +87,7 @@ static void s_peer_remove (names_server_t *self, names_peer_t *peer)
     names_cache_forget (self, peer);
     names_watches_forget (self, peer);
     while (list_take_first (&peer->changes))
-        continue; /* they are applied as void */
+        continue; /* they stay on their way into the log */
     hash_remove (&self->peers, &peer->node);
     free (peer);
 }
@@ -301,6 +301,8 @@ static void s_change (names_server_t *self, names_peer_t *peer, const msg_t *mes
     const names_result_t *result = user ? names_result (user, number) : NULL;
     change_t *change = s_pending (peer, number);
     name_item_t item;
+    if (session == NAMES_SESSION_CLOSED) /* first, so that its caller tries again in a new session */
+        s_say_lapsed (self, message->route, of);
     if (result)
         s_answer (self, message->route, user, number, result, sent_ms);
     else if (user && number < user->low)
@@ -314,7 +316,7 @@ static void s_change (names_server_t *self, names_peer_t *peer, const msg_t *mes
     else if (!change && (!name_items_fit_request (name_items_of (message->body), &item) ||
                          message->names_change.low > number || number == UINT64_MAX))
         names_reply (self, message->route, of, number, TXC_EINVAL);
-    else if (!change && message->denied && item.kind != NAME_UNLOCK)
+    else if (!change && message->denied)
         names_reply (self, message->route, of, number, TXC_EPERM);
     else if (!change && refusal != TXC_OK && item.kind != NAME_UNLOCK)
         names_reply (self, message->route, of, number, refusal); /* its library goes on asking */

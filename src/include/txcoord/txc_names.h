@@ -64,7 +64,7 @@ typedef struct txc_nodes {
 typedef struct txc_lock txc_lock_t; /* one acquisition of a lock */
 
 typedef enum txc_lock_state {
-    TXC_LOCK_HELD = 0,      /* nobody else holds it at this moment */
+    TXC_LOCK_HELD = 0,      /* no conflicting acquisition holds it at this moment */
     TXC_LOCK_UNCERTAIN = 1, /* the lease has run out without an answer: stop the work; it may be held again */
     TXC_LOCK_LOST = 2       /* this is final */
 } txc_lock_state_t;
@@ -134,13 +134,14 @@ void txc_client_interrupt (txc_client_t *client, pthread_t thread);
 /* --- in a transaction --------------------------------------------------- */
 
 /* These send nothing: the commit compares and changes all at once, when it is decided.  If a condition fails,
- * txc_tx_commit returns TXC_ROLLED_BACK, and txc_tx_error has TXC_ELOST or TXC_ECONFLICT.  They need
- * TXC_MODE_2PC (else TXC_EMODE), and no last resource.  Names and data of one transaction can have 8 KiB
- * (else TXC_ELIMIT).  They return TXC_OK or an error; after an error the transaction can only be rolled back.
+ * txc_tx_commit returns TXC_ROLLED_BACK, and txc_tx_error has TXC_ELOST or TXC_ECONFLICT, or TXC_ESESSION if
+ * the session has ended.  They need TXC_MODE_2PC (else TXC_EMODE), and no last resource.  Names and data of
+ * one transaction can have 8 KiB (else TXC_ELIMIT).  They return TXC_OK or an error; after an error the
+ * transaction can only be rolled back.
  */
 
-/* The transaction commits only if this acquisition of the lock has not been released or lost.  Nobody else
- * gets the lock before the transaction has ended in all its databases.  The sequencer may be another
+/* The transaction commits only if this acquisition of the lock has not been released or lost.  No conflicting
+ * acquisition is granted before the transaction has ended in all its databases.  The sequencer may be another
  * process's. */
 int txc_tx_guard (txc_tx_t *tx, const char *lock, uint64_t sequencer);
 
