@@ -39,8 +39,9 @@ async def campaign(client, address):
         try:
             async with client.lock(LEADER) as lock:  # waits until this worker is the leader
                 await lead(client, lock, address)
-        except (txcoord.LockLost, txcoord.OutcomeUnknown) as error:
+        except txcoord.Error as error:  # the lock is lost, or a database is away
             print(f"no longer the leader: {error}", flush=True)
+            await asyncio.sleep(1)
 
 
 async def main(address, endpoints="tcp://127.0.0.1:7400"):

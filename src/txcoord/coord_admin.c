@@ -45,7 +45,7 @@
 #include "net/roles.h"
 #include "txcoord/coord_answer.h"
 
-enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000, ACQUISITIONS_SHOWN = 10000 };
+enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000, CACHE_WAITS_SHOWN = 100, ACQUISITIONS_SHOWN = 10000 };
 
 /* --- status ----------------------------------------------------------------------------- */
 
@@ -457,6 +457,21 @@ static bool s_add_acquisition (void *arg, const acquisition_view_t *view)
     return !queues->cut;
 }
 
+static json_t *s_cache_waits (const coord_t *self)
+{
+    cache_wait_t waits[CACHE_WAITS_SHOWN];
+    char gtrid[GTRID_MAX + 1];
+    json_t *list = json_array();
+    for (uint32_t n = replica_cache_waits (self->replica, waits, CACHE_WAITS_SHOWN), i = 0; i < n; i++)
+        json_array_append_new (
+            list, json_pack ("{s:s, s:s?, s:o, s:s, s:o}", "node", waits[i].node, "gtrid",
+                             gtrid_is_none (&waits[i].gtrid) ? NULL : gtrid_format (&waits[i].gtrid, gtrid),
+                             "session", json_sprintf ("%" PRIx64, waits[i].session), "client",
+                             replica_client (self->replica, waits[i].session), "left_ms",
+                             coord_answer_u64 (waits[i].left_ms)));
+    return list;
+}
+
 static json_t *s_list_locks (const coord_t *self, const json_t *request)
 {
     s_queues_t queues = {.coord = self,
@@ -464,8 +479,8 @@ static json_t *s_list_locks (const coord_t *self, const json_t *request)
                          .obstructed = "",
                          .only_obstructed = json_is_true (json_object_get (request, "obstructed"))};
     names_each_acquisition (replica_names (self->replica, NULL), s_add_acquisition, &queues);
-    return json_pack ("{s:b, s:o, s:b}", "ok", 1, "acquisitions", queues.acquisitions, "truncated",
-                      queues.cut);
+    return json_pack ("{s:b, s:o, s:o, s:b}", "ok", 1, "acquisitions", queues.acquisitions, "changes",
+                      s_cache_waits (self), "truncated", queues.cut);
 }
 
 /* The answers tell the lock's state, not its cause: the transactions can end before the record is applied,

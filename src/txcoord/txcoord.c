@@ -62,6 +62,13 @@ static int s_listen (coord_t *self, bool quiet, errinfo_t *error)
     return TXC_OK;
 }
 
+static void s_lock_lost (const char *lock, uint64_t session, const char *client)
+{
+    report_line (REPORT_NOTICE, NULL,
+                 "session %" PRIx64 " (%s) loses the lock %s, and any others: its lease has ended", session,
+                 *client ? client : "its process is not known", lock);
+}
+
 /* Everything that has to be there before the first event. */
 static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
 {
@@ -72,7 +79,8 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
     self->group = (replica_config_t){.seed = random64(),
                                      .new_cluster = join ? 0 : random64() | 1,
                                      .new_disk = random64() | 1,
-                                     .codec = &record_codec};
+                                     .codec = &record_codec,
+                                     .lock_lost = s_lock_lost};
     coord_config_replica (self->config, &self->group);
     self->settings = coord_config_settings (&self->group);
     self->replica = replica_new (&self->group);

@@ -41,9 +41,19 @@ static void s_print (const json_t *answer)
                 ctl_key_hint (tool_admin_text (one, "endpoint")));
     }
     ctl_print_obstructed (tool_admin_list (answer, "acquisitions"));
+    json_array_foreach (tool_admin_list (answer, "changes"), index, one)
+    {
+        char left[DURATION_SIZE];
+        const char *gtrid = tool_admin_text (one, "gtrid");
+        printf (
+            "\na change of the node %s%s%s waits for a cache, for %s more at most\n    %-14s%s, session %s\n",
+            tool_admin_text (one, "node"), *gtrid ? " by " : "", gtrid,
+            duration_format ((uint64_t) tool_admin_int (one, "left_ms"), left),
+            "the cache of:", tool_admin_text (one, "client"), tool_admin_text (one, "session"));
+    }
 }
 
-/* Adds "acquisitions": of named locks that wait for a transaction. */
+/* Adds "acquisitions", of named locks that wait for a transaction, and "changes" that wait for a cache. */
 static int s_add_locks (const ctl_options_t *options, json_t *answer, errinfo_t *error)
 {
     json_t *request = json_pack ("{s:s, s:b}", "command", "lock-list", "obstructed", 1);

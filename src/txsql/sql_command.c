@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_names.h>
+
 #include "base/mem.h"
 #include "tools/admin.h"
 
@@ -141,6 +143,27 @@ static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
     return SQL_OK;
 }
 
+/* Without arguments: the lock of txctl lock run. */
+static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
+{
+    const char *lock = words->n == 1 ? getenv ("TXCOORD_LOCK") : words->words[1];
+    const char *number = words->n == 1   ? getenv ("TXCOORD_SEQUENCER")
+                         : words->n == 3 ? words->words[2]
+                                         : NULL;
+    bool valid = lock && number && *number && !number[strspn (number, "0123456789")];
+    if (!shell->tx)
+        return s_wrong (shell, "no transaction is open; \\begin begins one");
+    /* Also a wrong call dooms the transaction: it must not commit without its guard. */
+    if (txc_tx_guard (shell->tx, valid ? lock : NULL, valid ? strtoull (number, NULL, 10) : 0) == TXC_OK)
+        return SQL_OK;
+    shell->doomed = true;
+    if (!valid)
+        return s_wrong (shell, "usage: \\guard LOCK SEQUENCER, or only \\guard under txctl lock run");
+    txc_error_info_t error = txc_tx_error (shell->tx);
+    sql_shell_tell (shell, &error);
+    return SQL_FAILED;
+}
+
 /* --- savepoints ------------------------------------------------------------------------------ */
 
 typedef int (s_savepoint_fn) (txc_tx_t *tx, const char *rm, const char *name);
@@ -264,6 +287,7 @@ static const struct {
     {"\\begin", "[TIMEOUT_MS] [ISOLATION] [MODE]", "begin a transaction", s_begin},
     {"\\commit", "", "commit the transaction", s_commit},
     {"\\rollback", "", "roll the transaction back", s_rollback},
+    {"\\guard", "[LOCK SEQUENCER]", "commit only if this lock is still held", s_guard},
     {"\\savepoint", "RM NAME", "set a savepoint at one resource manager", s_savepoint},
     {"\\rollback_to", "RM NAME", "undo everything after a savepoint", s_rollback_to},
     {"\\release", "RM NAME", "remove a savepoint", s_release},

@@ -461,7 +461,7 @@ static bool s_denies (const principal_t *sender, msg_type_t type, name_item_kind
     buffer_t items = {0};
     name_items_add (&items, NAME_UNLOCK, "/other", 1, NULL, 0);
     name_items_add (&items, kind, name, 1, NULL, 0);
-    msg_t message = {.type = type, .body = name_items_finish (&items)};
+    msg_t message = {.type = (uint8_t) type, .body = name_items_finish (&items)};
     bool denied = role_denies_names (sender, &message);
     blob_destroy (&message.body);
     return denied;

@@ -85,9 +85,12 @@ class CommitReturn(enum.IntEnum):
 class LockState(enum.IntEnum):
     """Of one acquisition of a lock."""
 
-    HELD = 0  # nobody else holds it at this moment
+    HELD = 0  # no conflicting acquisition holds it at this moment
     UNCERTAIN = 1  # the lease has run out without an answer: stop the work; it may be held again
     LOST = 2  # or released; this is final
+
+    def __bool__(self) -> bool:
+        return self is LockState.HELD
 
 
 class Mode(enum.IntEnum):

@@ -3,13 +3,14 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from typing import Any, Optional
 
 from sqlalchemy import event
 from sqlalchemy.exc import InvalidRequestError
 
 from .client import Client
 from .enlist import unwrap
+from .names import Acquisition
 
 
 def _listen(connection: Any, what: str, function: Callable[[Any], None]) -> None:
@@ -27,11 +28,13 @@ def _listen(connection: Any, what: str, function: Callable[[Any], None]) -> None
 
 
 @contextlib.contextmanager
-def begin(client: Client, session: Any, engines: Mapping[Any, str], **options: Any) -> Iterator[str]:
+def begin(client: Client, session: Any, engines: Mapping[Any, str], *, guard: Optional[Acquisition] = None,
+          **options: Any) -> Iterator[str]:
     """Like Session.begin: commits at the end of the block, and rolls back when an exception leaves it.
 
-    engines: the resource manager of each, {Engine: "bank_pg", Engine: "bank_my"}; options: of Client.begin.  Gives the
-    transaction's gtrid.  Raises what Client.begin, Transaction.enlist and Transaction.commit do.
+    engines: the resource manager of each, {Engine: "bank_pg", Engine: "bank_my"}; guard: a Lock, as for Transaction.guard;
+    options: of Client.begin.  Gives the transaction's gtrid.  Raises what Client.begin, Transaction.enlist and
+    Transaction.commit do.
     """
     if getattr(session, "twophase", False):
         raise InvalidRequestError("a session with twophase=True prepares by itself: a global transaction needs one without")
@@ -57,6 +60,8 @@ def begin(client: Client, session: Any, engines: Mapping[Any, str], **options: A
 
     try:
         with contextlib.closing(tx), session.begin():
+            if guard is not None:
+                tx.guard(guard)
             for engine, rm in engines.items():
                 connection = session.connection(bind_arguments={"bind": engine})
                 _listen(connection, "commit", commit)

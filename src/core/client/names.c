@@ -317,6 +317,14 @@ static void s_fail (session_t *self, uint64_t operation, int code, const char *t
     session_complete (self, operation, code, &error);
 }
 
+/* Others may wait for this process: a keepalive names it to operators. */
+static void s_introduce (session_t *self)
+{
+    if (self->names.named != self->number && self->tries == 0)
+        self->request_ms = self->now_ms;
+    self->names.named = self->number;
+}
+
 static void s_begin_change (session_t *self, const session_event_t *event)
 {
     const name_item_t *item = event->item;
@@ -329,10 +337,8 @@ static void s_begin_change (session_t *self, const session_event_t *event)
     request->tries_only = locks && !waits;
     request->caller = locks ? event->caller : 0;
     names->n_locks += locks;
-    if (locks && names->named != self->number && self->tries == 0) {
-        names->named = self->number;
-        self->request_ms = self->now_ms; /* a keepalive names this process to operators */
-    }
+    if (locks)
+        s_introduce (self);
     if (locks && names->renew_ms == NEVER_MS)
         names->renew_ms = self->now_ms + self->lease_ms / 4;
 }
@@ -363,6 +369,7 @@ static void s_begin_read (session_t *self, const session_event_t *event)
         return;
     if (keep && names->caching == CACHE_UNUSED) {
         names->caching = CACHE_ASKED;
+        s_introduce (self);
         s_change (self, &(name_item_t){.kind = NAME_CACHE, .name = "/"}, 0, UINT32_MAX);
     }
     /* A watch that cannot wait long is answered at once, so that its caller learns whether there is a leader.

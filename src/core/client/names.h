@@ -31,7 +31,7 @@ typedef struct client_names {
     uint32_t n_locks;  /* of this session: held, or waited for */
     uint64_t until_ms; /* the end of the lease under which they are held */
     uint64_t renew_ms; /* when NAMES_RENEW is due */
-    uint64_t named;    /* the last session that has asked for a lock */
+    uint64_t named;    /* the last session that has asked for a lock or a cache */
     uint32_t tries;
     enum { CACHE_UNUSED, CACHE_ASKED, CACHE_ON } caching;
     client_cache_t cache;

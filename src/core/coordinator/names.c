@@ -24,7 +24,9 @@ static uint64_t s_propose (void *arg, const names_change_t *change)
         record->low = change->low;
         record->count = self->config.lease_ms;
     } else {
-        const gtx_t *gtx = replica_transaction (self, &change->gtrid);
+        gtx_t *gtx = replica_transaction (self, &change->gtrid);
+        if (gtx)
+            gtx->waits_for_caches = false;
         /* Only the Abort of an earlier request can have decided it meanwhile. */
         record = gtx && gtx->state == GTX_COMMIT_LOGGING ? replica_commit_record (self, gtx) : NULL;
         if (!record)
@@ -112,6 +114,7 @@ bool replica_names_admit (replica_t *self, gtx_t *gtx, const msg_t *message)
 void replica_names_commit (replica_t *self, gtx_t *gtx)
 {
     INVARIANT (gtx->state == GTX_COMMIT_LOGGING && gtx->last < 0);
+    gtx->waits_for_caches = true;
     names_server_submit (self->names_server,
                          &(names_change_t){.gtrid = gtx->gtrid, .quota = gtx->quota, .items = gtx->items});
 }
@@ -134,4 +137,9 @@ const names_t *replica_names (const replica_t *self, names_server_counts_t *coun
     if (counts)
         *counts = self->names_server ? names_server_counts (self->names_server) : (names_server_counts_t){0};
     return self->registry.names;
+}
+
+uint32_t replica_cache_waits (const replica_t *self, cache_wait_t *waits, uint32_t max)
+{
+    return self->names_server ? names_server_waits (self->names_server, waits, max) : 0;
 }

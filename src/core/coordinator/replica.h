@@ -43,6 +43,8 @@ typedef struct replica_config {
      * values are not reported. */
     void (*applied) (void *arg, uint64_t slot, const rec_t *record);
     void *applied_arg;
+    /* Optional.  The leader takes this lock, and perhaps others, from a session whose lease has ended. */
+    void (*lock_lost) (const char *lock, uint64_t session, const char *client);
     /* 0: the default value, which is in brackets */
     uint32_t lease_ms; /* of a session [10,000] */
     uint32_t retry_ms; /* when an unanswered message to an agent is repeated [100]; doubles up to retry_max_ms
@@ -242,6 +244,9 @@ uint32_t replica_agents (const replica_t *self, rm_entry_t *entries, uint32_t ma
 /* Returns the applied nodes and locks, valid until the next step.  counts, unless NULL, receives what only a
  * leader has. */
 const names_t *replica_names (const replica_t *self, names_server_counts_t *counts);
+
+/* As names_server_waits; 0 unless it leads. */
+uint32_t replica_cache_waits (const replica_t *self, cache_wait_t *waits, uint32_t max);
 
 /* The process of an open session, as it names itself; "": not known yet.  Valid until the next step. */
 const char *replica_client (const replica_t *self, uint64_t session);

@@ -280,6 +280,14 @@ void replica_sessions_lost (replica_t *self)
     }
 }
 
+static void s_expire (replica_t *self, reg_session_t *session)
+{
+    const char *lock = names_lock_of (self->registry.names, session->number);
+    if (lock && self->config.lock_lost)
+        self->config.lock_lost (lock, session->number, session->client);
+    s_close (self, session);
+}
+
 void replica_session_leases (replica_t *self)
 {
     INVARIANT (self->leading); /* nobody else knows who was heard */
@@ -291,7 +299,7 @@ void replica_session_leases (replica_t *self)
         if (session->closed || session->closing)
             continue;
         if (session->lease_until_ms <= self->now_ms)
-            s_close (self, session);
+            s_expire (self, session);
         else if (session->lease_until_ms < next)
             next = session->lease_until_ms;
     }

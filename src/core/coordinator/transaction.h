@@ -66,15 +66,16 @@ typedef struct gtx {
     bool several;
     uint64_t route; /* of the client that waits; 0: none */
     uint64_t began_ms, deadline_ms;
-    uint32_t extended; /* how often the deadline has passed without the right to roll back */
-    int answer;        /* TXC_PENDING until the client may be told */
-    errinfo_t *error;  /* the reason for the rollback; NULL: not known */
-    char *label;       /* what the application calls it; NULL: nothing */
-    blob_t *items;     /* its guards and nodes; NULL: none */
-    uint32_t quota;    /* of its client's key, for them */
-    quorum_t quorum;   /* 3pc: the state of this terminator */
-    uint64_t highest;  /* 3pc: the highest number that was received */
-    uint64_t elect_ms; /* 3pc: when the group becomes a terminator (again) */
+    uint32_t extended;     /* how often the deadline has passed without the right to roll back */
+    int answer;            /* TXC_PENDING until the client may be told */
+    errinfo_t *error;      /* the reason for the rollback; NULL: not known */
+    char *label;           /* what the application calls it; NULL: nothing */
+    bool waits_for_caches; /* its Commit is not proposed yet */
+    blob_t *items;         /* its guards and nodes; NULL: none */
+    uint32_t quota;        /* of its client's key, for them */
+    quorum_t quorum;       /* 3pc: the state of this terminator */
+    uint64_t highest;      /* 3pc: the highest number that was received */
+    uint64_t elect_ms;     /* 3pc: when the group becomes a terminator (again) */
     uint32_t elections;
     bool terminates; /* 3pc: it counts among those that the group terminates */
     int last;        /* the place of the last resource after Intent was proposed; -1 before */

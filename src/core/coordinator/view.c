@@ -115,6 +115,8 @@ static const char *s_branch_waits (const replica_t *self, const gtx_t *gtx, cons
     bool votes = gtx->state == GTX_PREPARING && branch->vote == VOTE_NONE;
     bool acknowledges = (gtx->state == GTX_COMMITTING && branch->vote == VOTE_YES) ||
                         (gtx->state == GTX_ABORTING && branch->vote != VOTE_NO);
+    if (gtx->waits_for_caches)
+        return "a client to drop a node from its cache (see txctl waits)";
     if (gtx->state == GTX_COMMIT_LOGGING || gtx->state == GTX_ABORT_LOGGING ||
         gtx->state == GTX_INTENT_LOGGING)
         return "the log";
@@ -192,7 +194,7 @@ static void s_view_transaction (const replica_t *self, const gtx_t *gtx, gtx_vie
     view->n_branches = gtx->n_branches;
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const gtx_branch_t *branch = &gtx->branches[i];
-        s_view_agent (self, branch->ref.rm, &view->branches[i]);
+        s_view_agent (self, gtx->waits_for_caches ? "" : branch->ref.rm, &view->branches[i]);
         memcpy (view->branches[i].rm, branch->ref.rm, sizeof view->branches[i].rm);
         view->branches[i].token = branch->ref.token;
         view->branches[i].state = s_branch_state (gtx, branch);

@@ -33,13 +33,20 @@ typedef struct copy {
     char name[];
 } copy_t;
 
-static interest_t *s_interest (names_server_t *self, const char *name, bool add)
+static interest_t *s_interest (const names_server_t *self, const char *name)
 {
     for (hash_node_t *at = hash_first (&self->interests, names_hash (name)); at; at = hash_next (at))
         if (strcmp (CONTAINER (at, interest_t, node)->name, name) == 0)
             return CONTAINER (at, interest_t, node);
-    ASSERT (add);
-    interest_t *interest = mem_calloc (1, sizeof *interest + strlen (name) + 1);
+    return NULL;
+}
+
+static interest_t *s_interest_get (names_server_t *self, const char *name)
+{
+    interest_t *interest = s_interest (self, name);
+    if (interest)
+        return interest;
+    interest = mem_calloc (1, sizeof *interest + strlen (name) + 1);
     memcpy (interest->name, name, strlen (name));
     list_init (&interest->copies);
     hash_add (&self->interests, &interest->node, names_hash (name));
@@ -136,7 +143,7 @@ void names_caches_hold (names_server_t *self, const blob_t *items)
 {
     name_items_t rest = name_items_of (items);
     for (name_item_t item; name_items_next (&rest, &item);) {
-        interest_t *interest = name_item_changes_node (&item) ? s_interest (self, item.name, true) : NULL;
+        interest_t *interest = name_item_changes_node (&item) ? s_interest_get (self, item.name) : NULL;
         if (!interest || interest->changes++ > 0)
             continue;
         LIST_EACH (&interest->copies, link)
@@ -152,7 +159,7 @@ void names_caches_release (names_server_t *self, const blob_t *items)
     for (name_item_t item; name_items_next (&rest, &item);) {
         if (!name_item_changes_node (&item))
             continue;
-        interest_t *interest = s_interest (self, item.name, false);
+        interest_t *interest = s_interest (self, item.name);
         ASSERT (interest->changes > 0);
         interest->changes--;
         s_interest_tidy (self, interest);
@@ -167,7 +174,7 @@ uint64_t names_caches_used_until (names_server_t *self, const blob_t *items)
             continue;
         if (self->n_unheard > 0 && self->unheard_until_ms > self->now_ms)
             return self->unheard_until_ms;
-        interest_t *interest = s_interest (self, item.name, false);
+        interest_t *interest = s_interest (self, item.name);
         LIST_EACH (&interest->copies, link)
         {
             copy_t *copy = CONTAINER (link, copy_t, interest_link);
@@ -178,6 +185,33 @@ uint64_t names_caches_used_until (names_server_t *self, const blob_t *items)
         }
     }
     return 0;
+}
+
+static uint64_t s_unheard (const names_server_t *self)
+{
+    hash_cursor_t cursor;
+    hash_node_t *at = hash_begin (&self->peers, &cursor);
+    while (!CONTAINER (at, names_peer_t, node)->unheard)
+        at = hash_step (&self->peers, &cursor);
+    return CONTAINER (at, names_peer_t, node)->session;
+}
+
+bool names_caches_explain (const names_server_t *self, const blob_t *items, cache_wait_t *wait)
+{
+    name_items_t rest = name_items_of (items);
+    bool unheard = self->n_unheard > 0 && self->unheard_until_ms > self->now_ms;
+    for (name_item_t item; name_items_next (&rest, &item);) {
+        const list_t *copies = name_item_changes_node (&item) ? &s_interest (self, item.name)->copies : NULL;
+        if (!copies || (!unheard && list_is_empty (copies)))
+            continue;
+        const copy_t *copy = unheard ? NULL : CONTAINER (copies->next, const copy_t, interest_link);
+        uint64_t until_ms = copy ? copy->until_ms : self->unheard_until_ms;
+        memcpy (wait->node, item.name, sizeof wait->node);
+        wait->session = copy ? copy->peer->session : s_unheard (self);
+        wait->left_ms = until_ms > self->now_ms ? until_ms - self->now_ms : 0;
+        return true;
+    }
+    return false;
 }
 
 /* --- one cache ------------------------------------------------------------------------- */
@@ -202,7 +236,7 @@ bool names_cache_keep (names_server_t *self, names_peer_t *peer, const char *nam
         s_tell_all (self);
         return false;
     }
-    interest_t *interest = s_interest (self, name, true);
+    interest_t *interest = s_interest_get (self, name);
     if (interest->changes > 0)
         return false;
     copy_t *copy = mem_calloc (1, sizeof *copy + strlen (name) + 1);

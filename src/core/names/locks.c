@@ -67,6 +67,16 @@ acquisition_t *names_acquisition_of (const names_user_t *user, uint64_t number)
     return NULL;
 }
 
+const char *names_lock_of (const names_t *self, uint64_t session)
+{
+    const names_user_t *user = names_user (self, session);
+    for (const list_t *link = user ? user->acquisitions.next : NULL; link && link != &user->acquisitions;
+         link = link->next)
+        if (CONTAINER (link, const acquisition_t, user_link)->sequencer)
+            return CONTAINER (link, const acquisition_t, user_link)->lock->name;
+    return NULL;
+}
+
 acquisition_t *names_holder (const names_t *self, const char *name, uint64_t sequencer)
 {
     names_lock_t *lock = s_find (self, name);

@@ -64,6 +64,8 @@ typedef struct names_standing {
     uint32_t lease_ms; /* the longest lease under which it has changed something; 0: it never has */
     bool lapsed;
 } names_standing_t;
+/* Returns a lock that the session holds, or NULL.  Valid until the next record. */
+const char *names_lock_of (const names_t *self, uint64_t session);
 names_standing_t names_standing (const names_t *self, uint64_t session);
 
 /* Adds the state to a snapshot: nothing, if names were never used. */

@@ -260,6 +260,17 @@ bool names_server_knows (const names_server_t *self, uint64_t session)
     return names_peer (self, session) || names_user (self->names, session);
 }
 
+uint32_t names_server_waits (const names_server_t *self, cache_wait_t *waits, uint32_t max)
+{
+    uint32_t n = 0;
+    for (const list_t *link = self->waiting.next; link != &self->waiting && n < max; link = link->next) {
+        const change_t *change = CONTAINER (link, const change_t, link);
+        waits[n].gtrid = change->what.gtrid;
+        n += names_caches_explain (self, change->what.items, &waits[n]);
+    }
+    return n;
+}
+
 void names_server_tick (names_server_t *self)
 {
     if (self->due_ms <= self->now_ms)

@@ -65,6 +65,17 @@ bool names_server_knows (const names_server_t *self, uint64_t session);
 void names_server_tick (names_server_t *self);
 uint64_t names_server_next_ms (const names_server_t *self);
 
+/* A change that waits for a cache. */
+typedef struct cache_wait {
+    char node[NODE_NAME_MAX + 1];
+    uint64_t session; /* one of those that may still have the node */
+    uint64_t left_ms; /* until its lease ends */
+    gtrid_t gtrid;    /* none, or the transaction that carries the change */
+} cache_wait_t;
+
+/* Fills in the oldest ones, and returns their number. */
+uint32_t names_server_waits (const names_server_t *self, cache_wait_t *waits, uint32_t max);
+
 typedef struct names_server_counts {
     uint64_t watches, copies;
     uint64_t waiting; /* changes that wait for caches */

@@ -70,6 +70,8 @@ void names_caches_hold (names_server_t *self, const blob_t *items);
 void names_caches_release (names_server_t *self, const blob_t *items);
 /* Until when a cache may still use one of them, for all that is known; 0: none does. */
 uint64_t names_caches_used_until (names_server_t *self, const blob_t *items);
+/* Says for whom these items wait, except for the gtrid.  False: for nobody. */
+bool names_caches_explain (const names_server_t *self, const blob_t *items, cache_wait_t *wait);
 void names_cache_renew (names_server_t *self, names_peer_t *peer, const msg_t *message);
 void names_cache_forget (names_server_t *self, names_peer_t *peer);
 

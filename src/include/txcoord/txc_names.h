@@ -13,7 +13,7 @@
  * Errors: txc_last_error says why a function of a client or a lock failed.  Each
  * can return TXC_EINVAL, TXC_EPERM (the keyring does not grant the name), and
  * TXC_ECONN or TXC_ETIMEDOUT (no leader answered within the client's
- * request_timeout_ms; nothing was changed).
+ * request_timeout_ms; nothing was changed).  A wait with TXC_FOREVER goes on instead.
  *
  * Threads: any thread can call these functions, except those of a transaction.
  * txc_client_destroy must wait until they have returned; its locks are lost then.
