@@ -154,7 +154,7 @@ bool role_denies_names (const principal_t *sender, const msg_t *message)
     name_items_t items = name_items_of (message->body);
     for (name_item_t item; name_items_next (&items, &item);) {
         /* A lock can be given up after its right was taken away.  Who caches makes a new leader wait. */
-        bool may = item.kind == NAME_UNLOCK ||
+        bool may = (item.kind == NAME_UNLOCK && *sender->names) ||
                    (item.kind == NAME_CACHE ? *sender->names || *sender->readable
                                             : principal_may_use (sender, item.name, item.kind != NAME_CHECK));
         if (!may)

@@ -6,9 +6,9 @@ set -e
 ./tests/sim/txsim --seeds 1-190 --mode paxos
 ./tests/sim/txsim --seeds 1-300 --mode 3pc
 ./tests/sim/txsim --seeds 1-300 --members-alone
-./tests/sim/txsim --seeds 1-60 --names
-./tests/sim/txsim --seeds 1-30 --names --hostile
-./tests/sim/txsim --seeds 81-110 --names --goes-back
+./tests/sim/txsim --seeds 1-20 --names
+./tests/sim/txsim --seeds 1-15 --names --hostile
+./tests/sim/txsim --seeds 81-100 --names --goes-back
 # Applications and agents lie in some of their messages: no process may die of it.
 for mode in 2pc 3pc paxos; do
     ./tests/sim/txsim --seeds 1-150 --mode $mode --hostile

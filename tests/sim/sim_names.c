@@ -21,8 +21,11 @@ bool sim_names_are_checked (const sim_t *sim)
 static bool s_has_answered (const sim_t *sim)
 {
     LIST_EACH ((list_t *) &sim->tx_list, link)
-    if (CONTAINER (link, sim_tx_t, list_node)->guard && CONTAINER (link, sim_tx_t, list_node)->operated)
-        return true;
+    {
+        const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
+        if (tx->guard && (tx->operated || tx->unseen))
+            return true;
+    }
     return false;
 }
 

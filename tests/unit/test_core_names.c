@@ -181,6 +181,19 @@ static void a_watch_before_a_forgotten_deletion_begins_again (void **state)
     assert_false (names_has_deletions (b->names));
 }
 
+static void lists_leave_the_leader_time_for_other_work (void **state)
+{
+    bench_t *b = *state;
+    for (unsigned i = 0; i < 100; i++)
+        s_change (b, ANNA, NAME_NODE, s_name (i), 0, NODE_DATA_MAX);
+    unsigned answered = 0;
+    while (s_read (b, READ_LIST, "/", 0)->names_reply.code == TXC_OK)
+        assert_true (++answered < 100);
+    assert_int_equal (s_read (b, READ_WATCH, "/", 1)->names_reply.code, TXC_EOVERLOAD);
+    b->now_ms += 100;
+    assert_int_equal (s_count (s_read (b, READ_LIST, "/", 0)), 100);
+}
+
 static void a_full_cache_drops_its_oldest_node (void **state)
 {
     bench_t *b = *state;
@@ -317,6 +330,7 @@ int main (void)
         TEST (a_quota_counts_the_nodes_and_locks_of_one_key),
         TEST (a_watch_that_is_far_behind_gets_pages),
         TEST (a_watch_before_a_forgotten_deletion_begins_again),
+        TEST (lists_leave_the_leader_time_for_other_work),
         TEST (a_full_cache_drops_its_oldest_node),
         TEST (many_invalidations_empty_the_cache),
         TEST (a_snapshot_has_the_fences),

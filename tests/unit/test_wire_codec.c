@@ -148,6 +148,10 @@ static void s_equal_records_have_equal_bytes (void **state)
         copy.low = record.low;
         copy.token = record.token;
         copy.vote = record.vote;
+        copy.quota = record.quota;
+        copy.max_names = record.max_names;
+        copy.n_items = record.n_items;
+        memcpy (copy.items, record.items, record.n_items);
         copy.number = record.number;
         copy.gtrid.cluster = record.gtrid.cluster;
         copy.gtrid.session = record.gtrid.session;

@@ -119,6 +119,8 @@ static void s_fill_required (msg_t *message)
         memcpy (message->agent_hello.agent, "a", 2);
     else if (message->type == MSG_DEADLOCK)
         message->deadlock.other = message->gtrid;
+    else if (message->type == MSG_NAMES_READ)
+        message->names_read.what = READ_NODE;
     else if (message->type == MSG_OWNER_WORK)
         message->owner_work.work = WORK_PREPARE;
     else if (message->type == MSG_OWNER_WORD)

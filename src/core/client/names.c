@@ -527,9 +527,10 @@ static void s_share (session_t *self, request_t *watch, const msg_t *reply)
 static void s_take_reply (session_t *self, request_t *request, const msg_t *message)
 {
     int code = message->names_reply.code;
-    if (s_is_watch (request))
+    bool later = code == TXC_ENOTREADY || code == TXC_EOVERLOAD || code == TXC_ENOSPACE;
+    if (s_is_watch (request) && !later)
         s_share (self, request, message);
-    if (code == TXC_ENOTREADY || code == TXC_EOVERLOAD || code == TXC_ENOSPACE) {
+    if (later) {
         request->refusal = code; /* another copy of the request may be taken */
         request->tries = 0;
     } else if (s_is_lock (request)) {
@@ -594,6 +595,13 @@ void client_names_end (session_t *self)
     client_cache_reset (&names->cache, (epoch_t){0});
 }
 
+/* A watch knows that there is a leader only if it has heard of one lately: its process may have been paused.
+ */
+static bool s_is_heard (const session_t *self, const request_t *request)
+{
+    return request->heard_ms && (!s_is_watch (request) || self->now_ms < request->heard_ms + 3 * AGAIN_MS);
+}
+
 static void s_give_up (session_t *self, request_t *request)
 {
     uint64_t operation = request->operation;
@@ -601,7 +609,7 @@ static void s_give_up (session_t *self, request_t *request)
                       : request->refusal ? "the change waits for a cache, or for the log"
                                          : "no leader has answered in time";
     errinfo_t error;
-    if (s_is_watch (request) && request->heard_ms && self->now_ms < request->heard_ms + 3 * AGAIN_MS) {
+    if (s_is_watch (request) && s_is_heard (self, request)) {
         s_finish (self, request, TXC_OK, NULL);
     } else if (s_is_lock (request)) {
         bool busy = request->state == REQUEST_QUEUED && !request->tries_only;
@@ -633,7 +641,7 @@ void client_names_tick (session_t *self)
             s_look (self, request);
         else if (request->deadline_ms > self->now_ms)
             s_send (self, request, false);
-        else if (!request->heard_ms && !request->overdue &&
+        else if (!s_is_heard (self, request) && !request->overdue &&
                  (s_is_watch (request) || (s_is_lock (request) && !request->tries_only))) {
             /* A short wait is for a change or for the lock, not for the first answer. */
             request->overdue = true;

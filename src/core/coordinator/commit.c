@@ -526,7 +526,7 @@ static bool s_roll_back_again (replica_t *self, const msg_t *message)
     gtx->decision_logged = message->commit.decision_logged;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         gtx->branches[i].vote = VOTE_YES;
-    if (message->body)
+    if (message->body && !message->denied) /* the reason would tell of nodes that it may not read */
         replica_names_blame (self, gtx, message->body, false);
     replica_rolled_back (self, gtx);
     return true;

@@ -107,6 +107,7 @@ static bool s_has_room (replica_t *self, uint64_t peer, uint32_t pending)
 bool replica_session_is_foreign (const replica_t *self, const msg_t *message)
 {
     uint64_t number;
+    bool has_results = false; /* which outlast the session */
     switch (message->type) {
     case MSG_SESSION_KEEPALIVE:
         number = message->session_keepalive.session;
@@ -118,6 +119,7 @@ bool replica_session_is_foreign (const replica_t *self, const msg_t *message)
     case MSG_NAMES_READ:
     case MSG_NAMES_RENEW:
         number = msg_names_session (message);
+        has_results = true;
         break;
     case MSG_COMMIT:
     case MSG_ROLLBACK:
@@ -127,7 +129,8 @@ bool replica_session_is_foreign (const replica_t *self, const msg_t *message)
         return false;
     }
     const reg_session_t *session = registry_session (&self->registry, number);
-    return message->sender && session && !session->closed && session->owner != message->sender;
+    return message->sender && session && (has_results || !session->closed) &&
+           session->owner != message->sender;
 }
 
 void replica_session_open (replica_t *self, const msg_t *message)

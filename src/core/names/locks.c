@@ -135,6 +135,9 @@ void names_release (names_t *self, uint64_t position, names_user_t *user, acquis
 void names_fence_add (names_t *self, acquisition_t *acquisition, const gtrid_t *gtrid)
 {
     ASSERT (acquisition->sequencer != 0);
+    if (!list_is_empty (&acquisition->fences) &&
+        gtrid_equal (&CONTAINER (acquisition->fences.prev, names_fence_t, link)->gtrid, gtrid))
+        return; /* the same guard once more */
     names_fence_t *fence = mem_alloc (sizeof *fence);
     fence->gtrid = *gtrid;
     fence->acquisition = acquisition;

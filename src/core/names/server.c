@@ -327,9 +327,9 @@ static void s_change (names_server_t *self, names_peer_t *peer, const msg_t *mes
     else if (!change && (!name_items_fit_request (name_items_of (message->body), &item) ||
                          message->names_change.low > number || number == UINT64_MAX))
         names_reply (self, message->route, of, number, TXC_EINVAL);
-    else if (!change && message->denied)
+    else if (!change && message->denied && !(item.kind == NAME_UNLOCK && user && user->n_acquisitions))
         names_reply (self, message->route, of, number, TXC_EPERM);
-    else if (!change && refusal != TXC_OK && item.kind != NAME_UNLOCK)
+    else if (!change && refusal != TXC_OK && item.kind != NAME_UNLOCK && item.kind != NAME_DELETE)
         names_reply (self, message->route, of, number, refusal); /* its library goes on asking */
     else if (!change && s_is_overloaded (self, peer, user, message))
         names_reply (self, message->route, of, number, TXC_EOVERLOAD);
@@ -396,8 +396,10 @@ void names_server_message (names_server_t *self, const msg_t *message, names_ses
     } else if (message->type == MSG_NAMES_READ) {
         s_read (self, peer, message);
     } else {
+        uint64_t obstacles = self->n_copies + self->n_unheard;
         names_cache_renew (self, peer, message);
-        s_try_all (self);
+        if (self->n_copies + self->n_unheard < obstacles)
+            s_try_all (self);
     }
 }
 

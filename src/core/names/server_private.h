@@ -49,6 +49,7 @@ struct names_server {
     /* watches */
     hash_t watches, watched; /* by session and number; by prefix */
     list_t by_age, woken;
+    uint64_t busy_until_us;                   /* the time that lists and watches have taken, by an estimate */
     uint32_t prefix_sizes[NODE_NAME_MAX + 1]; /* how many watches have a prefix of each size */
 };
 

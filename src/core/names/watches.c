@@ -14,6 +14,9 @@ enum {
     PAGE_MAX = 256 << 10, /* after so many, the answer to a watch ends with the version that it has reached */
     WATCHES_MAX = 4096,   /* of one session */
     ALL_WATCHES_MAX = 100000,
+    NODES_PER_US = 4,  /* that may be searched, */
+    BYTES_PER_US = 64, /* and sent */
+    BURST_US = 200000,
     FRESH_MS = 5000 /* a watch that was not repeated for so long has been given up */
 };
 
@@ -25,16 +28,35 @@ typedef struct watch {
     char prefix[];
 } watch_t;
 
+/* Lists and watches get only a part of the leader's time: it must also send its heartbeats. */
+static bool s_is_busy (const names_server_t *self)
+{
+    return self->busy_until_us > self->now_ms * 1000 + BURST_US;
+}
+
+static void s_spend (names_server_t *self, size_t nodes, size_t bytes)
+{
+    if (self->busy_until_us < self->now_ms * 1000)
+        self->busy_until_us = self->now_ms * 1000;
+    self->busy_until_us += nodes / NODES_PER_US + bytes / BYTES_PER_US;
+}
+
 void names_list (names_server_t *self, const msg_t *message)
 {
     const names_t *names = self->names;
     buffer_t items = {0};
+    if (s_is_busy (self)) {
+        names_reply (self, message->route, message->names_read.session, message->names_read.number,
+                     TXC_EOVERLOAD);
+        return;
+    }
     for (list_t *link = names->changes.next; link != &names->changes && items.size <= LIST_MAX;
          link = link->next) {
         const names_node_t *node = CONTAINER (link, names_node_t, change_link);
         if (!node->deleted && node_name_has_prefix (node->name, message->names_read.name))
             names_node_add_item (node, &items);
     }
+    s_spend (self, names->nodes.count, items.size);
     int code = items.size > LIST_MAX ? TXC_ELIMIT : TXC_OK;
     items.size = code == TXC_OK ? items.size : 0;
     msg_t *reply =
@@ -44,12 +66,17 @@ void names_list (names_server_t *self, const msg_t *message)
 }
 
 /* Adds the nodes that have changed.  Returns the position up to which it has looked. */
-static uint64_t s_changes (const names_t *names, const char *prefix, uint64_t after, buffer_t *items)
+static uint64_t s_changes (names_server_t *self, const char *prefix, uint64_t after, buffer_t *items)
 {
+    const names_t *names = self->names;
     const list_t *link = &names->changes;
+    size_t passed = 0;
     while (link->prev != &names->changes &&
-           CONTAINER (link->prev, names_node_t, change_link)->version > after)
+           CONTAINER (link->prev, names_node_t, change_link)->version > after) {
         link = link->prev;
+        passed++;
+    }
+    s_spend (self, 2 * passed, 0);
     for (; link != &names->changes; link = link->next) {
         const names_node_t *node = CONTAINER (link, const names_node_t, change_link);
         if (items->size >= PAGE_MAX && node->version > after)
@@ -70,8 +97,13 @@ static bool s_answer (names_server_t *self, const names_peer_t *peer, uint64_t n
         names_reply (self, peer->route, peer->session, number, TXC_FORGOTTEN);
         return true;
     }
+    if (after < names->position && s_is_busy (self)) { /* its library asks again */
+        names_reply (self, peer->route, peer->session, number, TXC_EOVERLOAD);
+        return true;
+    }
     buffer_t items = {0};
-    uint64_t position = s_changes (names, prefix, after, &items);
+    uint64_t position = s_changes (self, prefix, after, &items);
+    s_spend (self, 0, items.size);
     if (items.size == 0)
         return false;
     msg_t *reply = names_reply (self, peer->route, peer->session, number, TXC_OK);
