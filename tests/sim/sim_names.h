@@ -48,6 +48,8 @@ typedef struct sim_names {
     uint64_t versions[SIM_NODES], sequencers[SIM_LOCKS]; /* the latest ones that anybody was told */
     const sim_coordinator_t *leader;                     /* that has a lease, */
     uint64_t leader_life;
+    uint32_t n_ending;
+    uint64_t ending[SIM_WAITS_MAX]; /* the latest sessions whose end a leader has proposed */
     uint32_t n_refused;
     uint64_t refused[SIM_REQUESTS_MAX]; /* values of changes that were told not to happen */
     uint32_t n_waits;

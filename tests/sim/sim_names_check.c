@@ -285,12 +285,20 @@ static uint64_t s_session_of (const msg_t *message)
                                                   : 0;
 }
 
-static bool s_ends (const update_t *update, uint64_t session)
+/* The model may learn of a session only after its end was proposed. */
+static void s_note_ends (sim_names_t *self, const update_t *update)
 {
     rec_t record;
     for (const entry_t *entry = update->entries; entry < update->entries + update->n_entries; entry++)
         if (entry->size && record_codec.decode (entry->bytes, entry->size, &record) &&
-            record.session == session && (record.type == REC_LAPSE || record.type == REC_SESSION_CLOSE))
+            (record.type == REC_LAPSE || record.type == REC_SESSION_CLOSE))
+            self->ending[self->n_ending++ % SIM_WAITS_MAX] = record.session;
+}
+
+static bool s_ends (const sim_names_t *self, uint64_t session)
+{
+    for (uint32_t i = 0; i < SIM_WAITS_MAX; i++)
+        if (self->ending[i] == session)
             return true;
     return false;
 }
@@ -305,6 +313,8 @@ static void s_check_silent (sim_t *sim, const sim_coordinator_t *replica, const 
     bool leads =
         status.leading && status.has_lease && !sim->grows; /* a change of members renews all leases */
     bool is_new = self->leader != replica || self->leader_life != replica->proc.life;
+    if (status.leading)
+        s_note_ends (self, &replica->update);
     if (leads || !is_new) {
         self->leader = leads ? replica : NULL;
         self->leader_life = replica->proc.life;
@@ -313,7 +323,7 @@ static void s_check_silent (sim_t *sim, const sim_coordinator_t *replica, const 
          user++) {
         if (user->lapsed)
             continue;
-        if (s_ends (&replica->update, user->session))
+        if (s_ends (self, user->session))
             user->heard_ms = UINT64_MAX;
         else if (user->heard_ms == UINT64_MAX)
             continue;
