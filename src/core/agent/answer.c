@@ -136,6 +136,7 @@ void agent_member_pre_decide (agent_t *self, const msg_t *message)
 
 void agent_member_told (agent_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_DECIDED);
     hash_node_t *node = hash_first (&self->members, gtrid_hash (&message->gtrid));
     int rm = agent_rm_index (self, message->rm);
     if (message->member.vote != VOTE_YES && message->member.vote != VOTE_NO)

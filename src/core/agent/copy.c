@@ -445,6 +445,7 @@ static void s_take_over (agent_t *self, uint8_t rm)
 
 void agent_copy_scanned (agent_t *self, const work_done_t *done)
 {
+    ASSERT (done->op == WORK_SCAN || done->op == WORK_RECOVER);
     agent_rm_state_t *state = &self->rms[done->rm];
     if (!done->identity[0])
         return;
@@ -569,6 +570,7 @@ bool agent_copy_verify (agent_t *self, uint8_t rm)
 
 void agent_copy_verified (agent_t *self, const work_done_t *done)
 {
+    ASSERT (done->op == WORK_VERIFY);
     agent_rm_state_t *state = &self->rms[done->rm];
     bool answered = done->status != WORK_LOST; /* a server that cannot tell is served all the same */
     state->busy = false;
@@ -666,6 +668,7 @@ static bool s_is_witnessed (const agent_t *self, uint8_t rm, const part_t *part)
 
 void agent_copy_compared (agent_t *self, const work_done_t *done)
 {
+    ASSERT (done->op == WORK_COMPARE);
     agent_rm_state_t *state = &self->rms[done->rm];
     state->busy = false;
     state->due_ms = self->now_ms + RETRY_MS;

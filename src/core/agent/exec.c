@@ -270,6 +270,7 @@ static void s_enqueue (agent_t *self, branch_t *branch, const msg_t *message)
 
 void agent_exec_foreign (agent_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_EXEC);
     s_refuse (self, message, TXC_EPERM,
               "the transaction belongs to another client: programs can share one only if their keys have the "
               "same name in the keyring");

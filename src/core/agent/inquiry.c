@@ -178,6 +178,7 @@ static void s_end_by_hand (agent_t *self, branch_t *branch, bool commit)
 /* An operator ends a branch in doubt, or one that never voted, which can only be rolled back. */
 void agent_operator (agent_t *self, const agent_event_t *event)
 {
+    ASSERT (event->type == AGENT_OPERATOR);
     int rm = agent_rm_index (self, event->rm);
     branch_t *branch = rm < 0 ? NULL : agent_branch_find (self, &event->gtrid, (uint8_t) rm, event->token);
     if (branch && branch->state == BRANCH_ACTIVE && event->vote == VOTE_NO)

@@ -125,6 +125,7 @@ static void s_plan (agent_rm_state_t *state, uint64_t now_ms, uint64_t pause_ms,
 
 void agent_lock_waits_done (agent_t *self, const work_done_t *done)
 {
+    ASSERT (done->op == WORK_LOCK_WAITS);
     agent_rm_state_t *state = &self->rms[done->rm];
     size_t n_pairs = done->status == WORK_OK ? blob_size (done->body) / sizeof (wait_pair_t) : 0;
     lock_wait_t *waits = update_alloc (self->update, (n_pairs + 1) * sizeof *waits);

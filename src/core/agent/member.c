@@ -61,6 +61,7 @@ void agent_member_free (agent_t *self, agent_member_t *member)
 
 agent_member_t *agent_member_add (agent_t *self, const msg_t *prepare, uint8_t rm)
 {
+    ASSERT (prepare->type == MSG_PREPARE);
     agent_member_t *member = agent_member (self, &prepare->gtrid, rm, prepare->token);
     if (member)
         return member;

@@ -152,6 +152,7 @@ void agent_proof_end_owner (agent_t *self, const proof_t *proof)
 /* Otherwise the next answer to a heartbeat leads here again. */
 void agent_proof_owner_ended (agent_t *self, const work_done_t *done)
 {
+    ASSERT (done->op == WORK_END_OWNER);
     LIST_EACH (&self->left, link)
     {
         proof_t *proof = CONTAINER (link, proof_t, left);

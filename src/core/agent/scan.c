@@ -129,6 +129,7 @@ static void s_note_trouble (const agent_t *self, agent_rm_state_t *state, const 
 
 void agent_scan_done (agent_t *self, const work_done_t *done)
 {
+    ASSERT (done->op == WORK_SCAN || done->op == WORK_RECOVER);
     agent_rm_state_t *state = &self->rms[done->rm];
     state->busy = false;
     bool was_up = state->up && state->ready;

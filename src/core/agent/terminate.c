@@ -181,6 +181,7 @@ static void s_overtaken (agent_t *self, agent_member_t *member, uint64_t number)
 
 void agent_terminate_state (agent_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_MEMBER_STATE);
     uint32_t place;
     agent_member_t *member = s_asker (self, message, &place);
     if (!member)
@@ -199,6 +200,7 @@ void agent_terminate_state (agent_t *self, const msg_t *message)
 
 void agent_terminate_acked (agent_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_PRE_DECIDED);
     uint32_t place;
     agent_member_t *member = s_asker (self, message, &place);
     if (!member || member->quorum.phase != QUORUM_ATTEMPTING)

@@ -25,6 +25,7 @@ static bool s_is_same_copy (const agent_t *self, const proof_t *proof)
 
 bool agent_answers_by_hand (agent_t *self, const msg_t *prepare, uint8_t rm)
 {
+    ASSERT (prepare->type == MSG_PREPARE);
     const proof_t *proof = agent_proof (self, &prepare->gtrid, rm, prepare->token);
     if (!s_is_same_copy (self, proof) || proof->kind != JOURNAL_HEURISTIC || proof->heur != HEUR_COMMITTED)
         return false;
@@ -46,6 +47,7 @@ static bool s_answers (agent_t *self, const msg_t *prepare, uint8_t rm, branch_t
 
 bool agent_take_participants (agent_t *self, branch_t *branch, const msg_t *prepare)
 {
+    ASSERT (prepare->type == MSG_PREPARE);
     (void) self;
     size_t size = prepare->prepare.n_branches * sizeof *prepare->prepare.branches;
     if (size == 0)

@@ -255,6 +255,7 @@ void client_tx_begin_commit (session_t *self, client_tx_t *tx)
 
 void client_tx_commit (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_COMMIT);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     errinfo_t error;
     if (!tx) {
@@ -329,6 +330,7 @@ void client_tx_begin_rollback (session_t *self, client_tx_t *tx)
 
 void client_tx_rollback (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_ROLLBACK);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     errinfo_t error;
     if (tx && client_tx_is_over (tx) && tx->state != CLIENT_TX_DETACHED) {
@@ -355,6 +357,7 @@ void client_tx_rollback (session_t *self, const session_event_t *event)
 
 void client_tx_cancel (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_CANCEL);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     bool active = tx && tx->state == CLIENT_TX_ACTIVE && !tx->joined;
     bool rolls_back = tx && (tx->state == CLIENT_TX_ROLLING_BACK || tx->state == CLIENT_TX_ROLLED_BACK);
@@ -370,6 +373,7 @@ void client_tx_cancel (session_t *self, const session_event_t *event)
 
 void client_tx_forget (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_FORGET);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     session_complete (self, event->operation, tx ? TXC_OK : TXC_EPROTO, NULL);
     if (!tx)
@@ -552,6 +556,7 @@ static void s_ask (session_t *self, query_t *query)
 
 void session_ask (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_OUTCOME);
     client_tx_t *tx = client_tx_by_gtrid (self, &event->gtrid);
     /* If the outcome was unknown, it may be known by now. */
     if (tx && client_tx_is_over (tx) && tx->code != TXC_UNKNOWN) {

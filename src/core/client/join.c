@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "core/client/private.h"
 
@@ -123,6 +124,7 @@ static void s_give (session_t *self, const session_event_t *event, blob_t *ticke
 
 void client_tx_export (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_EXPORT);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     if (!tx || tx->state != CLIENT_TX_ACTIVE || tx->rollback_only || tx->joined) {
         s_refuse (self, event, TXC_EPROTO, "only the owner of an open transaction exports it");
@@ -163,6 +165,7 @@ static bool s_has_twins (const ticket_t *ticket)
 
 uint64_t client_tx_join (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_JOIN);
     ticket_t *ticket = s_read (event->body);
     uint64_t handle = 0;
     if (!self->open)
@@ -188,6 +191,7 @@ uint64_t client_tx_join (session_t *self, const session_event_t *event)
 
 void client_tx_detach (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_DETACH);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     if (!tx || !tx->joined || tx->state != CLIENT_TX_ACTIVE) {
         s_refuse (self, event, TXC_EPROTO, "only a joined transaction is detached");
@@ -231,6 +235,7 @@ static void s_merge (session_t *self, client_tx_t *tx, const ticket_t *ticket, u
 
 void client_tx_reattach (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_REATTACH);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     ticket_t *ticket = s_read (event->body);
     if (!tx || tx->joined || tx->state != CLIENT_TX_ACTIVE || tx->attached == 0)

@@ -680,6 +680,7 @@ uint64_t client_names_next_ms (const client_names_t *self)
 
 void client_tx_add_item (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_TX_ITEM);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     const name_item_t *item = event->item;
     errinfo_t error = {0};

@@ -409,6 +409,7 @@ static void s_owned (session_t *self, client_tx_t *tx, client_branch_t *branch, 
 
 void client_tx_owned (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_OWNED);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
     bool asked = branch && s_is_open (branch) && branch->want == event->done->op;

@@ -232,6 +232,7 @@ uint64_t client_branch_token (const client_branch_t *branch)
 
 uint64_t client_tx_begin (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_BEGIN);
     errinfo_t error;
     int code = TXC_OK;
     if (!self->open || self->closing)
@@ -262,6 +263,7 @@ uint64_t client_tx_begin (session_t *self, const session_event_t *event)
 
 void client_tx_exec (session_t *self, const session_event_t *event)
 {
+    ASSERT (event->op == OP_EXEC || event->op == OP_ENLIST);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
     errinfo_t error;

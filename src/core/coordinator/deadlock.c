@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "core/coordinator/private.h"
 
@@ -283,6 +284,7 @@ static void s_find_cycles (replica_t *self)
 
 void replica_lock_waits (replica_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_LOCK_WAITS);
     const replica_agent_t *agent = replica_agent_of (self, message->rm);
     if (!agent || agent->route != message->route) {
         replica_drop (self, message, "its sender does not serve the resource manager");

@@ -96,6 +96,7 @@ void replica_heuristic_seen (replica_t *self, const msg_t *message)
 
 void replica_heuristic_applied (replica_t *self, const rec_t *record)
 {
+    ASSERT (record->type == REC_HEURISTIC);
     if (!self->leading)
         return;
     gtx_t *gtx = replica_transaction (self, &record->gtrid);

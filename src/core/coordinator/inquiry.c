@@ -337,6 +337,7 @@ static void s_resolve_waiting (replica_t *self, gtx_t *gtx, const event_t *event
 
 void replica_resolve (replica_t *self, const event_t *event)
 {
+    ASSERT (event->type == EVENT_RESOLVE);
     static const char members_decide[] =
         "a majority of the transaction's members decides, not the log; resolve "
         "single branches at their agents";

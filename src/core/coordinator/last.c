@@ -84,6 +84,7 @@ bool replica_last_try (replica_t *self, gtx_t *gtx)
 
 void replica_intent_applied (replica_t *self, const rec_t *record, bool valid)
 {
+    ASSERT (record->type == REC_INTENT);
     gtx_t *gtx = replica_transaction (self, &record->gtrid);
     if (!gtx || gtx->state != GTX_INTENT_LOGGING)
         return;

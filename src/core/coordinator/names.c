@@ -49,6 +49,8 @@ void replica_names_lead (replica_t *self)
 
 void replica_names_message (replica_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_NAMES_CHANGE || message->type == MSG_NAMES_READ ||
+            message->type == MSG_NAMES_RENEW);
     reg_session_t *session = registry_session (&self->registry, msg_names_session (message));
     names_session_t state = NAMES_SESSION_OPEN;
     if (!session || msg_names_cluster (message) != self->registry.cluster)

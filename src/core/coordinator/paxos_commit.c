@@ -68,6 +68,7 @@ bool replica_is_cast (const msg_t *message)
 
 int replica_vote_cast (replica_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_VOTE);
     int rc = TXC_OK;
     if (!s_is_listed (message))
         rc = TXC_EPROTO;
@@ -189,6 +190,7 @@ static void s_agreed (replica_t *self, gtx_t *gtx)
 
 void replica_voted (void *arg, uint32_t bit, const msg_t *message)
 {
+    ASSERT (message->type == MSG_PAXOS_VOTED);
     replica_t *self = arg;
     gtx_t *gtx = self->leading ? replica_transaction (self, &message->gtrid) : NULL;
     int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "core/coordinator/registry.h"
 
@@ -27,6 +28,7 @@ static bool s_names_its_last (const rec_t *record)
 
 bool registry_intent_apply (registry_t *self, reg_session_t *session, const rec_t *record)
 {
+    ASSERT (record->type == REC_INTENT);
     if (session->closed || record->gtrid.n < session->low || !s_names_its_last (record) ||
         registry_intent (self, &record->gtrid))
         return false;

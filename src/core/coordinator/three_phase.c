@@ -195,6 +195,7 @@ static void s_attempt (replica_t *self, gtx_t *gtx)
 
 void replica_elected_applied (replica_t *self, const rec_t *record, bool valid)
 {
+    ASSERT (record->type == REC_ELECTED || record->type == REC_PRE_DECIDED);
     gtx_t *gtx = replica_transaction (self, &record->gtrid);
     if (!gtx || !gtx_is_open (gtx))
         return;

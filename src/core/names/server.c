@@ -385,6 +385,8 @@ static void s_read (names_server_t *self, names_peer_t *peer, const msg_t *messa
 
 void names_server_message (names_server_t *self, const msg_t *message, names_session_t session, int refusal)
 {
+    ASSERT (message->type == MSG_NAMES_CHANGE || message->type == MSG_NAMES_READ ||
+            message->type == MSG_NAMES_RENEW);
     uint64_t of = msg_names_session (message);
     names_peer_t *peer = session == NAMES_SESSION_OPEN ? names_peer_get (self, of) : NULL;
     if (peer)

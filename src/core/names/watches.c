@@ -43,6 +43,7 @@ static void s_spend (names_server_t *self, size_t nodes, size_t bytes)
 
 void names_list (names_server_t *self, const msg_t *message)
 {
+    ASSERT (message->type == MSG_NAMES_READ);
     const names_t *names = self->names;
     buffer_t items = {0};
     if (s_is_busy (self)) {
