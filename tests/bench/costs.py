@@ -1,8 +1,5 @@
-"""What keys, HTTP, monitoring and deadlocks cost, and where the processors' time goes."""
-import contextlib
-import glob
+"""What keys, HTTP, monitoring and deadlocks cost."""
 import os
-import resource
 import statistics
 import sys
 import threading
@@ -81,19 +78,6 @@ def http(options):
         return bench.rows
 
 
-def threads_of(pid):
-    """Of a process and its children: processor time in µs, and changes of thread."""
-    used = switches = 0
-    for task in glob.glob(f"/proc/{pid}/task/*"):
-        with contextlib.suppress(OSError), open(f"{task}/schedstat", encoding="ascii") as file, \
-                open(f"{task}/children", encoding="ascii") as children:
-            running, _, slices = map(int, file.read().split())
-            more = [threads_of(child) for child in children.read().split()]
-            used += running / 1000 + sum(one[0] for one in more)
-            switches += slices + sum(one[1] for one in more)
-    return used, switches
-
-
 def scraped(options):
     """transfers with three replicas while txgate is asked for its metrics, against without"""
     with bank_cluster(options, 3) as cluster:
@@ -168,31 +152,3 @@ def deadlocks(options):
                           lambda: rate(client, steps, steps))
         check_total(cluster)
         return [row]
-
-
-def processor(options):
-    """processor time and changes of thread of one transfer, by process"""
-    with bank_cluster(options, options.replicas) as cluster:
-        start(cluster)
-        bench, rows = Bench(cluster, options), []
-        daemons = {name: process.pid for name, process in cluster.processes.items()}
-
-        def count():
-            client = resource.getrusage(resource.RUSAGE_CHILDREN)
-            with open("/proc/stat", encoding="ascii") as file:
-                lines = {line.split()[0]: [int(word) for word in line.split()[1:]] for line in file}
-            busy = sum(lines["cpu"][:8]) - lines["cpu"][3] - lines["cpu"][4]
-            return {"machine": (busy * 1e6 / os.sysconf("SC_CLK_TCK"), lines["ctxt"][0]),
-                    "client": ((client.ru_utime + client.ru_stime) * 1e6, client.ru_nvcsw + client.ru_nivcsw),
-                    **{name: threads_of(pid) for name, pid in daemons.items()}}
-
-        for clients in options.clients or (1, 16, 64):
-            for kind, function in (("no coordinator", lambda: bench.naive("par", clients)), ("floor", lambda: bench.floor(clients)),
-                                   ("enlisted", lambda: bench.ours("enlisted", clients)),
-                                   ("together", lambda: bench.ours("together", clients))):
-                before, result, after = count(), function(), count()
-                used = {name: [round((b - a) / result["commits"], 1) for a, b in zip(before[name], after[name])] for name in after}
-                rows.append({"name": f"processor/{kind}", "clients": clients, "tps": result["tps"], **used})
-                print(f"{kind:15} {clients:3} {result['tps']:7.0f}/s ",
-                      "  ".join(f"{name} {us:.0f} µs {switches}" for name, (us, switches) in used.items()), flush=True)
-        return rows
