@@ -1,6 +1,5 @@
 """Where the processors' time goes: the whole machine is sampled with perf while a load runs."""
 import collections
-import concurrent.futures
 import copy
 import csv
 import functools
@@ -13,7 +12,7 @@ from cluster import Failure
 from costs import start
 from groups import bank_cluster
 
-SET_UP_SECONDS = 1  # for clients to connect, and as much for perf to start: not sampled
+SET_UP_SECONDS = 1  # for clients to connect: not sampled
 SAMPLE_US = 500
 EVENTS = {"raw_syscalls:sys_enter": "system calls", "context-switches": "context switches"}
 PROGRAMS = {"postgres": "PostgreSQL", "mariadbd": "MariaDB", "transfers": "application", "naive_2pc": "application",
@@ -30,12 +29,14 @@ def measure(cluster, seconds, load):
     """Runs the load.  Counts its transfers, the EVENTS, and the µs of each pair of a part and a kind of code."""
     data, totals = cluster.path("perf.data"), cluster.path("perf.csv")
     window = ["--all-cpus", "--delay", str(SET_UP_SECONDS * 1000)]
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        result = pool.submit(load)
-        subprocess.run(["perf", "record", *window, "--no-buildid", "-o", data, "-e", "cpu-clock", "-c", str(SAMPLE_US * 1000),
-                        "perf", "stat", *window, "-x,", "-o", totals, "-e", ",".join(EVENTS),
-                        "sleep", str(SET_UP_SECONDS + seconds)], capture_output=True, check=True)
-    counts = collections.Counter(transfers=result.result()["tps"] * seconds)
+    with subprocess.Popen(["perf", "record", *window, "--no-buildid", "-o", data, "-e", "cpu-clock", "-c", str(SAMPLE_US * 1000),
+                           "perf", "stat", *window, "-x,", "-o", totals, "-e", ",".join(EVENTS),
+                           "sh", "-c", f"echo; sleep {SET_UP_SECONDS + seconds}"],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as perf:
+        if not perf.stdout.readline():  # it is slow to start
+            raise Failure(f"perf: {perf.stderr.read()}")
+        counts = collections.Counter(transfers=load()["tps"] * seconds)
+        perf.communicate()
     with open(totals, encoding="utf-8") as file:
         counts.update({row[2]: int(row[0]) for row in csv.reader(file) if row[2:] and row[2] in EVENTS})
     text = subprocess.check_output(["perf", "script", "--input", data, "--fields", "comm,pid,ip,dso"], text=True)
@@ -61,7 +62,7 @@ def profile(options):
     if not shutil.which("perf"):
         raise Failure("perf is not installed: apt-get install linux-perf")
     longer = copy.copy(options)
-    longer.seconds += 2 * SET_UP_SECONDS
+    longer.seconds += SET_UP_SECONDS + 0.2
     with bank_cluster(options, options.replicas) as cluster:
         start(cluster)
         bench, rows = Bench(cluster, longer), []
