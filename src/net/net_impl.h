@@ -27,6 +27,8 @@ typedef struct call {
     void *monitor;
     uint64_t due_ms; /* when it is made anew; 0: it is not */
     uint32_t pause_ms;
+    bool accepted;    /* its last handshake succeeded */
+    uint64_t look_ms; /* when the monitor is read next */
 } call_t;
 
 struct net {
@@ -49,7 +51,6 @@ struct net {
     time_t report_window;
     unsigned reports;
     secure_t *secure; /* NULL: without keys */
-    uint64_t look_ms; /* when handshakes were looked at */
     unsigned version;
     char trouble[TEXT_MAX + 1];
 };

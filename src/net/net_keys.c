@@ -13,7 +13,8 @@
 #include "net/net_impl.h"
 
 enum {
-    LOOK_MS = 20,        /* how often the handshakes of connections are looked at */
+    LOOK_MS = 20,        /* how often a connection's handshakes are looked at, which costs system calls */
+    LOOK_LATER_MS = 250, /* the same, after one has succeeded */
     PAUSE_MAX_MS = 2000, /* before a connection is tried again */
     REBIND_MS = 1000     /* how long an endpoint may take to become free again */
 };
@@ -133,6 +134,7 @@ static void s_call_again (net_t *self, route_t *route)
     if (self->secure->follow)
         net_reload_keyring (self, &error);
     call->monitor = NULL;
+    call->accepted = false;
     const principal_t *owner = net_expect (self, call->endpoint, ++call->turn, &error);
     socket_t *old = route->socket,
              *socket = net_open (self, call->endpoint, call->fresh, call, owner, &error);
@@ -157,7 +159,8 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
     }
     errinfo_t error;
     for (handshake_t result; (result = secure_handshake (call->monitor)) != HANDSHAKE_NONE;) {
-        if (result == HANDSHAKE_DONE) {
+        call->accepted = result == HANDSHAKE_DONE;
+        if (call->accepted) {
             call->due_ms = 0;
             call->pause_ms = CALL_PAUSE_MS;
             self->trouble[0] = '\0';
@@ -179,12 +182,13 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
 void net_look_at_calls (net_t *self)
 {
     uint64_t now_ms = net_now_ms();
-    if (now_ms < self->look_ms + LOOK_MS)
-        return;
-    self->look_ms = now_ms;
-    for (size_t i = 0; i < self->n_calls; i++)
-        if (self->calls[i]->call)
-            s_look (self, self->calls[i], now_ms);
+    for (size_t i = 0; i < self->n_calls; i++) {
+        call_t *call = self->calls[i]->call;
+        if (!call || now_ms < call->look_ms)
+            continue;
+        s_look (self, self->calls[i], now_ms);
+        call->look_ms = now_ms + (call->accepted ? LOOK_LATER_MS : LOOK_MS);
+    }
 }
 
 /* Cuts all connections of the TCP endpoints: ZeroMQ cannot cut a single one.  Peers connect again at once. */
