@@ -275,27 +275,32 @@ class _Aiomysql(_OnLoop):
 
 
 class _SqlAlchemy(_OnLoop):
-    """SQLAlchemy's Connection on top of one of these."""
+    """SQLAlchemy's AsyncConnection on top of one of these."""
 
     def __init__(self, connection: Any, pooled: Any, driver: _OnLoop) -> None:
         super().__init__(driver.connection)
         self.dialect = driver.dialect
         self._driver = driver
         self._alchemist = connection
-        self._guard = RefusesEnd(connection)
+        self._guard = RefusesEnd(connection.sync_connection)
+        self._had_transaction = connection.in_transaction()
+        self._is_spoiled = False  # the connection is lost, or has a prepared branch of MariaDB
         # For asyncpg SQLAlchemy would begin a block, a savepoint here, and end that after the transaction.
         self._beginner = pooled.dbapi_connection if isinstance(driver, _Asyncpg) else None
 
     async def _begin(self) -> None:
         await self._driver._begin()
-        if not self._alchemist.in_transaction():
-            self._alchemist.begin()  # so that it rolls back, which is refused, before it returns to its pool
+        if not self._had_transaction:
+            self._alchemist.sync_connection.begin()  # so that it rolls back, which is refused, before it returns to its pool
         if self._beginner is not None:
             self._beginner.autocommit = True
         self._guard.begin()
 
     async def _run(self, sql: str) -> Reply:
-        return await self._driver._run(sql)
+        reply = await self._driver._run(sql)
+        if reply.lost or (sql.startswith("XA ") and not reply.native):
+            self._is_spoiled = reply.lost or sql.startswith("XA PREPARE")
+        return reply
 
     def failed(self) -> int:
         return self._driver.failed()
@@ -305,6 +310,14 @@ class _SqlAlchemy(_OnLoop):
         if self._beginner is not None:
             self._beginner.autocommit = False  # as it was set before
         await self._driver._end()
+        # SQLAlchemy rolls back at the end of the connection's block.  An error there would hide the outcome, and look retryable.
+        if not self._is_spoiled and not self._had_transaction and self._alchemist.in_transaction():
+            try:
+                await self._alchemist.rollback()
+            except Exception:  # of whichever driver
+                self._is_spoiled = True
+        if self._is_spoiled and not self._alchemist.closed:
+            await self._alchemist.invalidate()
 
 
 async def driver_for(connection: Any) -> Driver:
@@ -313,7 +326,7 @@ async def driver_for(connection: Any) -> Driver:
         return connection  # type: ignore[no-any-return]
     if hasattr(connection, "get_raw_connection"):  # SQLAlchemy's
         pooled = await connection.get_raw_connection()
-        return _SqlAlchemy(connection.sync_connection, pooled, _driver_for(pooled.driver_connection))
+        return _SqlAlchemy(connection, pooled, _driver_for(pooled.driver_connection))
     return _driver_for(connection)
 
 

@@ -314,6 +314,7 @@ class _MySql:
     dialect = MARIADB
     SAVEPOINT = re.compile(rb"\s*(SAVEPOINT|ROLLBACK\s+TO(?:\s+SAVEPOINT)?)\s+(`[^`]+`|\w+)\s*;?\s*$", re.IGNORECASE)
     NO_SUCH_VARIABLE, IN_TRANSACTION = 1193, 1568
+    BRANCH_IS_GONE = (1397, 1402)  # XAER_NOTA, XA_RBROLLBACK
     ANSWERS: tuple[str, ...] = ("query", "next_result", "store_result", "use_result")  # how cursors get answers and errors
 
     def __init__(self, connection: Any, cursor: Any, errors: tuple[type[Exception], ...]) -> None:
@@ -326,6 +327,7 @@ class _MySql:
         self._savepoints: set[bytes] = set()  # set before a statement failed
         self._begun_in: Optional[int] = None  # the session that has the branch
         self._lost = False  # this session
+        self._prepared = False  # it has the branch, prepared, and refuses everything else
         self._mine = False  # the library's statement runs, not the application's
         # Of the connection alone, if somebody has replaced them.
         self._replaced = {name: value for name, value in vars(connection).items() if name in self.ANSWERS}
@@ -418,12 +420,15 @@ class _MySql:
         try:
             with contextlib.closing(self._new_cursor()) as cursor:
                 cursor.execute(sql)
+                if sql.startswith("XA "):
+                    self._prepared = sql.startswith("XA PREPARE")
                 row = cursor.fetchone() if cursor.description else None
                 return Reply(values=tuple(row or ()))
         except self._errors as error:
             if self._is_closed():
                 return CLOSED
             number = server_number(error)
+            self._prepared = self._prepared and number not in self.BRANCH_IS_GONE
             said = str(error.args[1]) if len(error.args) > 1 else str(error)
             return Reply(lost=number in (0, *MYSQL_LOST), native=number, text=said)
         finally:
@@ -433,6 +438,8 @@ class _MySql:
         return self._failed
 
     def end(self) -> None:
+        if self._prepared:  # its agent ends the branch.  Until then the session would answer a pool's ping, and nothing else
+            self.run(f"KILL CONNECTION {self._begun_in}")
         for name in self.ANSWERS:
             vars(self._connection).pop(name, None)  # mysqlclient's lets no attribute be deleted
         vars(self._connection).update(self._replaced)
@@ -545,6 +552,27 @@ class RefusesEnd:
                 self._event.remove(self._connection, name, self._refuse)
 
 
+class _EndsQuietly(RefusesEnd):
+    """The same, and ends the transaction that SQLAlchemy has begun for the branch's statements.  Otherwise it would roll back at
+    the end of the connection's block.  If the connection is lost by then, this error would hide the outcome, and look retryable."""
+
+    def begin(self) -> None:
+        self._had_transaction = self._connection.in_transaction()  # the program's own block, which the program ends
+        super().begin()
+
+    def end(self) -> None:
+        super().end()
+        if self._connection.closed or self._connection.invalidated:
+            return
+        try:
+            if self._had_transaction:
+                self._connection.connection.rollback()  # the driver's: nothing is open, but it shows whether the session lives
+            elif self._connection.in_transaction():
+                self._connection.get_transaction().rollback()
+        except Exception:  # of whichever driver
+            self._connection.invalidate()
+
+
 def _driver_for(connection: Any) -> Driver:
     is_connection = hasattr(connection, "commit")  # and no cursor
     names = {parent.__module__.partition(".")[0] for parent in type(connection).__mro__ if is_connection}
@@ -609,7 +637,7 @@ class Enlisted:
             self._connection = unwrap(connection)
             driver = _driver_for(self._connection)
         self._driver: Driver = driver
-        self._guard = (RefusesEnd(connection) if hasattr(connection, "get_execution_options") else  # SQLAlchemy's
+        self._guard = (_EndsQuietly(connection) if hasattr(connection, "get_execution_options") else  # SQLAlchemy's
                        ReturnsLater(connection) if _is_lent_by_connector(connection) else None)
         self._process = 0  # that of which the connection is, once it is enlisted
         self.failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
