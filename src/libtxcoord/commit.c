@@ -8,8 +8,8 @@
 #include "base/check.h"
 #include "libtxcoord/transaction.h"
 
-/* Whether it stays so. */
-static bool s_is_for_good (txc_tx_t *self, int rc)
+/* True if this outcome is final. */
+static bool s_is_final (txc_tx_t *self, int rc)
 {
     const session_t *session = loop_lock (&self->engine->loop);
     int outcome = session_outcome (session, self->handle);
@@ -17,11 +17,11 @@ static bool s_is_for_good (txc_tx_t *self, int rc)
     return outcome == rc;
 }
 
-/* What commit came to.  After errors by which nothing happened the transaction is still open; while the
- * outcome is unknown, and may yet be learned, commit may be called again, to wait on. */
+/* Sets the state from the result of commit.  After an error without effect, or while the outcome is not known
+ * yet, commit can be called again. */
 static int s_ended (txc_tx_t *self, int rc)
 {
-    bool waits = rc == TXC_PENDING || (rc == TXC_UNKNOWN && !s_is_for_good (self, rc));
+    bool waits = rc == TXC_PENDING || (rc == TXC_UNKNOWN && !s_is_final (self, rc));
     self->state = rc < 0 || waits ? TX_PHASE_OPEN : TX_PHASE_OVER;
     if (rc == TXC_OK)
         memset (&self->error, 0, sizeof self->error);

@@ -2,9 +2,11 @@
 
 #include "libtxcoord/pump.h"
 
+#include <stdio.h>
 #include <time.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 
 uint64_t pump_now_ms (void)
 {
@@ -30,6 +32,17 @@ void pump_fini (pump_t *self)
     link_destroy (&self->link);
 }
 
+/* Core sees only that a peer is silent.  A refused key can be the reason. */
+static void s_explain_silence (const pump_t *self, errinfo_t *error)
+{
+    const char *trouble = link_trouble (self->link);
+    if (!*trouble || (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT))
+        return;
+    char text[2 * sizeof error->text + 2];
+    snprintf (text, sizeof text, "%s; %s", trouble, error->text);
+    copy_text (error->text, sizeof error->text, text);
+}
+
 /* The call takes what its completion holds.  Core's operation number is the call's address. */
 static void s_complete (pump_t *self, completion_t *completion)
 {
@@ -38,6 +51,7 @@ static void s_complete (pump_t *self, completion_t *completion)
     call->done = true;
     call->code = completion->code;
     call->error = completion->error;
+    s_explain_silence (self, &call->error);
     call->number = completion->number;
     call->body = completion->body;
     completion->body = NULL;

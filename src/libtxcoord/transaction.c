@@ -235,8 +235,8 @@ int tx_enter (txc_tx_t *self)
 int tx_take (txc_tx_t *self, const call_t *call)
 {
     self->error = call->error;
-    /* A rollback is told with its cause.  Of any other outcome no cause may say that it is worth another try.
-     */
+    /* A rollback keeps the code of its cause.  Other outcomes replace this code, so that they never look
+     * retryable. */
     if (self->error.code == TXC_OK || (call->code > 0 && call->code != TXC_ROLLED_BACK))
         self->error.code = call->code;
     return call->code;

@@ -44,6 +44,8 @@ int own_key_use (const own_key_t *self, bool init, net_t *net, errinfo_t *error)
         puts (line);
         return TXC_OK;
     }
+    if (rc && access (keyring, F_OK) == 0)
+        return rc; /* it cannot be read, and may well have the key */
     report_line (
         REPORT_WARNING, NULL,
         "%s does not have the key of this process: add this line there, on every machine, and reload "

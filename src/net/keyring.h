@@ -80,7 +80,7 @@ typedef struct key_pair {
 /* Makes the pair of a secret key.  False: the text is no key. */
 bool key_of_secret (const char *secret, key_pair_t *pair);
 
-/* Reads a secret key.  TXC_OK; TXC_EIO; TXC_ECONFIG: it is none, or everybody can read the file. */
+/* Reads a secret key.  TXC_OK; TXC_EIO; TXC_ECONFIG: the file has no valid key, or everybody can read it. */
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error);
 
 /* Makes a new key pair, and writes the secret key to a new file that only its owner can read.  whose: for the

@@ -97,15 +97,6 @@ void net_destroy (net_t **self_p)
     *self_p = NULL;
 }
 
-void net_abandon (net_t **self_p)
-{
-    if (!*self_p)
-        return;
-    MAGIC_CHECK (*self_p, MAGIC);
-    s_free (*self_p);
-    *self_p = NULL;
-}
-
 uint64_t net_now_ms (void)
 {
     struct timespec now;

@@ -45,9 +45,6 @@ net_t *net_new (const net_config_t *config);
 /* Flushes, closes every socket, and sets the caller's pointer to NULL.  Takes up to linger_ms. */
 void net_destroy (net_t **self_p);
 
-/* For a forked child with its parent's object: frees the memory without calling ZeroMQ. */
-void net_abandon (net_t **self_p);
-
 /* Uses keys on every TCP connection: encrypts it, and accepts only peers whose keys are in the keyring.  Must
  * be called before net_bind and net_connect.  key, keyring: the files of this process's secret key and of the
  * keyring. follow: reads the keyring again when a connection fails, for processes that get no signal. TXC_OK,

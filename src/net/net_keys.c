@@ -26,7 +26,7 @@ static void s_set_trouble (net_t *self, const char *text)
     net_report (self, text);
 }
 
-/* Whose key was revoked. */
+/* Stands for a sender whose key was revoked. */
 static char s_nothing[1];
 static const principal_t s_nobody = {.rms = s_nothing, .endpoints = s_nothing};
 

@@ -21,11 +21,12 @@ enum {
 /* What else must hold. */
 typedef enum rule {
     ALWAYS,
-    OWN_RM,     /* an agent: the message is about a resource manager of its own */
-    ASKED_RM,   /* the same; but agents that ask each other name the branch of the one that is asked */
-    GRANTED_RM, /* the line names the resource manager */
-    OWN_NAME,   /* an agent: its name, its resource managers, its endpoint */
-    OWN_NUMBER  /* a replica */
+    OWN_RM,      /* an agent: the message is about a resource manager of its own */
+    ASKED_RM,    /* the same; but agents that ask each other name the branch of the one that is asked */
+    GRANTED_RM,  /* the line names the resource manager */
+    GRANTED_ALL, /* the line names the resource managers of all branches */
+    OWN_NAME,    /* an agent: its name, its resource managers, its endpoint */
+    OWN_NUMBER   /* a replica */
 } rule_t;
 
 static const struct {
@@ -39,7 +40,7 @@ static const struct {
     [MSG_SESSION_CLOSE] = {CLIENT | OPERATOR, ALWAYS},
     [MSG_DIRECTORY] = {CLIENT | OPERATOR, ALWAYS},
     [MSG_DIRECTORY_REPLY] = {REPLICA, ALWAYS},
-    [MSG_COMMIT] = {CLIENT | OPERATOR, ALWAYS},
+    [MSG_COMMIT] = {CLIENT | OPERATOR, GRANTED_ALL},
     [MSG_ROLLBACK] = {CLIENT | OPERATOR, ALWAYS},
     [MSG_OUTCOME_QUERY] = {CLIENT | OPERATOR, ALWAYS},
     [MSG_OUTCOME] = {REPLICA, ALWAYS},
@@ -114,6 +115,15 @@ static const char *s_hello (const principal_t *sender, const msg_t *message)
     return NULL;
 }
 
+/* An invented vote would make an agent look for a branch that never was, and report a hazard. */
+static const char *s_commit (const principal_t *sender, const msg_t *message)
+{
+    for (uint32_t i = 0; i < message->commit.n_branches; i++)
+        if (!principal_has_rm (sender, message->commit.branches[i].rm))
+            return "its line in the keyring does not grant the resource manager of a branch (rm=)";
+    return NULL;
+}
+
 static const char *s_replica (const principal_t *sender, const msg_t *message)
 {
     char *end;
@@ -135,6 +145,8 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
         return principal_has_rm (sender, message->rm)
                    ? NULL
                    : "its line in the keyring does not grant this resource manager (rm=)";
+    case GRANTED_ALL:
+        return s_commit (sender, message);
     case OWN_NAME:
         return s_hello (sender, message);
     case OWN_NUMBER:
@@ -151,12 +163,14 @@ bool role_denies_names (const principal_t *sender, const msg_t *message)
                !principal_may_use (sender, message->names_read.name, false);
     if (message->type != MSG_NAMES_CHANGE && message->type != MSG_COMMIT)
         return false;
+    bool change = message->type == MSG_NAMES_CHANGE; /* a commit compares the name of every item */
     name_items_t items = name_items_of (message->body);
     for (name_item_t item; name_items_next (&items, &item);) {
         /* A lock can be given up after its right was taken away.  Who caches makes a new leader wait. */
-        bool may = (item.kind == NAME_UNLOCK && *sender->names) ||
-                   (item.kind == NAME_CACHE ? *sender->names || *sender->readable
-                                            : principal_may_use (sender, item.name, item.kind != NAME_CHECK));
+        bool may = (change && item.kind == NAME_UNLOCK && *sender->names) ||
+                   (change && item.kind == NAME_CACHE
+                        ? *sender->names || *sender->readable
+                        : principal_may_use (sender, item.name, item.kind != NAME_CHECK));
         if (!may)
             return true;
     }

@@ -131,6 +131,7 @@ static void s_reload (coord_t *self)
     else if (net_keyring (self->net, NULL))
         report_line (REPORT_NOTICE, NULL, "the keyring was read again: its digest is %016" PRIx64,
                      net_keyring (self->net, NULL));
+    self->called = false; /* connects to the replicas whose endpoints the keyring lacked */
     s_configure (self);
     notify ("READY=1");
 }

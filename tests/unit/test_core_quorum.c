@@ -10,13 +10,11 @@ static void s_numbers_are_unique_and_grow (void **state)
         uint32_t member = test_below (BRANCHES_MAX + 1);
         uint64_t number = number_above (highest, member);
         assert_true (number > highest);
-        assert_int_equal (number_member (number), member);
         for (uint32_t other = 0; other <= BRANCHES_MAX; other++)
             assert_true (other == member || number_above (highest, other) != number);
         highest = number;
     }
     assert_true (number_above (NUMBER_FIRST, 0) > NUMBER_FIRST);
-    assert_int_equal (number_member (NUMBER_FIRST), 0);
 }
 
 /* Of n branches and the group. */

@@ -563,28 +563,6 @@ static void test_poll_tells_about_other_descriptors (void **state)
     net_destroy (&net);
 }
 
-/* A forked child gives its parent's object up; the parent's goes on. */
-static void test_abandon_in_a_forked_child (void **state)
-{
-    (void) state;
-    net_t *server = s_listen ("tcp://127.0.0.1:*", NULL), *client = net_new (NULL);
-    uint64_t route = net_connect (client, net_endpoint (server, 0), NULL);
-    s_send (client, route, 1);
-    pid_t child = fork();
-    if (child == 0) {
-        net_abandon (&client);
-        _exit (client == NULL ? 0 : 1);
-    }
-    int status;
-    assert_int_equal (waitpid (child, &status, 0), child);
-    assert_true (WIFEXITED (status) && WEXITSTATUS (status) == 0);
-    net_flush (client);
-    s_seen_t seen = {.net = server};
-    s_await (&seen, 1);
-    net_destroy (&client);
-    net_destroy (&server);
-}
-
 /* --- endpoints ------------------------------------------------------------------------ */
 
 static void test_tcp_needs_keys_or_insecure (void **state)
@@ -690,7 +668,6 @@ int main (void)
         cmocka_unit_test (test_the_table_of_routes_is_bounded),
         cmocka_unit_test (test_routes_by_identity),
         cmocka_unit_test (test_poll_tells_about_other_descriptors),
-        cmocka_unit_test (test_abandon_in_a_forked_child),
         cmocka_unit_test (test_tcp_needs_keys_or_insecure),
         cmocka_unit_test (test_endpoints_that_are_none),
         cmocka_unit_test (test_ipc_path_in_use_is_not_taken_over),

@@ -68,7 +68,7 @@ const transitions_t *branch_transitions (void)
 
 bool branch_is_ended (const branch_t *branch)
 {
-    return branch->state >= BRANCH_ENDED;
+    return branch->state >= BRANCH_FIRST_ENDED;
 }
 
 bool branch_is_decided (const branch_t *branch)
@@ -177,7 +177,7 @@ typedef struct combination {
 #define MAY_COMMIT (OPEN | IS (FATE_COMMIT_SENT))
 #define ANY        0xffu
 
-static const combination_t s_allowed[BRANCH_ENDED] = {
+static const combination_t s_allowed[BRANCH_FIRST_ENDED] = {
     [BRANCH_ACTIVE] = {NO_VOTE, BEGUN, IS (CONNECTION_NONE), OPEN},
     [BRANCH_PREPARING] = {NO_VOTE, BEGUN, HELD, OPEN},
     [BRANCH_LOOKING] = {NO_VOTE, NOT_FOUND, IS (CONNECTION_STRAY), OPEN},
@@ -271,7 +271,7 @@ void agent_branch_unpin (agent_t *self, branch_t *branch)
 
 void agent_branch_end (agent_t *self, branch_t *branch, branch_state_t to)
 {
-    ASSERT ((int) to >= BRANCH_ENDED && !branch->busy);
+    ASSERT ((int) to >= BRANCH_FIRST_ENDED && !branch->busy);
     agent_branch_move (self, branch, to);
     *(to == BRANCH_COMMITTED ? &self->commits : &self->rollbacks) +=
         to == BRANCH_COMMITTED || to == BRANCH_ROLLED_BACK;

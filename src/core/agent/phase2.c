@@ -234,7 +234,8 @@ void agent_phase2 (agent_t *self, const msg_t *message, bool commit)
     agent_member_t *member = agent_member (self, &message->gtrid, (uint8_t) rm, message->token);
     if (branch && message->phase2.tell_client && !branch->enlisted && !branch_is_ended (branch))
         branch->client_route = branch->owner_route;
-    /* Its library was silent, and the branch was absent: not because it was rolled back, as it turns out. */
+    /* The branch was taken for rolled back, because it was absent and its owner was silent.  The Commit
+     * record shows that it committed. */
     if (branch && commit && branch->enlisted && branch->state == BRANCH_ROLLED_BACK &&
         branch->told != VOTE_NO && message->phase2.copy) {
         agent_branch_remove (self, branch);

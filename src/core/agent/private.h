@@ -56,7 +56,7 @@
 
 #define BRANCH_ENUM(name, text) BRANCH_##name,
 typedef enum branch_state { BRANCH_MAP (BRANCH_ENUM) BRANCH_STATES } branch_state_t;
-enum { BRANCH_ENDED = BRANCH_COMMITTED /* the first of the states in which it has ended */ };
+enum { BRANCH_FIRST_ENDED = BRANCH_COMMITTED }; /* from this state on, the branch has ended */
 #undef BRANCH_ENUM
 
 /* A statement: waiting, running, or answered and kept for a repeated request. */
@@ -482,7 +482,7 @@ void agent_evidence_done (agent_t *self, branch_t *branch, const work_done_t *do
 void agent_fenced (agent_t *self, branch_t *branch, const work_done_t *done);
 /* Commits a prepared branch, or ends one that is read-only. */
 void agent_commit (agent_t *self, branch_t *branch);
-/* The branch ended otherwise than the TM said, or without its word. */
+/* The branch ended against the coordinator's decision, or without one. */
 void agent_heuristic (agent_t *self, branch_t *branch, heur_t heur, const char *why);
 /* The branch is gone, and nothing proves that it was committed. */
 void agent_hazard (agent_t *self, branch_t *branch);
@@ -617,7 +617,7 @@ void agent_proof_end_owner (agent_t *self, const proof_t *proof);
 void agent_proof_owner_ended (agent_t *self, const work_done_t *done);
 /* Phase 2 begins: written, with the session of the owner if the branch is enlisted. */
 void agent_proof_committing (agent_t *self, const branch_t *branch);
-/* The branch ended otherwise than the TM said, or without its word. */
+/* The branch ended against the coordinator's decision, or without one. */
 void agent_proof_heuristic (agent_t *self, const branch_t *branch, heur_t heur, bool told_commit);
 /* The branch of a heuristic is in doubt again: nobody is told of it any more. */
 void agent_proof_void (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);

@@ -5,7 +5,7 @@
  * which of them are closed on record.  A session is closed for ever, so that
  * the answer may come late, or twice.  Nobody will ask for the commit of its
  * transactions: a branch that was never asked to prepare is rolled back before
- * its time-out; what became of one that may have voted the leader is asked.
+ * its time-out.  If a branch may have voted, the agent asks for its outcome.
  *
  * An enlisted branch that was begun under an earlier incarnation, and that no
  * scan has found prepared, may still be open: its database session holds locks

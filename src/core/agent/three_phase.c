@@ -113,8 +113,11 @@ static int s_from_other (agent_t *self, const msg_t *message)
     case MSG_MEMBER_STATE:
         agent_terminate_state (self, message);
         break;
-    default:
+    case MSG_PRE_DECIDED:
         agent_terminate_acked (self, message);
+        break;
+    default:
+        return TXC_EPROTO;
     }
     return TXC_OK;
 }

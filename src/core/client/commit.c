@@ -155,7 +155,7 @@ static void s_send_branch (session_t *self, const client_tx_t *tx, client_branch
         return;
     message->branch_commit.count = branch->ref.count;
     memcpy (message->branch_commit.evidence, branch->ref.evidence, sizeof message->branch_commit.evidence);
-    if ((!branch->commit_sent && !branch->enlisted))
+    if (!branch->commit_sent && !branch->enlisted)
         message->branch_commit.first = true;
     branch->commit_sent = true;
 }
@@ -243,7 +243,7 @@ void client_tx_begin_commit (session_t *self, client_tx_t *tx)
         client_tx_end (self, tx, TXC_OK, NULL);
         return;
     }
-    bool one_phase = (tx->n_branches == 1) && !tx->branches[0].last && !tx->exported && !tx->gtrid.recorded &&
+    bool one_phase = tx->n_branches == 1 && !tx->branches[0].last && !tx->exported && !tx->gtrid.recorded &&
                      !tx->items.size;
     client_tx_move (tx, one_phase ? CLIENT_TX_ONE_PHASE : CLIENT_TX_COMMITTING);
     client_tx_owner_want (tx, one_phase ? WORK_COMMIT_ONE_PHASE : WORK_PREPARE);

@@ -287,7 +287,8 @@ typedef struct msg {
             char evidence[EVIDENCE_MAX + 1];
         } branch_commit;
 
-        /* BRANCH_ENDED (A -> C): answers BRANCH_ROLLBACK and BRANCH_COMMIT. */
+        /* BRANCH_ENDED (A -> C): answers BRANCH_ROLLBACK and BRANCH_COMMIT.  Also sent after PHASE2_COMMIT
+         * with tell_client. */
         struct {
             int32_t code;
         } branch_ended;

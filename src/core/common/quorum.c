@@ -10,11 +10,6 @@ uint64_t number_above (uint64_t highest, uint32_t member)
     return (highest / NUMBER_MEMBERS + 1) * NUMBER_MEMBERS + member;
 }
 
-uint32_t number_member (uint64_t number)
-{
-    return (uint32_t) (number % NUMBER_MEMBERS);
-}
-
 static uint32_t s_count (uint64_t mask)
 {
     uint32_t count = 0;

@@ -40,7 +40,6 @@ static inline bool number_is_near (uint64_t number, uint64_t granted)
 
 /* Returns the lowest number of this member above `highest`. */
 uint64_t number_above (uint64_t highest, uint32_t member);
-uint32_t number_member (uint64_t number);
 
 typedef enum quorum_phase {
     QUORUM_NONE,      /* not a terminator */

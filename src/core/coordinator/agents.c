@@ -411,6 +411,8 @@ int replica_agent_forget (replica_t *self, const char *name)
 static void s_look_for_loss (replica_t *self, const msg_t *message)
 {
     const registry_t *log = &self->registry;
+    if (epoch_compare (message->epoch, self->epoch) == 0)
+        return; /* this leader has all that it has said itself */
     if (message->agent_hello.cluster != log->cluster || !message->agent_hello.high_slot ||
         registry_followed (log, message->epoch) > message->agent_hello.high_slot ||
         epoch_compare (message->epoch, log->lost_epoch) <= 0)

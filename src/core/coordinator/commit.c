@@ -71,7 +71,7 @@ msg_t *replica_answer (replica_t *self, uint64_t route, const gtrid_t *gtrid, in
     return reply;
 }
 
-/* Whether this may be told, and never be taken back. */
+/* True if this answer is final in the transaction's state. */
 static bool s_is_true (const gtx_t *gtx, int code)
 {
     switch (code) {
@@ -297,7 +297,7 @@ void replica_forgotten (replica_t *self, gtx_t *gtx)
 {
     errinfo_t error;
     error_set (&error, TXC_FORGOTTEN,
-               "its session was closed so long ago that the log takes nothing of it any more");
+               "its session was closed too long ago: the log accepts no more records for it");
     gtx_blame (gtx, &error);
     replica_answer_waiting (self, gtx, TXC_FORGOTTEN);
     replica_transaction_remove (self, gtx);
@@ -309,8 +309,9 @@ static void s_committed (replica_t *self, gtx_t *gtx);
 void replica_unknown (replica_t *self, gtx_t *gtx)
 {
     errinfo_t error;
-    error_set (&error, TXC_UNKNOWN,
-               "an agent that may know of its commit is away, or the coordinator's log is an older copy");
+    error_set (
+        &error, TXC_UNKNOWN,
+        "an agent that may know the outcome is unreachable, or the coordinator's log is an older copy");
     gtx_blame (gtx, &error);
     replica_answer_waiting (self, gtx, TXC_UNKNOWN);
     replica_transaction_remove (self, gtx);
@@ -545,7 +546,7 @@ static void s_take_votes (replica_t *self, gtx_t *gtx, const msg_t *message)
         if (!branch || branch->vote != VOTE_NONE)
             continue;
         if (!replica_agent_of (self, ref->rm))
-            continue; /* a commit would wait for ever for an agent that never was */
+            continue; /* no such agent is registered: the commit would wait for ever */
         bool voted = ref->vote == VOTE_YES || ref->vote == VOTE_READ_ONLY;
         if (voted && epoch_compare (ref->vote_epoch, self->epoch) == 0) {
             branch->vote = ref->vote;
@@ -585,7 +586,7 @@ static bool s_repeated (replica_t *self, const msg_t *message)
     gtx_t *gtx = replica_transaction (self, &message->gtrid);
     if (gtx) {
         gtx->decision_logged |= message->commit.decision_logged;
-        if (gtx->state == GTX_COMMITTING) /* it has missed what an agent has said */
+        if (gtx->state == GTX_COMMITTING) /* a repeated request: the client may have missed BRANCH_ENDED */
             gtx->tell_client = false;
         bool logged = gtx->state == GTX_COMMITTING && gtx->decision_logged;
         if (gtx->answer != TXC_PENDING || logged)
@@ -642,7 +643,7 @@ static reg_session_t *s_admit (replica_t *self, const msg_t *message)
                                                                                       : TXC_UNKNOWN,
                   "the session was closed before the transaction was decided");
     else if (registry_is_over (&self->registry, session, gtrid->n))
-        s_refuse (self, message, TXC_FORGOTTEN, "whatever became of this transaction is no longer on record");
+        s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
     else if (gtrid->n < session->told_low)
         s_refuse (self, message, TXC_FORGOTTEN, "the client's low-water mark has passed this transaction");
     else if (registry_is_beyond (session, gtrid->n))

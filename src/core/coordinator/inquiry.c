@@ -272,8 +272,11 @@ void replica_outcome_query (replica_t *self, const msg_t *message)
         code = gtx->state == GTX_COMMITTING ? TXC_OK : TXC_PENDING;
     else
         code = s_unrecorded (self, message);
+    /* The reason can name nodes and quote a database: only the transaction's own client gets it. */
+    const reg_session_t *session = registry_session (&self->registry, message->gtrid.session);
+    bool own = !message->sender || (session && session->owner == message->sender);
     msg_t *reply = replica_answer (self, message->route, &message->gtrid, code,
-                                   gtx && code != TXC_OK ? gtx->error : NULL);
+                                   gtx && own && code != TXC_OK ? gtx->error : NULL);
     if (reply)
         reply->outcome.question = message->outcome_query.question;
 }

@@ -104,7 +104,7 @@ bool replica_names_admit (replica_t *self, gtx_t *gtx, const msg_t *message)
     errinfo_t error;
     gtx->items = blob_ref (message->body);
     gtx->quota = message->quota;
-    gtx->tell_client = false; /* it may have no branch that could */
+    gtx->tell_client = false; /* the transaction may have no branch, so the leader answers */
     if (!message->denied)
         return true;
     error_set (&error, TXC_EPERM, "the keyring does not grant one of its nodes or locks (names=, read=)");

@@ -107,7 +107,7 @@ static bool s_has_room (replica_t *self, uint64_t peer, uint32_t pending)
 bool replica_session_is_foreign (const replica_t *self, const msg_t *message)
 {
     uint64_t number;
-    bool has_results = false; /* which outlast the session */
+    bool also_closed = false; /* results and three-phase commits outlast their session */
     switch (message->type) {
     case MSG_SESSION_KEEPALIVE:
         number = message->session_keepalive.session;
@@ -119,17 +119,18 @@ bool replica_session_is_foreign (const replica_t *self, const msg_t *message)
     case MSG_NAMES_READ:
     case MSG_NAMES_RENEW:
         number = msg_names_session (message);
-        has_results = true;
+        also_closed = true;
         break;
     case MSG_COMMIT:
     case MSG_ROLLBACK:
         number = message->gtrid.session;
+        also_closed = true;
         break;
     default:
         return false;
     }
     const reg_session_t *session = registry_session (&self->registry, number);
-    return message->sender && session && (has_results || !session->closed) &&
+    return message->sender && session && (also_closed || !session->closed) &&
            session->owner != message->sender;
 }
 
