@@ -170,6 +170,12 @@ void link_polled (link_t *self, const struct pollfd *fds, int n)
     self->alert |= fds[0].revents != 0;
 }
 
+const char *link_trouble (const link_t *self)
+{
+    (void) self;
+    return "";
+}
+
 unsigned link_version (const link_t *self)
 {
     (void) self;
