@@ -424,6 +424,16 @@ static void a_commit_that_nobody_has_tried_is_not_believed_after_a_restore (void
         world_pass (w, 10000);
         assert_int_equal (world_count (w, "!HEURISTIC"), starts - 1);
     }
+    /* A scan notices the restore, and the commit comes before any scan has seen the second start. */
+    uint64_t tx = world_transfer (w);
+    w->drop = MSG_PHASE2_COMMIT;
+    assert_int_equal (world_commit (w, tx), TXC_PENDING);
+    unsigned before = (unsigned) world_count (w, "!HEURISTIC");
+    scan.went_back = true;
+    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
+    w->drop = 0;
+    world_pass (w, 10000);
+    assert_true ((unsigned) world_count (w, "!HEURISTIC") > before);
 }
 
 /* Its first evidence has the position of that scan, which the standby had not reached. */

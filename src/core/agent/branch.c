@@ -144,6 +144,7 @@ branch_t *agent_branch_add (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uin
     branch->rm = rm;
     branch->home = self->rms[rm].copy;
     branch->connections = self->rms[rm].connections;
+    branch->returns = self->rms[rm].returns;
     branch->gtrid = *gtrid;
     branch->token = token;
     branch->number = ++self->numbers;

@@ -439,11 +439,12 @@ static void s_disproved (agent_t *self, branch_t *branch, const work_done_t *don
 
 /* Nobody has tried to commit the branch, and the server may have started twice since it began.  If an earlier
  * state was restored at the first start, it has given the branch's id to another transaction, and cannot tell
- * any more. */
+ * any more.  After a restore that the agent has noticed, no scan need have seen the second start yet. */
 static bool s_is_others_commit (const agent_t *self, const branch_t *branch)
 {
+    const agent_rm_state_t *rm = &self->rms[branch->rm];
     return branch->origin == ORIGIN_BEGUN && !branch->enlisted && branch->fate == FATE_OPEN &&
-           self->rms[branch->rm].connections - branch->connections >= 2;
+           (rm->connections - branch->connections >= 2 || rm->returns != branch->returns);
 }
 
 void agent_evidence_done (agent_t *self, branch_t *branch, const work_done_t *done)
