@@ -455,12 +455,12 @@ static void test_agents_speak_for_their_own (void **state)
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &hello));
 }
 
-/* The item is the second one of its message, behind one that needs no particular right. */
+/* The item is the second one of its message, behind one that the sender may use. */
 static bool s_denies (const principal_t *sender, msg_type_t type, name_item_kind_t kind, const char *name)
 {
     buffer_t items = {0};
     if (*sender->names)
-        name_items_add (&items, NAME_UNLOCK, "/other", 1, NULL, 0);
+        name_items_add (&items, NAME_CHECK, "/mine/first", 1, NULL, 0);
     name_items_add (&items, kind, name, 1, NULL, 0);
     msg_t message = {.type = (uint8_t) type, .body = name_items_finish (&items)};
     bool denied = role_denies_names (sender, &message);
@@ -487,6 +487,8 @@ static void test_each_item_needs_its_right (void **state)
     assert_true (s_denies (&plain, MSG_NAMES_CHANGE, NAME_UNLOCK, "/other"));
     assert_false (s_denies (&reader, MSG_NAMES_CHANGE, NAME_CACHE, "/"));
     assert_true (s_denies (&plain, MSG_NAMES_CHANGE, NAME_CACHE, "/"));
+    assert_true (s_denies (&shop, MSG_COMMIT, NAME_UNLOCK, "/other"));
+    assert_true (s_denies (&reader, MSG_COMMIT, NAME_CACHE, "/other"));
     assert_false (role_denies_names (&plain, &(msg_t){.type = MSG_COMMIT}));
 }
 
