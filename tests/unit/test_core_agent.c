@@ -1007,34 +1007,58 @@ static void a_commit_that_comes_to_light_late_is_asked_for (void **state)
 }
 
 /* The second comparison is for the late commit.  What the copy has committed itself since the first one is
- * there, unless a new connection may lead to other data. */
+ * there, also behind a new connection, unless it lacks another one of these commits. */
 static void what_a_copy_has_just_committed_is_not_doubted (void **state)
 {
     world_t *w = *state;
     static const char *const copies[] = {"7000/1", "7000/2", "7000/3"};
+    w->evidence = "7000/1/5";
     s_scanned (w, copies[0], NULL, 0);
-    for (int reconnected = 0; reconnected <= 1; reconnected++) {
+    for (int lacks = 0; lacks <= 1; lacks++) {
         uint64_t tx = world_transfer (w);
         w->status[WORK_COMMIT][0] = WORLD_HOLD;
         w->status[WORK_COMPARE][0] = WORK_OK;
         assert_int_equal (world_commit (w, tx), TXC_PENDING);
         work_t late = w->held;
         w->status[WORK_COMMIT][0] = WORK_OK;
-        s_scanned (w, copies[1 + reconnected], NULL, 0);
-        msg_t own = s_committed (w);
+        s_scanned (w, copies[1 + lacks], NULL, 0);
+        msg_t own = s_committed (w), other = s_committed (w);
         w->held = late;
         w->status[WORK_COMPARE][0] = WORLD_HOLD;
         world_answer (w, WORK_OK);
-        work_done_t scan = {.op = WORK_SCAN, .scan = UINT64_MAX, .reconnected = reconnected};
-        strcpy (scan.identity, copies[1 + reconnected]);
+        work_done_t scan = {.op = WORK_SCAN, .scan = UINT64_MAX, .reconnected = true};
+        strcpy (scan.identity, copies[1 + lacks]);
         world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
-        part_t part = {.gtrid = own.gtrid, .token = own.token, .here = PART_UNSURE};
-        work_done_t done = {.op = WORK_COMPARE, .body = blob_new (&part, sizeof part)};
+        part_t parts[] = {
+            {.gtrid = own.gtrid, .token = own.token, .here = PART_UNSURE},
+            {.gtrid = other.gtrid, .token = other.token, .here = lacks ? PART_LOST : PART_HERE}};
+        work_done_t done = {.op = WORK_COMPARE, .body = blob_new (parts, sizeof parts)};
         world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
         uint32_t unsure;
-        assert_int_equal (s_count_lost (w, &unsure), 0);
-        assert_int_equal (unsure, reconnected);
+        assert_int_equal (s_count_lost (w, &unsure), lacks);
+        assert_int_equal (unsure, lacks);
     }
+}
+
+/* A branch of the copy is still in doubt, so the next incarnation compares once more. */
+static void a_restart_of_the_agent_casts_no_doubt_on_a_commit (void **state)
+{
+    world_t *w = *state;
+    found_t found = {.gtrid = s_statement (w, 200).gtrid, .token = 9};
+    s_scanned (w, "7000/1", NULL, 0);
+    w->drop = MSG_INQUIRY;
+    s_scanned (w, "7000/2", &found, 1);
+    msg_t own = s_committed (w);
+    w->status[WORK_COMPARE][0] = WORLD_HOLD;
+    world_restart_agent (w, false);
+    s_scanned (w, "7000/2", &found, 1);
+    assert_int_equal (w->held.op, WORK_COMPARE);
+    part_t part = {.gtrid = own.gtrid, .token = own.token, .here = PART_UNSURE};
+    work_done_t done = {.op = WORK_COMPARE, .body = blob_new (&part, sizeof part)};
+    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
+    uint32_t unsure;
+    assert_int_equal (s_count_lost (w, &unsure), 0);
+    assert_int_equal (unsure, 0);
 }
 
 /* Another transaction may have its number at the resource manager by now, which would tell of that one. */
@@ -1861,6 +1885,7 @@ int main (void)
         TEST (a_commit_that_is_looked_for_may_be_lost),
         TEST (a_commit_that_comes_to_light_late_is_asked_for),
         TEST (what_a_copy_has_just_committed_is_not_doubted),
+        TEST (a_restart_of_the_agent_casts_no_doubt_on_a_commit),
         TEST (a_commit_that_is_known_to_be_lost_is_not_looked_for),
         TEST (a_commit_that_was_begun_before_the_copy_went_back_is_no_proof),
         TEST (a_branch_that_another_copy_lists_gets_its_evidence),

@@ -20,8 +20,8 @@
 #include "core/agent/private.h"
 
 /* Flags in the journal. */
-enum { WENT_BACK = 1, UNSETTLED = 2, UNTOLD = 4 }; /* of an identity */
-enum { SETTLED = 1, MOVED = 2, RETRIED = 4 };      /* of a commit */
+enum { WENT_BACK = 1, UNSETTLED = 2, UNTOLD = 4, STEADY = 8 }; /* of an identity */
+enum { SETTLED = 1, MOVED = 2, RETRIED = 4 };                  /* of a commit */
 
 enum {
     LOST_MAX =
@@ -412,7 +412,7 @@ void agent_copy_write (agent_t *self, uint32_t rm, bool forced)
                      .slot = state->scan_stamp,
                      .flags = (state->went_back ? WENT_BACK : 0u) |
                               (state->is_other || state->unasked ? UNSETTLED : 0u) |
-                              (state->untold ? UNTOLD : 0u),
+                              (state->untold ? UNTOLD : 0u) | (state->steady ? STEADY : 0u),
                      .count = state->asked};
     memcpy (record.rm, self->config.rms[rm].name, sizeof record.rm);
     memcpy (record.text, state->identity, sizeof record.text);
@@ -429,6 +429,7 @@ void agent_copy_replay (agent_t *self, uint8_t rm, const jrec_t *record)
     state->went_back = record->flags & WENT_BACK;
     state->is_other = state->is_new = record->flags & (WENT_BACK | UNSETTLED);
     state->untold = record->flags & UNTOLD;
+    state->steady = record->flags & STEADY;
     state->asked = record->count;
     state->copy = s_copy_number (state->returns, state->identity);
     if (state->position)
@@ -455,7 +456,7 @@ void agent_copy_scanned (agent_t *self, const work_done_t *done)
     state->position = done->position;
     state->returns += went_back;
     state->connections += done->reconnected;
-    state->steady &= same && !went_back && !done->reconnected;
+    state->steady &= same && !went_back;
     state->copy = s_copy_number (state->returns, state->scanned);
     if (!state->identity[0] || s_tells_more (state->identity, done->identity))
         s_take_over (self, done->rm);
@@ -658,12 +659,20 @@ static void s_inherit (const agent_t *self, uint8_t rm, part_t *parts, size_t n)
     }
 }
 
-/* The resource manager may be unable to prove a commit that the agent saw it make. */
+/* The agent saw this copy make the commit.  The resource manager may be unable to prove it. */
 static bool s_is_witnessed (const agent_t *self, uint8_t rm, const part_t *part)
 {
     const commit_t *commit = s_commit_find (self, &part->gtrid, rm, part->token);
-    return self->rms[rm].steady && part->here == PART_UNSURE && commit &&
-           commit->copy == self->rms[rm].copy && !commit->lacking;
+    return commit && commit->copy == self->rms[rm].copy && !commit->lacking;
+}
+
+/* If the copy lacks one of its own commits, it went back once more, and may lack the others, too. */
+static bool s_is_steady (const agent_t *self, uint8_t rm, const part_t *parts, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (parts[i].here == PART_LOST && s_is_witnessed (self, rm, &parts[i]))
+            return false;
+    return self->rms[rm].steady;
 }
 
 void agent_copy_compared (agent_t *self, const work_done_t *done)
@@ -682,9 +691,10 @@ void agent_copy_compared (agent_t *self, const work_done_t *done)
     if (n)
         memcpy (parts, blob_data (done->body), n * sizeof *parts);
     s_inherit (self, done->rm, parts, n);
+    bool steady = s_is_steady (self, done->rm, parts, n);
     s_lost_anew (self, done->rm, done->body != NULL);
     for (const part_t *part = parts; part < parts + n; part++) {
-        if (part->here == PART_HERE || s_is_witnessed (self, done->rm, part))
+        if (part->here == PART_HERE || (steady && s_is_witnessed (self, done->rm, part)))
             continue;
         state->latest++;
         s_lost_add (self, &(lost_t){.gtrid = part->gtrid,

@@ -235,7 +235,7 @@ typedef struct agent_rm_state {
     bool went_back;  /* ... and it was not taken over since */
     bool fell_back;  /* it lacks commits: that is what happened */
     bool unasked;    /* a commit came to light behind the comparison: whether it has that one is not known */
-    bool steady;     /* since the last comparison, all scans went through one connection to the same data */
+    bool steady;     /* since the last comparison, no scan has found other data, or an earlier state */
     bool powerless;  /* the agent's account may not end sessions of others there: no connection is enlisted */
     bool locked_out; /* the agent's account may not log in: that does not pass by itself */
     uint32_t branches, failures;
