@@ -75,6 +75,7 @@ enum {
 enum {
     MY_NO_SUCH_THREAD = 1094,
     MY_KILL_DENIED = 1095,
+    MY_PRIVILEGE_NEEDED = 1227,
     MY_UNKNOWN_VARIABLE = 1193,
     MY_LOCK_WAIT_TIMEOUT = 1205,
     MY_XA_NOTA = 1397,
@@ -350,6 +351,8 @@ txc_rm_status_t my_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const c
 txc_rm_status_t my_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
                              txc_rm_error_t *error);
 txc_rm_status_t my_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+txc_rm_status_t my_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
+                                txc_rm_error_t *error);
 txc_rm_status_t my_end_owner (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
                               txc_rm_error_t *error);
 

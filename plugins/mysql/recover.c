@@ -3,6 +3,8 @@
  */
 #include "config.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -152,6 +154,29 @@ txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *
         return TXC_RM_OK; /* it ended with an earlier run of the server; or it is this very one, which is free
                            */
     return my_end_session (conn, session, error);
+}
+
+/* InnoDB tells the start of a transaction in whole seconds of the system's time zone, and only to an account
+ * with the privilege PROCESS.  Without it the session is ended in any case: it may hold locks. */
+txc_rm_status_t my_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
+                                txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    uint64_t server_start;
+    unsigned long session;
+    bool wrote;
+    if (!my_evidence_parse (evidence, &server_start, &session, &wrote) || server_start != conn->server_start)
+        return TXC_RM_OK;
+    char sql[256], count[24];
+    snprintf (
+        sql, sizeof sql,
+        "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = %lu AND trx_started"
+        " <= CONVERT_TZ(UTC_TIMESTAMP() - INTERVAL %" PRIu32 " SECOND, '+00:00', 'SYSTEM')",
+        session, age_ms / 1000);
+    int rc = my_value (conn, sql, count, sizeof count, error);
+    if (rc != 0 && rc != MY_PRIVILEGE_NEEDED)
+        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    return rc == 0 && strcmp (count, "0") == 0 ? TXC_RM_OK : my_fence (conn, NULL, evidence, error);
 }
 
 /* --- fencing all ------------------------------------------------------------------------------ */

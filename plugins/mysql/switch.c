@@ -174,6 +174,7 @@ static const txc_rm_switch_t s_switch = {
     .recover = my_recover,
     .fence = my_fence,
     .end_owner = my_end_owner,
+    .end_stalled = my_end_stalled,
     .fence_all = my_fence_all,
     .evidence = my_evidence,
     .is_alive = my_is_alive,

@@ -347,6 +347,8 @@ txc_rm_status_t pg_recover (txc_rm_conn_t *conn, void (*found) (void *arg, const
                             void *arg, txc_rm_error_t *error);
 txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
                           txc_rm_error_t *error);
+txc_rm_status_t pg_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
+                                txc_rm_error_t *error);
 txc_rm_status_t pg_fence_all (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Ends the sessions of pg_stat_activity for which `where` holds, and sees them gone: OK, RETRY, LOST. */
 txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,

@@ -179,6 +179,27 @@ txc_rm_status_t pg_fence_all (txc_rm_conn_t *conn, txc_rm_error_t *error)
         1, params, error);
 }
 
+/* The start tells a session from a later one of that pid.  It is NULL if we may not see it: then better wait
+ * than miss. */
+#define S_SESSION                                                                                            \
+    "pid = $1::int4 AND (extract(epoch FROM backend_start) * 1000000)::int8 IS NOT DISTINCT FROM $2::int8"
+#define S_STALLED " AND xact_start <= statement_timestamp() - $3::int8 * interval '1 ms'"
+
+/* age_ms: only if its transaction is so old; 0: in any case. */
+static txc_rm_status_t s_end_session (txc_rm_conn_t *conn, const pg_identity_t *who, uint32_t age_ms,
+                                      txc_rm_error_t *error)
+{
+    /* A session of another server, or of before a failover, ended with it. */
+    if (who->pid == 0 || who->system != conn->identity.system || who->timeline != conn->identity.timeline)
+        return TXC_RM_OK;
+    char pid[16], started[24], age[16];
+    snprintf (pid, sizeof pid, "%d", who->pid);
+    snprintf (started, sizeof started, "%" PRId64, who->started_us);
+    snprintf (age, sizeof age, "%" PRIu32, age_ms);
+    const char *params[] = {pid, started, age};
+    return pg_end_sessions (conn, age_ms ? S_SESSION S_STALLED : S_SESSION, age_ms ? 3 : 2, params, error);
+}
+
 txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
                           txc_rm_error_t *error)
 {
@@ -196,18 +217,17 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *
         return pg_fence_all (conn, error); /* whose it was is not known, but not ours: an earlier agent's */
     else if (!pg_evidence_parse (evidence, &xid, &who))
         return pg_fail (error, TXC_RM_RETRY, TXC_EINVAL, "the evidence does not name a session");
-    /* A session of another server, or of before a failover, ended with it. */
-    if (who.pid == 0 || who.system != conn->identity.system || who.timeline != conn->identity.timeline)
-        return TXC_RM_OK;
-    char pid[16], started[24];
-    snprintf (pid, sizeof pid, "%d", who.pid);
-    snprintf (started, sizeof started, "%" PRId64, who.started_us);
-    const char *params[] = {pid, started};
-    /* The start tells it from a later one of that pid.  It is NULL if we may not see it: then better wait
-     * than miss. */
-    return pg_end_sessions (
-        conn,
-        "pid = $1::int4"
-        " AND (extract(epoch FROM backend_start) * 1000000)::int8 IS NOT DISTINCT FROM $2::int8",
-        2, params, error);
+    return s_end_session (conn, &who, 0, error);
+}
+
+txc_rm_status_t pg_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
+                                txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    if (!pg_is_alive (conn))
+        return pg_fail_lost (conn, error);
+    pg_identity_t who;
+    uint64_t xid;
+    return pg_evidence_parse (evidence, &xid, &who) ? s_end_session (conn, &who, age_ms ? age_ms : 1, error)
+                                                    : TXC_RM_OK;
 }

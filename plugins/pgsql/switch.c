@@ -145,6 +145,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .compare = pg_compare,
         .session = pg_session,
         .lock_waits = pg_lock_waits,
+        .end_stalled = pg_end_stalled,
     };
     return &table;
 }

@@ -51,7 +51,8 @@ agent_sources = \
 	src/core/agent/calls.c src/core/agent/copy.c src/core/agent/exec.c src/core/agent/inquiry.c \
 	src/core/agent/journal.c src/core/agent/last.c src/core/agent/leader.c src/core/agent/lock_waits.c \
 	src/core/agent/member.c \
-	src/core/agent/member.h src/core/agent/one_phase.c src/core/agent/owner.c src/core/agent/paxos_commit.c \
+	src/core/agent/member.h src/core/agent/one_phase.c src/core/agent/owner.c src/core/agent/registration.c \
+	src/core/agent/paxos_commit.c \
 	src/core/agent/phase2.c src/core/agent/private.h src/core/agent/proof.c src/core/agent/scan.c src/core/agent/service.c \
 	src/core/agent/sessions.c src/core/agent/terminate.c src/core/agent/three_phase.c src/core/agent/two_phase.c \
 	src/core/agent/view.c src/core/agent/vote.c
@@ -61,7 +62,8 @@ src_core_agent_libagent_la_SOURCES = $(agent_sources)
 noinst_LTLIBRARIES += src/core/client/libclient.la
 client_sources = \
 	src/core/client/cache.c src/core/client/names.c src/core/client/names.h \
-	src/core/client/commit.c src/core/client/join.c src/core/client/owner.c src/core/client/private.h \
+	src/core/client/commit.c src/core/client/join.c src/core/client/owner.c src/core/client/registration.c \
+	src/core/client/private.h \
 	src/core/client/session.c src/core/client/session.h src/core/client/transaction.c
 src_core_client_libclient_la_SOURCES = $(client_sources)
 

@@ -87,12 +87,14 @@ static int s_report (txc_tx_t *tx, enlisted_t *self)
     return rc;
 }
 
-/* Tells the agent of the branch.  known: it has accepted this connection before, and is not waited for. */
+/* Tells the agent of the branch, unless the connection is registered there.  known: the agent has accepted
+ * this connection before, and is not waited for. */
 static int s_tell_agent (txc_tx_t *tx, enlisted_t *self, bool known)
 {
+    bool own = self->driver.dialect != TXC_DIALECT_POSTGRESQL || self->session.own;
     session_event_t event = {.op = OP_ENLIST,
                              .rm = self->rm,
-                             .flags = known ? FLAG_KNOWN : 0,
+                             .flags = (known ? FLAG_KNOWN : 0u) | (own ? FLAG_REGISTER : 0u),
                              .evidence = self->done.evidence,
                              .identity = self->session.identity};
     int rc = tx_run (tx, &event, NULL);

@@ -307,6 +307,15 @@ static void s_end_owner (const target_t *target, txc_rm_conn_t *conn, item_t *it
     s_settle (target, item, status, &error);
 }
 
+static void s_end_stalled (const target_t *target, txc_rm_conn_t *conn, item_t *item)
+{
+    txc_rm_error_t error = {0};
+    txc_rm_status_t status = TXC_RM_OK;
+    if (target->plugin->end_stalled && strcmp (item->work.evidence, TXC_RM_NO_SESSION) != 0)
+        status = target->plugin->end_stalled (conn, item->work.evidence, item->work.age_ms, &error);
+    s_settle (target, item, status, &error);
+}
+
 /* Where the log of this copy is, if its plugin can tell, and whether that is behind where it was. */
 static txc_rm_status_t s_position (const target_t *target, txc_rm_conn_t *conn, item_t *item,
                                    txc_rm_error_t *error)
@@ -497,6 +506,9 @@ static void s_perform (const target_t *target, txc_rm_conn_t *conn, item_t *item
         return;
     case WORK_END_OWNER:
         s_end_owner (target, conn, item);
+        return;
+    case WORK_END_STALLED:
+        s_end_stalled (target, conn, item);
         return;
     case WORK_EVIDENCE:
         s_evidence (target, conn, item);

@@ -200,8 +200,8 @@ SHAPE (s_outcome, outcome, GTRID, I32 (code), ERROR, U64 (low), U64 (question))
 #define PART exec.
 SHAPE (s_exec, exec, BRANCH, U64 (origin), U32 (seq), U32 (acked), U32 (timeout_ms),
        ENUM (isolation, 0, TXCOORD__ISOLATION__ISOLATION_SERIALIZABLE), FLAG (last, LAST),
-       FLAG (enlist, ENLIST), U64 (incarnation), U64 (low), BODY (STATEMENT_MAX), EVIDENCE,
-       CHARS (identity, PART identity, EVIDENCE_MAX, PRINTABLE, false),
+       FLAG (enlist, ENLIST), BOOL (registers), U32 (age_ms), U64 (copy), U64 (incarnation), U64 (low),
+       BODY (STATEMENT_MAX), EVIDENCE, CHARS (identity, PART identity, EVIDENCE_MAX, PRINTABLE, false),
        CHARS (label, PART label, EVIDENCE_MAX, PRINTABLE, false))
 #undef WIRE
 #undef PART
@@ -213,13 +213,15 @@ SHAPE (s_owner_work, owner_work, BRANCH, FLAG (outcome, OUTCOME), ENUM (work, WO
 #define WIRE Txcoord__OwnerWord
 #define PART owner_word.
 SHAPE (s_owner_word, owner_word, BRANCH, ENUM (work, WORK_PREPARE, WORK_ROLLBACK),
-       ENUM (status, 0, WORK_HEURISTIC), HEUR, ERROR, EVIDENCE, BOOL (by_hand), BOOL (unhurried))
+       ENUM (status, 0, WORK_HEURISTIC), HEUR, ERROR, EVIDENCE, BOOL (by_hand), BOOL (unhurried),
+       BOOL (unregisters))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__ExecReply
 #define PART exec_reply.
 SHAPE (s_exec_reply, exec_reply, BRANCH, U64 (origin), U32 (seq), U32 (count), U64 (incarnation), I32 (code),
-       ERROR, EVIDENCE, VOTE (vote), EPOCH, FLAG (has_result, RESULT), U64 (copy), BODY (BODY_MAX))
+       ERROR, EVIDENCE, VOTE (vote), EPOCH, FLAG (has_result, RESULT), U64 (copy), BOOL (registered),
+       BODY (BODY_MAX))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__BranchRollback

@@ -13,6 +13,8 @@ set -e
 for mode in 2pc 3pc paxos; do
     ./tests/sim/txsim --seeds 1-150 --mode $mode --hostile
 done
+# An application stops for good: its locks end with its lease.
+./tests/sim/txsim --seeds 1-200 --stopped
 # An older copy of the log is put back in each.
 ./tests/sim/txsim --seeds 1-190 --goes-back
 # The whole group gone for good: whoever has a majority of members ends by itself, in two-phase commit it blocks.

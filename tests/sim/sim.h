@@ -160,6 +160,7 @@ struct sim {
     uint32_t rate[SIM_FAULTS]; /* this seed's, per million; 0: not enabled */
     bool enabled[SIM_FAULTS];
     uint32_t delay_us;      /* of a message, typically */
+    uint32_t enlisting;     /* percent of the transactions that use their application's own connections */
     bool stable_routes;     /* a restarted agent is reached under its old route */
     bool journals_lost;     /* an agent lost entries that it had not forced: a hazard can be honest */
     bool journal_gone;      /* an agent lost all of its journal */
@@ -247,6 +248,7 @@ extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_names;   /* applications also use nodes and locks */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
 extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */
+extern bool sim_stopped;      /* no fault but one: an application stops for good while it has a branch open */
 extern unsigned sim_mode;     /* of every transaction, commit_mode_t; 0: drawn from those that are served */
 bool sim_run (uint64_t seed, bool trace, sim_stats_t *stats, char *text, size_t size);
 

@@ -273,7 +273,7 @@ void sim_agent_new (sim_t *sim, uint32_t index)
         .retry_ms = (uint32_t) sim_between (sim, 10, 100),
         .timeout_ms = (uint32_t) sim_between (sim, 3000, 20000),
         .terminate_ms = (uint32_t) sim_between (sim, 200, 3000),
-        .max_ended = sim_percent (sim, 20) && !sim->calm ? 3 : 0,
+        .max_ended = sim_percent (sim, 20) && !sim->calm && !sim_stopped ? 3 : 0,
     };
     copy_text (self->config.name, sizeof self->config.name, self->proc.name);
     snprintf (self->config.endpoint, sizeof self->config.endpoint, "sim://%u", index);

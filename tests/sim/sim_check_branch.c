@@ -4,6 +4,7 @@
 
 #include "sim_check.h"
 #include "sim_check_private.h"
+#include "sim_reflog.h"
 #include "sim_rm.h"
 
 static const char *s_name (const sim_branch_t *branch)
@@ -185,6 +186,10 @@ void sim_check_committed (sim_t *sim, sim_branch_t *branch)
 void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
 {
     const sim_tx_t *tx = branch->tx;
+    /* Data and journal went back together, beyond the outcomes that are kept: nobody can notice that. */
+    if (branch->reappeared && sim->journal_gone && tx->logged_end && tx->gtrid.mode != MODE_3PC &&
+        sim_reflog_forgotten (sim->reflog, sim, tx))
+        branch->operated = branch->tx->operated = true;
     s_split (sim, branch, SIM_BRANCH_COMMITTED);
     if (branch->operated || !branch->wrote)
         return;

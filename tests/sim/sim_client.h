@@ -68,7 +68,8 @@ typedef struct sim_slot {
 typedef struct sim_connection {
     uint64_t session;
     uint64_t server_life;
-    bool idle; /* it has ended its last branch, and can begin another one */
+    bool unseen; /* when it was opened, the agent had not searched this run of the server */
+    bool idle;   /* it has ended its last branch, and can begin another one */
 } sim_connection_t;
 
 struct sim_client {

@@ -23,7 +23,9 @@ void sim_faults_draw (sim_t *sim)
 {
     static const uint32_t most[] = {SIM_FAULT_MAP (FAULT_RATE)};
     uint32_t share = sim_below (sim, 5) * 20; /* of the kinds that are enabled; some seeds have none */
-    sim->calm = share == 0;
+    sim->calm = share == 0 && !sim_stopped;
+    if (sim_stopped)
+        share = 0;
     for (int i = 0; i < SIM_FAULTS; i++) {
         if (i == SIM_FAULT_JOURNAL_LOST && (sim_mode != MODE_3PC || sim_gone))
             continue; /* only its members do without */

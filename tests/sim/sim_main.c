@@ -47,7 +47,7 @@ static bool s_choose_mutant (const char *name)
 static int s_usage (void)
 {
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
-           "[--group-gone] [--goes-back] [--hostile] [--services] [--names] [--mutant "
+           "[--group-gone] [--stopped] [--goes-back] [--hostile] [--services] [--names] [--mutant "
            "NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
@@ -196,6 +196,7 @@ int main (int argc, char **argv)
         OPT_MODE,
         OPT_COUNT,
         OPT_GONE,
+        OPT_STOPPED,
         OPT_BACK,
         OPT_ALONE,
         OPT_HOSTILE,
@@ -213,6 +214,7 @@ int main (int argc, char **argv)
                                           {"mode", required_argument, NULL, OPT_MODE},
                                           {"count", no_argument, NULL, OPT_COUNT},
                                           {"group-gone", no_argument, NULL, OPT_GONE},
+                                          {"stopped", no_argument, NULL, OPT_STOPPED},
                                           {"goes-back", no_argument, NULL, OPT_BACK},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"services", no_argument, NULL, OPT_SERVICES},
@@ -248,6 +250,9 @@ int main (int argc, char **argv)
             break;
         case OPT_COUNT:
             return sim_count_print();
+        case OPT_STOPPED:
+            sim_stopped = true;
+            break;
         case OPT_GONE:
             sim_gone = true;
             break;
@@ -297,7 +302,8 @@ int main (int argc, char **argv)
     unsigned missing = options.quiet || options.alone ? 0 : s_summary (&stats);
     /* Other modes have fewer statements with a hint; without a group many faults have nothing to strike. */
     uint64_t enough = sim_mode == MODE_2PC ? SEEDS_FOR_COVERAGE : 10 * SEEDS_FOR_COVERAGE;
-    bool covered = missing == 0 || stats.seeds < enough || sim_gone || sim_hostile || sim_with_names;
+    bool covered =
+        missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile || sim_with_names;
     if (!covered)
         printf ("%u kinds of faults never struck\n", missing);
     printf ("%" PRIu64 " seeds, %" PRIu64 " violations\n", stats.seeds, stats.violations);

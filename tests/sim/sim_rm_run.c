@@ -34,6 +34,7 @@ static sim_branch_t *s_start_branch (sim_t *sim, sim_rm_t *self, sim_request_t *
     branch->rm = self;
     branch->token = request->work.token;
     branch->number = ++self->numbers;
+    branch->began_at = sim->now;
     branch->born_position = sim_rm_write (sim, self);
     branch->session = request->session;
     branch->owned = request->owner != NULL;
@@ -197,14 +198,15 @@ static uint8_t s_unpin (sim_t *sim, sim_rm_t *self, sim_request_t *request)
 
 /* --- looking ---------------------------------------------------------------------------- */
 
-/* The session of an application that the evidence names may serve another transaction by now. */
-static void s_end_session (sim_t *sim, sim_rm_t *self, const char *evidence)
+/* The session of an application that the evidence names may serve another transaction by now.  age_us: only
+ * if that is so old. */
+static void s_end_session (sim_t *sim, sim_rm_t *self, const char *evidence, uint64_t age_us)
 {
     uint64_t session = sim_rm_session (evidence);
     LIST_EACH (&self->live, link)
     {
         sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-        if (session && branch->owned && branch->session == session)
+        if (session && branch->owned && branch->session == session && sim->now - branch->began_at >= age_us)
             sim_rm_close_session (sim, self, branch);
     }
 }
@@ -221,7 +223,7 @@ static uint8_t s_fence_and_look (sim_t *sim, sim_rm_t *self, sim_request_t *requ
     if (branch && named && !MUTANT (NO_FENCE))
         sim_rm_close_session (sim, self, branch);
     if (!MUTANT (NO_FENCE))
-        s_end_session (sim, self, request->work.evidence);
+        s_end_session (sim, self, request->work.evidence, 0);
     if (branch && !MUTANT (NO_FENCE)) { /* the connection whose request was lost goes, too */
         branch->fenced_life = request->agent_life;
         branch->fenced_at = sim->now;
@@ -241,6 +243,14 @@ static uint8_t s_end_owner (sim_t *sim, sim_rm_t *self, const sim_request_t *req
         return WORK_RETRY;
     if (branch)
         sim_rm_close_session (sim, self, branch);
+    return WORK_OK;
+}
+
+static uint8_t s_end_stalled (sim_t *sim, sim_rm_t *self, const sim_request_t *request)
+{
+    if (sim_strikes (sim, SIM_FAULT_RM_RETRY))
+        return WORK_RETRY;
+    s_end_session (sim, self, request->work.evidence, request->work.age_ms * SIM_MS);
     return WORK_OK;
 }
 
@@ -345,6 +355,8 @@ static uint8_t s_run (sim_t *sim, sim_rm_t *self, sim_request_t *request)
         return s_fence_and_look (sim, self, request);
     case WORK_END_OWNER:
         return s_end_owner (sim, self, request);
+    case WORK_END_STALLED:
+        return s_end_stalled (sim, self, request);
     case WORK_EVIDENCE:
         s_position (sim, self, request);
         return sim_rm_look_for_evidence (sim, self, request);

@@ -22,10 +22,13 @@
 #include "sim_truth.h"
 #include "sim_world.h"
 
-enum { BOUND_S = 240 /* after healing everything ends within this virtual time */ };
+enum {
+    BOUND_S = 240, /* after healing everything ends within this virtual time */
+    STOPPED_S = 14 /* the longest lease, and the agents' part */
+};
 
 uint32_t sim_replicas;
-bool sim_gone, sim_goes_back, sim_hostile, sim_services, sim_with_names;
+bool sim_gone, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_names;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -82,6 +85,7 @@ static void s_build (sim_t *sim)
     sim->n_clients = 1 + sim_below (sim, SIM_CLIENTS_MAX - 1); /* and the auditor */
     sim->delay_us = (uint32_t) sim_between (sim, 100, sim_percent (sim, 80) ? 2000 : 50000);
     sim->stable_routes = sim_percent (sim, 50);
+    sim->enlisting = sim_stopped || sim_percent (sim, 25) ? 90 : 35; /* the more, the more are registered */
     sim_faults_draw (sim);
     sim->group = sim_group_new (sim->n_founders);
     sim->reflog = mem_calloc (1, sizeof *sim->reflog);
@@ -275,9 +279,56 @@ static void s_live_on (sim_t *sim)
                    gtrid_format (&branch->tx->gtrid, text), branch->rm->proc.name);
 }
 
+/* A branch that the first application holds on a connection of its own.  PostgreSQL ends one that is not
+ * prepared by itself, later, if its agent was restarted. */
+static const sim_branch_t *s_held (const sim_t *sim, bool restarted)
+{
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        LIST_EACH (&sim->rms[i]->live, link)
+        {
+            const sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
+            bool idles = restarted && branch->rm->kind == SIM_RM_PGSQL && branch->state == SIM_BRANCH_ACTIVE;
+            if (branch->owned && branch->session_agent == sim->clients[0]->proc.number && !idles)
+                return branch;
+        }
+    return NULL;
+}
+
+static bool s_holds (const sim_t *sim)
+{
+    return s_held (sim, false);
+}
+
+/* The first application stops for good, with or without a restart of the agents: its locks end with its
+ * lease. */
+static void s_live_stopped (sim_t *sim)
+{
+    char text[GTRID_MAX + 1];
+    s_run_until (sim, sim_between (sim, 100, 3000) * SIM_MS, s_never);
+    if (!s_run_until_at (sim, 10 * SIM_S, sim_between (sim, 1, 2000), s_holds))
+        return;
+    sim_trace (sim, sim->clients[0]->proc.name, "is stopped for good");
+    sim->clients[0]->proc.paused_until = UINT64_MAX;
+    s_run_until (sim, 200 * SIM_MS, s_never); /* what it has sent arrives */
+    bool restarted = sim_percent (sim, 40);
+    for (uint32_t i = 0; restarted && i < sim->n_agents; i++) {
+        sim_agent_crash (sim, sim->agents[i], false);
+        sim_agent_start (sim, sim->agents[i]);
+    }
+    s_run_until (sim, STOPPED_S * SIM_S, s_never);
+    const sim_branch_t *branch = s_held (sim, restarted);
+    if (branch && !sim->violation)
+        sim_violation (sim, "held-by-stopped", "%s at %s is open %u s after its application has stopped",
+                       gtrid_format (&branch->tx->gtrid, text), branch->rm->proc.name, (unsigned) STOPPED_S);
+}
+
 static void s_live (sim_t *sim)
 {
     s_build (sim);
+    if (sim_stopped) {
+        s_live_stopped (sim);
+        return;
+    }
     uint64_t active = sim_between (sim, 5, 40) * SIM_S;
     if (sim_gone) {
         active = sim_between (sim, 100, 10000) * SIM_MS;

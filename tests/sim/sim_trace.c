@@ -117,6 +117,8 @@ static void s_add_client (s_line_t *line, const msg_t *m)
                m->exec.incarnation & 0xffff);
         s_add_bool (line, m->exec.last, "last");
         s_add_bool (line, m->exec.enlist, "enlist");
+        s_add_bool (line, m->exec.registers, "registers");
+        s_add_bool (line, m->exec.copy != 0, "late");
         break;
     case MSG_EXEC_REPLY:
         s_add (line, " seq=%u count=%u vote=%s inc=%04" PRIx64, m->exec_reply.seq, m->exec_reply.count,
@@ -137,6 +139,7 @@ static void s_add_client (s_line_t *line, const msg_t *m)
     case MSG_OWNER_WORD:
         s_add (line, " work=%s status=%u", work_name ((work_op_t) m->owner_word.work), m->owner_word.status);
         s_add_heur (line, m->owner_word.heur);
+        s_add_bool (line, m->owner_word.unregisters, "unregisters");
         break;
     default:
         break;

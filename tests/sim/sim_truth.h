@@ -55,7 +55,7 @@ struct sim_branch {
     uint64_t session_agent, session_life; /* whose session: agent's process number, life */
     uint64_t session;                     /* its number, counts up in the RM */
     bool op_pending;                      /* a request of its session that was reported lost may still run */
-    uint64_t prepared_at, ended_at;
+    uint64_t began_at, prepared_at, ended_at;
     uint64_t born_position, prepared_position, ended_position; /* of its RM's log; 0: not yet */
     bool vanished; /* the copy that its RM has now never had it, */
     bool lost;     /* and it was committed */

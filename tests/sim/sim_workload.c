@@ -111,7 +111,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->decision_logged = sim_percent (sim, 35);
     memset (slot->own, 0, sizeof slot->own);
     slot->works = 0;
-    bool enlists = sim_percent (sim, 35);
+    bool enlists = sim_percent (sim, sim->enlisting);
     uint8_t mode = s_mode (sim);
     enlists = enlists && mode != MODE_3PC; /* refused there */
     for (uint32_t i = 0; i < sim->n_rms; i++)
@@ -179,9 +179,11 @@ static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
     sim_connection_t *connection = &self->connections[index][rm->proc.index];
     bool reused = s_take_idle (self, rm, connection);
     if (!reused)
-        *connection = (sim_connection_t){.session = ++rm->sessions, .server_life = rm->proc.life};
+        *connection = (sim_connection_t){.session = ++rm->sessions,
+                                         .server_life = rm->proc.life,
+                                         .unseen = rm->scanned_life != rm->proc.life};
     slot->own[rm->proc.index].session = connection->session;
-    slot->own[rm->proc.index].unseen = rm->scanned_life != rm->proc.life;
+    slot->own[rm->proc.index].unseen = connection->unseen;
     snprintf (evidence, sizeof evidence, "0 %" PRIu32 " %" PRIu64, rm->timeline, connection->session);
     char identity[EVIDENCE_MAX + 1];
     sim_rm_identity (rm, identity);
@@ -190,6 +192,8 @@ static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
     /* The agents are there after some time: let one have accepted the connection before. */
     if (reused || (sim->now > 3 * SIM_S && sim_percent (sim, 50)))
         event.flags = FLAG_KNOWN;
+    if (connection->session % 4) /* the others are a pooler's */
+        event.flags |= FLAG_REGISTER;
     sim_client_do (sim, self, &event, index, issued, NULL);
 }
 

@@ -1040,6 +1040,29 @@ static void what_a_copy_has_just_committed_is_not_doubted (void **state)
     }
 }
 
+/* The first comparison is late.  But a copy that comes back after another one may have been filled from that.
+ */
+static void a_commit_before_the_comparison_is_not_doubted (void **state)
+{
+    world_t *w = *state;
+    uint32_t unsure;
+    s_scanned (w, "7000/1", NULL, 0);
+    w->status[WORK_COMPARE][0] = WORK_LOST;
+    s_scanned (w, "7000/2", NULL, 0);
+    msg_t own = s_committed (w);
+    for (uint32_t comes_back = 0; comes_back <= 1; comes_back++) {
+        part_t part = {.gtrid = own.gtrid, .token = own.token, .here = PART_UNSURE};
+        work_done_t done = {.op = WORK_COMPARE, .body = blob_new (&part, sizeof part)};
+        world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
+        assert_int_equal (s_count_lost (w, &unsure), 0);
+        assert_int_equal (unsure, comes_back);
+        w->status[WORK_COMPARE][0] = WORK_OK;
+        s_scanned (w, "7000/3", NULL, 0);
+        w->status[WORK_COMPARE][0] = WORK_LOST;
+        s_scanned (w, "7000/2", NULL, 0);
+    }
+}
+
 /* A branch of the copy is still in doubt, so the next incarnation compares once more. */
 static void a_restart_of_the_agent_casts_no_doubt_on_a_commit (void **state)
 {
@@ -1885,6 +1908,7 @@ int main (void)
         TEST (a_commit_that_is_looked_for_may_be_lost),
         TEST (a_commit_that_comes_to_light_late_is_asked_for),
         TEST (what_a_copy_has_just_committed_is_not_doubted),
+        TEST (a_commit_before_the_comparison_is_not_doubted),
         TEST (a_restart_of_the_agent_casts_no_doubt_on_a_commit),
         TEST (a_commit_that_is_known_to_be_lost_is_not_looked_for),
         TEST (a_commit_that_was_begun_before_the_copy_went_back_is_no_proof),

@@ -1185,7 +1185,7 @@ static void a_late_vote_does_not_outweigh_the_operators_rollback (void **state)
     uint64_t tx = s_vote_is_late (w);
     s_operator_rolls_back (w, tx);
     w->last[MSG_VOTE] = (msg_t){0};
-    while (w->last[MSG_VOTE].type != MSG_VOTE)
+    for (int i = 0; i < 100 && w->last[MSG_VOTE].type != MSG_VOTE; i++)
         world_pass (w, 10);
     assert_int_equal (w->last[MSG_VOTE].vote.vote, VOTE_NO_NOT_FINAL);
     s_is_rolled_back (w, tx);

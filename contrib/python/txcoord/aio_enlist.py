@@ -54,6 +54,9 @@ class _OnLoop:
     def failed(self) -> int:
         return 0  # PostgreSQL knows
 
+    def backend_pid(self) -> int:
+        return 0
+
     def end(self) -> None:
         with contextlib.suppress(ConnectionError):
             self._wait(self._end())
@@ -78,6 +81,9 @@ class _Asyncpg(_OnLoop):
         super().__init__(connection)
         self._module = importlib.import_module("asyncpg")
         self._block: Any = None
+
+    def backend_pid(self) -> int:
+        return 0 if self._is_returned() or self.connection.is_closed() else int(self.connection.get_server_pid())
 
     async def _begin(self) -> None:
         if self.connection.is_in_transaction():
@@ -156,6 +162,9 @@ class _Psycopg(_OnLoop, TellsLoss):
 
     def is_closed(self) -> bool:
         return bool(self.connection.closed) and not self.is_lost()
+
+    def backend_pid(self) -> int:
+        return 0 if self.connection.closed else int(self.connection.info.backend_pid)
 
     async def _begin(self) -> None:
         refuse_closed(self.is_lost(), self.is_closed())
@@ -304,6 +313,9 @@ class _SqlAlchemy(_OnLoop):
 
     def failed(self) -> int:
         return self._driver.failed()
+
+    def backend_pid(self) -> int:
+        return self._driver.backend_pid()
 
     async def _end(self) -> None:
         self._guard.end()

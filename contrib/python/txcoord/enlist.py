@@ -12,8 +12,8 @@ from typing import Any, NamedTuple, Optional, Protocol
 
 from .codes import Code
 from .errors import server_number
-from .native import (SQL_VALUE_SIZE, SQL_VALUES, EnlistDriver, FailedFunction, ReleaseFunction, RunFunction, SqlReply,
-                     plain_error)
+from .native import (SQL_VALUE_SIZE, SQL_VALUES, EnlistDriver, FailedFunction, ReleaseFunction, RunFunction, SessionFunction,
+                     SqlReply, plain_error)
 
 POSTGRESQL, MARIADB = 1, 2  # dialects
 IN_TRANSACTION = "the connection is in a transaction of its own: commit or roll it back first"
@@ -48,6 +48,9 @@ class Driver(Protocol):
 
     Calls come in this order: begin; run, whose first statements begin the branch (BEGIN, XA START); at the commit failed,
     and run again; end.  Each may come from another thread, but never two at the same time.
+
+    A driver of PostgreSQL may also have backend_pid (), which returns what the server said when the connection was opened; 0:
+    unknown.  Then further branches on the connection begin without a message to the agent.
     """
 
     dialect: int
@@ -127,6 +130,9 @@ class _Psycopg(TellsLoss):
 
     def failed(self) -> int:
         return 0  # the server knows
+
+    def backend_pid(self) -> int:
+        return 0 if self._connection.closed else int(self._connection.info.backend_pid)
 
     def is_lost(self) -> bool:
         return self._given_up or self._connection.closed == 2 or getattr(self._connection, "broken", False)
@@ -642,7 +648,7 @@ class Enlisted:
         self._process = 0  # that of which the connection is, once it is enlisted
         self.failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
         self.table = EnlistDriver(dialect=driver.dialect, run=RunFunction(self._run), release=ReleaseFunction(self._release),
-                                  failed=FailedFunction(self._failed))
+                                  failed=FailedFunction(self._failed), session=SessionFunction(self._session))
 
     def is_lost(self) -> bool:
         return isinstance(self._driver, TellsLoss) and self._driver.is_lost()
@@ -679,6 +685,13 @@ class Enlisted:
         with self._kept():
             failed = int(self._driver.failed())
         return failed
+
+    def _session(self, _arg: Any) -> int:
+        """With its pid the library sees that no pooler is in between, and registers the connection at the agent."""
+        pid = 0
+        with self._kept():
+            pid = self._driver.backend_pid() if hasattr(self._driver, "backend_pid") else 0
+        return pid << 32
 
     def _release(self, _arg: Any) -> None:
         process, self._process = self._process, 0

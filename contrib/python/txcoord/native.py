@@ -57,12 +57,13 @@ class NodesInfo(ctypes.Structure):
 RunFunction = CFUNCTYPE(None, c_void_p, c_char_p, POINTER(SqlReply))
 ReleaseFunction = CFUNCTYPE(None, c_void_p)
 FailedFunction = CFUNCTYPE(c_int, c_void_p)
+SessionFunction = CFUNCTYPE(c_uint64, c_void_p)
 
 
 class EnlistDriver(ctypes.Structure):
-    # send, receive, affected, session, call: NULL; several: 0
+    # send, receive, affected, call: NULL; several: 0
     _fields_ = [("dialect", c_int), ("run", RunFunction), ("send", c_void_p), ("receive", c_void_p), ("release", ReleaseFunction),
-                ("failed", FailedFunction), ("affected", c_void_p), ("several", c_int), ("session", c_void_p),
+                ("failed", FailedFunction), ("affected", c_void_p), ("several", c_int), ("session", SessionFunction),
                 ("call", c_void_p)]
 
 

@@ -39,6 +39,8 @@ agent_t *agent_new (const agent_config_t *config)
     hash_init (&self->sessions);
     hash_init (&self->proofs);
     list_init (&self->left);
+    hash_init (&self->registrations_table);
+    list_init (&self->registrations);
     hash_init (&self->members);
     list_init (&self->writing);
     heap_init (&self->member_timers);
@@ -89,6 +91,7 @@ void agent_destroy (agent_t **self_p)
          node = hash_step (&self->members, &cursor))
         agent_member_free (self, CONTAINER (node, agent_member_t, node));
     agent_copies_fini (self);
+    agent_registrations_fini (self);
     hash_fini (&self->members);
     heap_fini (&self->member_timers);
     free (self->peers);
@@ -122,6 +125,18 @@ static uint64_t s_high_slot_of (const msg_t *message)
     }
 }
 
+/* The message may be the first that names a branch on a registered connection. */
+static void s_meet (agent_t *self, const msg_t *message)
+{
+    int rm = agent_rm_index (self, message->rm);
+    branch_t *branch =
+        rm < 0 ? NULL : agent_registered_branch (self, &message->gtrid, (uint8_t) rm, message->token);
+    bool is_over = message->type == MSG_OWNER_WORD && message->owner_word.work != WORK_PREPARE &&
+                   message->owner_word.status == WORK_OK;
+    if (branch && !is_over)
+        agent_proof_owner (self, branch);
+}
+
 static void s_from_leader (agent_t *self, const msg_t *message)
 {
     if (!agent_obeys (self, message))
@@ -129,13 +144,13 @@ static void s_from_leader (agent_t *self, const msg_t *message)
     agent_saw (self, s_high_slot_of (message));
     switch (message->type) {
     case MSG_PREPARE:
+        s_meet (self, message);
         agent_prepare (self, message);
         break;
     case MSG_PHASE2_COMMIT:
-        agent_phase2 (self, message, true);
-        break;
     case MSG_PHASE2_ROLLBACK:
-        agent_phase2 (self, message, false);
+        s_meet (self, message);
+        agent_phase2 (self, message, message->type == MSG_PHASE2_COMMIT);
         break;
     case MSG_INQUIRY_PENDING:
         agent_pending (self, message);
@@ -179,12 +194,19 @@ static int s_message (agent_t *self, const msg_t *message)
         agent_exec (self, message);
         return TXC_OK;
     case MSG_BRANCH_ROLLBACK:
+        s_meet (self, message);
         agent_branch_rollback (self, message);
         return TXC_OK;
     case MSG_OWNER_WORD:
+        if (message->owner_word.unregisters) {
+            agent_unregister (self, message);
+            return TXC_OK;
+        }
+        s_meet (self, message);
         agent_owner_word (self, message);
         return TXC_OK;
     case MSG_BRANCH_COMMIT:
+        s_meet (self, message);
         agent_branch_commit (self, message);
         return TXC_OK;
     case MSG_DEADLOCK:
@@ -298,6 +320,9 @@ static void s_work_done (agent_t *self, work_done_t *done)
     case WORK_END_OWNER:
         agent_proof_owner_ended (self, done);
         break;
+    case WORK_END_STALLED:
+        agent_registration_ended (self, done);
+        break;
     default:
         agent_branch_done (self, agent_branch_numbered (self, done->branch), done);
     }
@@ -376,6 +401,7 @@ static void s_start (agent_t *self)
 {
     self->started_ms = self->now_ms;
     agent_proofs_start (self);
+    agent_registrations_start (self);
     for (uint32_t i = 0; i < self->config.n_rms; i++)
         agent_scan (self, (uint8_t) i);
     agent_hello (self);

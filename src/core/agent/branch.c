@@ -221,6 +221,19 @@ void agent_branch_move (agent_t *self, branch_t *branch, branch_state_t to)
     agent_branch_timer (self, branch);
 }
 
+branch_t *agent_branch_begin (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token,
+                              uint32_t timeout_ms)
+{
+    branch_t *branch = agent_branch_add (self, gtrid, rm, token);
+    if (timeout_ms)
+        branch->timeout_ms = timeout_ms;
+    branch->deadline_ms = self->now_ms + branch->timeout_ms;
+    branch->inquire_ms = self->now_ms + ACTIVE_INQUIRY_MS;
+    list_append (&agent_session_of (self, gtrid->session)->branches, &branch->session_link);
+    agent_branch_move (self, branch, BRANCH_ACTIVE);
+    return branch;
+}
+
 void agent_branch_timer (agent_t *self, branch_t *branch)
 {
     uint64_t due = branch->state == BRANCH_ACTIVE ? branch->deadline_ms : NEVER_MS;

@@ -20,8 +20,8 @@
 #include "core/agent/private.h"
 
 /* Flags in the journal. */
-enum { WENT_BACK = 1, UNSETTLED = 2, UNTOLD = 4, STEADY = 8 }; /* of an identity */
-enum { SETTLED = 1, MOVED = 2, RETRIED = 4 };                  /* of a commit */
+enum { WENT_BACK = 1, UNSETTLED = 2, UNTOLD = 4 }; /* of an identity */
+enum { SETTLED = 1, MOVED = 2, RETRIED = 4 };      /* of a commit */
 
 enum {
     LOST_MAX =
@@ -218,9 +218,9 @@ bool agent_has_committed (const agent_t *self, const gtrid_t *gtrid, uint8_t rm,
     return commit && commit->copy == self->rms[rm].copy && !commit->lacking;
 }
 
-bool agent_was_committed (const agent_t *self, const branch_t *branch)
+bool agent_was_committed (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token)
 {
-    return s_commit_find (self, &branch->gtrid, branch->rm, branch->token) != NULL;
+    return s_commit_find (self, gtrid, rm, token) != NULL;
 }
 
 void agent_commit_recall (const agent_t *self, branch_t *branch)
@@ -412,7 +412,7 @@ void agent_copy_write (agent_t *self, uint32_t rm, bool forced)
                      .slot = state->scan_stamp,
                      .flags = (state->went_back ? WENT_BACK : 0u) |
                               (state->is_other || state->unasked ? UNSETTLED : 0u) |
-                              (state->untold ? UNTOLD : 0u) | (state->steady ? STEADY : 0u),
+                              (state->untold ? UNTOLD : 0u),
                      .count = state->asked};
     memcpy (record.rm, self->config.rms[rm].name, sizeof record.rm);
     memcpy (record.text, state->identity, sizeof record.text);
@@ -429,7 +429,8 @@ void agent_copy_replay (agent_t *self, uint8_t rm, const jrec_t *record)
     state->went_back = record->flags & WENT_BACK;
     state->is_other = state->is_new = record->flags & (WENT_BACK | UNSETTLED);
     state->untold = record->flags & UNTOLD;
-    state->steady = record->flags & STEADY;
+    if (record->slot > state->seen_stamp)
+        state->seen_stamp = record->slot;
     state->asked = record->count;
     state->copy = s_copy_number (state->returns, state->identity);
     if (state->position)
@@ -456,7 +457,8 @@ void agent_copy_scanned (agent_t *self, const work_done_t *done)
     state->position = done->position;
     state->returns += went_back;
     state->connections += done->reconnected;
-    state->steady &= same && !went_back;
+    if (same && state->scan_stamp > state->seen_stamp)
+        state->seen_stamp = state->scan_stamp;
     state->copy = s_copy_number (state->returns, state->scanned);
     if (!state->identity[0] || s_tells_more (state->identity, done->identity))
         s_take_over (self, done->rm);
@@ -659,11 +661,14 @@ static void s_inherit (const agent_t *self, uint8_t rm, part_t *parts, size_t n)
     }
 }
 
-/* The agent saw this copy make the commit.  The resource manager may be unable to prove it. */
+/* The agent saw this copy make the commit.  The resource manager may be unable to prove it.  If another copy
+ * was there since, this one may have been filled from that. */
 static bool s_is_witnessed (const agent_t *self, uint8_t rm, const part_t *part)
 {
     const commit_t *commit = s_commit_find (self, &part->gtrid, rm, part->token);
-    return commit && commit->copy == self->rms[rm].copy && !commit->lacking;
+    const agent_rm_state_t *state = &self->rms[rm];
+    return commit && commit->copy == state->copy && !commit->lacking &&
+           (strcmp (state->identity, state->scanned) == 0 || commit->stamp > state->seen_stamp);
 }
 
 /* If the copy lacks one of its own commits, it went back once more, and may lack the others, too. */
@@ -672,7 +677,7 @@ static bool s_is_steady (const agent_t *self, uint8_t rm, const part_t *parts, s
     for (size_t i = 0; i < n; i++)
         if (parts[i].here == PART_LOST && s_is_witnessed (self, rm, &parts[i]))
             return false;
-    return self->rms[rm].steady;
+    return true;
 }
 
 void agent_copy_compared (agent_t *self, const work_done_t *done)
@@ -705,7 +710,7 @@ void agent_copy_compared (agent_t *self, const work_done_t *done)
                                     .unsure = part->here == PART_UNSURE});
     }
     free (parts);
-    state->steady = true;
+    state->seen_stamp = self->clock;
     state->looked_ms = state->scan_ms;
     memcpy (state->identity, state->scanned, sizeof state->identity);
     if (s_has_older (self, done->rm))

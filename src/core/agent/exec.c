@@ -26,6 +26,7 @@ static void s_reply (agent_t *self, const branch_t *branch, const agent_statemen
     reply->exec_reply.code = statement->code;
     reply->exec_reply.vote = statement->vote;
     reply->exec_reply.copy = branch->enlisted ? branch->copy : 0;
+    reply->exec_reply.registered = branch->enlisted && agent_is_registered (self, branch);
     reply->may_wait =
         statement->vote == VOTE_YES && agent_branch_has_sibling (self, branch, BRANCH_PREPARING);
     memcpy (reply->exec_reply.evidence, branch->evidence, sizeof reply->exec_reply.evidence);
@@ -225,17 +226,26 @@ static branch_t *s_begin (agent_t *self, const msg_t *message, uint8_t rm)
 {
     uint64_t token =
         message->token ? message->token : agent_protocol (self, &message->gtrid, rm)->token (self);
-    branch_t *branch = agent_branch_add (self, &message->gtrid, rm, token);
-    if (message->exec.timeout_ms)
-        branch->timeout_ms = message->exec.timeout_ms;
-    branch->deadline_ms = self->now_ms + branch->timeout_ms;
-    branch->inquire_ms = self->now_ms + ACTIVE_INQUIRY_MS;
+    branch_t *branch = agent_branch_begin (self, &message->gtrid, rm, token, message->exec.timeout_ms);
     if (message->exec.label[0])
         branch->label = mem_strdup (message->exec.label);
-    agent_session_t *session = agent_session_of (self, message->gtrid.session);
-    list_append (&session->branches, &branch->session_link);
-    agent_branch_move (self, branch, BRANCH_ACTIVE);
     return branch;
+}
+
+static void s_enlist (agent_t *self, branch_t *branch, const msg_t *message)
+{
+    if (message->exec.copy) { /* it began on a registered connection, perhaps under an earlier leader */
+        branch->home = message->exec.copy;
+        branch->began_epoch = (epoch_t){0};
+        uint32_t age_ms = message->exec.age_ms < branch->began_ms ? message->exec.age_ms : 0;
+        branch->began_ms -= age_ms;
+        branch->timeout_ms += age_ms;
+    }
+    agent_enlist (branch, message->exec.evidence);
+    agent_proof_owner (self, branch); /* it may be prepared before this agent hears of that */
+    agent_lock_waits_expect (self, branch);
+    if (message->exec.registers)
+        agent_register (self, branch);
 }
 
 static void s_enqueue (agent_t *self, branch_t *branch, const msg_t *message)
@@ -262,7 +272,7 @@ static void s_enqueue (agent_t *self, branch_t *branch, const msg_t *message)
     list_append (&branch->statements, &statement->link);
     branch->owner_route = message->route;
     if (message->exec.enlist) {
-        agent_enlist (self, branch, message);
+        s_enlist (self, branch, message);
         s_finish (self, branch, statement, TXC_OK, NULL, NULL);
     } else
         agent_exec_next (self, branch);

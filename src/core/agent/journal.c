@@ -133,7 +133,8 @@ int agent_replay (agent_t *self, const void *bytes, size_t size)
     case JOURNAL_MEMBER:
         return agent_member_replay (self, &record);
     default:
-        agent_proof_replay (self, &record);
+        (record.flags & JOURNAL_REGISTRATION ? agent_registration_replay : agent_proof_replay) (self,
+                                                                                                &record);
         return TXC_OK;
     }
 }
@@ -161,6 +162,7 @@ void agent_checkpoint (agent_t *self, update_t *update)
     }
     agent_lost_checkpoint (self); /* behind the commits that it is about */
     agent_proofs_checkpoint (self);
+    agent_registrations_checkpoint (self);
     agent_members_checkpoint (self);
     self->update = NULL;
 }

@@ -23,6 +23,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "core/agent/private.h"
 
 enum { ASK_MS = 200, ASK_MAX_MS = 2000, ORPHAN_MS = 500 };
@@ -37,17 +38,14 @@ bool agent_owner_does (const branch_t *branch, work_op_t op)
     return branch->enlisted && branch->connection == CONNECTION_HELD && s_is_asked (op);
 }
 
-void agent_enlist (agent_t *self, branch_t *branch, const msg_t *message)
+void agent_enlist (branch_t *branch, const char *evidence)
 {
-    ASSERT (message->type == MSG_EXEC);
     ASSERT (branch->state == BRANCH_ACTIVE && branch->count == 0 && !branch->busy);
     branch->enlisted = true;
     branch->connection = CONNECTION_HELD;
     branch->count++;
-    branch->copy = self->rms[branch->rm].copy;
-    memcpy (branch->evidence, message->exec.evidence, sizeof branch->evidence);
-    agent_proof_owner (self, branch); /* it may be prepared before this agent hears of that */
-    agent_lock_waits_expect (self, branch);
+    branch->copy = branch->home;
+    copy_text (branch->evidence, sizeof branch->evidence, evidence);
 }
 
 /* --- asking --------------------------------------------------------------------- */
@@ -69,7 +67,9 @@ static void s_done (agent_t *self, branch_t *branch, uint8_t status, const msg_t
 {
     ASSERT (branch->busy && branch->owner_op != WORK_NONE);
     work_done_t done = {.op = branch->owner_op, .rm = branch->rm, .status = status, .branch = branch->number};
-    if (status == WORK_UNKNOWN && branch->owner_op != WORK_COMMIT_ONE_PHASE) {
+    if (status == WORK_UNKNOWN && branch->vote == VOTE_READ_ONLY)
+        done.status = WORK_OK; /* it is done with the branch, of which there is nothing to look for */
+    else if (status == WORK_UNKNOWN && branch->owner_op != WORK_COMMIT_ONE_PHASE) {
         /* It is done with the branch, and its session may serve others by now: look, but end no session. */
         done.status = WORK_LOST;
         if (branch->owner_op != WORK_COMMIT || self->config.rms[branch->rm].journal_committing)
@@ -309,6 +309,8 @@ void agent_owner_word (agent_t *self, const msg_t *message)
                            : agent_branch_find (self, &message->gtrid, (uint8_t) rm, message->token);
     if (!branch && rm >= 0 && message->token)
         branch = s_add_committed (self, message, (uint8_t) rm);
+    if (!branch && rm >= 0 && message->owner_word.work == WORK_PREPARE)
+        agent_scan_soon (self, (uint8_t) rm); /* it began under an earlier incarnation */
     if (!branch)
         return;
     if (message->owner_word.status == WORK_HEURISTIC && message->owner_word.heur == HEUR_NONE) {
@@ -336,7 +338,10 @@ void agent_owner_word (agent_t *self, const msg_t *message)
             s_done (self, branch, message->owner_word.status, message);
         return;
     }
-    if (message->owner_word.work == WORK_COMMIT)
+    if (branch->state == BRANCH_READ_ONLY && message->owner_word.work != WORK_PREPARE &&
+        message->owner_word.status == WORK_OK)
+        branch->evidence[0] = '\0'; /* its session serves others now, and is never ended for it */
+    else if (message->owner_word.work == WORK_COMMIT)
         s_committed (self, branch, message);
     else if (branch->state != BRANCH_ACTIVE)
         return;

@@ -42,7 +42,7 @@ void agent_phase2_try (agent_t *self, branch_t *branch)
          * listed is a reason to end that. */
         bool committed = branch->state == BRANCH_PROVING || branch->state == BRANCH_COMMITTING;
         bool may_be_over = committed
-                               ? branch->vote_copy != 0
+                               ? branch->vote_copy && branch->vote != VOTE_READ_ONLY
                                : branch->origin == ORIGIN_FOUND && !self->config.rms[branch->rm].detaches;
         if (may_be_over && branch->looked != LOOKED_ONCE) {
             branch->looked = LOOKED_ASKED;
@@ -321,7 +321,8 @@ void agent_commit_done (agent_t *self, branch_t *branch, const work_done_t *done
                          "the resource manager ended the branch by itself");
         break;
     case WORK_LOST:
-        if (branch->vote == VOTE_READ_ONLY) { /* its session is gone, and it wrote nothing */
+        if (branch->vote == VOTE_READ_ONLY &&
+            !branch->enlisted) { /* its session is gone, and it wrote nothing */
             s_committed (self, branch);
             break;
         }
@@ -345,10 +346,11 @@ void agent_commit_done (agent_t *self, branch_t *branch, const work_done_t *done
 void agent_rollback_done (agent_t *self, branch_t *branch, const work_done_t *done)
 {
     ASSERT (branch->state == BRANCH_ROLLING_BACK);
-    bool never_prepared = branch->vote == VOTE_READ_ONLY || (branch->vote != VOTE_YES && !branch->enlisted);
+    /* An owner that is silent may still have its session, with locks even if it has only read. */
+    bool went_with_session = branch->vote != VOTE_YES && !branch->enlisted;
     switch (done->status) {
     case WORK_LOST:
-        if (!never_prepared) {
+        if (!went_with_session) {
             branch->connection = CONNECTION_STRAY;
             agent_phase2_later (self, branch);
             return;

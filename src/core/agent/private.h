@@ -11,6 +11,7 @@
  *   phase2.c     outcomes, and what comes of them at the RM
  *   inquiry.c    branches in doubt
  *   owner.c      enlisted branches: asking the application that has the connection
+ *   registration.c    registered connections, on which branches begin without a message
  *   member.c, answer.c, terminate.c    members of three-phase commits: their state, their answers to a
  *                terminator, an agent as the terminator of one
  *   journal.c    the journal; what goes on when an entry is durable
@@ -235,7 +236,6 @@ typedef struct agent_rm_state {
     bool went_back;  /* ... and it was not taken over since */
     bool fell_back;  /* it lacks commits: that is what happened */
     bool unasked;    /* a commit came to light behind the comparison: whether it has that one is not known */
-    bool steady;     /* since the last comparison, no scan has found other data, or an earlier state */
     bool powerless;  /* the agent's account may not end sessions of others there: no connection is enlisted */
     bool locked_out; /* the agent's account may not log in: that does not pass by itself */
     uint32_t branches, failures;
@@ -248,6 +248,7 @@ typedef struct agent_rm_state {
     uint64_t position;   /* how far its log had come; 0: not known */
     uint64_t scan_stamp; /* when the last scan was given out */
     uint64_t scan_ms;    /* likewise */
+    uint64_t seen_stamp; /* when the copy that identity names was there last */
     uint64_t looked_ms;  /* ... of the last one that has told all, with what followed from it; 0: none has */
     uint64_t due_ms;
     bool waits_owned;            /* an enlisted branch may wait there */
@@ -291,6 +292,8 @@ struct agent {
     agent_rm_state_t rms[RMS_MAX];
     hash_t branches, numbers_table, sessions, proofs;
     list_t left; /* proofs of enlisted branches that an earlier incarnation left open, as far as is known */
+    hash_t registrations_table;
+    list_t registrations;
     hash_t commits_table; /* the latest commits, for copies that may lack them */
     lost_t *lost;
     uint32_t n_lost;
@@ -325,6 +328,9 @@ bool agent_branch_has_sibling (const agent_t *self, const branch_t *branch, bran
 branch_t *agent_branch_begun (const agent_t *self, const gtrid_t *gtrid, uint8_t rm);
 branch_t *agent_branch_numbered (const agent_t *self, uint64_t number);
 branch_t *agent_branch_add (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
+/* Adds an active one, of an application.  timeout_ms: 0: the agent's default. */
+branch_t *agent_branch_begin (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token,
+                              uint32_t timeout_ms);
 void agent_branch_move (agent_t *self, branch_t *branch, branch_state_t to);
 /* It is rolled back as soon as the item that is out comes back. */
 void agent_branch_undo (branch_t *branch);
@@ -454,7 +460,8 @@ void agent_give_up (agent_t *self, branch_t *branch, int code, const char *why);
 /* --- enlisted branches */
 /* True if the owner of the branch is to carry out this item. */
 bool agent_owner_does (const branch_t *branch, work_op_t op);
-void agent_enlist (agent_t *self, branch_t *branch, const msg_t *message);
+/* The new branch is on the application's database session that evidence names. */
+void agent_enlist (branch_t *branch, const char *evidence);
 /* The item is out at the owner. */
 void agent_owner_ask (agent_t *self, branch_t *branch, work_op_t op);
 /* There is an outcome, rollback: no longer wait for a prepare as long as it likes; a rollback that its owner
@@ -471,6 +478,29 @@ void agent_owner_word (agent_t *self, const msg_t *message);
 /* The leader counts the branch, which is active here, as prepared: its library has sent the vote.  False: it
  * cannot be. */
 bool agent_owner_voted (agent_t *self, branch_t *branch);
+
+/* --- registered connections */
+/* Registers the connection of the branch, if there is room. */
+void agent_register (agent_t *self, branch_t *branch);
+bool agent_is_registered (const agent_t *self, const branch_t *branch);
+void agent_unregister (agent_t *self, const msg_t *message);
+/* Creates the branch, enlisted and active, if it began on a registered connection and is new here; else NULL.
+ */
+branch_t *agent_registered_branch (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
+/* The evidence that names the database session of such a branch; NULL: it has no registration. */
+const char *agent_registered_session (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
+/* Visits a transaction of each one's application. */
+void agent_registrations_each (agent_t *self, void (*visit) (agent_t *self, const gtrid_t *gtrid, void *arg),
+                               void *arg);
+/* The leader has said in this step which sessions are closed. */
+void agent_registrations_closed (agent_t *self);
+void agent_registration_ended (agent_t *self, const work_done_t *done);
+void agent_registrations_scanned (agent_t *self, uint8_t rm, uint64_t scan);
+void agent_registration_replay (agent_t *self, const jrec_t *record);
+/* The clock is known only now, after the journal was read. */
+void agent_registrations_start (agent_t *self);
+void agent_registrations_checkpoint (agent_t *self);
+void agent_registrations_fini (agent_t *self);
 
 /* --- phase 2 */
 void agent_phase2 (agent_t *self, const msg_t *message, bool commit);
@@ -520,6 +550,8 @@ bool agent_obeys (agent_t *self, const msg_t *message);
 
 /* --- recovery scans */
 void agent_scan (agent_t *self, uint8_t rm);
+/* Something may be prepared there that is not known here. */
+void agent_scan_soon (agent_t *self, uint8_t rm);
 void agent_scan_done (agent_t *self, const work_done_t *done);
 
 /* --- sessions, agent/sessions.c */
@@ -555,7 +587,7 @@ void agent_commits_checkpoint (agent_t *self, uint32_t rm);
 /* True if it is remembered so, at the present copy of the data. */
 bool agent_has_committed (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
 /* True if it is remembered so: listed again, it is to be committed again. */
-bool agent_was_committed (const agent_t *self, const branch_t *branch);
+bool agent_was_committed (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
 /* Gives a branch without evidence that of its commit, if it is remembered. */
 void agent_commit_recall (const agent_t *self, branch_t *branch);
 /* True if it is remembered so, and this copy of the data does not have it. */

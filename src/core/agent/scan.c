@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "core/agent/private.h"
 
-enum { RM_RETRY_MS = 200, RM_RETRY_MAX_MS = 5000 };
+enum { RM_RETRY_MS = 200, RM_RETRY_MAX_MS = 5000, SCAN_PAUSE_MS = 200 };
 
 void agent_scan (agent_t *self, uint8_t rm)
 {
@@ -24,6 +24,22 @@ void agent_scan (agent_t *self, uint8_t rm)
     state->due_ms = NEVER_MS;
 }
 
+void agent_scan_soon (agent_t *self, uint8_t rm)
+{
+    agent_rm_state_t *state = &self->rms[rm];
+    if (state->up && !state->busy && state->due_ms > state->scan_ms + SCAN_PAUSE_MS)
+        state->due_ms = state->scan_ms + SCAN_PAUSE_MS;
+}
+
+/* If an application's session may still hold the branch, the evidence names it. */
+static const char *s_evidence (const agent_t *self, uint8_t rm, const found_t *found, const proof_t *proof)
+{
+    const char *registered = agent_registered_session (self, &found->gtrid, rm, found->token);
+    return proof && proof->evidence[0]                    ? proof->evidence
+           : registered && !self->config.rms[rm].detaches ? registered
+                                                          : found->evidence;
+}
+
 /* A prepared branch that this incarnation does not know: it voted yes in an earlier one (or its statement's
  * answer was lost with the agent).  Whatever it is, only the TM decides. */
 static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *found)
@@ -31,6 +47,9 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
     if (found->gtrid.cluster != self->cluster || !self->cluster)
         return; /* never touched */
     branch_t *branch = agent_branch_find (self, &found->gtrid, rm, found->token);
+    if (!branch && !self->rms[rm].is_new &&
+        (branch = agent_registered_branch (self, &found->gtrid, rm, found->token)))
+        agent_proof_owner (self, branch);
     if (branch && !branch_is_ended (branch)) {
         branch->found_scan = scan;
         branch->unlisted = false;
@@ -56,7 +75,7 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
      * did not come about.  An application's session may yet obey what it was asked for then. */
     bool may_commit = proof && proof->kind == JOURNAL_COMMITTING && proof->evidence[0];
     branch = agent_branch_add (self, &found->gtrid, rm, found->token);
-    const char *evidence = proof && proof->evidence[0] ? proof->evidence : found->evidence;
+    const char *evidence = s_evidence (self, rm, found, proof);
     branch->origin = self->rms[rm].is_new ? ORIGIN_FOUND_OLDER : ORIGIN_FOUND;
     branch->home = self->rms[rm].is_new ? 0 : branch->home;
     /* A service may have gone back unnoticed to a state in which a confirmed try is open. */
@@ -69,7 +88,8 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
     memcpy (branch->evidence, evidence, sizeof branch->evidence);
     agent_branch_move (self, branch, BRANCH_PREPARED);
     branch->since_ms = branch->began_ms;
-    if (agent_was_committed (self, branch)) { /* at another copy, or before this one went back */
+    if (agent_was_committed (self, &found->gtrid, rm,
+                             found->token)) { /* at another copy, or before this one went back */
         agent_outcome (self, branch, true);
         return;
     }
@@ -150,6 +170,7 @@ void agent_scan_done (agent_t *self, const work_done_t *done)
         for (uint32_t i = 0; i < done->n_found; i++)
             s_found (self, done->rm, done->scan, &done->found[i]);
         s_note_unlisted (self, done->rm, done->scan);
+        agent_registrations_scanned (self, done->rm, done->scan);
         /* Before the cluster is known nothing that was listed could be told from foreign branches. */
         state->ready = state->ready || self->cluster != 0;
         state->due_ms = agent_copy_due (self, done->rm);

@@ -10,7 +10,8 @@
  * An enlisted branch that was begun under an earlier incarnation, and that no
  * scan has found prepared, may still be open: its database session holds locks
  * as long as the application sleeps.  Where the journal names this session, it
- * is ended in the same way.
+ * is ended in the same way.  The same holds for a branch on a registered
+ * connection, which the agent may never have heard of.
  */
 #include "base/check.h"
 #include "core/agent/private.h"
@@ -30,25 +31,31 @@ static branch_t *s_next (agent_t *self)
     return CONTAINER (link, branch_t, link);
 }
 
-/* Adds the transaction's session, once. */
-static void s_name (agent_t *self, const gtrid_t *gtrid, uint64_t *numbers, uint32_t *n)
+typedef struct named {
+    uint32_t n;
+    uint64_t *numbers;
+} named_t;
+
+/* Adds the transaction's session to the named_t, once. */
+static void s_name (agent_t *self, const gtrid_t *gtrid, void *arg)
 {
+    named_t *named = arg;
     agent_session_t *session = agent_session_of (self, gtrid->session);
-    if (gtrid->cluster != self->cluster || session->named == self->steps || *n == SESSIONS_NAMED)
+    if (gtrid->cluster != self->cluster || session->named == self->steps || named->n == SESSIONS_NAMED)
         return;
     session->named = self->steps;
-    numbers[(*n)++] = session->number;
+    named->numbers[named->n++] = session->number;
 }
 
 blob_t *agent_sessions (agent_t *self)
 {
-    uint32_t n = 0;
-    uint64_t *numbers = update_alloc (self->update, SESSIONS_NAMED * sizeof *numbers);
+    named_t named = {.numbers = update_alloc (self->update, SESSIONS_NAMED * sizeof *named.numbers)};
     LIST_EACH (&self->left, link)
-    s_name (self, &CONTAINER (link, proof_t, left)->gtrid, numbers, &n);
-    for (uint32_t left = s_count (self); left > 0 && n < SESSIONS_NAMED; left--)
-        s_name (self, &s_next (self)->gtrid, numbers, &n);
-    return numbers_pack (numbers, n);
+    s_name (self, &CONTAINER (link, proof_t, left)->gtrid, &named);
+    for (uint32_t left = s_count (self); left > 0 && named.n < SESSIONS_NAMED; left--)
+        s_name (self, &s_next (self)->gtrid, &named);
+    agent_registrations_each (self, s_name, &named);
+    return numbers_pack (named.numbers, named.n);
 }
 
 static void s_orphaned (agent_t *self, branch_t *branch)
@@ -87,4 +94,5 @@ void agent_sessions_closed (agent_t *self, const blob_t *numbers)
             agent_session_of (self, proof->gtrid.session)->closed == self->steps)
             agent_proof_end_owner (self, proof);
     }
+    agent_registrations_closed (self);
 }

@@ -71,6 +71,7 @@ void client_tx_end (session_t *self, client_tx_t *tx, int code, const errinfo_t 
     client_tx_move (tx, to);
     heap_set (&self->timers, &tx->timer, NEVER_MS);
     s_complete_end (self, tx);
+    client_tx_unregister (self, tx);
     LIST_EACH (&self->queries, link)
     {
         query_t *query = CONTAINER (link, query_t, link);
@@ -100,7 +101,7 @@ static const branch_ref_t *s_branches (session_t *self, const client_tx_t *tx)
 static void s_send_commit (session_t *self, client_tx_t *tx, msg_type_t type)
 {
     uint32_t left_ms = tx->deadline_ms > self->now_ms ? (uint32_t) (tx->deadline_ms - self->now_ms) : 1;
-    if (tx->tries > 0)
+    if (tx->tries > 0 && tx->due_ms) /* else it brings new votes, and no answer is overdue */
         session_doubt (self);
     tx->due_ms = self->now_ms + session_backoff (self, tx->tries++);
     msg_t *message = update_message (self->update, type, ROUTE_LEADER);
@@ -177,7 +178,7 @@ static const errinfo_t *s_why_unknown (const session_t *self, const client_tx_t 
 
 /* The caller has waited long enough.  Either the outcome is unknown, and the request continues.  Or the
  * rollback is certain, although not every agent has confirmed it. */
-static bool s_expire (session_t *self, client_tx_t *tx)
+bool client_tx_end_expire (session_t *self, client_tx_t *tx)
 {
     if (!tx->operation || tx->wait_ms > self->now_ms)
         return false;
@@ -196,8 +197,6 @@ static bool s_expire (session_t *self, client_tx_t *tx)
 uint64_t client_tx_end_pump (session_t *self, client_tx_t *tx)
 {
     ASSERT (tx->state != CLIENT_TX_ACTIVE && !client_tx_is_over (tx));
-    if (s_expire (self, tx))
-        return NEVER_MS;
     uint64_t next = tx->operation ? tx->wait_ms : NEVER_MS;
     uint64_t words = client_tx_owner_pump (self, tx);
     next = words < next ? words : next;

@@ -7,6 +7,7 @@
  *   commit.c       commit, rollback, outcomes
  *   join.c         one transaction in several processes
  *   owner.c        enlisted branches: the work on the application's connections
+ *   registration.c registered connections, on which branches begin without a message
  *
  * names.c and cache.c have a header of their own.
  */
@@ -46,9 +47,10 @@ typedef struct client_statement {
     uint64_t operation;
     uint32_t seq, flags;
     uint8_t isolation;
-    char identity[EVIDENCE_MAX + 1]; /* of the copy of the data, see ENLIST */
     blob_t *body;
 } client_statement_t;
+
+typedef struct client_registration client_registration_t;
 
 typedef struct client_tx_branch {
     branch_ref_t ref;
@@ -79,8 +81,15 @@ typedef struct client_tx_branch {
     bool by_hand;       /* an operator has committed it, which decides nothing */
     bool asked;         /* by its agent, to end it */
     bool prepare_told;
-    uint8_t prepared; /* work_status_t: the result of PREPARE, if prepare_told */
-    errinfo_t *why;   /* the reason why it could not be prepared */
+    uint8_t prepared;                /* work_status_t: the result of PREPARE, if prepare_told */
+    errinfo_t *why;                  /* the reason why it could not be prepared */
+    char identity[EVIDENCE_MAX + 1]; /* enlisted: of the copy of the data that its connection leads to */
+    client_registration_t
+        *registration; /* of this connection, until the agent knows the branch; NULL: none */
+    /* It began without a message: */
+    uint64_t began_ms;
+    uint64_t announce_ms; /* when its ENLIST is due; 0: never */
+    uint32_t announced;   /* how often that was sent */
 } client_branch_t;
 
 typedef struct client_tx {
@@ -165,6 +174,8 @@ struct session {
     hash_t by_handle, by_gtrid;
     list_t transactions;
     heap_t timers;
+    hash_t registrations_table;
+    list_t registrations; /* those that have not expired */
     list_t queries;
     uint64_t asked; /* the latest query's stamp */
     struct {
@@ -217,6 +228,11 @@ uint64_t client_branch_token (const client_branch_t *branch);
 uint64_t client_tx_begin (session_t *self, const session_event_t *event);
 void client_tx_exec (session_t *self, const session_event_t *event);
 void client_tx_add_item (session_t *self, const session_event_t *event);
+/* An EXEC to the branch's agent, without its statement. */
+msg_t *client_branch_exec (session_t *self, const client_tx_t *tx, const client_branch_t *branch,
+                           uint32_t seq);
+/* Makes it an ENLIST. */
+void client_branch_name_session (const client_branch_t *branch, msg_t *exec);
 void client_tx_exec_reply (session_t *self, const msg_t *message);
 /* Sends the messages that are due, and sets the timer. */
 void client_tx_pump (session_t *self, client_tx_t *tx);
@@ -237,6 +253,8 @@ void client_tx_begin_rollback (session_t *self, client_tx_t *tx);
 void client_tx_outcome (session_t *self, const msg_t *message);
 void client_tx_decision (session_t *self, const msg_t *message);
 void client_tx_branch_ended (session_t *self, const msg_t *message);
+/* Answers a caller who has waited long enough.  True: this has ended tx, which may be freed. */
+bool client_tx_end_expire (session_t *self, client_tx_t *tx);
 /* Sends the requests to end branches that are due.  Returns the next due time. */
 uint64_t client_tx_end_pump (session_t *self, client_tx_t *tx);
 void session_ask (session_t *self, const session_event_t *event);
@@ -266,6 +284,22 @@ bool client_tx_owner_give_up (session_t *self, client_tx_t *tx);
 uint64_t client_tx_owner_pump (session_t *self, client_tx_t *tx);
 void client_tx_owned (session_t *self, const session_event_t *event);
 void client_tx_owner_work (session_t *self, const msg_t *message);
+
+/* --- registered connections */
+/* Gives the new branch its token.  True: its connection is registered, and it is enlisted now.  False: its
+ * ENLIST is to register the connection. */
+bool client_branch_register (session_t *self, const client_tx_t *tx, client_branch_t *branch);
+/* This ENLIST is being sent; and the agent has accepted it. */
+void client_branch_registers (client_branch_t *branch, msg_t *enlist);
+void client_branch_accepted (session_t *self, client_branch_t *branch, const msg_t *reply);
+/* Sends the ENLIST of branches that began without one, and are still open.  Returns the next due time. */
+uint64_t client_tx_announce (session_t *self, client_tx_t *tx);
+void client_branch_announced (session_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
+/* The transaction has ended: its branches need their registrations no longer. */
+void client_tx_unregister (session_t *self, client_tx_t *tx);
+uint64_t client_registrations_next_ms (const session_t *self);
+/* No further branch begins under those that are valid until this time; NEVER_MS: under none. */
+void client_registrations_expire (session_t *self, uint64_t until_ms);
 
 /* --- joining */
 void client_tx_export (session_t *self, const session_event_t *event);

@@ -33,6 +33,8 @@ session_t *session_new (const session_config_t *config)
     hash_init (&self->by_gtrid);
     list_init (&self->transactions);
     heap_init (&self->timers);
+    hash_init (&self->registrations_table);
+    list_init (&self->registrations);
     list_init (&self->queries);
     client_names_init (&self->names);
     leader_init (&self->leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators, c->n_coordinators);
@@ -51,6 +53,8 @@ void session_destroy (session_t **self_p)
     LIST_EACH (&self->queries, link)
     free (CONTAINER (link, query_t, link));
     ASSERT (self->by_handle.count == 0 && self->by_gtrid.count == 0 && self->timers.count == 0);
+    client_registrations_expire (self, NEVER_MS);
+    hash_fini (&self->registrations_table);
     client_names_fini (&self->names);
     hash_fini (&self->by_handle);
     hash_fini (&self->by_gtrid);
@@ -190,6 +194,7 @@ static void s_lost (session_t *self)
         return;
     }
     uint64_t lost = self->number;
+    client_registrations_expire (self, NEVER_MS);
     client_names_end (self);
     self->open = false;
     self->number = 0;
@@ -290,6 +295,7 @@ static void s_close (session_t *self, const session_event_t *event)
     self->closing_op.operation = event->operation;
     self->closing_op.wait_ms = self->now_ms + (event->timeout_ms ? event->timeout_ms : 2000);
     self->wanted = false;
+    client_registrations_expire (self, NEVER_MS);
     if (!self->open) {
         s_close_completed (self);
         return;
@@ -475,6 +481,7 @@ static void s_tick (session_t *self)
     }
     for (heap_node_t *node; (node = heap_pop (&self->timers, self->now_ms)) != NULL;)
         client_tx_timer (self, CONTAINER (node, client_tx_t, timer));
+    client_registrations_expire (self, self->now_ms);
     session_query_tick (self);
     client_names_tick (self);
 }
@@ -584,6 +591,7 @@ uint64_t session_next_ms (const session_t *self)
     next = s_min (next, self->request_ms);
     next = s_min (next, self->directory_ms);
     next = s_min (next, session_query_next (self));
+    next = s_min (next, client_registrations_next_ms (self));
     next = s_min (next, client_names_next_ms (&self->names));
     if (self->opening.operation)
         next = s_min (next, self->opening.wait_ms);

@@ -138,6 +138,7 @@ static void s_statement_destroy (client_statement_t *statement)
 
 void client_tx_remove (session_t *self, client_tx_t *tx)
 {
+    client_tx_unregister (self, tx);
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         LIST_EACH (&tx->branches[i].statements, link)
         s_statement_destroy (CONTAINER (link, client_statement_t, link));
@@ -261,6 +262,40 @@ uint64_t client_tx_begin (session_t *self, const session_event_t *event)
 
 /* --- statements ----------------------------------------------------------------------- */
 
+static client_statement_t *s_enqueue (const client_tx_t *tx, client_branch_t *branch,
+                                      const session_event_t *event, uint32_t flags)
+{
+    client_statement_t *statement = mem_calloc (1, sizeof *statement);
+    statement->operation = event->operation;
+    statement->seq = ++branch->seq;
+    statement->flags = flags;
+    statement->isolation = tx->isolation;
+    statement->body = blob_ref (event->body);
+    branch->last = branch->last || flags & FLAG_LAST;
+    list_append (&branch->statements, &statement->link);
+    return statement;
+}
+
+/* The caller waits for the agent only if that has never accepted this connection. */
+static void s_enlist (session_t *self, const client_tx_t *tx, client_branch_t *branch,
+                      const session_event_t *event)
+{
+    copy_text (branch->ref.evidence, sizeof branch->ref.evidence, event->evidence);
+    copy_text (branch->identity, sizeof branch->identity, event->identity);
+    if (!(event->flags & FLAG_REGISTER))
+        branch->drawn = random_next (&self->random) | 1;
+    else if (client_branch_register (self, tx, branch)) {
+        session_complete (self, event->operation, TXC_OK, NULL);
+        return;
+    }
+    client_statement_t *statement = s_enqueue (tx, branch, event, FLAG_ENLIST);
+    branch->enlisted = event->flags & FLAG_KNOWN;
+    if (branch->enlisted) {
+        session_complete (self, statement->operation, TXC_OK, NULL);
+        statement->operation = 0;
+    }
+}
+
 void client_tx_exec (session_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_EXEC || event->op == OP_ENLIST);
@@ -303,27 +338,11 @@ void client_tx_exec (session_t *self, const session_event_t *event)
         session_complete (self, event->operation, code, &error);
         return;
     }
-    client_statement_t *statement = mem_calloc (1, sizeof *statement);
-    statement->operation = event->operation;
-    statement->seq = ++branch->seq;
-    /* In 3pc the prepare request names the members, so the branch cannot be prepared with its last
-     * statement. */
-    statement->flags = tx->gtrid.mode == MODE_3PC ? 0 : event->flags & FLAG_LAST;
-    if (event->op == OP_ENLIST) {
-        statement->flags = FLAG_ENLIST;
-        copy_text (branch->ref.evidence, sizeof branch->ref.evidence, event->evidence);
-        copy_text (statement->identity, sizeof statement->identity, event->identity);
-        branch->drawn = random_next (&self->random) | 1;
-        branch->enlisted = event->flags & FLAG_KNOWN;
-    }
-    if (branch->enlisted) {
-        session_complete (self, statement->operation, TXC_OK, NULL);
-        statement->operation = 0;
-    }
-    statement->isolation = tx->isolation;
-    statement->body = blob_ref (event->body);
-    branch->last = branch->last || statement->flags & FLAG_LAST;
-    list_append (&branch->statements, &statement->link);
+    if (event->op == OP_ENLIST)
+        s_enlist (self, tx, branch, event);
+    else /* in 3pc the prepare request names the members, so the branch cannot be prepared with its last
+            statement */
+        s_enqueue (tx, branch, event, tx->gtrid.mode == MODE_3PC ? 0 : event->flags & FLAG_LAST);
     client_tx_pump (self, tx);
 }
 
@@ -342,6 +361,32 @@ static bool s_locate (session_t *self, client_branch_t *branch)
     return branch->route != 0;
 }
 
+msg_t *client_branch_exec (session_t *self, const client_tx_t *tx, const client_branch_t *branch,
+                           uint32_t seq)
+{
+    msg_t *message = update_message (self->update, MSG_EXEC, branch->route);
+    message->gtrid = tx->gtrid;
+    message->token = client_branch_token (branch);
+    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+    message->exec.origin = tx->origin;
+    message->exec.seq = seq;
+    message->exec.acked = branch->acked;
+    message->exec.incarnation = branch->incarnation;
+    message->exec.timeout_ms =
+        tx->deadline_ms > self->now_ms ? (uint32_t) (tx->deadline_ms - self->now_ms) : 1;
+    message->exec.low = tx->joined ? 0 : session_over_low (self);
+    if (seq == 1)
+        memcpy (message->exec.label, tx->label, sizeof message->exec.label);
+    return message;
+}
+
+void client_branch_name_session (const client_branch_t *branch, msg_t *exec)
+{
+    exec->exec.enlist = true;
+    memcpy (exec->exec.evidence, branch->ref.evidence, sizeof exec->exec.evidence);
+    memcpy (exec->exec.identity, branch->identity, sizeof exec->exec.identity);
+}
+
 static void s_send_statement (session_t *self, client_tx_t *tx, client_branch_t *branch)
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE && !list_is_empty (&branch->statements));
@@ -355,36 +400,23 @@ static void s_send_statement (session_t *self, client_tx_t *tx, client_branch_t 
      * little. */
     branch->due_ms = self->now_ms + 2 * session_backoff (self, branch->tries++);
     branch->sent = true;
-    msg_t *message = update_message (self->update, MSG_EXEC, branch->route);
-    message->gtrid = tx->gtrid;
-    message->token = client_branch_token (branch);
-    message->exec.origin = tx->origin;
-    message->exec.seq = statement->seq;
-    message->exec.acked = branch->acked;
-    message->exec.incarnation = branch->incarnation;
+    msg_t *message = client_branch_exec (self, tx, branch, statement->seq);
     message->exec.isolation = statement->isolation;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
-    message->exec.enlist = (statement->flags & FLAG_ENLIST) != 0;
-    message->exec.timeout_ms =
-        tx->deadline_ms > self->now_ms ? (uint32_t) (tx->deadline_ms - self->now_ms) : 1;
-    message->exec.low = tx->joined ? 0 : session_over_low (self);
     message->body = blob_ref (statement->body);
-    if (statement->seq == 1)
-        memcpy (message->exec.label, tx->label, sizeof message->exec.label);
     if (statement->flags & FLAG_ENLIST) {
-        memcpy (message->exec.evidence, branch->ref.evidence, sizeof message->exec.evidence);
-        memcpy (message->exec.identity, statement->identity, sizeof message->exec.identity);
+        client_branch_name_session (branch, message);
+        client_branch_registers (branch, message);
     }
-    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
 }
 
 void client_tx_pump (session_t *self, client_tx_t *tx)
 {
-    uint64_t next = NEVER_MS;
     if (tx->postponed && tx->operation && !client_tx_is_busy (tx)) {
         client_tx_begin_commit (self, tx);
         return;
     }
+    uint64_t next = client_tx_is_over (tx) ? NEVER_MS : client_tx_announce (self, tx);
     if (tx->state == CLIENT_TX_ACTIVE) {
         for (uint32_t i = 0; i < tx->n_branches; i++) {
             client_branch_t *branch = &tx->branches[i];
@@ -402,8 +434,12 @@ void client_tx_pump (session_t *self, client_tx_t *tx)
             tx->operation = 0;
         } else if (tx->postponed && tx->operation && tx->wait_ms < next)
             next = tx->wait_ms;
-    } else if (!client_tx_is_over (tx))
-        next = client_tx_end_pump (self, tx);
+    } else if (!client_tx_is_over (tx)) {
+        if (client_tx_end_expire (self, tx))
+            return;
+        uint64_t end_ms = client_tx_end_pump (self, tx);
+        next = end_ms < next ? end_ms : next;
+    }
     heap_set (&self->timers, &tx->timer, next);
 }
 
@@ -480,6 +516,11 @@ void client_tx_exec_reply (session_t *self, const msg_t *message)
     ASSERT (message->type == MSG_EXEC_REPLY);
     client_tx_t *tx = client_tx_by_gtrid (self, &message->gtrid);
     client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
+    if (branch && branch->announce_ms && !client_tx_is_over (tx)) {
+        client_branch_announced (self, tx, branch, message);
+        client_tx_pump (self, tx);
+        return;
+    }
     if (!branch || tx->state != CLIENT_TX_ACTIVE || list_is_empty (&branch->statements) ||
         message->exec_reply.origin != tx->origin)
         return;
@@ -506,6 +547,7 @@ void client_tx_exec_reply (session_t *self, const msg_t *message)
         branch->ref.vote = message->exec_reply.vote;
         branch->ref.vote_epoch = message->epoch;
         branch->ref.copy = message->exec_reply.copy;
+        client_branch_accepted (self, branch, message);
         if (!branch->enlisted)
             memcpy (branch->ref.evidence, message->exec_reply.evidence, sizeof branch->ref.evidence);
         s_answer (self, branch, TXC_OK, NULL, message->exec_reply.has_result ? message->body : NULL);

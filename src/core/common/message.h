@@ -66,8 +66,18 @@ enum {
     FLAG_ENLIST = 4,          /* no statement: it begins a branch on the application's own connection */
     FLAG_RECORDED = 8,        /* the outcome is recorded, however many branches the transaction has */
     FLAG_KNOWN = 16,          /* ENLIST: its agent knows this connection, and is not waited for */
-    FLAG_CACHED = 32          /* a node may be read from the cache, and kept there */
+    FLAG_CACHED = 32,         /* a node may be read from the cache, and kept there */
+    FLAG_REGISTER = 64        /* ENLIST: no pooler lends the connection's database session to others */
 };
+
+/* For so long after a connection was registered, branches begin on it without a message. */
+enum { REGISTRATION_MS = 1000 };
+
+/* The number of the registration that a token belongs to: the low bits count its branches. */
+static inline uint64_t registration_of (uint64_t token)
+{
+    return token >> 20 << 20;
+}
 
 /* What NAMES_READ asks for. */
 typedef enum names_read {
@@ -258,6 +268,9 @@ typedef struct msg {
             uint8_t isolation; /* txc_isolation_t of txcoord.h; 0: the RM's default */
             bool last;         /* the branch's last statement; prepare travels with it */
             bool enlist;       /* begins a branch on the application's own connection, which evidence names */
+            bool registers;    /* with enlist: the connection is to be registered */
+            uint32_t age_ms; /* with enlist, of a branch on a registered connection: it began so long ago, */
+            uint64_t copy;   /* and at this copy of the data; 0: it begins now */
             uint64_t incarnation, low;
             char evidence[EVIDENCE_MAX + 1];
             char identity[EVIDENCE_MAX + 1]; /* with enlist: of the copy of the data; "": not known */
@@ -272,6 +285,7 @@ typedef struct msg {
             int32_t code;
             uint8_t vote;    /* vote_t, answers last: cast in this epoch */
             bool has_result; /* in body */
+            bool registered; /* the connection of the enlisted branch */
             uint64_t incarnation;
             uint64_t copy; /* enlisted: see branch_ref_t */
             char evidence[EVIDENCE_MAX + 1];
@@ -301,11 +315,12 @@ typedef struct msg {
 
         /* OWNER_WORD (C -> A): what the owner did, asked or not. */
         struct {
-            uint8_t work;   /* work_op_t */
-            uint8_t status; /* work_status_t */
-            uint8_t heur;   /* heur_t */
-            bool by_hand;   /* an operator had it committed: there may be no decision */
-            bool unhurried; /* nobody waits for the end of the branch */
+            uint8_t work;     /* work_op_t */
+            uint8_t status;   /* work_status_t */
+            uint8_t heur;     /* heur_t */
+            bool by_hand;     /* an operator had it committed: there may be no decision */
+            bool unhurried;   /* nobody waits for the end of the branch */
+            bool unregisters; /* no word of a branch: the registration with the token's number is over */
             char evidence[EVIDENCE_MAX + 1];
         } owner_word;
 

@@ -64,7 +64,11 @@
      * session; never disturb one that has another branch by now.  OK: the branch is not open any more */    \
     X (END_OWNER, 15)                                                                                        \
     /* rm: which branches wait for locks of which others?  Result: body (wait_pair_t); OK, UNKNOWN, LOST */  \
-    X (LOCK_WAITS, 16)
+    X (LOCK_WAITS, 16)                                                                                       \
+    /* rm evidence age_ms:                                                                                   \
+     * end this session of an application if it has been in one transaction for so long.  OK: it is not in   \
+     * such a transaction any more */                                                                        \
+    X (END_STALLED, 17)
 /* clang-format on */
 
 #define WORK_ENUM(name, value) WORK_##name = (value),
@@ -125,10 +129,11 @@ typedef struct work {
     bool one_phase; /* EVIDENCE: the branch was to commit in one phase, so there is no other decision */
     uint32_t flags;
     uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
+    uint32_t age_ms;     /* END_STALLED */
     /* the core's number for the branch, unique in this incarnation; 0: the item concerns the resource
      * manager */
     uint64_t branch;
-    uint64_t scan;     /* RECOVER, SCAN, END_OWNER: returned with the result */
+    uint64_t scan;     /* RECOVER, SCAN, END_OWNER, END_STALLED: returned with the result */
     uint64_t position; /* RECOVER, SCAN, EVIDENCE: the last known position of this copy's log; 0: unknown */
     gtrid_t gtrid;
     uint64_t token;

@@ -27,7 +27,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 6
+#define TXC_RM_ABI 7
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -263,6 +263,11 @@ typedef struct txc_rm_switch {
                                    txc_rm_error_t *error);
     /* The server shows no new waits for so long after it was asked; 0: always. */
     uint32_t lock_waits_ms;
+    /* evidence: names the session of an application that may have stopped.  If it has been in one transaction
+     * for age_ms or longer, ends it, and waits until it is gone; otherwise it must not be disturbed.  OK,
+     * RETRY, LOST.  NULL: the agent cannot end sessions of applications. */
+    txc_rm_status_t (*end_stalled) (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
+                                    txc_rm_error_t *error);
 } txc_rm_switch_t;
 
 /* Returns the plugin's functions.  The structure is static. */
