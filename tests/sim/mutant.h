@@ -81,8 +81,6 @@
     X (OWNER_COMMITS_EARLY, "the application commits its enlisted branches when they are prepared")                   \
     X (OWNER_FAILURE_IS_YES, "an enlisted branch that the resource manager refused to prepare is told prepared")     \
     X (OWNER_ANY_ANSWER_ENDS, "the application is told committed whatever its connections have answered to the commit") \
-    X (VOTE_OF_ANY_EPOCH, "a vote that comes with the commit counts, though its agent may not have accepted this log") \
-    X (REGISTERED_BEGINS_NOW, "a branch on a registered connection counts as begun at the present copy of the data") \
     X (REGISTERED_IS_UNKNOWN, "an agent that is asked for the vote of a branch on a registered connection says no") \
     X (STALLED_NOT_ENDED, "an agent leaves the registered connections of a closed session alone") \
     X (REGISTRATION_NOT_JOURNALED, "a restarted agent does not know which connections are registered") \

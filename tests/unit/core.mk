@@ -4,7 +4,7 @@ core_tests = tests/unit/test_core tests/unit/test_core_session tests/unit/test_c
 	tests/unit/test_core_quorum tests/unit/test_core_past tests/unit/test_core_member tests/unit/test_core_peer \
 	tests/unit/test_core_replica tests/unit/test_core_last tests/unit/test_core_agent tests/unit/test_core_group tests/unit/test_core_leader \
 	tests/unit/test_core_owner tests/unit/test_core_orphan tests/unit/test_core_told tests/unit/test_core_deadlock \
-	tests/unit/test_core_names
+	tests/unit/test_core_names tests/unit/test_core_registration
 check_PROGRAMS += $(core_tests)
 TESTS += $(core_tests)
 check_LTLIBRARIES += tests/unit/libcoreworld.la
@@ -35,6 +35,9 @@ tests_unit_test_core_agent_LDADD = $(core_ldadd)
 tests_unit_test_core_orphan_SOURCES = tests/unit/test_core_orphan.c
 tests_unit_test_core_orphan_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_test_core_orphan_LDADD = $(core_ldadd)
+tests_unit_test_core_registration_SOURCES = tests/unit/test_core_registration.c
+tests_unit_test_core_registration_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_test_core_registration_LDADD = $(core_ldadd)
 tests_unit_test_core_deadlock_SOURCES = tests/unit/test_core_deadlock.c
 tests_unit_test_core_deadlock_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_test_core_deadlock_LDADD = $(core_ldadd)

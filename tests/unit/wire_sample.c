@@ -358,6 +358,9 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec.isolation = s_below (4);
         m->exec.last = s_bool();
         m->exec.enlist = s_bool();
+        m->exec.registers = s_bool();
+        m->exec.age_ms = s_u32();
+        m->exec.copy = s_u64();
         m->exec.incarnation = s_u64();
         m->exec.low = s_u64();
         wire_sample_printable (m->exec.evidence, EVIDENCE_MAX);
@@ -372,6 +375,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec_reply.code = s_i32();
         m->exec_reply.vote = s_vote();
         m->exec_reply.has_result = s_bool();
+        m->exec_reply.registered = s_bool();
         m->exec_reply.incarnation = s_u64();
         wire_sample_printable (m->exec_reply.evidence, EVIDENCE_MAX);
         m->error = s_error (self);
@@ -394,6 +398,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->owner_word.work = (uint8_t) (WORK_PREPARE + test_below (4));
         m->owner_word.status = s_below (8);
         m->owner_word.heur = s_heur();
+        m->owner_word.unregisters = s_bool();
         wire_sample_printable (m->owner_word.evidence, EVIDENCE_MAX);
         m->error = s_error (self);
         break;

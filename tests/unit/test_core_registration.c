@@ -1,0 +1,231 @@
+/* Registered connections: branches that begin without a message, and what their agent makes of them. */
+#include "test.h"
+
+#include "core_world.h"
+
+enum { PG, MY };
+static const char *const s_rms[] = {"bank_pg", "bank_my"};
+
+static agent_status_t s_status (const world_t *w)
+{
+    agent_status_t status;
+    agent_status (w->agent, &status);
+    return status;
+}
+
+static uint64_t s_transfer (world_t *w, commit_mode_t mode)
+{
+    w->trace[0] = '\0';
+    uint64_t tx = world_do (w, (session_event_t){.op = OP_BEGIN, .mode = (uint8_t) mode, .timeout_ms = 5000});
+    for (int rm = PG; rm <= MY; rm++) {
+        session_event_t enlist = {
+            .op = OP_ENLIST, .tx = tx, .rm = s_rms[rm], .evidence = "its session", .flags = FLAG_REGISTER};
+        assert_int_equal (world_code (w, enlist), TXC_OK);
+    }
+    return tx;
+}
+
+/* The application does what its library asks for. */
+static void s_obey (world_t *w, uint64_t tx, uint8_t status)
+{
+    session_work_t work[BRANCHES_MAX];
+    uint32_t n = session_work (w->session, tx, work);
+    for (uint32_t i = 0; i < n; i++) {
+        work_done_t done = {.op = work[i].op, .status = status};
+        world_do (w, (session_event_t){.op = OP_OWNED, .tx = tx, .rm = work[i].rm, .done = &done});
+    }
+}
+
+static int s_commit (world_t *w, uint64_t tx)
+{
+    int code = SESSION_WORK;
+    for (int i = 0; i < 5 && (code = world_commit (w, tx)) == SESSION_WORK; i++)
+        s_obey (w, tx, WORK_OK);
+    return code;
+}
+
+/* Registers both connections, and begins the next transfer on them. */
+static uint64_t s_registered (world_t *w, commit_mode_t mode)
+{
+    assert_int_equal (s_commit (w, s_transfer (w, MODE_2PC)), TXC_OK);
+    assert_int_equal (world_count (w, "EXEC"), 2);
+    uint64_t tx = s_transfer (w, mode);
+    assert_int_equal (world_count (w, "EXEC"), 0);
+    return tx;
+}
+
+static void the_leader_is_the_first_who_hears_of_it (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    s_obey (w, tx, WORK_OK);
+    assert_string_equal (w->trace, "COMMIT +COMMIT DECISION ");
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    world_pass (w, 500);
+    assert_int_equal (world_count (w, "EXEC") + world_count (w, "!OWNER"), 0);
+    assert_int_equal (world_count (w, "!COMMITTED"), 2);
+    assert_int_equal (world_count (w, "+END"), 1);
+}
+
+static void its_agent_votes_in_paxos_commit (void **state)
+{
+    world_t *w = *state;
+    assert_int_equal (s_commit (w, s_registered (w, MODE_PAXOS)), TXC_OK);
+    assert_int_equal (world_count (w, "EXEC"), 0);
+}
+
+/* The vote names an earlier epoch, so the agent is asked, and asks the owner. */
+static void a_new_leader_rolls_nothing_back (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    w->drop = MSG_EXEC;
+    world_restart_replica (w);
+    world_pass (w, 2000);
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    assert_int_equal (world_count (w, "PREPARE"), 2);
+}
+
+static void a_branch_that_stays_open_is_announced (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    world_pass (w, 90);
+    assert_int_equal (s_status (w).active, 0);
+    world_pass (w, 20);
+    assert_int_equal (s_status (w).active, 2);
+    world_pass (w, 3000);
+    assert_int_equal (world_count (w, "EXEC"), 2);
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+}
+
+/* The application is blocked in its database, and does not notice: its time-out must end the session. */
+static void so_is_one_that_was_canceled (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    assert_int_equal (world_code (w, (session_event_t){.op = OP_CANCEL, .tx = tx}), TXC_OK);
+    world_pass (w, 10000);
+    assert_int_equal (world_count (w, "*end_session"), 2);
+}
+
+static void a_registration_ends_after_a_second (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    world_pass (w, 1100);
+    assert_true (w->last[MSG_OWNER_WORD].owner_word.unregisters);
+    assert_int_equal (world_count (w, "!FORGET"), 2);
+    assert_int_equal (s_commit (w, s_transfer (w, MODE_2PC)), TXC_OK);
+    assert_int_equal (world_count (w, "EXEC"), 2);
+    assert_int_equal (world_code (w, (session_event_t){.op = OP_CLOSE}), TXC_OK);
+    world_pass (w, 5000);
+    assert_int_equal (world_count (w, "*END_STALLED"), 0);
+    assert_int_equal (world_ask (w, &gtrid), TXC_OK);
+}
+
+static void s_sessions_are_ended (world_t *w)
+{
+    world_kill_session (w);
+    w->status[WORK_END_STALLED][MY] = WORK_RETRY;
+    world_pass (w, 13000);
+    assert_true (world_count (w, "*END_STALLED") > 2);
+    w->status[WORK_END_STALLED][MY] = WORK_OK;
+    w->trace[0] = '\0';
+    world_pass (w, 5000);
+    assert_int_equal (world_count (w, "*END_STALLED"), 1);
+    assert_int_equal (world_count (w, "!FORGET"), 1);
+}
+
+static void the_sessions_of_a_stopped_application_are_ended (void **state)
+{
+    s_registered (*state, MODE_2PC);
+    s_sessions_are_ended (*state);
+}
+
+static void also_by_the_next_incarnation (void **state)
+{
+    world_t *w = *state;
+    s_registered (w, MODE_2PC);
+    w->drop = MSG_EXEC;
+    world_tidy (w);
+    world_restart_agent (w, false);
+    s_sessions_are_ended (w);
+}
+
+/* The agent has heard nothing of it, and only the registration tells which session holds it. */
+static void a_branch_that_was_given_up_keeps_its_registration (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    w->listed = (found_t){.gtrid = world_gtrid (w, tx), .token = session_token (w->session, tx, s_rms[MY])};
+    w->drop = MSG_OWNER_WORD;
+    w->drop_too = MSG_BRANCH_ROLLBACK;
+    world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
+    world_do (w, (session_event_t){.op = OP_CLOSE});
+    w->drop = w->drop_too = 0;
+    w->listed_at = MY;
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
+    world_restart_agent (w, false);
+    world_pass (w, 3000);
+    assert_true (world_count (w, "*end_session") > 0);
+}
+
+/* The database failed over before the agent heard of the commit: the new copy is asked whether it has it. */
+static void a_commit_is_of_the_copy_that_was_registered (void **state)
+{
+    world_t *w = *state;
+    w->copies[PG] = 1;
+    world_pass (w, 11000);
+    uint64_t tx = s_registered (w, MODE_2PC);
+    w->copies[PG] = 2;
+    world_agent_event (w, (agent_event_t){.type = AGENT_LOOK});
+    world_pass (w, 10);
+    assert_int_equal (world_count (w, "*COMPARE"), 1);
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    world_pass (w, 500);
+    assert_int_equal (world_count (w, "*COMPARE"), 2);
+}
+
+static void a_client_cannot_invent_any_number_of_branches (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    msg_t word = {.type = MSG_OWNER_WORD,
+                  .gtrid = world_gtrid (w, tx),
+                  .token = session_token (w->session, tx, s_rms[PG]),
+                  .rm = "bank_pg",
+                  .owner_word.work = WORK_PREPARE};
+    word.gtrid.mode = MODE_3PC;
+    world_forge (w, 'A', word);
+    assert_int_equal (s_status (w).prepared, 0);
+    word.gtrid.mode = MODE_2PC;
+    for (int i = 0; i < 300; i++, word.token++) {
+        w->trace[0] = '\0';
+        world_forge (w, 'A', word);
+    }
+    assert_int_equal (s_status (w).prepared, 200);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown (name, world_setup, world_teardown)
+
+int main (void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST (the_leader_is_the_first_who_hears_of_it),
+        TEST (its_agent_votes_in_paxos_commit),
+        TEST (a_new_leader_rolls_nothing_back),
+        TEST (a_branch_that_stays_open_is_announced),
+        TEST (so_is_one_that_was_canceled),
+        TEST (a_registration_ends_after_a_second),
+        TEST (the_sessions_of_a_stopped_application_are_ended),
+        TEST (also_by_the_next_incarnation),
+        TEST (a_branch_that_was_given_up_keeps_its_registration),
+        TEST (a_commit_is_of_the_copy_that_was_registered),
+        TEST (a_client_cannot_invent_any_number_of_branches),
+    };
+    return cmocka_run_group_tests (tests, NULL, NULL);
+}
