@@ -2,6 +2,7 @@
 
 #include "listen/own_key.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,7 +19,59 @@ static void s_line (const own_key_t *self, const char *public_key, char line[LIN
               *self->rms ? " rm=" : "", self->rms, tcp ? " at=" : "", tcp ? self->endpoint : "");
 }
 
-int own_key_use (const own_key_t *self, bool init, net_t *net, errinfo_t *error)
+static bool s_has_rms (const principal_t *owner, const char *rms)
+{
+    for (size_t size; *rms; rms += size + (rms[size] == ',')) {
+        char rm[RM_NAME_MAX + 1];
+        size = strcspn (rms, ",");
+        snprintf (rm, sizeof rm, "%.*s", (int) size, rms);
+        if (!principal_has_rm (owner, rm))
+            return false;
+    }
+    return true;
+}
+
+/* What the keyring says of the daemon is not what its configuration says; NULL: it is. */
+static const char *s_difference (const own_key_t *self, const principal_t *owner)
+{
+    if (!owner)
+        return "does not have the key of this process";
+    if (owner->role != self->role || strcmp (owner->name, self->name) != 0)
+        return "has another role or name for the key of this process";
+    if (!s_has_rms (owner, self->rms))
+        return "lacks a resource manager (rm=) in the line of this process";
+    if (strncmp (self->endpoint, "tcp://", 6) == 0 && !principal_is_at (owner, self->endpoint))
+        return "lacks the endpoint (at=) in the line of this process";
+    return NULL;
+}
+
+#define ADVICE "%s %s: put this line there, on every machine, and reload the daemons: %s"
+
+static int s_check (const own_key_t *self, const char *file, const char *path, errinfo_t *error)
+{
+    key_pair_t pair;
+    char line[LINE_MAX_SIZE];
+    if (access (file, F_OK) != 0 && errno == ENOENT)
+        return error_set (error, TXC_ECONFIG, "TCP needs a key, and %.160s does not exist: run --init", file);
+    keyring_t *keyring = key_load (file, &pair, error) == TXC_OK ? keyring_load (path, error) : NULL;
+    if (!keyring)
+        return error->code = TXC_ECONFIG;
+    int rc = TXC_OK;
+    const char *difference = s_difference (self, keyring_find (keyring, pair.public_key));
+    if (difference) {
+        s_line (self, pair.public_key, line);
+        report_line (REPORT_ERROR, NULL, ADVICE, path, difference, line);
+        rc = error_set (error, TXC_ECONFIG, "the keyring does not match the configuration");
+    }
+    for (size_t i = 0; rc == TXC_OK && i < REPLICAS_MAX && self->peers[i]; i++)
+        if (strncmp (self->peers[i], "tcp://", 6) == 0 && !keyring_at (keyring, self->peers[i], 0))
+            rc = error_set (error, TXC_ECONFIG, "%.100s has no line with at=%s: add the line of this replica",
+                            path, self->peers[i]);
+    keyring_destroy (&keyring);
+    return rc;
+}
+
+int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo_t *error)
 {
     key_pair_t pair;
     char beside[PATH_MAX], whose[64], line[LINE_MAX_SIZE];
@@ -31,25 +84,24 @@ int own_key_use (const own_key_t *self, bool init, net_t *net, errinfo_t *error)
         return TXC_OK;
     }
     snprintf (beside, sizeof beside, "%s.key", self->folder);
+    if (mode == OWN_KEY_CHECK)
+        return s_check (self, file, keyring, error);
     snprintf (whose, sizeof whose, "%s %s", role_name (self->role), self->name);
     int rc =
         access (file, F_OK) == 0 ? key_load (file, &pair, error) : key_create (file, whose, &pair, error);
     if (rc)
         return rc;
     rc = net_use_keys (net, file, keyring, false, error);
-    if (rc == TXC_OK && net_owner (net, pair.public_key))
+    const char *difference = s_difference (self, rc == TXC_OK ? net_owner (net, pair.public_key) : NULL);
+    if (!difference)
         return TXC_OK;
     s_line (self, pair.public_key, line);
-    if (init) { /* the keyring may come later */
+    if (mode == OWN_KEY_INIT) {
         puts (line);
         return TXC_OK;
     }
     if (rc && access (keyring, F_OK) == 0)
         return rc; /* it cannot be read, and may well have the key */
-    report_line (
-        REPORT_WARNING, NULL,
-        "%s does not have the key of this process: add this line there, on every machine, and reload "
-        "the daemons: %s",
-        keyring, line);
+    report_line (REPORT_WARNING, NULL, ADVICE, keyring, difference, line);
     return rc;
 }

@@ -13,13 +13,20 @@ typedef struct own_key {
     bool insecure;       /* it uses no keys */
     role_t role;
     const char *name;
-    const char *rms;      /* separated by commas; "": none */
-    const char *endpoint; /* where others reach the daemon; only tcp counts */
+    const char *rms;                 /* separated by commas; "": none */
+    const char *endpoint;            /* where others reach the daemon; only tcp counts */
+    const char *peers[REPLICAS_MAX]; /* the replicas that it connects to; the rest is NULL */
 } own_key_t;
+
+typedef enum own_key_mode {
+    OWN_KEY_SERVE,
+    OWN_KEY_INIT, /* the keyring may come later */
+    OWN_KEY_CHECK /* nothing is written, and what the start would warn of is an error */
+} own_key_mode_t;
 
 /* Gives the daemon's key to net, or makes one if there is none.  If the keyring does not have it, says which
  * line to add there: on stdout for --init, otherwise in the log.  TXC_OK, or TXC_ECONFIG or TXC_EIO with
- * error set: the key or the keyring cannot be read. */
-int own_key_use (const own_key_t *self, bool init, net_t *net, errinfo_t *error);
+ * error set: the key or the keyring cannot be read.  With OWN_KEY_CHECK, net may be NULL. */
+int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo_t *error);
 
 #endif

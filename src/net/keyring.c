@@ -48,7 +48,8 @@ static char *s_read (const char *file, bool secret, size_t *size, errinfo_t *err
     struct stat status;
     int fd = open (file, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || fstat (fd, &status) != 0) {
-        error_set (error, TXC_EIO, "%.160s: %s", file, strerror (errno));
+        error_set (error, TXC_EIO, "cannot read the %s %.160s: %s", secret ? "key" : "keyring", file,
+                   strerror (errno));
         if (fd >= 0)
             close (fd);
         return NULL;

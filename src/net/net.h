@@ -72,6 +72,8 @@ uint64_t net_keyring (const net_t *self, const char **key);
 
 /* Returns why connections with keys fail, or "". */
 const char *net_trouble (const net_t *self);
+/* The same for the connection with this route. */
+const char *net_trouble_of (const net_t *self, uint64_t route);
 
 /* Changes when the descriptors change without net_bind, net_connect or net_disconnect: a connection with keys
  * was made anew. */

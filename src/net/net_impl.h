@@ -27,8 +27,9 @@ typedef struct call {
     void *monitor;
     uint64_t due_ms; /* when it is made anew; 0: it is not */
     uint32_t pause_ms;
-    bool accepted;    /* its last handshake succeeded */
-    uint64_t look_ms; /* when the monitor is read next */
+    bool accepted;              /* its last handshake succeeded */
+    uint64_t look_ms;           /* when the monitor is read next */
+    char trouble[TEXT_MAX + 1]; /* why its last handshake failed; "": it did not */
 } call_t;
 
 struct net {

@@ -163,7 +163,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
         if (call->accepted) {
             call->due_ms = 0;
             call->pause_ms = CALL_PAUSE_MS;
-            self->trouble[0] = '\0';
+            self->trouble[0] = call->trouble[0] = '\0';
             continue;
         }
         error_set (&error, TXC_ECONN,
@@ -172,6 +172,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
                        : "%.127s does not have the key that the keyring names, or has insecure = 1",
                    call->endpoint, self->secure->pair.public_key);
         s_set_trouble (self, error.text);
+        copy_text (call->trouble, sizeof call->trouble, error.text);
         if (call->due_ms)
             continue;
         call->due_ms = now_ms + call->pause_ms;
@@ -256,6 +257,14 @@ const char *net_trouble (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
     return self->trouble;
+}
+
+const char *net_trouble_of (const net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    const call_t *call = route ? route->call : NULL;
+    return call ? call->trouble : "";
 }
 
 unsigned net_version (const net_t *self)

@@ -289,6 +289,12 @@ json_t *tool_admin_ask (const char *endpoints, const json_t *request, uint32_t t
     return answer;
 }
 
+/* Stands for the answer of somebody who cannot be asked because of a key. */
+static json_t *s_refusal (const char *why)
+{
+    return json_pack ("{s:b, s:s}", "ok", 0, "error", why);
+}
+
 json_t *tool_admin_hear_all (const json_t *list, const json_t *request, uint32_t timeout_ms)
 {
     s_asking_t *asking = mem_calloc (1, sizeof *asking);
@@ -302,13 +308,21 @@ json_t *tool_admin_hear_all (const json_t *list, const json_t *request, uint32_t
         if (rc != TXC_OK || n == AGENTS_MAX)
             break;
         places[n] = s_place (asking, tool_admin_text (one, "endpoint"));
-        if (!places[n]->waiting) /* some have the same endpoint */
-            waiting += s_ask (asking, places[n], &error) == TXC_OK;
-        n++;
+        s_place_t *place = places[n++];
+        if (place->waiting) /* some have the same endpoint */
+            continue;
+        int code = s_ask (asking, place, &error);
+        waiting += code == TXC_OK;
+        if (code == TXC_ECONFIG && !place->answer)
+            place->answer = s_refusal (error.text);
     }
     while (waiting > 0 && s_wait (asking, asking->until_ms, true))
         waiting--;
     for (size_t i = 0; i < json_array_size (list); i++) {
+        const char *trouble =
+            i < n && !places[i]->answer ? net_trouble_of (asking->net, places[i]->route) : "";
+        if (*trouble)
+            places[i]->answer = s_refusal (trouble);
         bool heard = i < n && json_is_object (places[i]->answer);
         json_array_append_new (answers, heard ? json_incref (places[i]->answer) : json_null());
     }

@@ -68,7 +68,7 @@ static bool s_uses_tcp (const config_t *config)
     return tcp;
 }
 
-int agentd_use_keys (const config_t *config, net_t *net, bool init, errinfo_t *error)
+int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, errinfo_t *error)
 {
     char rms[RMS_MAX * (RM_NAME_MAX + 1) + 1] = "";
     const char *rm;
@@ -76,15 +76,17 @@ int agentd_use_keys (const config_t *config, net_t *net, bool init, errinfo_t *e
         return TXC_OK;
     for (size_t i = 0, size = 0; (rm = config_child (config, "rm", i)) != NULL && size < sizeof rms; i++)
         size += (size_t) snprintf (rms + size, sizeof rms - size, "%s%.31s", i ? "," : "", rm);
-    const own_key_t key = {.folder = config_string (config, "journal/folder"),
-                           .file = config_string (config, "agent/key"),
-                           .keyring = config_string (config, "agent/keyring"),
-                           .insecure = config_bool (config, "agent/insecure"),
-                           .role = ROLE_AGENT,
-                           .name = config_string (config, "agent/name"),
-                           .rms = rms,
-                           .endpoint = s_endpoint (config)};
-    return own_key_use (&key, init, net, error);
+    own_key_t key = {.folder = config_string (config, "journal/folder"),
+                     .file = config_string (config, "agent/key"),
+                     .keyring = config_string (config, "agent/keyring"),
+                     .insecure = config_bool (config, "agent/insecure"),
+                     .role = ROLE_AGENT,
+                     .name = config_string (config, "agent/name"),
+                     .rms = rms,
+                     .endpoint = s_endpoint (config)};
+    for (size_t i = 0; i < REPLICAS_MAX; i++)
+        key.peers[i] = config_nth (config, "agent/coordinator", i);
+    return own_key_use (&key, mode, net, error);
 }
 
 static int s_bind (agentd_t *self, const char *endpoint, errinfo_t *error)
@@ -106,7 +108,7 @@ static int s_listen (agentd_t *self, errinfo_t *error)
     self->net = net_new (&config);
     if (!self->net)
         return error_set (error, TXC_EIO, "cannot create a ZeroMQ context: raise the limit of open files");
-    int rc = agentd_use_keys (self->config, self->net, false, error);
+    int rc = agentd_use_keys (self->config, self->net, OWN_KEY_SERVE, error);
     const char *endpoint = config_nth (self->config, "agent/listen", 0);
     if (rc == TXC_OK && !endpoint)
         return s_bind (self, DEFAULT_BIND, error);

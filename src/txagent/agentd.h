@@ -22,6 +22,7 @@
 #include "daemon/crash.h"
 #include "net/calls.h"
 #include "txagent/jfile.h"
+#include "listen/own_key.h"
 #include "txagent/served.h"
 
 /* The calls to other agents: an endpoint is called when something is first to be sent there, and given up
@@ -75,9 +76,9 @@ extern const crash_set_t agent_crash_points[];
 /* What the start would refuse of the endpoints.  TXC_OK, or TXC_ECONFIG with error set. */
 int agentd_check (const config_t *config, errinfo_t *error);
 
-/* The agent's key, made if there is none, for all TCP connections.  init: the line for the keyring is
- * printed, and no keyring is needed yet.  TXC_OK, or TXC_ECONFIG or TXC_EIO with error set. */
-int agentd_use_keys (const config_t *config, net_t *net, bool init, errinfo_t *error);
+/* The agent's key, made if there is none, for all TCP connections.  TXC_OK, or TXC_ECONFIG or TXC_EIO with
+ * error set. */
+int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, errinfo_t *error);
 
 /* Takes both over.  NULL with error set: the journal or an endpoint cannot be had. */
 agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, errinfo_t *error);

@@ -61,7 +61,7 @@ static int s_make_key (const config_t *config)
     errinfo_t error;
     net_t *net = net_new (NULL);
     int rc =
-        net ? agentd_use_keys (config, net, true, &error)
+        net ? agentd_use_keys (config, net, OWN_KEY_INIT, &error)
             : error_set (&error, TXC_EIO, "cannot create a ZeroMQ context: raise the limit of open files");
     net_destroy (&net);
     return rc == TXC_OK ? EXIT_SUCCESS : s_fail (&error);
@@ -89,8 +89,10 @@ int main (int argc, char **argv)
     }
     if (!options.check_config)
         return s_serve (config, &served);
-    printf ("the configuration is valid\n");
+    status = agentd_use_keys (config, NULL, OWN_KEY_CHECK, &error) == TXC_OK ? EXIT_SUCCESS : s_fail (&error);
+    if (status == EXIT_SUCCESS)
+        printf ("the configuration is valid\n");
     served_close (&served);
     config_destroy (&config);
-    return EXIT_SUCCESS;
+    return status;
 }

@@ -23,6 +23,7 @@
 #include "core/coordinator/replica.h"
 #include "daemon/options.h"
 #include "log/log.h"
+#include "listen/own_key.h"
 #include "net/net.h"
 
 /* An entry that was given to the log and of which core has not been told that it is durable. */
@@ -117,10 +118,10 @@ void coord_config_replica (const config_t *config, replica_config_t *replica);
 /* Digest of what all replicas of a group must have alike. */
 uint64_t coord_config_settings (const replica_config_t *replica);
 
-/* The replica's key, made if there is none, for all TCP connections.  init: the line for the keyring is
- * printed, and no keyring is needed yet.  TXC_OK, or an error with a text for the operator. */
-int coord_config_keys (const config_t *config, const replica_config_t *replica, net_t *net, bool init,
-                       errinfo_t *error);
+/* The replica's key, made if there is none, for all TCP connections.  TXC_OK, or an error with a text for the
+ * operator. */
+int coord_config_keys (const config_t *config, const replica_config_t *replica, net_t *net,
+                       own_key_mode_t mode, errinfo_t *error);
 
 /* --- coord_log.c */
 

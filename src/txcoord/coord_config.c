@@ -260,22 +260,24 @@ static bool s_uses_tcp (const config_t *config, const replica_config_t *replica)
     return tcp;
 }
 
-int coord_config_keys (const config_t *config, const replica_config_t *replica, net_t *net, bool init,
-                       errinfo_t *error)
+int coord_config_keys (const config_t *config, const replica_config_t *replica, net_t *net,
+                       own_key_mode_t mode, errinfo_t *error)
 {
     char name[16];
     if (!s_uses_tcp (config, replica))
         return TXC_OK;
     snprintf (name, sizeof name, "%u", replica->id);
-    const own_key_t key = {.folder = config_string (config, "log/folder"),
-                           .file = config_string (config, "coordinator/key"),
-                           .keyring = config_string (config, "coordinator/keyring"),
-                           .insecure = config_bool (config, "coordinator/insecure"),
-                           .role = ROLE_REPLICA,
-                           .name = name,
-                           .rms = "",
-                           .endpoint = replica->endpoint};
-    return own_key_use (&key, init, net, error);
+    own_key_t key = {.folder = config_string (config, "log/folder"),
+                     .file = config_string (config, "coordinator/key"),
+                     .keyring = config_string (config, "coordinator/keyring"),
+                     .insecure = config_bool (config, "coordinator/insecure"),
+                     .role = ROLE_REPLICA,
+                     .name = name,
+                     .rms = "",
+                     .endpoint = replica->endpoint};
+    for (uint32_t i = 0; i < replica->n_members; i++)
+        key.peers[i] = replica->members[i].endpoint;
+    return own_key_use (&key, mode, net, error);
 }
 
 /* --- crash points ------------------------------------------------------------------- */

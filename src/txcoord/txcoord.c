@@ -46,7 +46,8 @@ static int s_listen (coord_t *self, bool quiet, errinfo_t *error)
     self->net = net_new (&config);
     if (!self->net)
         return error_set (error, TXC_EIO, "cannot create a ZeroMQ context: %s", strerror (errno));
-    int rc = coord_config_keys (self->config, &self->group, self->net, quiet, error);
+    int rc = coord_config_keys (self->config, &self->group, self->net, quiet ? OWN_KEY_INIT : OWN_KEY_SERVE,
+                                error);
     if (rc)
         return rc;
     const char *endpoint; /* quiet: whoever formats a group serves nobody yet */
@@ -169,6 +170,10 @@ static int s_run (coord_t *self, bool init, const char *force)
 {
     errinfo_t error;
     int rc = coord_config_check (self->config, &error);
+    if (rc == TXC_OK && self->options.check_config) {
+        coord_config_replica (self->config, &self->group);
+        rc = coord_config_keys (self->config, &self->group, NULL, OWN_KEY_CHECK, &error);
+    }
     if (rc == TXC_OK && self->options.check_config) {
         puts ("the configuration is valid");
         return rc;

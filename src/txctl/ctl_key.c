@@ -62,5 +62,10 @@ ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words)
     char *line = s_line (options, words[1], words[2]);
     ctl_status_t status = s_create (n > 3 ? words[3] : file, whose, line);
     free (line);
+    role_t role = role_of_name (words[1]);
+    if (status == CTL_OK && !options->at && (role == ROLE_REPLICA || role == ROLE_AGENT))
+        fputs ("txctl: the line has no at=, so nobody can connect to this daemon over TCP: add at=ENDPOINT "
+               "to it\n",
+               stderr);
     return status;
 }

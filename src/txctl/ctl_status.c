@@ -1,12 +1,14 @@
 /* ctl_status.c - status: of an agent, of a coordinator, of the whole group. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/duration.h"
+#include "net/net.h"
 #include "txctl/ctl.h"
 #include "tools/admin.h"
 
@@ -59,61 +61,95 @@ static void s_print_rms (const json_t *answer)
 
 /* --- keyrings --------------------------------------------------------------------------- */
 
-/* Adds to each resource manager the keyring of its agent. */
-static void s_ask_agents (json_t *rms)
+/* keyrings: who -> the digest of its keyring. */
+static void s_note (json_t *keyrings, const char *who, const json_t *answer)
 {
+    if (*tool_admin_text (answer, "keyring"))
+        json_object_set (keyrings, who, json_object_get (answer, "keyring"));
+    else if (*tool_admin_text (answer, "error"))
+        fprintf (stderr, "txctl: %s cannot be asked: %s\n", who, tool_admin_text (answer, "error"));
+}
+
+static void s_note_replicas (json_t *keyrings, const json_t *status)
+{
+    char who[32];
+    size_t index;
+    json_t *replica;
+    json_array_foreach (tool_admin_list (status, "replicas"), index, replica)
+    {
+        snprintf (who, sizeof who, "replica %lld", tool_admin_int (replica, "replica"));
+        s_note (keyrings, who, replica);
+    }
+    if (!tool_admin_list (status, "replicas"))
+        s_note (keyrings, "the coordinator", status);
+}
+
+/* Also adds to each resource manager the keyring of its agent. */
+static void s_note_agents (json_t *keyrings, const json_t *rms)
+{
+    char who[AGENT_NAME_MAX + 8];
     json_t *up = json_array(), *rm;
     size_t index;
-    json_array_foreach (rms, index, rm)
+    json_array_foreach ((json_t *) (uintptr_t) rms, index, rm)
     {
         if (tool_admin_bool (rm, "up"))
             json_array_append (up, rm);
     }
     json_t *request = json_pack ("{s:s}", "command", "status");
-    json_t *answers = tool_admin_ask_all (up, request, OTHERS_MS);
+    json_t *answers = tool_admin_hear_all (up, request, OTHERS_MS);
     json_decref (request);
     json_array_foreach (up, index, rm)
     {
-        json_object_set_new (rm, "keyring",
-                             json_string (tool_admin_text (json_array_get (answers, index), "keyring")));
+        const json_t *answer = json_array_get (answers, index);
+        snprintf (who, sizeof who, "agent %s", tool_admin_text (rm, "agent"));
+        s_note (keyrings, who, answer);
+        json_object_set_new (rm, "keyring", json_string (tool_admin_text (answer, "keyring")));
     }
     json_decref (answers);
     json_decref (up);
 }
 
-/* Names those on a list whose keyring is another one. */
-static bool s_differ (const char *keyring, const json_t *list, const char *kind, const char *name)
+static void s_note_own (json_t *keyrings)
 {
-    size_t index;
-    const json_t *one;
-    bool any = false;
-    json_array_foreach ((json_t *) (uintptr_t) list, index, one)
-    {
-        const char *other = tool_admin_text (one, "keyring");
-        if (!*other || strcmp (other, keyring) == 0)
-            continue;
-        const json_t *value = json_object_get (one, name);
-        if (json_is_integer (value))
-            fprintf (stderr, "txctl: %s %lld has another keyring\n", kind, json_integer_value (value));
-        else
-            fprintf (stderr, "txctl: %s %s has another keyring\n", kind, tool_admin_text (one, name));
-        any = true;
-    }
-    return any;
+    errinfo_t error;
+    net_t *net = net_new (NULL);
+    if (net && net_use_client_key (net, NULL, NULL, &error) == TXC_OK && net_keyring (net, NULL))
+        json_object_set_new (keyrings, "this txctl", json_sprintf ("%016" PRIx64, net_keyring (net, NULL)));
+    net_destroy (&net);
 }
 
-/* Warns if a daemon of the cluster has another keyring than the replica that gave this answer. */
-static void s_compare_keyrings (const ctl_options_t *options, const json_t *answer)
+static size_t s_count (json_t *keyrings, const json_t *digest)
 {
-    const char *keyring = tool_admin_text (answer, "keyring");
-    json_t *rms = json_object_get (answer, "rms");
-    if (options->agent || strncmp (keyring, "none", 4) == 0)
+    size_t n = 0;
+    const char *who;
+    json_t *other;
+    json_object_foreach (keyrings, who, other) n += json_equal (digest, other) != 0;
+    return n;
+}
+
+/* Names those whose keyring is not the one that most have. */
+static void s_compare_keyrings (const ctl_options_t *options, const json_t *status)
+{
+    if (options->agent || strncmp (tool_admin_text (status, "keyring"), "none", 4) == 0)
         return;
-    s_ask_agents (rms);
-    bool any = s_differ (keyring, tool_admin_list (answer, "replicas"), "replica", "replica");
-    any |= s_differ (keyring, rms, "agent", "agent");
-    if (any)
+    json_t *keyrings = json_object(), *digest, *usual = NULL;
+    const char *who;
+    s_note_replicas (keyrings, status);
+    s_note_agents (keyrings, tool_admin_list (status, "rms"));
+    s_note_own (keyrings);
+    json_object_foreach (keyrings, who, digest)
+    {
+        if (s_count (keyrings, digest) > s_count (keyrings, usual))
+            usual = digest;
+    }
+    json_object_foreach (keyrings, who, digest)
+    {
+        if (!json_equal (digest, usual))
+            fprintf (stderr, "txctl: %s has another keyring\n", who);
+    }
+    if (s_count (keyrings, usual) < json_object_size (keyrings))
         fputs ("txctl: copy the same keyring to every machine, and reload the daemons\n", stderr);
+    json_decref (keyrings);
 }
 
 /* A group that nobody leads is worth an exit status of its own. */
