@@ -47,10 +47,24 @@
  *   UNFENCED HAZARD_ALLOWED  the branches do not differ without fencing either: it saves from false alarms
  *
  * SMALL leaves out hints, closes and marks.
+ *
+ * With ENLISTED the second branch is on a registered connection of the application: its agent may never have heard of it, its
+ * library prepares it, votes in the epoch of the registration, and commits it on the word of any leader.  These must be found
+ * out there:
+ *
+ *   ABSENT_IS_FINAL_NO     as above
+ *   OWNER_COMMITS_EARLY    the library commits what it has prepared when it has asked for the commit
+ *   OWNER_GIVES_UP         the library rolls back what it has prepared when no answer comes
+ *   OWNER_NEEDS_JOURNAL    only its agent's journal proves that the branch has committed, not the Commit record
  */
 #define AGENTS  2
 #define LEADERS 2
 #define FROM(l, i) ((l) * AGENTS + (i))
+#ifdef ENLISTED
+#define IS_OWNED(i) ((i) == 1)
+#else
+#define IS_OWNED(i) false
+#endif
 
 /* The client, as far as others can tell. */
 mtype:client = { WORKING, HINTED, ASKED, GONE_BACK };
@@ -456,11 +470,18 @@ end:
 #define SAYS_NO(i) (known[i] == FINAL_NO)
 #endif
 
+/* A branch of the application that is not there has committed if the Commit record carries its vote. */
+#ifdef OWNER_NEEDS_JOURNAL
+#define IS_PROVED(i) proof[i]
+#else
+#define IS_PROVED(i) (proof[i] || IS_OWNED (i))
+#endif
+
 inline tell_to (i, l)
 {
     yes[FROM (l, i)] = yes[FROM (l, i)] || (OBEYS (i, l) && known[i] == YES);
     no[FROM (l, i)] = no[FROM (l, i)] || (OBEYS (i, l) && SAYS_NO (i));
-    done[FROM (l, i)] = done[FROM (l, i)] || (OBEYS (i, l) && commit[l] && rm[i] == COMMITTED && proof[i])
+    done[FROM (l, i)] = done[FROM (l, i)] || (OBEYS (i, l) && commit[l] && rm[i] == COMMITTED && IS_PROVED (i))
 }
 
 /* Votes and acknowledgements, to every leader that it obeys. */
@@ -487,7 +508,7 @@ inline become (i, as, knowing)
         become (i, COMMITTED, NOTHING); \
         skip \
        } \
-    :: d_step { IS_TOLD (commit, i, l) && rm[i] == COMMITTED && proof[i] && !done[FROM (l, i)] -> tell (i); skip }
+    :: d_step { IS_TOLD (commit, i, l) && rm[i] == COMMITTED && IS_PROVED (i) && !done[FROM (l, i)] -> tell (i); skip }
 
 #ifdef HAZARD_ALLOWED
 #define IS_HAZARD_ALLOWED true
@@ -496,7 +517,7 @@ inline become (i, as, knowing)
 #endif
 /* It asks its leader, and the leader still waits for it: nobody can tell any more what became of the branch. */
 #define LACKS_PROOF(l) \
-    :: d_step { gtx[l] == COMMITTING && IS_TOLD (commit, i, l) && rm[i] == COMMITTED && !proof[i] && !done[FROM (l, i)] && \
+    :: d_step { gtx[l] == COMMITTING && IS_TOLD (commit, i, l) && rm[i] == COMMITTED && !IS_PROVED (i) && !done[FROM (l, i)] && \
                 !IS_HAZARD_ALLOWED -> \
         assert (false) \
        }
@@ -571,6 +592,9 @@ end:
 
     /* It dies and is started again.  A session with PREPARE in it may live on; what is prepared is found again. */
     :: d_step { known[i] == OWN -> become (i, ROLLED, NOTHING); skip }
+    /* It ends the session of an application that is silent; or it hears of the prepared branch, or finds it. */
+    :: d_step { IS_OWNED (i) && rm[i] == ACTIVE -> become (i, ROLLED, NOTHING); skip }
+    :: d_step { IS_OWNED (i) && rm[i] == PREPARED && known[i] == NOTHING -> become (i, PREPARED, YES); skip }
     :: d_step { known[i] == PREPARE_SENT || known[i] == FINAL_NO ->
         become (i, rm[i], (rm[i] == PREPARED -> YES : NOTHING));
         skip
@@ -588,6 +612,25 @@ end:
     :: d_step { client == WORKING -> client = HINTED }
 #endif
     :: d_step { client == WORKING || client == HINTED -> client = ASKED }
+#ifdef ENLISTED
+    /* The library prepares without being asked.  The registration is of the epoch that its agent obeys, or of the one before. */
+    :: d_step { client == ASKED && rm[1] == ACTIVE -> rm[1] = PREPARED; yes[FROM (0, 1)] = true }
+    :: d_step { client == ASKED && rm[1] == ACTIVE && fenced[1] -> rm[1] = PREPARED; yes[FROM (1, 1)] = true }
+    :: d_step { client == ASKED && rm[1] == ACTIVE -> become (1, ROLLED, FINAL_NO); skip }
+    /* Its agent hears of the commit later. */
+    :: d_step { (commit[0] || commit[1]) && rm[1] != COMMITTED ->
+        assert (rm[1] == PREPARED);
+        rm[1] = COMMITTED;
+        check ();
+        skip
+       }
+#ifdef OWNER_COMMITS_EARLY
+    :: d_step { rm[1] == PREPARED -> rm[1] = COMMITTED; check (); skip }
+#endif
+#ifdef OWNER_GIVES_UP
+    :: d_step { rm[1] == PREPARED -> rm[1] = ROLLED; check (); skip }
+#endif
+#endif
     /* Nothing can be prepared, and no commit was asked for: nobody needs to be asked. */
     :: d_step { client == WORKING -> client = GONE_BACK; said_rolled_back = true; check (); skip }
 #ifdef CLIENT_GIVES_UP
@@ -610,6 +653,9 @@ init
 {
     atomic {
         serving[0] = true;
+#ifdef ENLISTED
+        known[1] = NOTHING;
+#endif
         run log ();
         run leader (0);
         run leader (1);
