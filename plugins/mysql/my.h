@@ -351,8 +351,6 @@ txc_rm_status_t my_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const c
 txc_rm_status_t my_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
                              txc_rm_error_t *error);
 txc_rm_status_t my_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-txc_rm_status_t my_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
-                                txc_rm_error_t *error);
 txc_rm_status_t my_end_owner (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
                               txc_rm_error_t *error);
 
@@ -375,6 +373,8 @@ txc_rm_status_t my_recover (txc_rm_conn_t *conn, void (*found) (void *arg, const
                             void *arg, txc_rm_error_t *error);
 txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
                           txc_rm_error_t *error);
+txc_rm_status_t my_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
+                                txc_rm_error_t *error);
 txc_rm_status_t my_fence_all (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Kills a session until the server says that there is none of that number: OK, RETRY, LOST. */
 txc_rm_status_t my_end_session (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);

@@ -15,6 +15,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON bank.*
 
 -- With this privilege the agent sees who waits for whose locks: txctl waits shows it to operators, and txcoord finds
 -- deadlocks between transactions that wait for each other in two databases. Without it, they last until their time-out.
+-- With PROCESS the agent also spares the idle sessions of an application whose lease has ended.
 GRANT PROCESS ON *.* TO txcoord_agent;
 
 -- Necessary only if applications enlist their own connections. If such an application stops, the agent must be able to

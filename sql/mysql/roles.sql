@@ -18,6 +18,7 @@ GRANT XA_RECOVER_ADMIN ON *.* TO txcoord_agent;
 
 -- With these privileges the agent sees who waits for whose locks, and whether the server is a replica. Without them,
 -- deadlocks between transactions that wait for each other in two databases last until their time-out.
+-- With PROCESS the agent also spares the idle sessions of an application whose lease has ended.
 GRANT PROCESS ON *.* TO txcoord_agent;
 GRANT SELECT ON performance_schema.* TO txcoord_agent;
 

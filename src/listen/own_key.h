@@ -24,9 +24,7 @@ typedef enum own_key_mode {
     OWN_KEY_CHECK /* nothing is written, and what the start would warn of is an error */
 } own_key_mode_t;
 
-/* Gives the daemon's key to net, or makes one if there is none.  If the keyring does not have it, says which
- * line to add there: on stdout for --init, otherwise in the log.  TXC_OK, or TXC_ECONFIG or TXC_EIO with
- * error set: the key or the keyring cannot be read.  With OWN_KEY_CHECK, net may be NULL. */
+/* Gives the daemon's key to net; makes it if there is none, except with OWN_KEY_CHECK, where net may be NULL.  If the keyring lacks the key, or its line does not match the configuration, says which line is right: on stdout for OWN_KEY_INIT, otherwise in the log.  TXC_OK, or TXC_ECONFIG or TXC_EIO with error set: the key or the keyring cannot be read, or the check has failed. */
 int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo_t *error);
 
 #endif

@@ -76,7 +76,7 @@ extern const crash_set_t agent_crash_points[];
 /* What the start would refuse of the endpoints.  TXC_OK, or TXC_ECONFIG with error set. */
 int agentd_check (const config_t *config, errinfo_t *error);
 
-/* The agent's key, made if there is none, for all TCP connections.  TXC_OK, or TXC_ECONFIG or TXC_EIO with
+/* Calls own_key_use for the agent, if it uses TCP.  TXC_OK, or TXC_ECONFIG or TXC_EIO with
  * error set. */
 int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, errinfo_t *error);
 

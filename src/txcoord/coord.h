@@ -118,7 +118,7 @@ void coord_config_replica (const config_t *config, replica_config_t *replica);
 /* Digest of what all replicas of a group must have alike. */
 uint64_t coord_config_settings (const replica_config_t *replica);
 
-/* The replica's key, made if there is none, for all TCP connections.  TXC_OK, or an error with a text for the
+/* Calls own_key_use for the replica, if it uses TCP.  TXC_OK, or an error with a text for the
  * operator. */
 int coord_config_keys (const config_t *config, const replica_config_t *replica, net_t *net,
                        own_key_mode_t mode, errinfo_t *error);

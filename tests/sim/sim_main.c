@@ -306,6 +306,10 @@ int main (int argc, char **argv)
         missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile || sim_with_names;
     if (!covered)
         printf ("%u kinds of faults never struck\n", missing);
+    if (sim_stopped) {
+        printf ("%" PRIu64 " applications were stopped\n", stats.stopped);
+        covered = stats.stopped > 0;
+    }
     printf ("%" PRIu64 " seeds, %" PRIu64 " violations\n", stats.seeds, stats.violations);
     return stats.violations == 0 && covered ? 0 : 1;
 }

@@ -309,6 +309,7 @@ static void s_live_stopped (sim_t *sim)
         return;
     sim_trace (sim, sim->clients[0]->proc.name, "is stopped for good");
     sim->clients[0]->proc.paused_until = UINT64_MAX;
+    sim->stats->stopped++;
     s_run_until (sim, 200 * SIM_MS, s_never); /* what it has sent arrives */
     bool restarted = sim_percent (sim, 40);
     for (uint32_t i = 0; restarted && i < sim->n_agents; i++) {

@@ -54,7 +54,7 @@ static uint64_t s_registered (world_t *w, commit_mode_t mode)
     return tx;
 }
 
-static void the_leader_is_the_first_who_hears_of_it (void **state)
+static void a_commit_is_the_first_message (void **state)
 {
     world_t *w = *state;
     uint64_t tx = s_registered (w, MODE_2PC);
@@ -68,7 +68,7 @@ static void the_leader_is_the_first_who_hears_of_it (void **state)
     assert_int_equal (world_count (w, "+END"), 1);
 }
 
-static void its_agent_votes_in_paxos_commit (void **state)
+static void the_agent_votes_for_it_in_paxos_commit (void **state)
 {
     world_t *w = *state;
     assert_int_equal (s_commit (w, s_registered (w, MODE_PAXOS)), TXC_OK);
@@ -101,7 +101,7 @@ static void a_branch_that_stays_open_is_announced (void **state)
 }
 
 /* The application is blocked in its database, and does not notice: its time-out must end the session. */
-static void so_is_one_that_was_canceled (void **state)
+static void a_canceled_branch_is_announced (void **state)
 {
     world_t *w = *state;
     uint64_t tx = s_registered (w, MODE_2PC);
@@ -146,7 +146,7 @@ static void the_sessions_of_a_stopped_application_are_ended (void **state)
     s_sessions_are_ended (*state);
 }
 
-static void also_by_the_next_incarnation (void **state)
+static void a_restarted_agent_ends_stalled_sessions (void **state)
 {
     world_t *w = *state;
     s_registered (w, MODE_2PC);
@@ -190,6 +190,21 @@ static void a_commit_is_of_the_copy_that_was_registered (void **state)
     assert_int_equal (world_count (w, "*COMPARE"), 2);
 }
 
+/* The list is older than the commit, and the agent has forgotten the branch. */
+static void a_late_scan_ends_no_session (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    found_t found = {.gtrid = world_gtrid (w, tx), .token = session_token (w->session, tx, s_rms[MY])};
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    assert_int_equal (world_exec (w, world_begin (w), s_rms[PG], 0), TXC_OK);
+    work_done_t scan = {.op = WORK_SCAN, .rm = MY, .scan = 1, .found = &found, .n_found = 1};
+    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
+    world_pass (w, 500);
+    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1);
+    assert_int_equal (world_count (w, "*end_session"), 0);
+}
+
 static void a_client_cannot_invent_any_number_of_branches (void **state)
 {
     world_t *w = *state;
@@ -215,16 +230,17 @@ static void a_client_cannot_invent_any_number_of_branches (void **state)
 int main (void)
 {
     const struct CMUnitTest tests[] = {
-        TEST (the_leader_is_the_first_who_hears_of_it),
-        TEST (its_agent_votes_in_paxos_commit),
+        TEST (a_commit_is_the_first_message),
+        TEST (the_agent_votes_for_it_in_paxos_commit),
         TEST (a_new_leader_rolls_nothing_back),
         TEST (a_branch_that_stays_open_is_announced),
-        TEST (so_is_one_that_was_canceled),
+        TEST (a_canceled_branch_is_announced),
         TEST (a_registration_ends_after_a_second),
         TEST (the_sessions_of_a_stopped_application_are_ended),
-        TEST (also_by_the_next_incarnation),
+        TEST (a_restarted_agent_ends_stalled_sessions),
         TEST (a_branch_that_was_given_up_keeps_its_registration),
         TEST (a_commit_is_of_the_copy_that_was_registered),
+        TEST (a_late_scan_ends_no_session),
         TEST (a_client_cannot_invent_any_number_of_branches),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

@@ -49,7 +49,7 @@ class Driver(Protocol):
     Calls come in this order: begin; run, whose first statements begin the branch (BEGIN, XA START); at the commit failed,
     and run again; end.  Each may come from another thread, but never two at the same time.
 
-    A driver of PostgreSQL may also have backend_pid (), which returns what the server said when the connection was opened; 0:
+    A driver of PostgreSQL may also have backend_pid (), which returns the pid of the server process, or 0 if it is
     unknown.  Then further branches on the connection begin without a message to the agent.
     """
 

@@ -126,11 +126,11 @@ static uint64_t s_high_slot_of (const msg_t *message)
 }
 
 /* The message may be the first that names a branch on a registered connection. */
-static void s_meet (agent_t *self, const msg_t *message)
+static void s_adopt_branch (agent_t *self, const msg_t *message)
 {
     int rm = agent_rm_index (self, message->rm);
     branch_t *branch =
-        rm < 0 ? NULL : agent_registered_branch (self, &message->gtrid, (uint8_t) rm, message->token);
+        rm < 0 ? NULL : agent_branch_adopt (self, &message->gtrid, (uint8_t) rm, message->token);
     bool is_over = message->type == MSG_OWNER_WORD && message->owner_word.work != WORK_PREPARE &&
                    message->owner_word.status == WORK_OK;
     if (branch && !is_over)
@@ -144,12 +144,12 @@ static void s_from_leader (agent_t *self, const msg_t *message)
     agent_saw (self, s_high_slot_of (message));
     switch (message->type) {
     case MSG_PREPARE:
-        s_meet (self, message);
+        s_adopt_branch (self, message);
         agent_prepare (self, message);
         break;
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:
-        s_meet (self, message);
+        s_adopt_branch (self, message);
         agent_phase2 (self, message, message->type == MSG_PHASE2_COMMIT);
         break;
     case MSG_INQUIRY_PENDING:
@@ -194,19 +194,19 @@ static int s_message (agent_t *self, const msg_t *message)
         agent_exec (self, message);
         return TXC_OK;
     case MSG_BRANCH_ROLLBACK:
-        s_meet (self, message);
+        s_adopt_branch (self, message);
         agent_branch_rollback (self, message);
         return TXC_OK;
     case MSG_OWNER_WORD:
         if (message->owner_word.unregisters) {
-            agent_unregister (self, message);
+            agent_connection_unregister (self, message);
             return TXC_OK;
         }
-        s_meet (self, message);
+        s_adopt_branch (self, message);
         agent_owner_word (self, message);
         return TXC_OK;
     case MSG_BRANCH_COMMIT:
-        s_meet (self, message);
+        s_adopt_branch (self, message);
         agent_branch_commit (self, message);
         return TXC_OK;
     case MSG_DEADLOCK:
@@ -321,7 +321,7 @@ static void s_work_done (agent_t *self, work_done_t *done)
         agent_proof_owner_ended (self, done);
         break;
     case WORK_END_STALLED:
-        agent_registration_ended (self, done);
+        agent_end_stalled_done (self, done);
         break;
     default:
         agent_branch_done (self, agent_branch_numbered (self, done->branch), done);

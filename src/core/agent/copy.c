@@ -662,7 +662,7 @@ static void s_inherit (const agent_t *self, uint8_t rm, part_t *parts, size_t n)
 }
 
 /* The agent saw this copy make the commit.  The resource manager may be unable to prove it.  If another copy
- * was there since, this one may have been filled from that. */
+ * was in use since then, this copy may have been restored from it. */
 static bool s_is_witnessed (const agent_t *self, uint8_t rm, const part_t *part)
 {
     const commit_t *commit = s_commit_find (self, &part->gtrid, rm, part->token);

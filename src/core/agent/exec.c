@@ -26,7 +26,7 @@ static void s_reply (agent_t *self, const branch_t *branch, const agent_statemen
     reply->exec_reply.code = statement->code;
     reply->exec_reply.vote = statement->vote;
     reply->exec_reply.copy = branch->enlisted ? branch->copy : 0;
-    reply->exec_reply.registered = branch->enlisted && agent_is_registered (self, branch);
+    reply->exec_reply.registered = branch->enlisted && agent_connection_is_registered (self, branch);
     reply->may_wait =
         statement->vote == VOTE_YES && agent_branch_has_sibling (self, branch, BRANCH_PREPARING);
     memcpy (reply->exec_reply.evidence, branch->evidence, sizeof reply->exec_reply.evidence);
@@ -245,7 +245,7 @@ static void s_enlist (agent_t *self, branch_t *branch, const msg_t *message)
     agent_proof_owner (self, branch); /* it may be prepared before this agent hears of that */
     agent_lock_waits_expect (self, branch);
     if (message->exec.registers)
-        agent_register (self, branch);
+        agent_connection_register (self, branch);
 }
 
 static void s_enqueue (agent_t *self, branch_t *branch, const msg_t *message)

@@ -133,8 +133,10 @@ int agent_replay (agent_t *self, const void *bytes, size_t size)
     case JOURNAL_MEMBER:
         return agent_member_replay (self, &record);
     default:
-        (record.flags & JOURNAL_REGISTRATION ? agent_registration_replay : agent_proof_replay) (self,
-                                                                                                &record);
+        if (record.flags & JOURNAL_REGISTRATION)
+            agent_registration_replay (self, &record);
+        else
+            agent_proof_replay (self, &record);
         return TXC_OK;
     }
 }

@@ -260,6 +260,15 @@ static void s_ended_by_owner (agent_t *self, branch_t *branch, const msg_t *mess
     s_done (self, branch, message->owner_word.status, message);
 }
 
+/* Whether by a commit or a rollback is all the same.  Its session serves others now, and is never ended for
+ * it. */
+static void s_read_only_ended (agent_t *self, branch_t *branch, const msg_t *message)
+{
+    branch->evidence[0] = '\0';
+    if (branch->owner_op != WORK_NONE)
+        s_done (self, branch, WORK_OK, message);
+}
+
 /* This incarnation does not know whose a branch is that its scan has found. */
 static void s_adopt (agent_t *self, branch_t *branch, const msg_t *message)
 {
@@ -328,6 +337,11 @@ void agent_owner_word (agent_t *self, const msg_t *message)
     if (!branch->enlisted || branch->connection != CONNECTION_HELD)
         return; /* it was given up: the session is being fenced, or was */
     branch->owner_route = message->route;
+    if (branch->vote == VOTE_READ_ONLY && message->owner_word.work != WORK_PREPARE &&
+        message->owner_word.status == WORK_OK) {
+        s_read_only_ended (self, branch, message);
+        return;
+    }
     if (s_contradicts (branch, message))
         s_is_prepared (self, branch, message);
     /* It was still asked to prepare, while its library had voted to the leader, and has the decision. */
@@ -338,10 +352,7 @@ void agent_owner_word (agent_t *self, const msg_t *message)
             s_done (self, branch, message->owner_word.status, message);
         return;
     }
-    if (branch->state == BRANCH_READ_ONLY && message->owner_word.work != WORK_PREPARE &&
-        message->owner_word.status == WORK_OK)
-        branch->evidence[0] = '\0'; /* its session serves others now, and is never ended for it */
-    else if (message->owner_word.work == WORK_COMMIT)
+    if (message->owner_word.work == WORK_COMMIT)
         s_committed (self, branch, message);
     else if (branch->state != BRANCH_ACTIVE)
         return;

@@ -307,6 +307,7 @@ struct agent {
     agent_peer_t *peers; /* agents that were called, ROUTE_PEER */
     uint32_t n_peers, max_peers;
     uint64_t steps;
+    uint64_t named; /* the step in which a heartbeat named sessions last */
     uint64_t commits, rollbacks, inquiries, heuristics, dropped, terminations, told_by_peers;
     work_t asked; /* stands for an item that an owner carries out */
     update_t *update;
@@ -481,20 +482,21 @@ bool agent_owner_voted (agent_t *self, branch_t *branch);
 
 /* --- registered connections */
 /* Registers the connection of the branch, if there is room. */
-void agent_register (agent_t *self, branch_t *branch);
-bool agent_is_registered (const agent_t *self, const branch_t *branch);
-void agent_unregister (agent_t *self, const msg_t *message);
+void agent_connection_register (agent_t *self, branch_t *branch);
+bool agent_connection_is_registered (const agent_t *self, const branch_t *branch);
+void agent_connection_unregister (agent_t *self, const msg_t *message);
 /* Creates the branch, enlisted and active, if it began on a registered connection and is new here; else NULL.
  */
-branch_t *agent_registered_branch (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
+branch_t *agent_branch_adopt (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
 /* The evidence that names the database session of such a branch; NULL: it has no registration. */
-const char *agent_registered_session (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
-/* Visits a transaction of each one's application. */
+const char *agent_registration_evidence (const agent_t *self, const gtrid_t *gtrid, uint8_t rm,
+                                         uint64_t token);
+/* Calls visit with the gtrid of each registration. */
 void agent_registrations_each (agent_t *self, void (*visit) (agent_t *self, const gtrid_t *gtrid, void *arg),
                                void *arg);
 /* The leader has said in this step which sessions are closed. */
 void agent_registrations_closed (agent_t *self);
-void agent_registration_ended (agent_t *self, const work_done_t *done);
+void agent_end_stalled_done (agent_t *self, const work_done_t *done);
 void agent_registrations_scanned (agent_t *self, uint8_t rm, uint64_t scan);
 void agent_registration_replay (agent_t *self, const jrec_t *record);
 /* The clock is known only now, after the journal was read. */

@@ -21,20 +21,21 @@
 #include "core/agent/private.h"
 
 enum {
-    /* A branch has begun in its database so long after the registration, or its ENLIST was sent. */
+    /* A branch that the agent does not know began at most this long after the registration. */
     BEGUN_MS = 2 * REGISTRATION_MS,
     STALLED_MIN_MS = 1000, /* a younger transaction is not one of a session that has lapsed */
     KEEP_MS =
         600000, /* if the library does not end it; counts only while a leader says that its session is open */
-    REGISTRATIONS_MAX = 65536
+    REGISTRATIONS_MAX = 65536,
+    OVERBOOKING = 2 /* times max_branches, up to which branches are adopted */
 };
 
 typedef enum registration_state {
     REGISTRATION_OPEN,
-    REGISTRATION_REPLAYED, /* an earlier incarnation made it, which may have ended some of its branches */
-    REGISTRATION_CLOSED,   /* the application's session is closed */
-    REGISTRATION_ENDING,   /* WORK_END_STALLED is out */
-    REGISTRATION_ENDED     /* it waits for the next scan */
+    REGISTRATION_REPLAYED,   /* an earlier incarnation made it, which may have ended some of its branches */
+    REGISTRATION_CLOSED,     /* the application's session is closed */
+    REGISTRATION_FENCING,    /* WORK_END_STALLED is out */
+    REGISTRATION_AWAITS_SCAN /* it waits for the next scan */
 } registration_state_t;
 
 typedef struct registration {
@@ -47,7 +48,7 @@ typedef struct registration {
     uint64_t began_ms, kept_ms;
     uint64_t route, copy; /* as the reply has told the library */
     epoch_t epoch;
-    uint64_t scan; /* ENDED: the latest one that was given out then */
+    uint64_t scan; /* AWAITS_SCAN: the latest one that was given out then */
     char evidence[EVIDENCE_MAX + 1];
 } registration_t;
 
@@ -101,7 +102,7 @@ static void s_forget (agent_t *self, registration_t *one)
 
 /* --- beginning and end ------------------------------------------------------------- */
 
-void agent_register (agent_t *self, branch_t *branch)
+void agent_connection_register (agent_t *self, branch_t *branch)
 {
     ASSERT (branch->enlisted && branch->state == BRANCH_ACTIVE);
     if (self->registrations_table.count >= REGISTRATIONS_MAX || !registration_of (branch->token) ||
@@ -114,13 +115,13 @@ void agent_register (agent_t *self, branch_t *branch)
     s_write (self, one, JOURNAL_OWNER);
 }
 
-bool agent_is_registered (const agent_t *self, const branch_t *branch)
+bool agent_connection_is_registered (const agent_t *self, const branch_t *branch)
 {
     const registration_t *one = s_find (self, &branch->gtrid, branch->rm, branch->token);
     return one && one->state == REGISTRATION_OPEN;
 }
 
-void agent_unregister (agent_t *self, const msg_t *message)
+void agent_connection_unregister (agent_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_OWNER_WORD && message->owner_word.unregisters);
     int rm = agent_rm_index (self, message->rm);
@@ -131,20 +132,20 @@ void agent_unregister (agent_t *self, const msg_t *message)
 
 /* --- its branches ------------------------------------------------------------------- */
 
-/* The agent knew the branch before, and has forgotten all but this. */
+/* True if the branch has already ended here. */
 static bool s_has_ended (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token)
 {
     return gtrid->n < agent_session_of (self, gtrid->session)->floor ||
            agent_proof (self, gtrid, rm, token) || agent_was_committed (self, gtrid, rm, token);
 }
 
-branch_t *agent_registered_branch (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token)
+branch_t *agent_branch_adopt (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token)
 {
     const registration_t *one = s_find (self, gtrid, rm, token);
     if (!one || one->state != REGISTRATION_OPEN || gtrid->mode == MODE_3PC ||
         agent_branch_find (self, gtrid, rm, token) || s_has_ended (self, gtrid, rm, token))
         return NULL;
-    if (self->rms[rm].branches / 2 >= self->config.rms[rm].max_branches)
+    if (self->rms[rm].branches / OVERBOOKING >= self->config.rms[rm].max_branches)
         return NULL; /* a client may invent them; a real one is treated like one of an earlier incarnation */
     branch_t *branch = agent_branch_begin (self, gtrid, rm, token, 0);
     branch->began_epoch = one->epoch;
@@ -154,7 +155,8 @@ branch_t *agent_registered_branch (agent_t *self, const gtrid_t *gtrid, uint8_t 
     return branch;
 }
 
-const char *agent_registered_session (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token)
+const char *agent_registration_evidence (const agent_t *self, const gtrid_t *gtrid, uint8_t rm,
+                                         uint64_t token)
 {
     const registration_t *one = s_find (self, gtrid, rm, token);
     return one ? one->evidence : NULL;
@@ -177,7 +179,7 @@ static void s_end_stalled (agent_t *self, registration_t *one)
     work->scan = one->number;
     work->age_ms = age_ms > STALLED_MIN_MS ? (uint32_t) age_ms : STALLED_MIN_MS;
     memcpy (work->evidence, one->evidence, sizeof work->evidence);
-    one->state = REGISTRATION_ENDING;
+    one->state = REGISTRATION_FENCING;
 }
 
 /* Each answer to a heartbeat leads here, until the registration is forgotten. */
@@ -188,14 +190,15 @@ void agent_registrations_closed (agent_t *self)
         registration_t *one = CONTAINER (link, registration_t, link);
         if (one->gtrid.cluster != self->cluster ||
             agent_session_of (self, one->gtrid.session)->closed != self->steps) {
-            one->kept_ms += self->config.hello_ms;
+            if (agent_session_of (self, one->gtrid.session)->named == self->named)
+                one->kept_ms += self->config.hello_ms;
             if (one->kept_ms >= KEEP_MS)
                 s_forget (self, one);
             continue;
         }
         if (one->state < REGISTRATION_CLOSED)
             one->state = REGISTRATION_CLOSED;
-        if (one->state == REGISTRATION_ENDED)
+        if (one->state == REGISTRATION_AWAITS_SCAN)
             agent_scan_soon (self, one->rm);
         else if (one->state == REGISTRATION_CLOSED && agent_rm_is_up (self, one->rm) &&
                  self->now_ms >= one->began_ms + BEGUN_MS)
@@ -203,15 +206,15 @@ void agent_registrations_closed (agent_t *self)
     }
 }
 
-void agent_registration_ended (agent_t *self, const work_done_t *done)
+void agent_end_stalled_done (agent_t *self, const work_done_t *done)
 {
     ASSERT (done->op == WORK_END_STALLED);
     hash_node_t *node = hash_first (&self->registrations_table, mix64 (done->scan));
     for (; node; node = hash_next (node)) {
         registration_t *one = CONTAINER (node, registration_t, node);
-        if (one->rm != done->rm || one->state != REGISTRATION_ENDING)
+        if (one->rm != done->rm || one->state != REGISTRATION_FENCING)
             continue;
-        one->state = done->status == WORK_OK ? REGISTRATION_ENDED : REGISTRATION_CLOSED;
+        one->state = done->status == WORK_OK ? REGISTRATION_AWAITS_SCAN : REGISTRATION_CLOSED;
         one->scan = self->scans;
         agent_scan_soon (self, one->rm);
     }
@@ -222,7 +225,7 @@ void agent_registrations_scanned (agent_t *self, uint8_t rm, uint64_t scan)
     LIST_EACH (&self->registrations, link)
     {
         registration_t *one = CONTAINER (link, registration_t, link);
-        if (one->rm == rm && one->state == REGISTRATION_ENDED && one->scan < scan)
+        if (one->rm == rm && one->state == REGISTRATION_AWAITS_SCAN && one->scan < scan)
             s_forget (self, one);
     }
 }

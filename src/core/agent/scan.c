@@ -31,10 +31,13 @@ void agent_scan_soon (agent_t *self, uint8_t rm)
         state->due_ms = state->scan_ms + SCAN_PAUSE_MS;
 }
 
-/* If an application's session may still hold the branch, the evidence names it. */
+/* If an application's session may still hold the branch, the evidence names it.  A list can be older than the
+ * commit: then the session serves another transaction by now. */
 static const char *s_evidence (const agent_t *self, uint8_t rm, const found_t *found, const proof_t *proof)
 {
-    const char *registered = agent_registered_session (self, &found->gtrid, rm, found->token);
+    const char *registered = agent_was_committed (self, &found->gtrid, rm, found->token)
+                                 ? NULL
+                                 : agent_registration_evidence (self, &found->gtrid, rm, found->token);
     return proof && proof->evidence[0]                    ? proof->evidence
            : registered && !self->config.rms[rm].detaches ? registered
                                                           : found->evidence;
@@ -48,7 +51,7 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
         return; /* never touched */
     branch_t *branch = agent_branch_find (self, &found->gtrid, rm, found->token);
     if (!branch && !self->rms[rm].is_new &&
-        (branch = agent_registered_branch (self, &found->gtrid, rm, found->token)))
+        (branch = agent_branch_adopt (self, &found->gtrid, rm, found->token)))
         agent_proof_owner (self, branch);
     if (branch && !branch_is_ended (branch)) {
         branch->found_scan = scan;

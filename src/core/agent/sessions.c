@@ -50,6 +50,7 @@ static void s_name (agent_t *self, const gtrid_t *gtrid, void *arg)
 blob_t *agent_sessions (agent_t *self)
 {
     named_t named = {.numbers = update_alloc (self->update, SESSIONS_NAMED * sizeof *named.numbers)};
+    self->named = self->steps;
     LIST_EACH (&self->left, link)
     s_name (self, &CONTAINER (link, proof_t, left)->gtrid, &named);
     for (uint32_t left = s_count (self); left > 0 && named.n < SESSIONS_NAMED; left--)

@@ -71,7 +71,7 @@ void client_tx_end (session_t *self, client_tx_t *tx, int code, const errinfo_t 
     client_tx_move (tx, to);
     heap_set (&self->timers, &tx->timer, NEVER_MS);
     s_complete_end (self, tx);
-    client_tx_unregister (self, tx);
+    client_tx_release_registrations (self, tx);
     LIST_EACH (&self->queries, link)
     {
         query_t *query = CONTAINER (link, query_t, link);

@@ -288,17 +288,18 @@ void client_tx_owner_work (session_t *self, const msg_t *message);
 /* --- registered connections */
 /* Gives the new branch its token.  True: its connection is registered, and it is enlisted now.  False: its
  * ENLIST is to register the connection. */
-bool client_branch_register (session_t *self, const client_tx_t *tx, client_branch_t *branch);
-/* This ENLIST is being sent; and the agent has accepted it. */
-void client_branch_registers (client_branch_t *branch, msg_t *enlist);
+bool client_branch_try_registration (session_t *self, const client_tx_t *tx, client_branch_t *branch);
+/* Makes the ENLIST that is being sent ask for the registration. */
+void client_branch_ask_registration (client_branch_t *branch, msg_t *enlist);
+/* The agent has accepted this ENLIST. */
 void client_branch_accepted (session_t *self, client_branch_t *branch, const msg_t *reply);
 /* Sends the ENLIST of branches that began without one, and are still open.  Returns the next due time. */
 uint64_t client_tx_announce (session_t *self, client_tx_t *tx);
 void client_branch_announced (session_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
 /* The transaction has ended: its branches need their registrations no longer. */
-void client_tx_unregister (session_t *self, client_tx_t *tx);
+void client_tx_release_registrations (session_t *self, client_tx_t *tx);
 uint64_t client_registrations_next_ms (const session_t *self);
-/* No further branch begins under those that are valid until this time; NEVER_MS: under none. */
+/* Expires the registrations that end at or before until_ms.  NEVER_MS expires all. */
 void client_registrations_expire (session_t *self, uint64_t until_ms);
 
 /* --- joining */

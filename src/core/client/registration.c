@@ -25,7 +25,8 @@ struct client_registration {
     gtrid_t gtrid;  /* of the branch that came with it */
     uint64_t token; /* the latest one that was given out */
     uint64_t until_ms;
-    uint64_t route;    /* 0: the agent was not told of it, or is to keep it */
+    uint64_t route;    /* 0: the agent was not told of it */
+    bool abandoned;    /* a branch was given up, so the agent is to keep it */
     uint32_t branches; /* that the agent may not know */
     bool accepted;     /* by the agent, which has answered this: */
     uint64_t incarnation, copy;
@@ -43,7 +44,7 @@ static uint64_t s_hash (const branch_ref_t *ref)
 static bool s_is_valid (const session_t *self, const client_registration_t *one)
 {
     const rm_entry_t *entry = session_entry (self, one->rm);
-    return one->accepted && one->route && self->now_ms < one->until_ms && entry &&
+    return one->accepted && !one->abandoned && self->now_ms < one->until_ms && entry &&
            entry->incarnation == one->incarnation &&
            registration_of (one->token + 1) == registration_of (one->token);
 }
@@ -81,7 +82,7 @@ static void s_end (session_t *self, client_registration_t *one)
 {
     if (one->branches > 0 || !list_is_empty (&one->link))
         return;
-    if (one->route && self->update) {
+    if (one->route && !one->abandoned && self->update) {
         msg_t *message = update_message (self->update, MSG_OWNER_WORD, one->route);
         message->gtrid = one->gtrid;
         message->token = registration_of (one->token);
@@ -104,7 +105,7 @@ static void s_leave (session_t *self, client_branch_t *branch)
 
 /* --- branches ------------------------------------------------------------------------ */
 
-bool client_branch_register (session_t *self, const client_tx_t *tx, client_branch_t *branch)
+bool client_branch_try_registration (session_t *self, const client_tx_t *tx, client_branch_t *branch)
 {
     ASSERT (!branch->registration && branch->seq == 0);
     client_registration_t *one = s_find (self, tx, branch);
@@ -128,7 +129,7 @@ bool client_branch_register (session_t *self, const client_tx_t *tx, client_bran
     return true;
 }
 
-void client_branch_registers (client_branch_t *branch, msg_t *enlist)
+void client_branch_ask_registration (client_branch_t *branch, msg_t *enlist)
 {
     enlist->exec.registers = branch->registration != NULL;
     if (branch->registration)
@@ -193,14 +194,14 @@ void client_branch_announced (session_t *self, client_tx_t *tx, client_branch_t 
 
 /* If a branch was given up, its session may still hold it.  The agent keeps the registration then, which
  * names this session. */
-void client_tx_unregister (session_t *self, client_tx_t *tx)
+void client_tx_release_registrations (session_t *self, client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         if (!branch->registration)
             continue;
         if (branch->enlisted && !branch->ended)
-            branch->registration->route = 0;
+            branch->registration->abandoned = true;
         s_leave (self, branch);
     }
 }

@@ -138,7 +138,7 @@ static void s_statement_destroy (client_statement_t *statement)
 
 void client_tx_remove (session_t *self, client_tx_t *tx)
 {
-    client_tx_unregister (self, tx);
+    client_tx_release_registrations (self, tx);
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         LIST_EACH (&tx->branches[i].statements, link)
         s_statement_destroy (CONTAINER (link, client_statement_t, link));
@@ -284,7 +284,7 @@ static void s_enlist (session_t *self, const client_tx_t *tx, client_branch_t *b
     copy_text (branch->identity, sizeof branch->identity, event->identity);
     if (!(event->flags & FLAG_REGISTER))
         branch->drawn = random_next (&self->random) | 1;
-    else if (client_branch_register (self, tx, branch)) {
+    else if (client_branch_try_registration (self, tx, branch)) {
         session_complete (self, event->operation, TXC_OK, NULL);
         return;
     }
@@ -406,7 +406,7 @@ static void s_send_statement (session_t *self, client_tx_t *tx, client_branch_t 
     message->body = blob_ref (statement->body);
     if (statement->flags & FLAG_ENLIST) {
         client_branch_name_session (branch, message);
-        client_branch_registers (branch, message);
+        client_branch_ask_registration (branch, message);
     }
 }
 

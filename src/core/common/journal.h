@@ -58,8 +58,9 @@
     X (COMMITTED, 14)
 /* clang-format on */
 
-/* A flag of OWNER and FORGET: the entry is of a registered connection, whose number is in token. */
-enum { JOURNAL_REGISTRATION = 1 };
+/* A flag of OWNER and FORGET: the entry is of a registered connection, whose number is in token.  The FORGET
+ * of a member has its flags, which are lower. */
+enum { JOURNAL_REGISTRATION = 16 };
 
 #define JOURNAL_ENUM(name, value) JOURNAL_##name = (value),
 typedef enum journal_kind { JOURNAL_NONE, JOURNAL_MAP (JOURNAL_ENUM) JOURNAL_KINDS } journal_kind_t;

@@ -320,14 +320,14 @@ typedef struct msg {
             uint8_t heur;     /* heur_t */
             bool by_hand;     /* an operator had it committed: there may be no decision */
             bool unhurried;   /* nobody waits for the end of the branch */
-            bool unregisters; /* no word of a branch: the registration with the token's number is over */
+            bool unregisters; /* ends the registration that token names; the message concerns no branch */
             char evidence[EVIDENCE_MAX + 1];
         } owner_word;
 
         /* --- agents --- */
 
         /* AGENT_HELLO (A -> L): the agent registers; repeated as heartbeat.  body: the sessions of its open
-         * branches (common/numbers.h). */
+         * branches and registered connections (common/numbers.h). */
         struct {
             char agent[AGENT_NAME_MAX + 1];
             uint64_t incarnation, cluster;
