@@ -176,7 +176,10 @@ txc_rm_status_t my_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint3
     int rc = my_value (conn, sql, count, sizeof count, error);
     if (rc != 0 && rc != MY_PRIVILEGE_NEEDED)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    return rc == 0 && strcmp (count, "0") == 0 ? TXC_RM_OK : my_fence (conn, NULL, evidence, error);
+    if (rc == 0 && strcmp (count, "0") == 0)
+        return TXC_RM_OK;
+    txc_rm_status_t status = my_fence (conn, NULL, evidence, error);
+    return status == TXC_RM_OK ? my_fail (error, status, TXC_OK, "connection %lu", session) : status;
 }
 
 /* --- fencing all ------------------------------------------------------------------------------ */

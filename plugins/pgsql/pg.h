@@ -167,7 +167,8 @@ struct txc_rm_conn {
     /* results to come, oldest first */
     pg_expected_t expect[PG_EXPECT_MAX];
     uint32_t n_expect, expect_head;
-    bool warned; /* a wait for synchronous replication was given up, since last cleared */
+    bool warned;    /* a wait for synchronous replication was given up, since last cleared */
+    bool ended_any; /* it has ended another session */
 };
 
 /* --- conn.c --------------------------------------------------------- */

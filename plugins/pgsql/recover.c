@@ -103,8 +103,10 @@ static txc_rm_status_t s_terminate (txc_rm_conn_t *conn, const char *where, int 
     if (PQresultStatus (result) != PGRES_TUPLES_OK) {
         int code = pg_has_state (result, "42501") ? TXC_EPERM : TXC_ERM;
         status = pg_fail_result (error, TXC_RM_RETRY, code, result);
-    } else if (strcmp (PQgetvalue (result, 0, 0), "0") != 0)
+    } else if (strcmp (PQgetvalue (result, 0, 0), "0") != 0) {
         atomic_fetch_add (&conn->rm->sessions_ended, 1);
+        conn->ended_any = true;
+    }
     PQclear (result);
     return status;
 }
@@ -228,6 +230,10 @@ txc_rm_status_t pg_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint3
         return pg_fail_lost (conn, error);
     pg_identity_t who;
     uint64_t xid;
-    return pg_evidence_parse (evidence, &xid, &who) ? s_end_session (conn, &who, age_ms ? age_ms : 1, error)
-                                                    : TXC_RM_OK;
+    if (!pg_evidence_parse (evidence, &xid, &who))
+        return TXC_RM_OK;
+    conn->ended_any = false;
+    txc_rm_status_t status = s_end_session (conn, &who, age_ms ? age_ms : 1, error);
+    return status == TXC_RM_OK && conn->ended_any ? pg_fail (error, status, TXC_OK, "process %d", who.pid)
+                                                  : status;
 }

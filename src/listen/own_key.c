@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -47,12 +48,31 @@ static const char *s_difference (const own_key_t *self, const principal_t *owner
 
 #define ADVICE "%s %s: put this line there, on every machine, and reload the daemons: %s"
 
+static int s_check_peer (const keyring_t *keyring, const char *path, const char *endpoint, uint32_t number,
+                         errinfo_t *error)
+{
+    if (strncmp (endpoint, "tcp://", 6) != 0)
+        return TXC_OK;
+    const principal_t *owner = keyring_at (keyring, endpoint, 0);
+    if (!owner)
+        return error_set (error, TXC_ECONFIG, "%.100s has no line with at=%s: add the line of this replica",
+                          path, endpoint);
+    if (owner->role != ROLE_REPLICA || (number && strtoul (owner->name, NULL, 10) != number))
+        return error_set (
+            error, TXC_ECONFIG,
+            "%.60s has at=%s in the line of %s %s, but the configuration has another daemon there", path,
+            endpoint, role_name (owner->role), owner->name);
+    return TXC_OK;
+}
+
 static int s_check (const own_key_t *self, const char *file, const char *path, errinfo_t *error)
 {
     key_pair_t pair;
     char line[LINE_MAX_SIZE];
     if (access (file, F_OK) != 0 && errno == ENOENT)
-        return error_set (error, TXC_ECONFIG, "TCP needs a key, and %.160s does not exist: run --init", file);
+        return error_set (
+            error, TXC_ECONFIG,
+            "TCP needs a key, and %.120s does not exist: --init makes it, and so does the next start", file);
     keyring_t *keyring = key_load (file, &pair, error) == TXC_OK ? keyring_load (path, error) : NULL;
     if (!keyring)
         return error->code = TXC_ECONFIG;
@@ -64,9 +84,7 @@ static int s_check (const own_key_t *self, const char *file, const char *path, e
         rc = error_set (error, TXC_ECONFIG, "the keyring does not match the configuration");
     }
     for (size_t i = 0; rc == TXC_OK && i < REPLICAS_MAX && self->peers[i]; i++)
-        if (strncmp (self->peers[i], "tcp://", 6) == 0 && !keyring_at (keyring, self->peers[i], 0))
-            rc = error_set (error, TXC_ECONFIG, "%.100s has no line with at=%s: add the line of this replica",
-                            path, self->peers[i]);
+        rc = s_check_peer (keyring, path, self->peers[i], self->numbers[i], error);
     keyring_destroy (&keyring);
     return rc;
 }

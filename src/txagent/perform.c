@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "daemon/crash.h"
+#include "daemon/report.h"
 #include "wire/rows.h"
 #include "wire/statement.h"
 
@@ -314,6 +315,11 @@ static void s_end_stalled (const target_t *target, txc_rm_conn_t *conn, item_t *
     if (target->plugin->end_stalled && strcmp (item->work.evidence, TXC_RM_NO_SESSION) != 0)
         status = target->plugin->end_stalled (conn, item->work.evidence, item->work.age_ms, &error);
     s_settle (target, item, status, &error);
+    if (status == TXC_RM_OK && error.text[0])
+        report_line (REPORT_WARNING, NULL,
+                     "resource manager %s: ended %s: it was in a transaction, and the session of its "
+                     "application is closed",
+                     target->name, error.text);
 }
 
 /* Where the log of this copy is, if its plugin can tell, and whether that is behind where it was. */

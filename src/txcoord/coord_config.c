@@ -275,8 +275,10 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
                      .name = name,
                      .rms = "",
                      .endpoint = replica->endpoint};
-    for (uint32_t i = 0; i < replica->n_members; i++)
+    for (uint32_t i = 0; i < replica->n_members; i++) {
         key.peers[i] = replica->members[i].endpoint;
+        key.numbers[i] = replica->members[i].id;
+    }
     return own_key_use (&key, mode, net, error);
 }
 

@@ -214,7 +214,7 @@ SHAPE (s_owner_work, owner_work, BRANCH, FLAG (outcome, OUTCOME), ENUM (work, WO
 #define PART owner_word.
 SHAPE (s_owner_word, owner_word, BRANCH, ENUM (work, WORK_PREPARE, WORK_ROLLBACK),
        ENUM (status, 0, WORK_HEURISTIC), HEUR, ERROR, EVIDENCE, BOOL (by_hand), BOOL (unhurried),
-       BOOL (unregisters))
+       BOOL (unregisters), U64 (copy))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__ExecReply

@@ -205,6 +205,46 @@ static void a_late_scan_ends_no_session (void **state)
     assert_int_equal (world_count (w, "*end_session"), 0);
 }
 
+static void a_restart_of_the_agent_is_no_restore (void **state)
+{
+    world_t *w = *state;
+    w->copies[PG] = w->copies[MY] = 1;
+    world_pass (w, 11000);
+    uint64_t tx = s_registered (w, MODE_2PC);
+    w->drop = MSG_EXEC;
+    world_restart_agent (w, false);
+    w->trace[0] = '\0';
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    world_pass (w, 3000);
+    assert_int_equal (world_count (w, "*VERIFY"), 2);
+    assert_int_equal (world_count (w, "*COMPARE"), 0);
+}
+
+static void a_commit_after_the_time_out_is_refused (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_registered (w, MODE_2PC);
+    w->drop = MSG_EXEC;
+    world_pass (w, 5000);
+    assert_int_equal (s_commit (w, tx), TXC_ROLLED_BACK);
+}
+
+/* A transaction that began while the agent was away is none of the registration. */
+static void a_registration_keeps_its_age_over_a_restart (void **state)
+{
+    world_t *w = *state;
+    s_registered (w, MODE_2PC);
+    world_kill_session (w);
+    w->drop = MSG_AGENT_HELLO;
+    world_pass (w, 60000);
+    w->drop = 0;
+    w->status[WORK_END_STALLED][MY] = WORLD_HOLD;
+    world_restart_agent (w, false);
+    world_pass (w, 3000);
+    assert_int_equal (w->held.op, WORK_END_STALLED);
+    assert_in_range (w->held.age_ms, 58000, 63000);
+}
+
 static void a_client_cannot_invent_any_number_of_branches (void **state)
 {
     world_t *w = *state;
@@ -241,6 +281,9 @@ int main (void)
         TEST (a_branch_that_was_given_up_keeps_its_registration),
         TEST (a_commit_is_of_the_copy_that_was_registered),
         TEST (a_late_scan_ends_no_session),
+        TEST (a_restart_of_the_agent_is_no_restore),
+        TEST (a_commit_after_the_time_out_is_refused),
+        TEST (a_registration_keeps_its_age_over_a_restart),
         TEST (a_client_cannot_invent_any_number_of_branches),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

@@ -399,6 +399,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->owner_word.status = s_below (8);
         m->owner_word.heur = s_heur();
         m->owner_word.unregisters = s_bool();
+        m->owner_word.copy = s_u64();
         wire_sample_printable (m->owner_word.evidence, EVIDENCE_MAX);
         m->error = s_error (self);
         break;

@@ -57,6 +57,13 @@ class _OnLoop:
     def backend_pid(self) -> int:
         return 0
 
+    def close(self) -> None:
+        with contextlib.suppress(ConnectionError):
+            self._wait(self._close())
+
+    async def _close(self) -> None:
+        raise NotImplementedError
+
     def end(self) -> None:
         with contextlib.suppress(ConnectionError):
             self._wait(self._end())
@@ -84,6 +91,10 @@ class _Asyncpg(_OnLoop):
 
     def backend_pid(self) -> int:
         return 0 if self._is_returned() or self.connection.is_closed() else int(self.connection.get_server_pid())
+
+    async def _close(self) -> None:
+        if not self._is_returned():
+            self.connection.terminate()
 
     async def _begin(self) -> None:
         if self.connection.is_in_transaction():
@@ -165,6 +176,10 @@ class _Psycopg(_OnLoop, TellsLoss):
 
     def backend_pid(self) -> int:
         return 0 if self.connection.closed else int(self.connection.info.backend_pid)
+
+    async def _close(self) -> None:
+        self._given_up = True
+        await self.connection.close()
 
     async def _begin(self) -> None:
         refuse_closed(self.is_lost(), self.is_closed())
@@ -316,6 +331,10 @@ class _SqlAlchemy(_OnLoop):
 
     def backend_pid(self) -> int:
         return self._driver.backend_pid()
+
+    async def _close(self) -> None:
+        self._is_spoiled = True
+        await self._driver._close()
 
     async def _end(self) -> None:
         self._guard.end()

@@ -49,8 +49,8 @@ class Driver(Protocol):
     Calls come in this order: begin; run, whose first statements begin the branch (BEGIN, XA START); at the commit failed,
     and run again; end.  Each may come from another thread, but never two at the same time.
 
-    A driver of PostgreSQL may also have backend_pid (), which returns the pid of the server process, or 0 if it is
-    unknown.  Then further branches on the connection begin without a message to the agent.
+    A driver of PostgreSQL may also have both backend_pid (), which returns the pid of the server process or 0, and close (),
+    which closes the connection.  Then further branches on the connection begin without a message to the agent.
     """
 
     dialect: int
@@ -133,6 +133,10 @@ class _Psycopg(TellsLoss):
 
     def backend_pid(self) -> int:
         return 0 if self._connection.closed else int(self._connection.info.backend_pid)
+
+    def close(self) -> None:
+        self._given_up = True
+        self._connection.close()
 
     def is_lost(self) -> bool:
         return self._given_up or self._connection.closed == 2 or getattr(self._connection, "broken", False)
@@ -646,6 +650,7 @@ class Enlisted:
         self._guard = (_EndsQuietly(connection) if hasattr(connection, "get_execution_options") else  # SQLAlchemy's
                        ReturnsLater(connection) if _is_lent_by_connector(connection) else None)
         self._process = 0  # that of which the connection is, once it is enlisted
+        self._has_other_role = False  # the agent's, to end a prepared branch
         self.failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
         self.table = EnlistDriver(dialect=driver.dialect, run=RunFunction(self._run), release=ReleaseFunction(self._release),
                                   failed=FailedFunction(self._failed), session=SessionFunction(self._session))
@@ -677,8 +682,12 @@ class Enlisted:
             self.failure = failure
 
     def _run(self, _arg: Any, sql: bytes, reply: Any) -> None:
+        self._has_other_role |= b"set_config('role'" in sql
         with self._kept():
-            _fill(reply.contents, self._driver.run(sql.decode()))
+            said = self._driver.run(sql.decode())
+            if sql.startswith((b"SET ROLE", b"RESET ROLE")) and not said.lost and not said.sqlstate:
+                self._has_other_role = False
+            _fill(reply.contents, said)
 
     def _failed(self, _arg: Any) -> int:
         failed = 1
@@ -690,12 +699,15 @@ class Enlisted:
         """With its pid the library sees that no pooler is in between, and registers the connection at the agent."""
         pid = 0
         with self._kept():
-            pid = self._driver.backend_pid() if hasattr(self._driver, "backend_pid") else 0
+            pid = self._driver.backend_pid() if hasattr(self._driver, "backend_pid") and hasattr(self._driver, "close") else 0
         return pid << 32
 
     def _release(self, _arg: Any) -> None:
         process, self._process = self._process, 0
         if process == os.getpid():  # in a forked child the session is the parent's, and nothing is said on it
+            if self._has_other_role:  # a time-out of the driver has left it so: nobody else may get this session
+                with self._kept():
+                    self._driver.close()
             with self._kept():
                 self._driver.end()
         if process:

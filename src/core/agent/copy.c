@@ -591,6 +591,11 @@ void agent_copy_verified (agent_t *self, const work_done_t *done)
 void agent_copy_settle (agent_t *self, uint8_t rm)
 {
     agent_rm_state_t *state = &self->rms[rm];
+    if (state->heard_late && !state->is_other) {
+        state->heard_late = false;
+        state->unverified = true;
+        agent_copy_verify (self, rm);
+    }
     if (!state->is_other || !state->scanned[0] || !self->cluster)
         return;
     if (!state->is_new) {

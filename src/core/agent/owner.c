@@ -304,8 +304,11 @@ static branch_t *s_add_committed (agent_t *self, const msg_t *message, uint8_t r
     branch->vote = VOTE_YES;
     agent_branch_move (self, branch, BRANCH_PREPARED);
     s_adopt (self, branch, message);
-    branch->copy =
-        0; /* the database may have failed over since: this copy is asked whether it has the commit */
+    /* The database may have failed over since, or gone back unnoticed: it is asked whether it has the commit.
+     */
+    branch->copy = message->owner_word.copy;
+    self->rms[rm].heard_late = true;
+    agent_scan_soon (self, rm);
     return branch;
 }
 

@@ -236,6 +236,8 @@ typedef struct agent_rm_state {
     bool went_back;  /* ... and it was not taken over since */
     bool fell_back;  /* it lacks commits: that is what happened */
     bool unasked;    /* a commit came to light behind the comparison: whether it has that one is not known */
+    bool heard_late; /* of a commit under an earlier incarnation: the next scan is followed by a verification
+                      */
     bool powerless;  /* the agent's account may not end sessions of others there: no connection is enlisted */
     bool locked_out; /* the agent's account may not log in: that does not pass by itself */
     uint32_t branches, failures;

@@ -32,7 +32,6 @@ enum {
 
 typedef enum registration_state {
     REGISTRATION_OPEN,
-    REGISTRATION_REPLAYED,   /* an earlier incarnation made it, which may have ended some of its branches */
     REGISTRATION_CLOSED,     /* the application's session is closed */
     REGISTRATION_FENCING,    /* WORK_END_STALLED is out */
     REGISTRATION_AWAITS_SCAN /* it waits for the next scan */
@@ -46,6 +45,9 @@ typedef struct registration {
     uint8_t rm;
     uint8_t state; /* registration_state_t */
     uint64_t began_ms, kept_ms;
+    uint64_t stamp; /* the hybrid clock at began_ms */
+    bool replayed;  /* an earlier incarnation made it, which may have ended some of its branches; began_ms is
+                       the start of this one */
     uint64_t route, copy; /* as the reply has told the library */
     epoch_t epoch;
     uint64_t scan; /* AWAITS_SCAN: the latest one that was given out then */
@@ -63,6 +65,12 @@ static registration_t *s_find (const agent_t *self, const gtrid_t *gtrid, uint8_
     return NULL;
 }
 
+/* Branches can be adopted under it.  one may be NULL. */
+static bool s_is_open (const registration_t *one)
+{
+    return one && one->state == REGISTRATION_OPEN && !one->replayed;
+}
+
 static registration_t *s_add (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token,
                               const char *evidence)
 {
@@ -71,6 +79,7 @@ static registration_t *s_add (agent_t *self, const gtrid_t *gtrid, uint8_t rm, u
     one->number = registration_of (token);
     one->rm = rm;
     one->began_ms = self->now_ms;
+    one->stamp = self->clock;
     copy_text (one->evidence, sizeof one->evidence, evidence);
     hash_add (&self->registrations_table, &one->node, mix64 (one->number));
     list_append (&self->registrations, &one->link);
@@ -89,6 +98,7 @@ static void s_write (agent_t *self, const registration_t *one, journal_kind_t ki
 {
     jrec_t record = {.kind = kind, .gtrid = one->gtrid, .token = one->number, .flags = JOURNAL_REGISTRATION};
     memcpy (record.rm, self->config.rms[one->rm].name, sizeof record.rm);
+    record.number = one->stamp;
     if (kind == JOURNAL_OWNER)
         memcpy (record.text, one->evidence, sizeof record.text);
     agent_journal (self, &record, false);
@@ -118,7 +128,7 @@ void agent_connection_register (agent_t *self, branch_t *branch)
 bool agent_connection_is_registered (const agent_t *self, const branch_t *branch)
 {
     const registration_t *one = s_find (self, &branch->gtrid, branch->rm, branch->token);
-    return one && one->state == REGISTRATION_OPEN;
+    return s_is_open (one);
 }
 
 void agent_connection_unregister (agent_t *self, const msg_t *message)
@@ -142,8 +152,8 @@ static bool s_has_ended (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64
 branch_t *agent_branch_adopt (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token)
 {
     const registration_t *one = s_find (self, gtrid, rm, token);
-    if (!one || one->state != REGISTRATION_OPEN || gtrid->mode == MODE_3PC ||
-        agent_branch_find (self, gtrid, rm, token) || s_has_ended (self, gtrid, rm, token))
+    if (!s_is_open (one) || gtrid->mode == MODE_3PC || agent_branch_find (self, gtrid, rm, token) ||
+        s_has_ended (self, gtrid, rm, token))
         return NULL;
     if (self->rms[rm].branches / OVERBOOKING >= self->config.rms[rm].max_branches)
         return NULL; /* a client may invent them; a real one is treated like one of an earlier incarnation */
@@ -171,9 +181,18 @@ void agent_registrations_each (agent_t *self, void (*visit) (agent_t *self, cons
     visit (self, &CONTAINER (link, registration_t, link)->gtrid, arg);
 }
 
+/* Only the hybrid clock outlasts a restart.  It may have been a heartbeat behind at the registration. */
+static uint64_t s_age_ms (const agent_t *self, const registration_t *one)
+{
+    uint64_t age_ms = self->now_ms - one->began_ms, began_ms = hlc_ms (one->stamp) + self->config.hello_ms;
+    return one->replayed && hlc_ms (self->clock) > began_ms + age_ms ? hlc_ms (self->clock) - began_ms
+                                                                     : age_ms;
+}
+
 static void s_end_stalled (agent_t *self, registration_t *one)
 {
-    uint64_t age_ms = self->now_ms - one->began_ms - BEGUN_MS;
+    uint64_t age_ms = s_age_ms (self, one) - BEGUN_MS;
+    age_ms = age_ms < UINT32_MAX ? age_ms : UINT32_MAX;
     work_t *work = update_work (self->update, WORK_END_STALLED);
     work->rm = one->rm;
     work->scan = one->number;
@@ -196,7 +215,7 @@ void agent_registrations_closed (agent_t *self)
                 s_forget (self, one);
             continue;
         }
-        if (one->state < REGISTRATION_CLOSED)
+        if (one->state == REGISTRATION_OPEN)
             one->state = REGISTRATION_CLOSED;
         if (one->state == REGISTRATION_AWAITS_SCAN)
             agent_scan_soon (self, one->rm);
@@ -240,9 +259,11 @@ void agent_registration_replay (agent_t *self, const jrec_t *record)
     registration_t *one = s_find (self, &record->gtrid, (uint8_t) rm, record->token);
     if (one)
         s_remove (self, one);
-    if (record->kind == JOURNAL_OWNER)
-        s_add (self, &record->gtrid, (uint8_t) rm, record->token, record->text)->state =
-            REGISTRATION_REPLAYED;
+    if (record->kind != JOURNAL_OWNER)
+        return;
+    one = s_add (self, &record->gtrid, (uint8_t) rm, record->token, record->text);
+    one->replayed = true;
+    one->stamp = record->number;
 }
 
 void agent_registrations_start (agent_t *self)

@@ -291,6 +291,7 @@ void client_tx_commit (session_t *self, const session_event_t *event)
         client_tx_pump (self, tx);
         return;
     }
+    client_tx_check_deadline (self, tx);
     if (client_tx_is_busy (tx) && !tx->rollback_only)
         tx->postponed = true;
     else

@@ -136,6 +136,7 @@ static msg_t *s_tell (session_t *self, uint64_t route, const gtrid_t *gtrid, con
     memcpy (message->owner_word.evidence, branch->ref.evidence, sizeof message->owner_word.evidence);
     message->owner_word.heur = branch->heur;
     message->owner_word.by_hand = branch->by_hand;
+    message->owner_word.copy = branch->ref.copy;
     if (branch->why && status != WORK_OK) {
         errinfo_t *copy = update_alloc (self->update, sizeof *copy);
         *copy = *branch->why;

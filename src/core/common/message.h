@@ -321,6 +321,7 @@ typedef struct msg {
             bool by_hand;     /* an operator had it committed: there may be no decision */
             bool unhurried;   /* nobody waits for the end of the branch */
             bool unregisters; /* ends the registration that token names; the message concerns no branch */
+            uint64_t copy;    /* see branch_ref_t */
             char evidence[EVIDENCE_MAX + 1];
         } owner_word;
 

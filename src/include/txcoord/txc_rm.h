@@ -264,8 +264,9 @@ typedef struct txc_rm_switch {
     /* The server shows no new waits for so long after it was asked; 0: always. */
     uint32_t lock_waits_ms;
     /* evidence: names the session of an application that may have stopped.  If it has been in one transaction
-     * for age_ms or longer, ends it, and waits until it is gone; otherwise it must not be disturbed.  OK,
-     * RETRY, LOST.  NULL: the agent cannot end sessions of applications. */
+     * for age_ms or longer, ends it, and waits until it is gone; otherwise it must not be disturbed.  OK:
+     * error->text names the session if it was ended; RETRY, LOST.  NULL: the agent cannot end sessions of
+     * applications. */
     txc_rm_status_t (*end_stalled) (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
                                     txc_rm_error_t *error);
 } txc_rm_switch_t;
