@@ -18,7 +18,8 @@ json_t *tool_admin_ask (const char *endpoints, const json_t *request, uint32_t t
  * same order, which are the caller's; null where no good one came within timeout_ms. */
 json_t *tool_admin_ask_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
 
-/* The same, but a refusal is returned, too: it has no "ok":true.  If a key problem prevents the request, the answer is a refusal with the reason. */
+/* The same, but a refusal is returned, too: it has no "ok":true.  If a key problem prevents the request, the
+ * answer is a refusal with the reason. */
 json_t *tool_admin_hear_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
 
 /* A member of an answer, with what it is when it is missing or of another type. */

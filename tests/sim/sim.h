@@ -142,7 +142,7 @@ typedef struct sim_stats {
     uint64_t seeds, violations, commits, aborts, one_phase, read_only, heuristic, unknown, steps, messages,
         records;
     uint64_t faults[SIM_FAULTS];
-    uint64_t stopped; /* applications, with --stopped */
+    uint64_t stopped;                              /* applications, with --stopped */
     uint64_t tries, repeated_calls, expired_tries; /* at services */
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
 } sim_stats_t;

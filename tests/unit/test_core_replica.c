@@ -1012,6 +1012,32 @@ static void a_replica_that_does_not_lead_decides_nothing (void **state)
     replica_destroy (&replica);
 }
 
+/* An agent without a branch in a three-phase commit says that it has committed: before the request, or after
+ * it. */
+static void only_a_member_reports_the_outcome (void **state)
+{
+    world_t *w = *state;
+    const branch_ref_t invented = {.rm = "bank_pg", .token = 77};
+    for (int early = 0; early <= 1; early++) {
+        uint64_t tx = world_do (w, (session_event_t){.op = OP_BEGIN, .mode = MODE_3PC});
+        assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_OK);
+        assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_OK);
+        msg_t lie = {.type = MSG_DECIDED,
+                     .gtrid = world_gtrid (w, tx),
+                     .rm = "bank_pg",
+                     .token = invented.token,
+                     .member = {.vote = VOTE_YES, .branches = &invented, .n_branches = 1}};
+        w->drop = MSG_PREPARE;
+        w->drop_too = MSG_PHASE2_COMMIT;
+        w->trace[0] = '\0';
+        if (early)
+            world_forge (w, 'L', lie);
+        assert_int_equal (world_commit (w, tx), early ? TXC_UNKNOWN : TXC_PENDING);
+        world_forge (w, 'L', lie);
+        assert_int_equal (world_count (w, "+COMMIT"), early);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown (name, world_setup, world_teardown)
 
 int main (void)
@@ -1020,6 +1046,7 @@ int main (void)
         TEST (commits_that_cannot_be_are_refused),
         TEST (a_full_log_and_a_drain_refuse_new_commits_only),
         TEST (limits_are_kept),
+        TEST (only_a_member_reports_the_outcome),
         TEST (a_session_leaves_transactions_for_others),
         TEST (a_peer_leaves_sessions_for_others),
         TEST (branches_that_never_were_are_not_terminated_for_ever),

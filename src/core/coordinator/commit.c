@@ -609,6 +609,28 @@ static bool s_repeated (replica_t *self, const msg_t *message)
     return decided;
 }
 
+/* The group may learn a three-phase commit from any agent before the request arrives.  A real member knows
+ * the token of a branch that the request lists; an agent that lies cannot guess one. */
+static bool s_is_invented (const replica_t *self, const msg_t *message)
+{
+    if (!protocol_of (&message->gtrid)->members_decide)
+        return false;
+    const gtx_t *gtx = replica_transaction (self, &message->gtrid);
+    decision_t decision;
+    bool commits =
+        gtx && (gtx->state == GTX_COMMIT_LOGGING || gtx->state == GTX_COMMITTING || gtx->state == GTX_ENDING);
+    if (gtx ? !commits
+            : !registry_recall (&self->registry, &message->gtrid, &decision) || decision.code != TXC_OK)
+        return false;
+    for (uint32_t i = 0; i < message->commit.n_branches; i++) {
+        const branch_ref_t *ref = &message->commit.branches[i];
+        if (gtx ? gtx_find (gtx, ref->rm, ref->token) >= 0
+                : decision_commits (&decision, ref->rm, ref->token))
+            return false;
+    }
+    return true;
+}
+
 static void s_refuse (replica_t *self, const msg_t *message, int code, const char *why)
 {
     errinfo_t error;
@@ -677,6 +699,11 @@ static bool s_has_twins (const msg_t *message)
 void replica_commit (replica_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_COMMIT);
+    if (s_is_invented (self, message)) {
+        s_refuse (self, message, TXC_UNKNOWN,
+                  "an agent has reported a commit of this transaction with other branches: tell an operator");
+        return;
+    }
     if (s_repeated (self, message))
         return;
     reg_session_t *session = s_admit (self, message);

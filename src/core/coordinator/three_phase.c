@@ -354,7 +354,9 @@ static void s_reported (replica_t *self, const msg_t *message, gtx_t *gtx, const
         reply->token = message->token;
         memcpy (reply->rm, message->rm, sizeof reply->rm);
     } else if (gtx) {
-        if (gtx_is_open (gtx))
+        if (gtx_is_open (gtx) && gtx_find (gtx, message->rm, message->token) < 0)
+            replica_drop (self, message, "its sender is no member of the transaction");
+        else if (gtx_is_open (gtx))
             s_learn (self, gtx, message->member.vote);
     } else if (session && message->member.n_branches > 0 &&
                self->transactions.count < self->config.max_transactions) {

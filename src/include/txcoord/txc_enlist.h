@@ -132,7 +132,8 @@ typedef struct txc_enlist_driver {
 
 /* Makes the connection that driver and arg stand for a branch of tx at the resource manager rm, and begins
  * the branch with the transaction's isolation level (TXC_DIALECT_CALLS: with the driver's own).  This costs
- * at most one round trip to the agent, and one to five to the database.  The connection must not be in a transaction.
+ * at most one round trip to the agent, and one to five to the database.  The connection must not be in a
+ * transaction.
  *
  * driver is copied.  arg must stay valid until `release` is called, which also happens after an error.
  *
