@@ -96,7 +96,8 @@ static void s_remove (agent_t *self, registration_t *one)
 /* Not forced, like the owner of a branch.  kind: JOURNAL_OWNER, JOURNAL_FORGET. */
 static void s_write (agent_t *self, const registration_t *one, journal_kind_t kind)
 {
-    jrec_t record = {.kind = kind, .gtrid = one->gtrid, .token = one->number, .flags = JOURNAL_REGISTRATION};
+    jrec_t record = {
+        .kind = (uint8_t) kind, .gtrid = one->gtrid, .token = one->number, .flags = JOURNAL_REGISTRATION};
     memcpy (record.rm, self->config.rms[one->rm].name, sizeof record.rm);
     record.number = one->stamp;
     if (kind == JOURNAL_OWNER)
