@@ -8,7 +8,7 @@ import inspect
 import os
 import re
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, Optional, Protocol
+from typing import Any, NamedTuple, Optional, Protocol, runtime_checkable
 
 from .codes import Code
 from .errors import server_number
@@ -68,6 +68,15 @@ class Driver(Protocol):
 
     def end(self) -> None:
         """The connection is the application's again."""
+
+
+@runtime_checkable
+class TellsSession(Protocol):
+    """A driver of PostgreSQL whose connection can be registered."""
+
+    def backend_pid(self) -> int: ...
+
+    def close(self) -> None: ...
 
 
 class TellsLoss(abc.ABC):
@@ -699,13 +708,14 @@ class Enlisted:
         """With its pid the library sees that no pooler is in between, and registers the connection at the agent."""
         pid = 0
         with self._kept():
-            pid = self._driver.backend_pid() if hasattr(self._driver, "backend_pid") and hasattr(self._driver, "close") else 0
+            pid = self._driver.backend_pid() if isinstance(self._driver, TellsSession) else 0
         return pid << 32
 
     def _release(self, _arg: Any) -> None:
         process, self._process = self._process, 0
         if process == os.getpid():  # in a forked child the session is the parent's, and nothing is said on it
-            if self._has_other_role:  # a time-out of the driver has left it so: nobody else may get this session
+            # A time-out of the driver has left it so: nobody else may get this session.
+            if self._has_other_role and isinstance(self._driver, TellsSession):
                 with self._kept():
                     self._driver.close()
             with self._kept():
