@@ -84,6 +84,10 @@
     X (REGISTERED_IS_UNKNOWN, "an agent that is asked for the vote of a branch on a registered connection says no") \
     X (STALLED_NOT_ENDED, "an agent leaves the registered connections of a closed session alone") \
     X (REGISTRATION_NOT_JOURNALED, "a restarted agent does not know which connections are registered") \
+    X (ANY_DATABASE_ENLISTED, "a connection is enlisted although it leads to another database than its agent's") \
+    X (OWNER_VOTE_ALWAYS_COUNTS, "a vote of a library counts before its agent has accepted this leader's log") \
+    X (ENDED_WITHOUT_A_LOOK, "an agent ends an owner's session although its branch may have committed long ago") \
+    X (ABSENT_AT_ANY_COPY, "the journal proves the commit of a branch that this copy of the data never had") \
     X (ATTACHED_IGNORED, "a transaction commits while another process is attached")                                  \
     X (SHARED_ONE_PHASE, "a transaction of several branches commits its first in one phase")                         \
     X (ORIGIN_IS_SESSION, "statements carry the number of the session that is open now")                             \
@@ -175,6 +179,7 @@
     X (HISTORY_OLD_READ, "history: a read returns the nodes as they were before the last change that was told") \
     X (HISTORY_TORN_LIST, "history: one node of an answer is from another moment than the others") \
     X (HISTORY_CONFLICT_IS_OK, "history: a put whose comparison has failed is told done") \
+    X (PREPARED_UNDER_ANY_ROLE, "shell: the library prepares under the role that the application has set") \
     X (SYNC_SKIPPED, "shell: what was only written is reported durable")                                             \
     X (DURABLE_TOLD_EARLY, "shell: entries are reported durable when they are written")                              \
     X (WORK_BEFORE_JOURNAL, "shell: work begins before entries are written to the journal")                          \

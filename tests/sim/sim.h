@@ -173,6 +173,7 @@ struct sim {
         uint64_t number, nonce;
     } given[SIM_GIVEN_MAX]; /* numbers of sessions that clients were told */
     uint32_t n_given;
+    uint64_t heard_slot; /* how far any agent has seen the log go, before an older copy was restored */
     bool seen_lost;      /* an agent crashed before it had noted how far the coordinator's log went */
     uint64_t awaited_at; /* us: a leader said pending, since an agent has yet to look at its log */
     uint32_t n_restored_epochs;
@@ -249,6 +250,7 @@ extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_names;   /* applications also use nodes and locks */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
 extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */
+extern bool sim_enlisted;     /* most branches are enlisted, and their connections have faults of their own */
 extern bool sim_stopped;      /* no fault but one: an application stops for good while it has a branch open */
 extern unsigned sim_mode;     /* of every transaction, commit_mode_t; 0: drawn from those that are served */
 bool sim_run (uint64_t seed, bool trace, sim_stats_t *stats, char *text, size_t size);

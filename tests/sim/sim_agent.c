@@ -126,6 +126,13 @@ static void s_look_for_older (sim_t *sim, sim_agent_t *self, const agent_event_t
     }
 }
 
+static uint64_t s_seen_slot (const sim_agent_t *self)
+{
+    agent_status_t status;
+    agent_status (self->core, &status);
+    return status.seen_slot;
+}
+
 static void s_step (sim_t *sim, sim_agent_t *self, agent_event_t *event)
 {
     event->now_ms = sim_proc_ms (sim, &self->proc);
@@ -133,6 +140,11 @@ static void s_step (sim_t *sim, sim_agent_t *self, agent_event_t *event)
     s_look_for_older (sim, self, event);
     if (event->type == AGENT_MESSAGE)
         sim_check_obeyed (sim, self, event->message);
+    if (sim->enabled[SIM_FAULT_RESTORED_BACKUP] && !sim_check_is_restored_epoch (sim, self->epoch) &&
+        s_seen_slot (self) > sim->heard_slot)
+        sim->heard_slot = s_seen_slot (self);
+    if (event->type == AGENT_MESSAGE && event->message->type == MSG_PHASE2_COMMIT && !sim_hostile)
+        sim_check_takeover (sim, event->message, &self->update);
     s_carry_out (sim, self);
     update_clear (&self->update);
     if (self->proc.up && sim_log_wants_checkpoint (self->log)) /* as the daemon at the end of each turn */
@@ -329,13 +341,6 @@ static void s_check_kept (sim_t *sim, const sim_agent_t *self)
                        self->proc.name, self->slot, self->kept.slot);
 }
 
-static uint64_t s_seen_slot (const sim_agent_t *self)
-{
-    agent_status_t status;
-    agent_status (self->core, &status);
-    return status.seen_slot;
-}
-
 void sim_agent_start (sim_t *sim, sim_agent_t *self)
 {
     if (self->proc.up)
@@ -441,7 +446,8 @@ bool sim_agent_names_lost (const sim_t *sim, const sim_branch_t *branch)
             gtrid_equal (&lost[i].gtrid, &branch->tx->gtrid))
             return true;
     /* It remembers its latest commits, but for those that were lost with the page cache.  MariaDB does not
-     * tell without a binary log, nor of what an application has committed itself. */
-    bool dumb = branch->rm->blind || (branch->rm->kind == SIM_RM_MYSQL && branch->owned);
+     * tell without a binary log, nor that a restore has lost what an application has committed itself. */
+    bool dumb =
+        branch->rm->blind || (branch->rm->kind == SIM_RM_MYSQL && branch->owned && branch->rm->put_back);
     return branch->rm->untold || dumb || self->config.max_ended || sim->journals_lost;
 }

@@ -111,7 +111,7 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     if (!s_is_irrevocably_rolled_back (sim, tx))
         sim_violation (sim, "rollback-sent-revocable", "PHASE2_ROLLBACK of %s, which could still commit",
                        s_gtrid (&message->gtrid));
-    tx->told_rolled_back = true;
+    tx->rollback_sent = true;
 }
 
 static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
@@ -557,7 +557,8 @@ void sim_check_from_client (sim_t *sim, const msg_t *message)
             branch->ap_commit = true;
         break;
     case MSG_BRANCH_ROLLBACK:
-        if (tx->commit_sent && tx->logged != SIM_OUTCOME_ABORT && !tx->told_rolled_back && !sim->restored)
+        if (tx->commit_sent && tx->logged != SIM_OUTCOME_ABORT && !sim_tx_is_told_rolled_back (tx) &&
+            !sim->restored)
             sim_violation (sim, "own-rollback-after-commit",
                            "%s is rolled back by the AP after a commit was sent", s_gtrid (&message->gtrid));
         if (branch)
@@ -585,7 +586,7 @@ void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, bool c
     if (sim->restored)
         return;
     if (code == TXC_OK) {
-        if (tx->told_rolled_back && wrote > 0)
+        if (sim_tx_is_told_rolled_back (tx) && wrote > 0)
             sim_violation (sim, "told-twice", "%s is told committed to %s, it was told rolled back before",
                            gtrid, who);
         if (wrote > 0 && !sim_votes_is_committed (sim, tx) && committed == 0 && tx->n_members == 0 &&

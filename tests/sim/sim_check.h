@@ -9,6 +9,7 @@
 #define SIM_SIM_CHECK_H
 
 #include "core/common/journal.h"
+#include "core/common/update.h"
 #include "sim.h"
 #include "sim_truth.h"
 
@@ -46,6 +47,8 @@ void sim_check_prepared (sim_t *sim, const sim_branch_t *branch);
 void sim_check_last (sim_t *sim, const sim_branch_t *branch);
 void sim_check_committed (sim_t *sim, sim_branch_t *branch);
 void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op);
+/* update: what an agent does about this PHASE2_COMMIT. */
+void sim_check_takeover (sim_t *sim, const msg_t *decision, const update_t *update);
 void sim_check_foreign (sim_t *sim, const sim_branch_t *branch, const char *op);
 
 /* Everything was healed and has come to rest. */

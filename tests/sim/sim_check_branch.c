@@ -140,16 +140,26 @@ static void s_atomic (sim_t *sim, const sim_branch_t *branch)
     }
 }
 
+/* An owner votes by preparing. */
+static bool s_has_voted (const sim_branch_t *branch)
+{
+    return branch->voted_yes || (branch->owned && branch->prepared_at);
+}
+
 /* Whatever the log has lost: no two branches that voted yes end differently. */
 static void s_split (sim_t *sim, const sim_branch_t *branch, sim_branch_state_t opposite)
 {
-    if (!sim->restored || sim->seen_lost || !branch->voted_yes || !branch->wrote || branch->operated ||
+    if (!sim->restored || sim->seen_lost || !s_has_voted (branch) || !branch->wrote || branch->operated ||
         branch->tx->operated)
         return;
     LIST_EACH ((list_t *) &branch->tx->branches, link)
     {
         const sim_branch_t *other = CONTAINER (link, sim_branch_t, node);
-        if (other != branch && other->voted_yes && other->wrote && !other->operated && !other->one_phase &&
+        /* Only an owner knew of the lost decision: nobody can notice that the log is an older copy. */
+        if ((opposite == SIM_BRANCH_COMMITTED ? other : branch)->owned &&
+            sim->heard_slot <= sim->restored_slot)
+            continue;
+        if (other != branch && s_has_voted (other) && other->wrote && !other->operated && !other->one_phase &&
             other->state == opposite)
             sim_violation (sim, "torn-by-old-log", "%s ends, %s has ended otherwise", s_name (branch),
                            other->rm->proc.name);
@@ -167,7 +177,11 @@ void sim_check_committed (sim_t *sim, sim_branch_t *branch)
         sim_violation (sim, "commit-undecided", "%s commits, no majority has pre-committed", s_name (branch));
     if (!branch->told_commit && !branch->ap_commit && decided != VOTE_YES)
         sim_violation (sim, "commit-unasked", "%s commits, nobody decided so", s_name (branch));
-    if (tx->told_rolled_back && !tx->operated)
+    /* An owner commits in one phase without asking.  So a presumed rollback can come too late for it, and is
+     * never told to an application. */
+    if (branch->owned && branch->one_phase && tx->logged != SIM_OUTCOME_ABORT)
+        branch->tx->rollback_sent = false;
+    if (sim_tx_is_told_rolled_back (tx) && !tx->operated)
         sim_violation (sim, "commit-after-rolled-back", "%s commits, it was told rolled back",
                        s_name (branch));
     if (branch->failed)
@@ -211,6 +225,18 @@ void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
     if (by_op && branch->voted_yes && !asked)
         sim_violation (sim, "yes-without-outcome", "%s rolls back after its yes, nobody decided so",
                        s_name (branch));
+}
+
+void sim_check_takeover (sim_t *sim, const msg_t *decision, const update_t *update)
+{
+    const sim_branch_t *branch = sim_branch_find (sim, &decision->gtrid, decision->rm, decision->token);
+    if (!branch || !branch->owned || branch->state != SIM_BRANCH_COMMITTED || !decision->phase2.copy)
+        return;
+    for (uint32_t i = 0; i < update->n_work; i++)
+        if (update->work[i].op == WORK_FENCE_AND_LOOK && update->work[i].evidence[0])
+            sim_violation (sim, "other-session-ended",
+                           "%s has committed, and the agent ends its session, which may serve others",
+                           s_name (branch));
 }
 
 void sim_check_foreign (sim_t *sim, const sim_branch_t *branch, const char *op)

@@ -80,7 +80,7 @@ static void s_transaction (sim_t *sim, const sim_tx_t *tx, int64_t *excused)
         return;
     if (tx->told_committed && wrote && !committed && !lost && !s_is_lost_as_one (tx))
         sim_violation (sim, "committed-told-not-committed", "%s was told committed, nothing is", gtrid);
-    if (tx->told_rolled_back && committed)
+    if (sim_tx_is_told_rolled_back (tx) && committed)
         sim_violation (sim, "rolled-back-told-not-rolled-back",
                        "%s was told rolled back, %u branches are committed", gtrid, committed);
     uint32_t expected = tx->gtrid.mode == MODE_3PC ? s_listed_that_wrote (tx) : tx->n_listed;

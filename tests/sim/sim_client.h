@@ -56,7 +56,8 @@ typedef struct sim_slot {
     struct {
         bool wanted; /* its branch there is to be on a connection of the application's own */
         bool enlisted, begun, failed;
-        bool unseen; /* its agent had not noticed this copy of the data when it was enlisted */
+        bool unseen;    /* its agent had not noticed this copy of the data when it was enlisted */
+        bool elsewhere; /* its connection leads to another database than the agent's */
         uint64_t session;
     } own[SIM_RMS_MAX];
     uint32_t works;       /* pieces of work under way there, for the end */

@@ -44,12 +44,15 @@ void sim_faults_draw (sim_t *sim)
         sim->enabled[seldom[i]] &= sim_percent (sim, 30);
     if (sim->enabled[SIM_FAULT_JOURNAL_LOST]) /* often the database went with it */
         sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] |= sim_percent (sim, 30);
+    if (sim_enlisted && !sim->calm && sim_percent (sim, 30))
+        sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] = true;
     sim->grows = sim->enabled[SIM_FAULT_MEMBERS_CHANGED] && sim_replicas != 1;
     if (sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] || sim->enabled[SIM_FAULT_RM_PUT_BACK] ||
         sim->n_replicas > 1 || sim->grows || sim->enabled[SIM_FAULT_JOURNAL_LOST])
         sim->enabled[SIM_FAULT_RESTORED_BACKUP] = false;
     if (sim_goes_back) {
         sim->enabled[SIM_FAULT_RESTORED_BACKUP] = true;
+        sim->enabled[SIM_FAULT_SESSION_LAPSE] |= sim_enlisted;
         sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] = sim->enabled[SIM_FAULT_RM_PUT_BACK] = false;
         sim->enabled[SIM_FAULT_JOURNAL_LOST] = sim->enabled[SIM_FAULT_JOURNAL_PUT_BACK] = sim->grows = false;
         sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->calm = false;
@@ -394,6 +397,32 @@ static void s_cut (sim_t *sim, const sim_proc_t *a, const sim_proc_t *b, uint64_
     event->b = b->number;
 }
 
+/* a: the last entry of the older copy; b: an agent that is away then. */
+static void s_on_old_log (sim_t *sim, sim_event_t *event)
+{
+    if (sim->healed || sim->restored || !sim->coordinators[0]->proc.up)
+        return;
+    s_crash (sim, &sim->agents[event->b]->proc);
+    sim_coordinator_restore (sim, sim->coordinators[0], event->a);
+    sim_after (sim, sim_between (sim, 1, 10) * SIM_S, NULL, 0, s_on_accept);
+}
+
+void sim_faults_lapse (sim_t *sim, sim_proc_t *client)
+{
+    sim_coordinator_t *replica = sim->coordinators[0];
+    uint64_t us = (replica->config.lease_ms + sim_between (sim, 100, 6000)) * SIM_MS;
+    sim_count (sim, SIM_FAULT_SESSION_LAPSE);
+    s_pause (sim, client, us);
+    if (!sim_goes_back || !replica->proc.up)
+        return;
+    /* One agent does not hear that the session is closed.  The application wakes up under a log that lacks
+     * this. */
+    s_cut (sim, &replica->proc, &sim->agents[sim_below (sim, sim->n_agents)]->proc, us);
+    sim_event_t *event = sim_after (sim, us - 50 * SIM_MS, NULL, 0, s_on_old_log);
+    event->a = sim_log_durable (replica->log);
+    event->b = sim_below (sim, sim->n_agents);
+}
+
 static void s_on_restart (sim_t *sim, sim_event_t *event);
 
 /* Everybody but the former leader has a snapshot that ends shortly behind the successor's barrier, and
@@ -608,7 +637,8 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
         s_checkpoint (sim);
         break;
     case SIM_FAULT_RESTORED_BACKUP:
-        s_restore (sim);
+        if (!sim_goes_back || !sim_enlisted) /* there it comes with sim_faults_lapse */
+            s_restore (sim);
         break;
     case SIM_FAULT_WINDOW_OUTRUN:
         sim_client_outrun (sim, sim->clients[sim_below (sim, sim->n_clients)]);

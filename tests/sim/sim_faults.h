@@ -12,6 +12,9 @@ void sim_faults_draw (sim_t *sim);
 /* Puts the faults that are not drawn at chances on the time line, up to until_us. */
 void sim_faults_plan (sim_t *sim, uint64_t until_us);
 
+/* Stops an application for longer than its lease. */
+void sim_faults_lapse (sim_t *sim, sim_proc_t *client);
+
 /* No faults from now on: everything is up, connected and has space. */
 void sim_faults_heal (sim_t *sim);
 

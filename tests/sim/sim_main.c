@@ -46,14 +46,15 @@ static bool s_choose_mutant (const char *name)
 
 static int s_usage (void)
 {
-    fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
-           "[--group-gone] [--stopped] [--goes-back] [--hostile] [--services] [--names] [--mutant "
-           "NAME] [--trace] [--verbose]\n"
-           "       txsim --list-mutants\n"
-           "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
-           "       txsim --schedule partition|leader-dies [--mutant TIMERS_END] [--trace]\n"
-           "       txsim --count\n",
-           stderr);
+    fputs (
+        "usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
+        "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--hostile] [--services] [--names] [--mutant "
+        "NAME] [--trace] [--verbose]\n"
+        "       txsim --list-mutants\n"
+        "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
+        "       txsim --schedule partition|leader-dies [--mutant TIMERS_END] [--trace]\n"
+        "       txsim --count\n",
+        stderr);
     return 2;
 }
 
@@ -196,6 +197,7 @@ int main (int argc, char **argv)
         OPT_MODE,
         OPT_COUNT,
         OPT_GONE,
+        OPT_ENLISTED,
         OPT_STOPPED,
         OPT_BACK,
         OPT_ALONE,
@@ -214,6 +216,7 @@ int main (int argc, char **argv)
                                           {"mode", required_argument, NULL, OPT_MODE},
                                           {"count", no_argument, NULL, OPT_COUNT},
                                           {"group-gone", no_argument, NULL, OPT_GONE},
+                                          {"enlisted", no_argument, NULL, OPT_ENLISTED},
                                           {"stopped", no_argument, NULL, OPT_STOPPED},
                                           {"goes-back", no_argument, NULL, OPT_BACK},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
@@ -250,6 +253,9 @@ int main (int argc, char **argv)
             break;
         case OPT_COUNT:
             return sim_count_print();
+        case OPT_ENLISTED:
+            sim_enlisted = true;
+            break;
         case OPT_STOPPED:
             sim_stopped = true;
             break;

@@ -96,6 +96,30 @@ static void s_lie (sim_t *sim, sim_proc_t *to, const msg_t *message)
     frame_destroy (&frame);
 }
 
+static void s_ignore (void *arg, const msg_t *message)
+{
+    (void) arg;
+    (void) message;
+}
+
+/* Messages travel as structures here, which is faster.  A real peer must be able to decode them. */
+static void s_check_wire (sim_t *sim, const msg_t *message)
+{
+    if (message->type == MSG_EXEC ||
+        message->type == MSG_EXEC_REPLY) /* their bodies are no SQL and no rows */
+        return;
+    frame_t *frame = frame_new();
+    size_t size;
+    int rc = frame_add (frame, message);
+    if (rc == TXC_OK) {
+        const void *bytes = frame_data (frame, &size);
+        rc = frame_read (bytes, size, s_ignore, NULL);
+    }
+    if (rc)
+        sim_violation (sim, "malformed", "%s: %s", msg_name ((msg_type_t) message->type), txc_strerror (rc));
+    frame_destroy (&frame);
+}
+
 static void s_deliver (sim_t *sim, sim_event_t *event)
 {
     const msg_t *message = event->data;
@@ -104,6 +128,8 @@ static void s_deliver (sim_t *sim, sim_event_t *event)
         return; /* nobody is there, or not who was meant */
     if (sim_hostile)
         s_lie (sim, to, message);
+    else if (sim->seed % 16 == 0)
+        s_check_wire (sim, message);
     if (to->up)
         s_receive (sim, to, message);
 }

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "sim_client.h"
+#include "sim_faults.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 
@@ -150,6 +151,9 @@ static void s_on_arrive (sim_t *sim, sim_event_t *event)
     s_job_t *job = event->data;
     sim_request_t *request = &job->request;
     event->drop = NULL;
+    if (sim_enlisted && request->work.op == WORK_COMMIT && sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] &&
+        !sim->healed && sim_percent (sim, 5))
+        sim_rm_crash (sim, job->rm); /* a standby may take over that never had the branch */
     sim_branch_t *branch = sim_rm_branch (sim, job->rm, &request->work);
     bool gone = !request->work.first && (!branch || branch->session != request->session);
     if (!job->rm->proc.up || job->rm->cut || gone) {
@@ -159,6 +163,8 @@ static void s_on_arrive (sim_t *sim, sim_event_t *event)
     if (branch && request->work.op == WORK_COMMIT_ONE_PHASE)
         branch->ap_commit = branch->tx->one_phase_sent = true;
     s_refuse_failed (sim, job);
+    if (sim_enlisted && sim->enabled[SIM_FAULT_SESSION_LAPSE] && !sim->healed && sim_percent (sim, 2))
+        sim_faults_lapse (sim, &job->client->proc);
     /* What was on its way when its application ended still runs; the server notices behind it. */
     if (job->lose_answer || s_is_gone (job))
         s_lose (sim, job);
@@ -206,6 +212,7 @@ static s_job_t *s_job (sim_client_t *self, uint32_t index, sim_rm_t *rm, work_op
     job->request.agent_life = UINT64_MAX; /* no agent's: fenced by its session only */
     job->request.session = slot->own[rm->proc.index].session;
     job->request.unseen = slot->own[rm->proc.index].unseen;
+    job->request.elsewhere = slot->own[rm->proc.index].elsewhere;
     return job;
 }
 

@@ -43,6 +43,7 @@ struct sim_rm {
     bool unseen;                       /* no agent has compared this copy with what it remembers yet */
     uint64_t copy_life;                /* the first one of this copy */
     bool blind;                        /* mysql-like, without a binary log: it cannot tell what it lacks */
+    bool put_back;                     /* an earlier state was restored at some time */
     bool untold;                       /* an agent has said that it cannot tell what this copy lacks */
     uint64_t began;                    /* from where on this copy wrote it */
     uint32_t others;                   /* how much of it others write in a millisecond */
@@ -63,6 +64,7 @@ typedef struct sim_request {
     uint64_t agent_life, incarnation;
     uint64_t session;  /* of the pinned connection; 0: any */
     bool unseen;       /* owner: the agent that knows the branch names another copy of the data */
+    bool elsewhere;    /* owner: its connection leads to another database */
     uint64_t deadline; /* of a try */
     bool done;         /* it ran */
     bool cancelled;

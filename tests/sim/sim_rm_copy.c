@@ -287,6 +287,7 @@ void sim_rm_put_back (sim_t *sim, sim_rm_t *self)
 {
     uint64_t position = s_draw_position (sim, self);
     sim_count (sim, SIM_FAULT_RM_PUT_BACK);
+    self->put_back = true;
     sim_trace (sim, self->proc.name, "gets an earlier state of its data, with its log up to %" PRIu64,
                position);
     sim->rm_history_lost = true;

@@ -38,6 +38,7 @@ static sim_branch_t *s_start_branch (sim_t *sim, sim_rm_t *self, sim_request_t *
     branch->born_position = sim_rm_write (sim, self);
     branch->session = request->session;
     branch->owned = request->owner != NULL;
+    branch->elsewhere = request->elsewhere;
     /* Its agent names the copy that it knew when the branch began. */
     branch->identity_lost = request->owner ? request->unseen : self->scanned_life != self->proc.life;
     branch->session_agent = request->owner ? request->owner->number : request->agent->proc.number;
@@ -63,10 +64,14 @@ static uint8_t s_prepare (sim_t *sim, sim_rm_t *self, sim_request_t *request, si
         return WORK_ROLLED_BACK;
     }
     branch->state = SIM_BRANCH_PREPARED;
+    /* One application in three has said SET ROLE; its library prepares under the role that enlisted. */
+    branch->other_role = branch->owned && self->kind == SIM_RM_PGSQL && branch->session % 3 == 0 &&
+                         MUTANT (PREPARED_UNDER_ANY_ROLE);
     branch->prepared_at = sim->now;
     branch->prepared_position = self->forced = sim_rm_write (sim, self);
     sim_check_prepared (sim, branch);
-    sim_rm_evidence (self, branch, self->position, request->result.evidence);
+    bool has_position = !branch->owned || self->kind == SIM_RM_PGSQL; /* the library gets no GTID */
+    sim_rm_evidence (self, branch, has_position ? self->position : 0, request->result.evidence);
     if (self->last) {
         branch->marked = true;
         sim_check_last (sim, branch);
@@ -135,6 +140,8 @@ static uint8_t s_end_prepared (sim_t *sim, sim_rm_t *self, sim_request_t *reques
         sim_check_foreign (sim, branch, work_name (request->work.op));
     if (!branch || branch->state != SIM_BRANCH_PREPARED)
         return MUTANT (ABSENT_IS_OK) ? WORK_OK : WORK_ABSENT;
+    if (branch->other_role && !request->owner)
+        return WORK_ERROR;
     if (self->last && !commit) {
         request->result.heur = HEUR_COMMITTED;
         if (!branch->operated && !branch->tx->operated && !sim->restored)
@@ -270,7 +277,8 @@ static uint8_t s_scan (sim_t *sim, sim_rm_t *self, sim_request_t *request)
     LIST_EACH (&self->live, link)
     {
         const sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-        if (branch->state != SIM_BRANCH_PREPARED || branch->other_rm || result->n_found == SIM_FOUND_MAX)
+        if (branch->state != SIM_BRANCH_PREPARED || branch->other_rm || branch->elsewhere ||
+            result->n_found == SIM_FOUND_MAX)
             continue;
         found_t *found = &request->found[result->n_found++];
         found->gtrid = branch->tx->gtrid;
@@ -338,6 +346,9 @@ static uint8_t s_run (sim_t *sim, sim_rm_t *self, sim_request_t *request)
 {
     if (self->service && request->work.op != WORK_RECOVER && request->work.op != WORK_SCAN)
         return sim_service_run (sim, self, request);
+    const sim_branch_t *branch = sim_enlisted ? sim_rm_branch (sim, self, &request->work) : NULL;
+    if (branch && branch->elsewhere && !request->owner)
+        return request->work.op == WORK_EVIDENCE ? WORK_UNKNOWN : WORK_ABSENT;
     switch (request->work.op) {
     case WORK_EXEC:
         return s_exec (sim, self, request);

@@ -28,7 +28,7 @@ enum {
 };
 
 uint32_t sim_replicas;
-bool sim_gone, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_names;
+bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_names;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -85,7 +85,8 @@ static void s_build (sim_t *sim)
     sim->n_clients = 1 + sim_below (sim, SIM_CLIENTS_MAX - 1); /* and the auditor */
     sim->delay_us = (uint32_t) sim_between (sim, 100, sim_percent (sim, 80) ? 2000 : 50000);
     sim->stable_routes = sim_percent (sim, 50);
-    sim->enlisting = sim_stopped || sim_percent (sim, 25) ? 90 : 35; /* the more, the more are registered */
+    /* The more are enlisted, the more begin on registered connections. */
+    sim->enlisting = sim_enlisted || sim_stopped || sim_percent (sim, 25) ? 90 : 35;
     sim_faults_draw (sim);
     sim->group = sim_group_new (sim->n_founders);
     sim->reflog = mem_calloc (1, sizeof *sim->reflog);

@@ -67,6 +67,11 @@ bool sim_tx_is_global (const sim_tx_t *tx)
     return tx->commit_sent;
 }
 
+bool sim_tx_is_told_rolled_back (const sim_tx_t *tx)
+{
+    return tx->told_rolled_back || tx->rollback_sent;
+}
+
 void sim_tx_count (const sim_tx_t *tx, uint32_t *wrote, uint32_t *committed, uint32_t *rolled_back)
 {
     *wrote = *committed = *rolled_back = 0;

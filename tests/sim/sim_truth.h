@@ -37,6 +37,8 @@ struct sim_branch {
     sim_branch_state_t state;
     bool foreign;        /* planted: nobody may touch it */
     bool other_rm;       /* listed by the same server under the name of another RM, or another formatID */
+    bool elsewhere;      /* enlisted in another database than its agent's, which never sees it */
+    bool other_role;     /* prepared under a role whose transactions the agent may not end */
     bool failed;         /* a statement of it failed */
     bool reappeared;     /* came back prepared after the RM had rolled it back (or was promoted) */
     bool identity_lost;  /* shown by another copy of the data than the one that prepared it */
@@ -114,7 +116,8 @@ struct sim_tx {
     bool said_forgotten;   /* the leader has told an agent that it no longer knows the outcome */
     bool given_up;         /* an operator ended branches at the end: no majority of its members was left */
     bool told_committed;   /* to any client */
-    bool told_rolled_back; /* to anyone */
+    bool told_rolled_back; /* to an application */
+    bool rollback_sent;    /* the leader has told it to an agent */
     uint64_t told_at;      /* us; when a replica first told its outcome on record; 0: not yet */
     /* of a three-phase commit, by what is durable: its members and their attempts */
     uint32_t n_members; /* with the group; 0: not known yet */
@@ -153,6 +156,9 @@ sim_branch_t *sim_branch_find (const sim_t *sim, const gtrid_t *gtrid, const cha
 
 /* True for every gtrid that took the way of two or more branches. */
 bool sim_tx_is_global (const sim_tx_t *tx);
+
+/* To an application or an agent. */
+bool sim_tx_is_told_rolled_back (const sim_tx_t *tx);
 
 /* How many branches have written, and how many of these are committed, rolled back. */
 void sim_tx_count (const sim_tx_t *tx, uint32_t *wrote, uint32_t *committed, uint32_t *rolled_back);

@@ -187,10 +187,14 @@ static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
     snprintf (evidence, sizeof evidence, "0 %" PRIu32 " %" PRIu64, rm->timeline, connection->session);
     char identity[EVIDENCE_MAX + 1];
     sim_rm_identity (rm, identity);
+    bool elsewhere = sim_enlisted && !sim->calm && !reused && sim_percent (sim, 3);
+    slot->own[rm->proc.index].elsewhere = elsewhere;
+    if (elsewhere)
+        copy_text (identity, sizeof identity, "another database");
     session_event_t event = {
         .op = OP_ENLIST, .tx = slot->tx, .rm = rm->proc.name, .evidence = evidence, .identity = identity};
     /* The agents are there after some time: let one have accepted the connection before. */
-    if (reused || (sim->now > 3 * SIM_S && sim_percent (sim, 50)))
+    if (reused || (!elsewhere && sim->now > 3 * SIM_S && sim_percent (sim, 50)))
         event.flags = FLAG_KNOWN;
     if (connection->session % 4) /* the others are a pooler's */
         event.flags |= FLAG_REGISTER;

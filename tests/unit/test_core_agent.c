@@ -1176,6 +1176,22 @@ static void a_copy_behind_a_new_connection_is_asked_for_votes (void **state)
     assert_int_equal (world_count (w, "!HEURISTIC"), 1);
 }
 
+/* The standby never had the branch.  That it lacks it after its next start does not show that it went back.
+ */
+static void what_a_failover_has_lost_is_no_sign_of_a_restore (void **state)
+{
+    world_t *w = *state;
+    w->evidence = "one/5";
+    s_scanned_at (w, 1, "one", NULL, 0);
+    w->drop = MSG_PHASE2_COMMIT;
+    assert_int_equal (world_commit (w, world_transfer (w)), TXC_PENDING);
+    s_scanned_at (w, 1, "two", NULL, 0);
+    work_done_t scan = {.op = WORK_SCAN, .rm = 1, .scan = UINT64_MAX, .identity = "two", .reconnected = true};
+    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
+    assert_int_equal (world_count (w, "*COMPARE"), 1);
+    assert_int_equal (world_count (w, "*VERIFY"), 0);
+}
+
 /* It voted yes, and a scan no longer lists it: an earlier state of the data has nothing of it.  Its commit is
  * sent afterwards, and the answer is lost: that it is absent then is no proof. */
 static void what_was_no_longer_listed_was_not_committed (void **state)
@@ -1915,6 +1931,7 @@ int main (void)
         TEST (a_branch_that_another_copy_lists_gets_its_evidence),
         TEST (a_commit_that_nobody_has_tried_is_not_believed_after_a_restore),
         TEST (a_copy_behind_a_new_connection_is_asked_for_votes),
+        TEST (what_a_failover_has_lost_is_no_sign_of_a_restore),
         TEST (what_was_no_longer_listed_was_not_committed),
         TEST (what_is_listed_again_was_not_committed_by_hand),
         TEST (what_is_listed_again_was_not_rolled_back_by_hand),

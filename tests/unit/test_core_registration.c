@@ -68,6 +68,18 @@ static void a_commit_is_the_first_message (void **state)
     assert_int_equal (world_count (w, "+END"), 1);
 }
 
+/* Otherwise it would accept an older copy of the log, which rolls back what the owner has left prepared. */
+static void the_agent_soon_hears_how_far_the_log_goes (void **state)
+{
+    world_t *w = *state;
+    replica_status_t leader;
+    assert_int_equal (s_commit (w, s_registered (w, MODE_2PC)), TXC_OK);
+    world_pass (w, 20);
+    replica_status (w->replica, &leader);
+    assert_int_equal (s_status (w).seen_slot, leader.applied_slot);
+    assert_int_equal (world_count (w, "INQUIRY_PENDING"), 1);
+}
+
 static void the_agent_votes_for_it_in_paxos_commit (void **state)
 {
     world_t *w = *state;
@@ -190,6 +202,29 @@ static void a_commit_is_of_the_copy_that_was_registered (void **state)
     assert_int_equal (world_count (w, "*COMPARE"), 2);
 }
 
+/* The standby never had the branch.  Its owner's commit went to the old server, and proves nothing here. */
+static void a_branch_that_a_failover_has_lost_is_not_committed (void **state)
+{
+    world_t *w = *state;
+    w->copies[MY] = 1;
+    world_pass (w, 11000);
+    uint64_t tx = s_registered (w, MODE_2PC);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    s_obey (w, tx, WORK_OK);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    w->copies[MY] = 2;
+    world_agent_event (w, (agent_event_t){.type = AGENT_LOOK});
+    world_pass (w, 10);
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_ABSENT;
+    w->status[WORK_EVIDENCE][MY] = WORK_UNKNOWN;
+    for (int rm = PG; rm <= MY; rm++) {
+        work_done_t done = {.op = WORK_COMMIT, .status = rm == MY ? WORK_LOST : WORK_OK};
+        world_do (w, (session_event_t){.op = OP_OWNED, .tx = tx, .rm = s_rms[rm], .done = &done});
+    }
+    world_pass (w, 3000);
+    assert_int_equal (world_commit (w, tx), TXC_HAZARD);
+}
+
 /* The list is older than the commit, and the agent has forgotten the branch. */
 static void a_late_scan_ends_no_session (void **state)
 {
@@ -203,6 +238,23 @@ static void a_late_scan_ends_no_session (void **state)
     world_pass (w, 500);
     assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1);
     assert_int_equal (world_count (w, "*end_session"), 0);
+}
+
+/* The owner's answers are lost.  The agent has begun to roll back on its timer when it hears the decision. */
+static void a_late_decision_ends_no_session (void **state)
+{
+    world_t *w = *state;
+    w->copies[PG] = w->copies[MY] = 1;
+    world_pass (w, 11000);
+    uint64_t tx = s_registered (w, MODE_2PC);
+    world_pass (w, 4900);
+    w->drop = MSG_OWNER_WORD;
+    w->status[WORK_EVIDENCE][PG] = WORK_OK;
+    w->status[WORK_FENCE_AND_LOOK][PG] = w->status[WORK_FENCE_AND_LOOK][MY] = WORK_ABSENT;
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    world_pass (w, 10000);
+    assert_int_equal (world_count (w, "+END"), 1);
+    assert_int_equal (world_count (w, "*end_session") + world_count (w, "+HEURISTIC"), 0);
 }
 
 static void a_restart_of_the_agent_is_no_restore (void **state)
@@ -225,6 +277,18 @@ static void a_commit_after_the_time_out_is_refused (void **state)
     world_t *w = *state;
     uint64_t tx = s_registered (w, MODE_2PC);
     w->drop = MSG_EXEC;
+    world_pass (w, 5000);
+    assert_int_equal (s_commit (w, tx), TXC_ROLLED_BACK);
+}
+
+/* The application was stopped, and has not yet heard that the agent has rolled its branch back. */
+static void so_is_a_commit_in_one_phase (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = world_do (w, (session_event_t){.op = OP_BEGIN, .timeout_ms = 5000});
+    session_event_t enlist = {.op = OP_ENLIST, .tx = tx, .rm = s_rms[PG], .evidence = "its session"};
+    assert_int_equal (world_code (w, enlist), TXC_OK);
+    w->drop = MSG_OWNER_WORK;
     world_pass (w, 5000);
     assert_int_equal (s_commit (w, tx), TXC_ROLLED_BACK);
 }
@@ -271,6 +335,7 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         TEST (a_commit_is_the_first_message),
+        TEST (the_agent_soon_hears_how_far_the_log_goes),
         TEST (the_agent_votes_for_it_in_paxos_commit),
         TEST (a_new_leader_rolls_nothing_back),
         TEST (a_branch_that_stays_open_is_announced),
@@ -280,9 +345,12 @@ int main (void)
         TEST (a_restarted_agent_ends_stalled_sessions),
         TEST (a_branch_that_was_given_up_keeps_its_registration),
         TEST (a_commit_is_of_the_copy_that_was_registered),
+        TEST (a_branch_that_a_failover_has_lost_is_not_committed),
         TEST (a_late_scan_ends_no_session),
+        TEST (a_late_decision_ends_no_session),
         TEST (a_restart_of_the_agent_is_no_restore),
         TEST (a_commit_after_the_time_out_is_refused),
+        TEST (so_is_a_commit_in_one_phase),
         TEST (a_registration_keeps_its_age_over_a_restart),
         TEST (a_client_cannot_invent_any_number_of_branches),
     };

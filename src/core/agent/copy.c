@@ -523,15 +523,16 @@ static uint32_t s_commits_of (agent_t *self, uint8_t rm, part_t *parts)
 }
 
 /* Branches that have voted: an earlier state may lack their PREPARE, and no commit.  Only where absence could
- * count as a commit. */
+ * count as a commit.  And only those that this copy has had: a failover may have lost the others. */
 static uint32_t s_votes_of (agent_t *self, uint8_t rm, part_t *parts)
 {
+    uint64_t here = self->rms[rm].copy;
     uint32_t n = 0;
     LIST_EACH (&self->open, link)
     {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (!self->config.rms[rm].journal_committing || branch->rm != rm || branch->vote != VOTE_YES ||
-            !branch->evidence[0])
+            !branch->evidence[0] || (branch->prepared_copy != here && branch->vote_copy != here))
             continue;
         part_t *part = &parts[n++];
         part->gtrid = branch->gtrid;

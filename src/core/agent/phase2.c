@@ -40,7 +40,8 @@ void agent_phase2_try (agent_t *self, branch_t *branch)
         work->refuse = branch->state == BRANCH_LOOKING && agent_protocol_of (self, branch)->commits;
         /* Its application may have ended it, and use the session for others by now: only a branch that is
          * listed is a reason to end that. */
-        bool committed = branch->state == BRANCH_PROVING || branch->state == BRANCH_COMMITTING;
+        bool committed = branch->state == BRANCH_PROVING || branch->state == BRANCH_COMMITTING ||
+                         (branch->enlisted && branch->told == VOTE_YES);
         bool may_be_over = committed
                                ? branch->vote_copy && branch->vote != VOTE_READ_ONLY
                                : branch->origin == ORIGIN_FOUND && !self->config.rms[branch->rm].detaches;
@@ -397,6 +398,8 @@ void agent_fenced (agent_t *self, branch_t *branch, const work_done_t *done)
     if (listed && only_looked)
         branch->connection = CONNECTION_STRAY; /* its session may hold it, and is ended now */
     branch->unlisted = branch->unlisted && !listed;
+    if (listed)
+        branch->prepared_copy = self->rms[branch->rm].copy;
     /* The session that may have committed it is gone, and it is listed: what was tried did not come about. */
     if (listed && !only_looked && branch->fate == FATE_COMMIT_SENT &&
         (branch->evidence[0] || !branch->enlisted))

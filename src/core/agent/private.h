@@ -165,6 +165,7 @@ typedef struct branch {
     uint64_t home;            /* likewise, when it was begun: where its evidence is from; 0: another one */
     uint32_t connections;     /* of its resource manager, at that time */
     uint64_t returns;         /* likewise */
+    uint64_t prepared_copy;   /* the latest copy that is known to have had it prepared; 0: none */
     bool client_told;         /* its client knows that it is committed, so nobody waits for its end */
     uint64_t vote_copy;       /* enlisted: likewise, as the Commit says that carries its vote; 0: none does */
     uint64_t ended_scan;      /* the latest scan given out when it ended */

@@ -167,7 +167,7 @@ void agent_proof_committing (agent_t *self, const branch_t *branch)
     proof_t *proof = s_add (self, JOURNAL_COMMITTING, branch);
     if (branch->enlisted)
         memcpy (proof->evidence, branch->evidence, sizeof proof->evidence);
-    if (branch->unlisted)
+    if (branch->unlisted || branch->prepared_copy != proof->copy) /* this copy may never have had it */
         proof->copy = COPY_NONE;
     s_write (self, proof, false);
 }

@@ -56,6 +56,7 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
     if (branch && !branch_is_ended (branch)) {
         branch->found_scan = scan;
         branch->unlisted = false;
+        branch->prepared_copy = self->rms[rm].copy;
         /* An earlier list has named a position that this copy may never have had. */
         if (self->rms[rm].is_new && branch->origin != ORIGIN_BEGUN && !branch->enlisted && found->evidence[0])
             memcpy (branch->evidence, found->evidence, sizeof branch->evidence);
@@ -81,6 +82,7 @@ static void s_found (agent_t *self, uint8_t rm, uint64_t scan, const found_t *fo
     const char *evidence = s_evidence (self, rm, found, proof);
     branch->origin = self->rms[rm].is_new ? ORIGIN_FOUND_OLDER : ORIGIN_FOUND;
     branch->home = self->rms[rm].is_new ? 0 : branch->home;
+    branch->prepared_copy = self->rms[rm].copy;
     /* A service may have gone back unnoticed to a state in which a confirmed try is open. */
     branch->doubt = self->rms[rm].is_new || self->config.rms[rm].service ? DOUBT_RECORDED : DOUBT_PLAIN;
     branch->fate = may_commit ? FATE_COMMIT_SENT : FATE_OPEN;

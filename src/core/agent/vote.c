@@ -181,6 +181,8 @@ void agent_prepared (agent_t *self, branch_t *branch)
 {
     INVARIANT (branch->vote == VOTE_NONE && branch->fate == FATE_OPEN);
     branch->vote = VOTE_YES;
+    if (!branch->prepared_copy) /* an owner's session is at the copy where the branch began */
+        branch->prepared_copy = branch->enlisted ? branch->home : self->rms[branch->rm].copy;
     branch->inquire_ms = s_inquire_ms (self, branch);
     agent_branch_move (self, branch, BRANCH_PREPARED);
     if (self->config.rms[branch->rm].detaches && !branch->enlisted)

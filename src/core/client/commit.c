@@ -291,7 +291,10 @@ void client_tx_commit (session_t *self, const session_event_t *event)
         client_tx_pump (self, tx);
         return;
     }
-    client_tx_check_deadline (self, tx);
+    /* An agent may not know its enlisted branch, or its request to roll back may not have arrived. */
+    if (tx->deadline_ms <= self->now_ms && client_tx_has_enlisted (tx))
+        client_tx_blame (tx, TXC_ETIMEDOUT, NULL,
+                         "the transaction's time-out passed before it was committed");
     if (client_tx_is_busy (tx) && !tx->rollback_only)
         tx->postponed = true;
     else

@@ -295,8 +295,6 @@ void client_branch_ask_registration (client_branch_t *branch, msg_t *enlist);
 void client_branch_accepted (session_t *self, client_branch_t *branch, const msg_t *reply);
 /* Sends the ENLIST of branches that began without one, and are still open.  Returns the next due time. */
 uint64_t client_tx_announce (session_t *self, client_tx_t *tx);
-/* Enforces the time-out of branches that their agents may not know. */
-void client_tx_check_deadline (const session_t *self, client_tx_t *tx);
 void client_branch_announced (session_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
 /* The transaction has ended: its branches need their registrations no longer. */
 void client_tx_release_registrations (session_t *self, client_tx_t *tx);

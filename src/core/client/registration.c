@@ -170,14 +170,6 @@ uint64_t client_tx_announce (session_t *self, client_tx_t *tx)
     return next;
 }
 
-void client_tx_check_deadline (const session_t *self, client_tx_t *tx)
-{
-    for (uint32_t i = 0; tx->deadline_ms <= self->now_ms && i < tx->n_branches; i++)
-        if (tx->branches[i].announce_ms)
-            client_tx_blame (tx, TXC_ETIMEDOUT, NULL,
-                             "the transaction's time-out passed before it was committed");
-}
-
 void client_branch_announced (session_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply)
 {
     ASSERT (branch->announce_ms);

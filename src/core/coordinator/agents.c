@@ -9,7 +9,8 @@
 #include "core/coordinator/private.h"
 
 enum {
-    AGENT_SILENT_MS = 5000 /* then an agent is unreachable, and another one may take its place */
+    AGENT_SILENT_MS = 5000, /* then an agent is unreachable, and another one may take its place */
+    SLOT_MS = 20            /* so long decisions wait for others, to be told in one message */
 };
 
 static replica_agent_t *s_find (const replica_t *self, const char *name)
@@ -309,6 +310,34 @@ void replica_agents_welcome (replica_t *self)
                                        refused */
         free (agent);
     }
+}
+
+void replica_agent_bypassed (replica_t *self, const gtrid_t *gtrid, const char *rm)
+{
+    const replica_agent_t *agent = replica_agent_of (self, rm);
+    if (!agent || !agent->route)
+        return;
+    s_find (self, agent->name)->bypassed = *gtrid;
+    if (self->slot_due_ms == NEVER_MS)
+        self->slot_due_ms = self->now_ms + SLOT_MS;
+}
+
+void replica_agents_tell_slot (replica_t *self)
+{
+    INVARIANT (self->leading);
+    LIST_EACH (&self->agents, link)
+    {
+        replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
+        if (gtrid_is_none (&agent->bypassed))
+            continue;
+        msg_t *message = update_message (self->update, MSG_INQUIRY_PENDING, agent->route);
+        message->gtrid = agent->bypassed; /* without a token, so that it is about no branch */
+        agent->bypassed = (gtrid_t){0};
+        memcpy (message->rm, agent->rms[0].rm, sizeof message->rm);
+        message->epoch = self->epoch;
+        message->inquiry_pending.high_slot = self->registry.applied_slot;
+    }
+    self->slot_due_ms = NEVER_MS;
 }
 
 /* The agent has noted this leader's epoch in its journal, so it has checked the log. */

@@ -392,6 +392,9 @@ static void s_committed (replica_t *self, gtx_t *gtx)
     s_measure (self, gtx, PHASE_DECIDED);
     if (gtx->recorded) /* else only the votes have decided: that is told to those who cast them */
         s_leave_to_owner (self, gtx);
+    for (uint32_t i = 0; gtx->recorded && i < gtx->n_branches; i++)
+        if (gtx->branches[i].ref.owned)
+            replica_agent_bypassed (self, &gtx->gtrid, gtx->branches[i].ref.rm);
     if (gtx->decision_logged)
         replica_answer_waiting (self, gtx, TXC_OK);
     else if (gtx_is_owned (gtx))

@@ -38,9 +38,10 @@ typedef struct replica_agent {
     list_t link;
     char name[AGENT_NAME_MAX + 1];
     uint64_t incarnation, route, heard_ms;
-    epoch_t epoch; /* the highest epoch that its journal has noted */
-    uint64_t said; /* how many answers of its members this replica has received (msg_t.journal) */
-    bool refuses;  /* the agent does not accept this log */
+    epoch_t epoch;    /* the highest epoch that its journal has noted */
+    uint64_t said;    /* how many answers of its members this replica has received (msg_t.journal) */
+    bool refuses;     /* the agent does not accept this log */
+    gtrid_t bypassed; /* an owner commits its branch, and the agent has not heard of that; none: it has */
     uint32_t n_rms;
     rm_entry_t rms[];
 } replica_agent_t;
@@ -68,6 +69,7 @@ struct replica {
     names_server_t *names_server; /* while it leads */
     list_t waits;                 /* for locks, as agents told last (deadlock.c) */
     uint64_t directory;           /* version of the directory of agents */
+    uint64_t slot_due_ms;         /* when agents that were bypassed are told */
     uint64_t lease_due_ms;        /* when leases are checked next */
     uint64_t greedy;              /* a peer that has its share of sessions ... */
     uint64_t greedy_until_ms;     /* ... as was counted not long ago */
@@ -323,6 +325,10 @@ int replica_agent_forget (replica_t *self, const char *name);
 void replica_agent_said (replica_t *self, const msg_t *message, uint64_t journal);
 /* Returns the highest counter of this agent's journal that the replica has received. */
 uint64_t replica_heard (const replica_t *self, const char *name);
+/* An owner ends a branch without the agent of this resource manager.  That agent is told soon how far the log
+ * goes, or it could not notice an older copy which lacks the decision. */
+void replica_agent_bypassed (replica_t *self, const gtrid_t *gtrid, const char *rm);
+void replica_agents_tell_slot (replica_t *self); /* at slot_due_ms */
 void replica_agents_welcome (replica_t *self); /* greets all agents: this replica now leads, or the members of
                                                   the group have changed */
 /* True if "no record" proves that the transaction was not committed.  Otherwise the log may have lost its

@@ -41,7 +41,7 @@ replica_t *replica_new (const replica_config_t *config)
     heap_init (&self->timers);
     list_init (&self->agents);
     list_init (&self->waits);
-    self->lease_due_ms = self->age_due_ms = NEVER_MS;
+    self->lease_due_ms = self->age_due_ms = self->slot_due_ms = NEVER_MS;
     self->paxos = s_paxos_new (self);
     return self;
 }
@@ -295,7 +295,7 @@ static void s_on_deposed (void *arg)
 {
     replica_t *self = arg;
     self->leading = false;
-    self->lease_due_ms = self->age_due_ms = NEVER_MS;
+    self->lease_due_ms = self->age_due_ms = self->slot_due_ms = NEVER_MS;
     names_server_destroy (&self->names_server);
     replica_transactions_forget (self);
     replica_session_reset_all (self);
@@ -524,6 +524,8 @@ static void s_tick (replica_t *self)
         replica_timer (self, CONTAINER (node, gtx_t, timer));
     if (self->lease_due_ms <= self->now_ms)
         replica_session_leases (self);
+    if (self->slot_due_ms <= self->now_ms)
+        replica_agents_tell_slot (self);
     if (self->age_due_ms <= self->now_ms)
         s_age (self);
     names_server_tick (self->names_server);
@@ -633,6 +635,7 @@ uint64_t replica_next_ms (const replica_t *self)
     due = names_server_next_ms (self->names_server);
     next = due < next ? due : next;
     next = self->age_due_ms < next ? self->age_due_ms : next;
+    next = self->slot_due_ms < next ? self->slot_due_ms : next;
     return next < self->lease_due_ms ? next : self->lease_due_ms;
 }
 
