@@ -135,7 +135,8 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
 {
     rule_t rule = s_messages[message->type].rule;
     if (!(s_messages[message->type].roles & 1 << sender->role))
-        return "its role does not allow this message";
+        return message->type == MSG_SESSION_OPEN ? "only the keys of clients and operators may open a session"
+                                                 : "its role does not allow this message";
     if (sender->role == ROLE_AGENT && (rule == OWN_RM || (rule == ASKED_RM && to == ROLE_REPLICA)))
         return principal_has_rm (sender, message->rm)
                    ? NULL

@@ -173,7 +173,6 @@ struct sim {
         uint64_t number, nonce;
     } given[SIM_GIVEN_MAX]; /* numbers of sessions that clients were told */
     uint32_t n_given;
-    uint64_t heard_slot; /* how far any agent has seen the log go, before an older copy was restored */
     bool seen_lost;      /* an agent crashed before it had noted how far the coordinator's log went */
     uint64_t awaited_at; /* us: a leader said pending, since an agent has yet to look at its log */
     uint32_t n_restored_epochs;

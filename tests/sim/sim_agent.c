@@ -141,8 +141,8 @@ static void s_step (sim_t *sim, sim_agent_t *self, agent_event_t *event)
     if (event->type == AGENT_MESSAGE)
         sim_check_obeyed (sim, self, event->message);
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP] && !sim_check_is_restored_epoch (sim, self->epoch) &&
-        s_seen_slot (self) > sim->heard_slot)
-        sim->heard_slot = s_seen_slot (self);
+        s_seen_slot (self) > self->heard_slot)
+        self->heard_slot = s_seen_slot (self);
     if (event->type == AGENT_MESSAGE && event->message->type == MSG_PHASE2_COMMIT && !sim_hostile)
         sim_check_takeover (sim, event->message, &self->update);
     s_carry_out (sim, self);
@@ -416,11 +416,12 @@ void sim_agent_put_back_journal (sim_t *sim, sim_agent_t *self, uint32_t n)
 
 /* --- operators -------------------------------------------------------------------------------- */
 
-void sim_agent_resolve (sim_t *sim, sim_agent_t *self, const sim_branch_t *branch, bool commit)
+void sim_agent_resolve (sim_t *sim, sim_agent_t *self, sim_branch_t *branch, bool commit)
 {
     char gtrid[GTRID_MAX + 1];
     sim_trace (sim, self->proc.name, "operator %s %s at %s", commit ? "commits" : "rolls back",
                gtrid_format (&branch->tx->gtrid, gtrid), branch->rm->proc.name);
+    branch->resolved = true;
     agent_event_t event = {.type = AGENT_OPERATOR,
                            .vote = commit ? VOTE_YES : VOTE_NO,
                            .gtrid = branch->tx->gtrid,

@@ -15,12 +15,13 @@ struct sim_agent {
     sim_log_t *log;
     agent_config_t config;
     update_t update;
-    epoch_t epoch; /* the highest that its journal holds durably */
-    uint64_t slot; /* how far it saw the coordinator's log go under that epoch, as the journal has it */
-    uint64_t seen; /* likewise, as it knew when it crashed */
-    uint64_t said; /* entries of three-phase commits that its journal ever held */
-    uint64_t held; /* ... as it was found at the start */
-    bool older;    /* ... which is less, and no leader has told the agent yet */
+    epoch_t epoch;       /* the highest that its journal holds durably */
+    uint64_t slot;       /* how far it saw the coordinator's log go under that epoch, as the journal has it */
+    uint64_t seen;       /* likewise, as it knew when it crashed */
+    uint64_t heard_slot; /* how far it has seen the log go, before an older copy was restored */
+    uint64_t said;       /* entries of three-phase commits that its journal ever held */
+    uint64_t held;       /* ... as it was found at the start */
+    bool older;          /* ... which is less, and no leader has told the agent yet */
     uint64_t started_ms;
     uint32_t birth;  /* the number of its journal, once that is durable */
     uint32_t former; /* the one before: a repeated answer still names it */
@@ -45,7 +46,7 @@ uint32_t sim_agent_entries_from (const sim_agent_t *self, const gtrid_t *gtrid);
 void sim_agent_receive (sim_t *sim, sim_agent_t *self, const msg_t *message);
 void sim_agent_checkpoint (sim_t *sim, sim_agent_t *self);
 /* An operator ends a branch by hand, or accepts the coordinator's log as it is. */
-void sim_agent_resolve (sim_t *sim, sim_agent_t *self, const sim_branch_t *branch, bool commit);
+void sim_agent_resolve (sim_t *sim, sim_agent_t *self, sim_branch_t *branch, bool commit);
 /* Whether operators are told that the copy of its data may lack this commit. */
 bool sim_agent_names_lost (const sim_t *sim, const sim_branch_t *branch);
 void sim_agent_accept_log (sim_t *sim, sim_agent_t *self);

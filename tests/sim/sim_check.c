@@ -398,7 +398,8 @@ static void s_phase2_done (sim_t *sim, const sim_agent_t *agent, const msg_t *me
     uint64_t life = agent->proc.life;
     bool earlier = branch->session_life != life && branch->listed_life != life;
     bool tried = branch->rm->kind == SIM_RM_MYSQL && branch->operated &&
-                 (branch->tried_life == life || earlier || branch->owned);
+                 (branch->tried_life == life || earlier ||
+                  (branch->owned && (!branch->resolved || sim->journals_lost)));
     /* What an operator had rolled back is to be rolled back, and so acknowledged. */
     bool over = tx->struck || (branch->operated && tx->logged_end);
     /* It was committed, then the server fell back to a standby that had not seen it.  Nobody was wrong; the

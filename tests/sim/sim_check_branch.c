@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_check_private.h"
 #include "sim_reflog.h"
@@ -146,6 +147,12 @@ static bool s_has_voted (const sim_branch_t *branch)
     return branch->voted_yes || (branch->owned && branch->prepared_at);
 }
 
+/* The branch's agent has seen more of the log than the restored copy has. */
+static bool s_has_heard (const sim_t *sim, const sim_branch_t *branch)
+{
+    return sim->agents[branch->rm->agent]->heard_slot > sim->restored_slot;
+}
+
 /* Whatever the log has lost: no two branches that voted yes end differently. */
 static void s_split (sim_t *sim, const sim_branch_t *branch, sim_branch_state_t opposite)
 {
@@ -155,9 +162,9 @@ static void s_split (sim_t *sim, const sim_branch_t *branch, sim_branch_state_t 
     LIST_EACH ((list_t *) &branch->tx->branches, link)
     {
         const sim_branch_t *other = CONTAINER (link, sim_branch_t, node);
-        /* Only an owner knew of the lost decision: nobody can notice that the log is an older copy. */
-        if ((opposite == SIM_BRANCH_COMMITTED ? other : branch)->owned &&
-            sim->heard_slot <= sim->restored_slot)
+        /* Only an owner knew of the lost decision: its agents cannot notice that the log is an older copy. */
+        if ((opposite == SIM_BRANCH_COMMITTED ? other : branch)->owned && !s_has_heard (sim, branch) &&
+            !s_has_heard (sim, other))
             continue;
         if (other != branch && s_has_voted (other) && other->wrote && !other->operated && !other->one_phase &&
             other->state == opposite)
@@ -231,6 +238,9 @@ void sim_check_takeover (sim_t *sim, const msg_t *decision, const update_t *upda
 {
     const sim_branch_t *branch = sim_branch_find (sim, &decision->gtrid, decision->rm, decision->token);
     if (!branch || !branch->owned || branch->state != SIM_BRANCH_COMMITTED || !decision->phase2.copy)
+        return;
+    if (branch->rm->kind == SIM_RM_MYSQL &&
+        branch->fenced_at) /* the agent has looked, and the session held it */
         return;
     for (uint32_t i = 0; i < update->n_work; i++)
         if (update->work[i].op == WORK_FENCE_AND_LOOK && update->work[i].evidence[0])

@@ -273,6 +273,7 @@ static void s_on_meddle (sim_t *sim, sim_event_t *event)
     sim_trace (sim, branch->rm->proc.name, "somebody ends a branch by hand");
     sim_rm_close_session (sim, branch->rm, branch);
     branch->operated = branch->tx->operated = true;
+    branch->resolved = false;
     if (sim_percent (sim, 30)) {
         sim_rm_commit (sim, branch);
         return;

@@ -225,8 +225,8 @@ static uint8_t s_fence_and_look (sim_t *sim, sim_rm_t *self, sim_request_t *requ
         return WORK_RETRY;
     request->result.connection_lost = true;
     /* Whose session it was the evidence says, or the agent's own connection. */
-    bool named =
-        request->work.evidence[0] || (branch && branch->session_agent == request->agent->proc.number);
+    bool named = (request->work.evidence[0] && !(branch && branch->owned)) ||
+                 (branch && branch->session_agent == request->agent->proc.number);
     if (branch && named && !MUTANT (NO_FENCE))
         sim_rm_close_session (sim, self, branch);
     if (!MUTANT (NO_FENCE))
@@ -239,7 +239,8 @@ static uint8_t s_fence_and_look (sim_t *sim, sim_rm_t *self, sim_request_t *requ
         branch->marked = true;
     if (!branch || branch->state != SIM_BRANCH_PREPARED)
         return WORK_ABSENT;
-    sim_rm_evidence (self, branch, self->position, request->result.evidence);
+    if (self->kind == SIM_RM_PGSQL) /* XA RECOVER names no session and no position */
+        sim_rm_evidence (self, branch, self->position, request->result.evidence);
     return WORK_OK;
 }
 
@@ -285,7 +286,7 @@ static uint8_t s_scan (sim_t *sim, sim_rm_t *self, sim_request_t *request)
         found->token = branch->token;
         if (self->kind == SIM_RM_PGSQL && !self->service)
             found->age_ms = (sim->now - branch->prepared_at) / SIM_MS + 1;
-        if (!self->service)
+        if (self->kind == SIM_RM_PGSQL && !self->service)
             sim_rm_evidence (self, branch, self->position, found->evidence);
     }
     result->found = request->found;

@@ -300,13 +300,20 @@ static bool s_holds (const sim_t *sim)
     return s_held (sim, false);
 }
 
+static bool s_holds_prepared (const sim_t *sim)
+{
+    const sim_branch_t *branch = s_held (sim, false);
+    return branch && branch->state == SIM_BRANCH_PREPARED;
+}
+
 /* The first application stops for good, with or without a restart of the agents: its locks end with its
  * lease. */
 static void s_live_stopped (sim_t *sim)
 {
     char text[GTRID_MAX + 1];
     s_run_until (sim, sim_between (sim, 100, 3000) * SIM_MS, s_never);
-    if (!s_run_until_at (sim, 10 * SIM_S, sim_between (sim, 1, 2000), s_holds))
+    if (!s_run_until_at (sim, 10 * SIM_S, sim_between (sim, 1, 2000),
+                         sim->seed % 3 ? s_holds : s_holds_prepared))
         return;
     sim_trace (sim, sim->clients[0]->proc.name, "is stopped for good");
     sim->clients[0]->proc.paused_until = UINT64_MAX;

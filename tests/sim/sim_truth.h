@@ -46,6 +46,7 @@ struct sim_branch {
     uint64_t fenced_life, fenced_at; /* whose connections to it were seen gone, and when */
     uint64_t listed_life;            /* and in which that found it prepared when it was started */
     bool operated;                   /* an operator decided it */
+    bool resolved;                   /* and told its agent to end it */
     bool by_hand;                    /* the agent remembers durably that he committed it */
     bool marked;                     /* at a last resource: it has committed, or (while active) never will */
     bool cancelled;                  /* a service has answered a cancel */

@@ -655,7 +655,6 @@ static void what_a_scan_finds_prepared_is_asked_about (void **state)
     assert_int_equal (world_count (w, "*ROLLBACK"), 1);
 }
 
-/* It says that it committed its only branch in one phase, and had prepared it behind everybody's back. */
 /* Its answer was lost, and the branch's time is over before the agent is asked: that it is rolled back says
  * nothing then, the evidence does. */
 static void a_one_phase_commit_is_proved_though_its_time_is_over (void **state)
@@ -665,9 +664,9 @@ static void a_one_phase_commit_is_proved_though_its_time_is_over (void **state)
     s_enlist (w, tx, PG);
     w->status[WORK_EVIDENCE][PG] = WORK_OK;
     w->drop = MSG_OWNER_WORK;
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
     world_pass (w, 5200);
     assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_ROLLBACK);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
     assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT_ONE_PHASE, WORK_LOST), TXC_OK);
     assert_true (world_count (w, "BRANCH_COMMIT") >= 1);
     assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 0);
@@ -678,6 +677,7 @@ static void a_one_phase_commit_is_proved_though_its_time_is_over (void **state)
     assert_int_equal (w->codes[commit], TXC_OK);
 }
 
+/* It says that it committed its only branch in one phase, and had prepared it behind everybody's back. */
 static void a_one_phase_commit_of_what_is_prepared_ends_no_agent (void **state)
 {
     world_t *w = *state;

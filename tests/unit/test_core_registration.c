@@ -1,6 +1,7 @@
 /* Registered connections: branches that begin without a message, and what their agent makes of them. */
 #include "test.h"
 
+#include "base/mem.h"
 #include "core_world.h"
 
 enum { PG, MY };
@@ -329,6 +330,151 @@ static void a_client_cannot_invent_any_number_of_branches (void **state)
     assert_int_equal (s_status (w).prepared, 200);
 }
 
+/* --- owners that stop or give up, and operators ------------------------------------------------ */
+
+static void s_did (world_t *w, uint64_t tx, int rm, work_op_t op, uint8_t status)
+{
+    work_done_t done = {.op = op, .status = status};
+    assert_int_equal (
+        world_code (w, (session_event_t){.op = OP_OWNED, .tx = tx, .rm = s_rms[rm], .done = &done}), TXC_OK);
+}
+
+static uint64_t s_preparing (world_t *w)
+{
+    w->copies[PG] = w->copies[MY] = 1;
+    world_pass (w, 11000);
+    uint64_t tx = s_registered (w, MODE_2PC);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    return tx;
+}
+
+static void s_roll_back_by_hand (world_t *w, uint64_t tx, int rm)
+{
+    agent_event_t event = {.type = AGENT_OPERATOR,
+                           .vote = VOTE_NO,
+                           .gtrid = world_gtrid (w, tx),
+                           .token = session_token (w->session, tx, s_rms[rm])};
+    copy_text (event.rm, sizeof event.rm, s_rms[rm]);
+    world_agent_event (w, event);
+}
+
+static void a_look_does_not_replace_the_fence (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_preparing (w);
+    world_pass (w, 1600); /* a slow PREPARE: the agent is asked, and asks the owner */
+    s_did (w, tx, PG, WORK_PREPARE, WORK_OK);
+    s_did (w, tx, MY, WORK_PREPARE, WORK_OK);
+    assert_int_equal (world_count (w, "+COMMIT"), 1);
+    world_kill_session (w); /* stopped: its database sessions live */
+    w->status[WORK_FENCE_AND_LOOK][PG] = WORK_ABSENT;
+    w->status[WORK_EVIDENCE][PG] = WORK_OK;
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
+    w->status[WORK_COMMIT][MY] = WORK_RETRY; /* its session holds it */
+    w->trace[0] = '\0';
+    world_pass (w, 30000);
+    assert_true (world_count (w, "*end_session") > 0);
+}
+
+static void a_branch_that_was_given_up_loses_its_session (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx =
+        world_do (w, (session_event_t){.op = OP_BEGIN, .timeout_ms = 60000, .flags = FLAG_DECISION_LOGGED});
+    for (int rm = PG; rm <= MY; rm++)
+        world_do (w, (session_event_t){.op = OP_ENLIST,
+                                       .tx = tx,
+                                       .rm = s_rms[rm],
+                                       .evidence = "its session",
+                                       .flags = FLAG_REGISTER});
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    w->drop = MSG_PHASE2_ROLLBACK; /* MariaDB's agent is cut off for 6 s */
+    s_did (w, tx, MY, WORK_PREPARE, WORK_OK);
+    s_did (w, tx, PG, WORK_PREPARE, WORK_ROLLED_BACK);
+    w->drop_too = MSG_OWNER_WORD;
+    w->listed = (found_t){.gtrid = world_gtrid (w, tx), .token = session_token (w->session, tx, s_rms[MY])};
+    uint64_t op = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
+    world_pass (w, 6000);
+    assert_int_equal (w->codes[op], TXC_ROLLED_BACK);
+    world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
+    w->drop = w->drop_too = 0;
+    w->listed_at = MY;
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
+    w->status[WORK_ROLLBACK][MY] = WORK_RETRY; /* its session holds it */
+    w->trace[0] = '\0';
+    world_pass (w, 30000);
+    assert_true (world_count (w, "*end_session") > 0);
+}
+
+static void what_its_owner_did_not_find_is_not_committed (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_preparing (w);
+    s_obey (w, tx, WORK_OK);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    w->drop = MSG_PHASE2_COMMIT;
+    world_restart_agent (w, false);
+    s_did (w, tx, PG, WORK_COMMIT, WORK_OK);
+    s_did (w, tx, MY, WORK_COMMIT, WORK_ABSENT);
+    w->drop = 0;
+    world_pass (w, 3000);
+    assert_int_equal (world_commit (w, tx), TXC_HAZARD);
+}
+
+static void a_rollback_by_hand_outlives_the_agent (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_preparing (w);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    w->drop = MSG_DECISION;
+    w->drop_too = MSG_PHASE2_COMMIT; /* the leader's answers are lost */
+    s_obey (w, tx, WORK_OK);
+    world_pass (w, 1000);
+    s_roll_back_by_hand (w, tx, MY);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    world_restart_agent (w, false);
+    s_did (w, tx, MY, WORK_ROLLBACK, WORK_OK);
+    w->drop = w->drop_too = 0;
+    w->status[WORK_EVIDENCE][PG] = WORK_OK;
+    world_pass (w, 3000);
+    int code = s_commit (w, tx);
+    world_pass (w, 3000);
+    assert_int_equal (code, TXC_HAZARD);
+    assert_int_equal (world_ask (w, &gtrid), TXC_HAZARD);
+}
+
+static void a_rollback_by_hand_that_came_too_late_is_none (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_preparing (w);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    w->drop = MSG_PHASE2_COMMIT;
+    s_did (w, tx, MY, WORK_PREPARE, WORK_OK);
+    world_pass (w, 500); /* the agent hears "prepared" */
+    s_did (w, tx, PG, WORK_PREPARE, WORK_OK);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    s_roll_back_by_hand (w, tx, MY);
+    s_did (w, tx, PG, WORK_COMMIT, WORK_OK);
+    s_did (w, tx, MY, WORK_COMMIT, WORK_OK);
+    assert_int_equal (world_commit (w, tx), TXC_OK);
+    w->drop = 0;
+    world_pass (w, 10000);
+    assert_int_equal (world_ask (w, &gtrid), TXC_OK);
+}
+
+static void a_rollback_by_hand_is_a_no (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_preparing (w);
+    s_did (w, tx, MY, WORK_PREPARE, WORK_OK);
+    world_pass (w, 500); /* PostgreSQL is slow */
+    s_roll_back_by_hand (w, tx, MY);
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
+    world_pass (w, 4000); /* the owner is still in PREPARE */
+    s_did (w, tx, PG, WORK_PREPARE, WORK_OK);
+    assert_int_equal (world_count (w, "+COMMIT"), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown (name, world_setup, world_teardown)
 
 int main (void)
@@ -353,6 +499,12 @@ int main (void)
         TEST (so_is_a_commit_in_one_phase),
         TEST (a_registration_keeps_its_age_over_a_restart),
         TEST (a_client_cannot_invent_any_number_of_branches),
+        TEST (a_look_does_not_replace_the_fence),
+        TEST (a_branch_that_was_given_up_loses_its_session),
+        TEST (what_its_owner_did_not_find_is_not_committed),
+        TEST (a_rollback_by_hand_outlives_the_agent),
+        TEST (a_rollback_by_hand_that_came_too_late_is_none),
+        TEST (a_rollback_by_hand_is_a_no),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -169,10 +169,13 @@ static void s_end_by_hand (agent_t *self, branch_t *branch, bool commit)
     branch->by_operator = true;
     if (branch->doubt == DOUBT_UNVOTED)
         branch->doubt = DOUBT_RECORDED;
-    if (commit)
+    if (commit) {
         agent_commit (self, branch);
-    else
-        agent_roll_back (self, branch);
+        return;
+    }
+    agent_proof_veto (self, &branch->gtrid, branch->rm, branch->token,
+                      branch->enlisted ? branch->evidence : "");
+    agent_roll_back (self, branch);
 }
 
 /* An operator ends a branch in doubt, or one that never voted, which can only be rolled back. */

@@ -27,6 +27,7 @@
 #include "core/agent/private.h"
 
 enum { ASK_MS = 200, ASK_MAX_MS = 2000, ORPHAN_MS = 500 };
+enum { VETOES_MAX = 65536 }; /* a client may invent branches */
 
 static bool s_is_asked (work_op_t op)
 {
@@ -221,6 +222,18 @@ static bool s_contradicts (const branch_t *branch, const msg_t *message)
            message->owner_word.status == WORK_OK;
 }
 
+/* An operator's rollback came too late: the owner had the decision, and has committed. */
+static void s_overtake_operator (agent_t *self, branch_t *branch, const msg_t *message)
+{
+    if (branch->owner_op != WORK_ROLLBACK || !branch->by_operator ||
+        message->owner_word.work != WORK_COMMIT || message->owner_word.status != WORK_OK ||
+        message->owner_word.by_hand)
+        return;
+    branch->owner_op = WORK_NONE;
+    branch->busy = branch->by_operator = false;
+    agent_branch_move (self, branch, BRANCH_PREPARED);
+}
+
 static void s_is_prepared (agent_t *self, branch_t *branch, const msg_t *message)
 {
     branch->owner_op = WORK_NONE;
@@ -292,12 +305,18 @@ static void s_tell_end (agent_t *self, const branch_t *branch, const msg_t *mess
 }
 
 /* A branch that began under an earlier incarnation, and that no scan has found: its owner had committed it
- * before.  In a database that remembers no commit, its word is the only proof. */
+ * before.  In a database that remembers no commit, its word is the only proof, for or against. */
 static branch_t *s_add_committed (agent_t *self, const msg_t *message, uint8_t rm)
 {
-    if (message->owner_word.work != WORK_COMMIT || message->owner_word.status != WORK_OK ||
-        !self->registered || !self->rms[rm].ready || message->gtrid.cluster != self->cluster ||
+    uint8_t status = message->owner_word.status;
+    if (message->owner_word.work != WORK_COMMIT || message->gtrid.cluster != self->cluster ||
         message->gtrid.n < agent_session_of (self, message->gtrid.session)->floor)
+        return NULL;
+    const proof_t *proof = agent_proof (self, &message->gtrid, rm, message->token);
+    bool is_news = proof ? proof->kind == JOURNAL_OWNER : self->proofs.count < VETOES_MAX;
+    if ((status == WORK_ABSENT || status == WORK_ERROR) && is_news)
+        agent_proof_veto (self, &message->gtrid, rm, message->token, "");
+    if (status != WORK_OK || !self->registered || !self->rms[rm].ready)
         return NULL;
     branch_t *branch = agent_branch_add (self, &message->gtrid, rm, message->token);
     branch->origin = ORIGIN_ASKED;
@@ -345,6 +364,7 @@ void agent_owner_word (agent_t *self, const msg_t *message)
         s_read_only_ended (self, branch, message);
         return;
     }
+    s_overtake_operator (self, branch, message);
     if (s_contradicts (branch, message))
         s_is_prepared (self, branch, message);
     /* It was still asked to prepare, while its library had voted to the leader, and has the decision. */

@@ -40,8 +40,9 @@ void agent_phase2_try (agent_t *self, branch_t *branch)
         work->refuse = branch->state == BRANCH_LOOKING && agent_protocol_of (self, branch)->commits;
         /* Its application may have ended it, and use the session for others by now: only a branch that is
          * listed is a reason to end that. */
-        bool committed = branch->state == BRANCH_PROVING || branch->state == BRANCH_COMMITTING ||
-                         (branch->enlisted && branch->told == VOTE_YES);
+        bool committed =
+            branch->state == BRANCH_PROVING || branch->state == BRANCH_COMMITTING ||
+            (branch->state == BRANCH_ROLLING_BACK && branch->enlisted && branch->told == VOTE_YES);
         bool may_be_over = committed
                                ? branch->vote_copy && branch->vote != VOTE_READ_ONLY
                                : branch->origin == ORIGIN_FOUND && !self->config.rms[branch->rm].detaches;
@@ -395,8 +396,14 @@ void agent_fenced (agent_t *self, branch_t *branch, const work_done_t *done)
     bool listed = done->status == WORK_OK, only_looked = branch->looked == LOOKED_ASKED;
     if (only_looked)
         branch->looked = LOOKED_ONCE;
-    if (listed && only_looked)
+    if (listed && only_looked && !self->config.rms[branch->rm].detaches)
         branch->connection = CONNECTION_STRAY; /* its session may hold it, and is ended now */
+    /* Its owner is done with it, but has only given it up. */
+    const proof_t *owner = agent_proof (self, &branch->gtrid, branch->rm, branch->token);
+    if (listed && branch->enlisted && !branch->evidence[0] && owner && owner->evidence[0]) {
+        memcpy (branch->evidence, owner->evidence, sizeof branch->evidence);
+        branch->connection = CONNECTION_STRAY;
+    }
     branch->unlisted = branch->unlisted && !listed;
     if (listed)
         branch->prepared_copy = self->rms[branch->rm].copy;
@@ -428,7 +435,8 @@ static bool s_is_committed_by_absence (const agent_t *self, const branch_t *bran
     uint64_t here = self->rms[branch->rm].copy;
     bool recorded = branch->vote_copy && branch->vote_copy == here;
     bool journaled = branch->fate == FATE_COMMIT_SENT && proof && proof->copy == here;
-    return self->config.rms[branch->rm].journal_committing && !branch->unlisted && (recorded || journaled) &&
+    bool unlisted = branch->unlisted || (proof && proof->copy == COPY_NONE);
+    return self->config.rms[branch->rm].journal_committing && !unlisted && (recorded || journaled) &&
            !done->went_back;
 }
 

@@ -653,6 +653,9 @@ void agent_proof_owner_gone (agent_t *self, const branch_t *branch);
  * if that still has the branch open. */
 void agent_proof_end_owner (agent_t *self, const proof_t *proof);
 void agent_proof_owner_ended (agent_t *self, const work_done_t *done);
+/* Somebody ends the branch otherwise than by a commit: if it is absent later, that proves none.  Written.
+ * evidence: the session of its owner, or "". */
+void agent_proof_veto (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token, const char *evidence);
 /* Phase 2 begins: written, with the session of the owner if the branch is enlisted. */
 void agent_proof_committing (agent_t *self, const branch_t *branch);
 /* The branch ended against the coordinator's decision, or without one. */

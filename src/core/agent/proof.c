@@ -172,6 +172,17 @@ void agent_proof_committing (agent_t *self, const branch_t *branch)
     s_write (self, proof, false);
 }
 
+void agent_proof_veto (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token, const char *evidence)
+{
+    if (!self->config.rms[rm].journal_committing || gtrid->mode == MODE_3PC) /* which has no owners */
+        return;
+    proof_t *proof = agent_proof_add (self, JOURNAL_COMMITTING, gtrid, rm, token);
+    proof->copy = COPY_NONE;
+    if (evidence[0])
+        copy_text (proof->evidence, sizeof proof->evidence, evidence);
+    s_write (self, proof, false);
+}
+
 void agent_proof_forget (agent_t *self, proof_t *proof, bool write)
 {
     if (write)

@@ -50,8 +50,22 @@ static bool s_is_undone (const client_tx_t *tx)
     return undone > 0;
 }
 
+/* An operator had a prepared branch rolled back here, of which its agent may have lost all memory. */
+static bool s_has_rolled_back (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        if (branch->ended && branch->prepare_told && branch->prepared == WORK_OK &&
+            branch->end_op == WORK_ROLLBACK && branch->end_status == WORK_OK)
+            return true;
+    }
+    return false;
+}
+
 void client_tx_end (session_t *self, client_tx_t *tx, int code, const errinfo_t *error)
 {
+    if (code == TXC_OK && s_has_rolled_back (tx))
+        code = TXC_MIXED;
     if (code == TXC_MIXED && s_is_undone (tx))
         code = TXC_ROLLED_BACK;
     if (code == TXC_ROLLED_BACK && tx->heuristic)

@@ -493,6 +493,8 @@ void client_tx_owner_work (session_t *self, const msg_t *message)
         return; /* the result will be sent when the caller has finished */
     }
     branch->asked = true;
+    if (message->owner_work.work == WORK_ROLLBACK) /* an operator may have asked for it: that is a no */
+        branch->ref.vote = VOTE_NONE;
     branch->by_hand = message->owner_work.work == WORK_COMMIT && !message->owner_work.outcome;
     if (tx->state == CLIENT_TX_ACTIVE) {
         errinfo_t error;
