@@ -63,6 +63,8 @@ static void s_compared (const agentd_t *self, const work_done_t *done)
     agent_lost (self->agent, done->rm, &n, &count);
     if (done->status == WORK_LOST || done->status == WORK_RETRY)
         return; /* tried again */
+    /* A plugin takes each comparison under the same identity for that of a restored state. */
+    const char *which = count.repeated ? "the same as before, compared once more" : done->error.text;
     if (done->status != WORK_OK)
         report_line (
             REPORT_WARNING, NULL,
@@ -72,17 +74,17 @@ static void s_compared (const agentd_t *self, const work_done_t *done)
         report_line (REPORT_WARNING, NULL,
                      "resource manager %s is another copy of its data: %s; it may lack committed "
                      "transactions, but this agent remembers none to compare with",
-                     name, done->error.text);
+                     name, which);
     else if (count.latest == 0)
         report_line (
             REPORT_NOTICE, NULL,
             "resource manager %s is another copy of its data: %s; no %scommit is lost among the last %u",
-            name, done->error.text, count.lost + count.unsure > 0 ? "further " : "", count.compared);
+            name, which, count.lost + count.unsure > 0 ? "further " : "", count.compared);
     else
         report_line (REPORT_ERROR, NULL,
                      "resource manager %s is another copy of its data: %s; it lacks, or may lack, %u "
                      "committed transactions; run txctl lost %s",
-                     name, done->error.text, count.latest, name);
+                     name, which, count.latest, name);
 }
 
 static void s_results (agentd_t *self)

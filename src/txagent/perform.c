@@ -317,7 +317,7 @@ static void s_end_stalled (const target_t *target, txc_rm_conn_t *conn, item_t *
     s_settle (target, item, status, &error);
     if (status == TXC_RM_OK && error.text[0])
         report_line (REPORT_WARNING, NULL,
-                     "resource manager %s: ended %s: it was in a transaction, and the session of its "
+                     "resource manager %s: ended %s: it may hold a branch, and the session of its "
                      "application is closed",
                      target->name, error.text);
 }

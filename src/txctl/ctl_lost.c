@@ -60,6 +60,10 @@ static void s_print (const json_t *answer)
     }
     if (json_array_size (list) > 0)
         ctl_print_list (list, columns, sizeof columns / sizeof *columns);
+    long long left_out = tool_admin_int (answer, "n_lost") + tool_admin_int (answer, "n_unsure") -
+                         (long long) json_array_size (list);
+    if (left_out > 0)
+        printf ("the list is full: %lld more are only counted\n", left_out);
     if (tool_admin_bool (answer, "looking"))
         printf ("its agent could not search it now: more transactions may be lost\n");
     if (tool_admin_bool (answer, "untold"))

@@ -245,11 +245,12 @@ class MariaDb:
         """A server that follows this one, started.  This one, which has its binary log on, is restarted for it: it is reached
         by TCP then, which replication needs."""
         port = free_port()
-        self.sql("CREATE USER replica; GRANT REPLICATION SLAVE ON *.* TO replica", database=None)
+        self.sql("CREATE USER IF NOT EXISTS replica; GRANT REPLICATION SLAVE ON *.* TO replica", database=None)
         position = self.sql("SELECT @@gtid_binlog_pos", database=None)
+        number = self.sql("SELECT @@server_id + 1", database=None)
         self.stop()
         other = twin(self, folder)
-        other.options = [*self.options, "--server-id=2", "--log-slave-updates"]
+        other.options = [*self.options, f"--server-id={number}", "--log-slave-updates"]
         self.options += ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}"]
         self.start()
         other.start()

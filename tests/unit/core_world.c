@@ -22,7 +22,7 @@ static unsigned s_log_size;
 static struct {
     uint8_t *bytes;
     size_t size;
-} s_journal[4096];
+} s_journal[16384];
 static unsigned s_journal_size;
 
 static const char *const s_rms[WORLD_RMS] = {"bank_pg", "bank_my"};

@@ -682,6 +682,27 @@ static void s_compared (world_t *w, const char *identity, part_t *parts, size_t 
     world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
+static void a_full_list_keeps_the_lost_and_the_latest (void **state)
+{
+    enum { COMMITS = 10100 };
+    world_t *w = *state;
+    lost_count_t count;
+    uint32_t n;
+    s_scanned (w, "A", NULL, 0);
+    w->status[WORK_COMPARE][0] = WORLD_HOLD;
+    part_t *parts = calloc (COMMITS, sizeof *parts);
+    for (uint64_t i = 0; i < COMMITS; i++)
+        parts[i] = (part_t){
+            .gtrid = s_statement (w, i + 1).gtrid, .token = i + 1, .here = i ? PART_UNSURE : PART_LOST};
+    s_compared (w, "B", parts, COMMITS);
+    free (parts);
+    const lost_t *lost = agent_lost (w->agent, 0, &n, &count);
+    assert_int_equal (count.lost + count.unsure, COMMITS);
+    assert_int_equal (n, 10000);
+    assert_int_equal (lost[0].token, 1);
+    assert_int_equal (lost[n - 1].token, COMMITS);
+}
+
 /* A replica took over, with or without the first commit.  Then the first server came back, filled from the
  * replica: of its own commit of before its log says nothing, or what is wrong. */
 static void a_server_that_was_filled_from_another_one_lacks_what_that_lacked (void **state)
@@ -1909,6 +1930,7 @@ int main (void)
         TEST (a_copy_behind_a_new_connection_is_asked_for_its_commits),
         TEST (what_another_copy_lacked_the_next_one_may_have),
         TEST (what_an_earlier_state_lacked_stays_on_the_list),
+        TEST (a_full_list_keeps_the_lost_and_the_latest),
         TEST (a_server_that_was_filled_from_another_one_lacks_what_that_lacked),
         TEST (what_a_copy_lacked_is_never_sure_to_be_there),
         TEST (a_repaired_commit_is_no_loss_of_the_next_copy),

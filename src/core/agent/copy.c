@@ -260,7 +260,8 @@ static bool s_went_back (const agent_rm_state_t *state, const commit_t *commit)
     return state->went_back || (commit->copy != state->copy && s_is_this (state, commit->copy));
 }
 
-static bool s_lost_keep (agent_t *self, const lost_t *lost)
+/* Counts it.  named: it is also put on the list, if that has room.  True if it is on the list. */
+static bool s_lost_keep (agent_t *self, const lost_t *lost, bool named)
 {
     agent_rm_state_t *state = &self->rms[lost->rm];
     commit_t *commit = s_commit_find (self, &lost->gtrid, lost->rm, lost->token);
@@ -272,7 +273,7 @@ static bool s_lost_keep (agent_t *self, const lost_t *lost)
     if (commit && s_went_back (state, commit))
         commit->evidence[0] = '\0';
     *(lost->unsure ? &state->unsure : &state->lost) += 1;
-    if (self->n_lost >= LOST_MAX)
+    if (!named || self->n_lost >= LOST_MAX)
         return false;
     if ((self->n_lost & (self->n_lost - 1)) == 0) /* full, as its size is a power of two */
         self->lost = mem_realloc (self->lost, (self->n_lost ? 2 * self->n_lost : 1) * sizeof *self->lost);
@@ -282,7 +283,7 @@ static bool s_lost_keep (agent_t *self, const lost_t *lost)
 
 static void s_lost_add (agent_t *self, const lost_t *lost)
 {
-    if (s_lost_keep (self, lost))
+    if (s_lost_keep (self, lost, true))
         s_lost_write (self, lost);
 }
 
@@ -368,12 +369,14 @@ void agent_lost_replay (agent_t *self, uint8_t rm, const jrec_t *record)
         s_lost_clear (self, rm, record->flags != 0);
         return;
     }
-    s_lost_keep (self, &(lost_t){.gtrid = record->gtrid,
-                                 .token = record->token,
-                                 .stamp = record->number,
-                                 .copy = record->attempt,
-                                 .rm = rm,
-                                 .unsure = record->flags != 0});
+    s_lost_keep (self,
+                 &(lost_t){.gtrid = record->gtrid,
+                           .token = record->token,
+                           .stamp = record->number,
+                           .copy = record->attempt,
+                           .rm = rm,
+                           .unsure = record->flags != 0},
+                 true);
 }
 
 void agent_lost_checkpoint (agent_t *self)
@@ -389,7 +392,8 @@ const lost_t *agent_lost (const agent_t *self, uint32_t rm, uint32_t *n, lost_co
                             .unsure = state->unsure,
                             .latest = state->latest,
                             .compared = state->asked,
-                            .untold = state->untold};
+                            .untold = state->untold,
+                            .repeated = state->repeated};
     *n = self->n_lost;
     return self->lost;
 }
@@ -686,6 +690,31 @@ static bool s_is_steady (const agent_t *self, uint8_t rm, const part_t *parts, s
     return true;
 }
 
+/* Lists what the copy may lack.  If the list cannot hold all, it leaves out the oldest, and first those that
+ * are only perhaps lost: a copy lacks the end of the log.  parts: oldest first. */
+static void s_lost_add_parts (agent_t *self, uint8_t rm, const part_t *parts, size_t n)
+{
+    size_t lost = 0, unsure = 0, room = LOST_MAX - self->n_lost;
+    for (size_t i = 0; i < n; i++) {
+        lost += parts[i].here == PART_LOST;
+        unsure += parts[i].here == PART_UNSURE;
+    }
+    size_t room_unsure = room > lost ? room - lost : 0;
+    for (const part_t *part = parts; part < parts + n; part++) {
+        if (part->here == PART_HERE)
+            continue;
+        lost_t one = {.gtrid = part->gtrid,
+                      .token = part->token,
+                      .stamp = part->stamp,
+                      .copy = self->rms[rm].copy,
+                      .rm = rm,
+                      .unsure = part->here == PART_UNSURE};
+        self->rms[rm].latest++;
+        if (s_lost_keep (self, &one, one.unsure ? unsure-- <= room_unsure : lost-- <= room))
+            s_lost_write (self, &one);
+    }
+}
+
 void agent_copy_compared (agent_t *self, const work_done_t *done)
 {
     ASSERT (done->op == WORK_COMPARE);
@@ -695,6 +724,7 @@ void agent_copy_compared (agent_t *self, const work_done_t *done)
     if (done->status == WORK_LOST || done->status == WORK_RETRY)
         return; /* the next scan asks again */
     state->is_new = false;
+    state->repeated = !state->went_back && strcmp (state->identity, state->scanned) == 0;
     state->latest = 0;
     state->untold = done->status != WORK_OK || state->asked == 0;
     size_t n = blob_size (done->body) / sizeof (part_t);
@@ -704,17 +734,10 @@ void agent_copy_compared (agent_t *self, const work_done_t *done)
     s_inherit (self, done->rm, parts, n);
     bool steady = s_is_steady (self, done->rm, parts, n);
     s_lost_anew (self, done->rm, done->body != NULL);
-    for (const part_t *part = parts; part < parts + n; part++) {
-        if (part->here == PART_HERE || (steady && s_is_witnessed (self, done->rm, part)))
-            continue;
-        state->latest++;
-        s_lost_add (self, &(lost_t){.gtrid = part->gtrid,
-                                    .token = part->token,
-                                    .stamp = part->stamp,
-                                    .copy = state->copy,
-                                    .rm = done->rm,
-                                    .unsure = part->here == PART_UNSURE});
-    }
+    for (part_t *part = parts; part < parts + n; part++)
+        if (steady && s_is_witnessed (self, done->rm, part))
+            part->here = PART_HERE;
+    s_lost_add_parts (self, done->rm, parts, n);
     free (parts);
     state->seen_stamp = self->clock;
     state->looked_ms = state->scan_ms;

@@ -232,6 +232,7 @@ typedef struct agent_rm_state {
     bool busy;       /* RECOVER or SCAN is out */
     bool is_other;   /* what was prepared there when it was found has not ended yet */
     bool untold;     /* it changed, and nobody could tell what it lacks */
+    bool repeated;   /* the last comparison was not the first one of this copy */
     bool is_new;     /* what is found there now was prepared before it was the one that is used */
     bool unverified; /* a new connection leads there: an earlier state may have been put back */
     bool went_back;  /* ... and it was not taken over since */
