@@ -64,7 +64,7 @@ static void s_compared (const agentd_t *self, const work_done_t *done)
     if (done->status == WORK_LOST || done->status == WORK_RETRY)
         return; /* tried again */
     /* A plugin takes each comparison under the same identity for that of a restored state. */
-    const char *which = count.repeated ? "the same as before, compared once more" : done->error.text;
+    const char *which = count.repeated ? "the agent has compared this copy once more" : done->error.text;
     if (done->status != WORK_OK)
         report_line (
             REPORT_WARNING, NULL,

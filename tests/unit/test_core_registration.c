@@ -462,6 +462,54 @@ static void a_rollback_by_hand_that_came_too_late_is_none (void **state)
     assert_int_equal (world_ask (w, &gtrid), TXC_OK);
 }
 
+static void a_rollback_by_hand_that_finds_nothing_is_a_hazard (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_preparing (w);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    w->drop = MSG_PHASE2_COMMIT;
+    s_did (w, tx, MY, WORK_PREPARE, WORK_OK);
+    world_pass (w, 500);
+    w->drop_too = MSG_OWNER_WORD;
+    s_did (w, tx, PG, WORK_PREPARE, WORK_OK);
+    assert_int_equal (s_commit (w, tx), TXC_OK);
+    s_roll_back_by_hand (w, tx, MY);
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_ABSENT;
+    world_pass (w, 4000);
+    w->drop = w->drop_too = 0;
+    world_pass (w, 10000);
+    assert_int_equal (world_ask (w, &gtrid), TXC_HAZARD);
+}
+
+/* The owner's commit is refused.  Returns the outcome after a restart of the agent, which finds nothing. */
+static int s_refused (world_t *w, bool taken_over)
+{
+    uint64_t tx = s_preparing (w);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    s_obey (w, tx, WORK_OK);
+    assert_int_equal (world_commit (w, tx), SESSION_WORK);
+    s_did (w, tx, PG, WORK_COMMIT, WORK_OK);
+    w->status[WORK_FENCE_AND_LOOK][MY] = taken_over ? WORK_OK : WORLD_HOLD;
+    w->status[WORK_COMMIT][MY] = WORLD_HOLD;
+    s_did (w, tx, MY, WORK_COMMIT, WORK_ERROR);
+    world_pass (w, 5000);
+    assert_int_equal (w->held.op, taken_over ? WORK_COMMIT : WORK_FENCE_AND_LOOK);
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_ABSENT;
+    world_restart_agent (w, false);
+    world_pass (w, 10000);
+    return world_ask (w, &gtrid);
+}
+
+static void a_refused_commit_outlives_the_agent (void **state)
+{
+    assert_int_equal (s_refused (*state, false), TXC_HAZARD);
+}
+
+static void but_not_the_commit_of_the_agent (void **state)
+{
+    assert_int_equal (s_refused (*state, true), TXC_OK);
+}
+
 static void a_rollback_by_hand_is_a_no (void **state)
 {
     world_t *w = *state;
@@ -504,6 +552,9 @@ int main (void)
         TEST (what_its_owner_did_not_find_is_not_committed),
         TEST (a_rollback_by_hand_outlives_the_agent),
         TEST (a_rollback_by_hand_that_came_too_late_is_none),
+        TEST (a_rollback_by_hand_that_finds_nothing_is_a_hazard),
+        TEST (a_refused_commit_outlives_the_agent),
+        TEST (but_not_the_commit_of_the_agent),
         TEST (a_rollback_by_hand_is_a_no),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

@@ -116,7 +116,7 @@ typedef struct lost_count {
     uint32_t latest;       /* of them, when its copy changed last */
     uint32_t compared;     /* commits that were compared then */
     bool untold;           /* it changed, and nobody could tell what it lacks */
-    bool repeated;         /* it has not changed since the comparison before the last one */
+    bool repeated;         /* the last comparison was not the first one of this copy */
 } lost_count_t;
 
 /* Those of all RMs, the oldest change first, at most 10,000; valid until the next step. */

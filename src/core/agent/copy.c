@@ -260,6 +260,17 @@ static bool s_went_back (const agent_rm_state_t *state, const commit_t *commit)
     return state->went_back || (commit->copy != state->copy && s_is_this (state, commit->copy));
 }
 
+/* The oldest commit that is only perhaps lost leaves the list.  It is still counted. */
+static void s_lost_make_room (agent_t *self)
+{
+    for (uint32_t i = 0; i < self->n_lost; i++)
+        if (self->lost[i].unsure) {
+            self->n_lost--;
+            memmove (&self->lost[i], &self->lost[i + 1], (self->n_lost - i) * sizeof *self->lost);
+            return;
+        }
+}
+
 /* Counts it.  named: it is also put on the list, if that has room.  True if it is on the list. */
 static bool s_lost_keep (agent_t *self, const lost_t *lost, bool named)
 {
@@ -273,6 +284,8 @@ static bool s_lost_keep (agent_t *self, const lost_t *lost, bool named)
     if (commit && s_went_back (state, commit))
         commit->evidence[0] = '\0';
     *(lost->unsure ? &state->unsure : &state->lost) += 1;
+    if (named && !lost->unsure && self->n_lost >= LOST_MAX)
+        s_lost_make_room (self);
     if (!named || self->n_lost >= LOST_MAX)
         return false;
     if ((self->n_lost & (self->n_lost - 1)) == 0) /* full, as its size is a power of two */
@@ -710,7 +723,7 @@ static void s_lost_add_parts (agent_t *self, uint8_t rm, const part_t *parts, si
                       .rm = rm,
                       .unsure = part->here == PART_UNSURE};
         self->rms[rm].latest++;
-        if (s_lost_keep (self, &one, one.unsure ? unsure-- <= room_unsure : lost-- <= room))
+        if (s_lost_keep (self, &one, one.unsure ? unsure-- <= room_unsure : lost-- <= LOST_MAX))
             s_lost_write (self, &one);
     }
 }

@@ -27,7 +27,6 @@
 #include "core/agent/private.h"
 
 enum { ASK_MS = 200, ASK_MAX_MS = 2000, ORPHAN_MS = 500 };
-enum { VETOES_MAX = 65536 }; /* a client may invent branches */
 
 static bool s_is_asked (work_op_t op)
 {
@@ -223,7 +222,7 @@ static bool s_contradicts (const branch_t *branch, const msg_t *message)
 }
 
 /* An operator's rollback came too late: the owner had the decision, and has committed. */
-static void s_overtake_operator (agent_t *self, branch_t *branch, const msg_t *message)
+static void s_committed_before_operator (agent_t *self, branch_t *branch, const msg_t *message)
 {
     if (branch->owner_op != WORK_ROLLBACK || !branch->by_operator ||
         message->owner_word.work != WORK_COMMIT || message->owner_word.status != WORK_OK ||
@@ -305,18 +304,12 @@ static void s_tell_end (agent_t *self, const branch_t *branch, const msg_t *mess
 }
 
 /* A branch that began under an earlier incarnation, and that no scan has found: its owner had committed it
- * before.  In a database that remembers no commit, its word is the only proof, for or against. */
+ * before.  In a database that remembers no commit, its word is the only proof. */
 static branch_t *s_add_committed (agent_t *self, const msg_t *message, uint8_t rm)
 {
-    uint8_t status = message->owner_word.status;
-    if (message->owner_word.work != WORK_COMMIT || message->gtrid.cluster != self->cluster ||
+    if (message->owner_word.work != WORK_COMMIT || message->owner_word.status != WORK_OK ||
+        !self->registered || !self->rms[rm].ready || message->gtrid.cluster != self->cluster ||
         message->gtrid.n < agent_session_of (self, message->gtrid.session)->floor)
-        return NULL;
-    const proof_t *proof = agent_proof (self, &message->gtrid, rm, message->token);
-    bool is_news = proof ? proof->kind == JOURNAL_OWNER : self->proofs.count < VETOES_MAX;
-    if ((status == WORK_ABSENT || status == WORK_ERROR) && is_news)
-        agent_proof_veto (self, &message->gtrid, rm, message->token, "");
-    if (status != WORK_OK || !self->registered || !self->rms[rm].ready)
         return NULL;
     branch_t *branch = agent_branch_add (self, &message->gtrid, rm, message->token);
     branch->origin = ORIGIN_ASKED;
@@ -331,6 +324,18 @@ static branch_t *s_add_committed (agent_t *self, const msg_t *message, uint8_t r
     return branch;
 }
 
+/* The owner's commit was refused, or found no branch.  branch: NULL if an earlier incarnation knew it. */
+static void s_not_committed (agent_t *self, const branch_t *branch, const msg_t *message, uint8_t rm)
+{
+    const proof_t *proof = agent_proof (self, &message->gtrid, rm, message->token);
+    bool is_news = branch ? !branch_is_ended (branch) &&
+                                (branch->connection == CONNECTION_HELD || branch->fate != FATE_COMMIT_SENT)
+                   : proof ? proof->kind == JOURNAL_OWNER
+                           : agent_registration_is_replayed (self, &message->gtrid, rm, message->token);
+    if (is_news)
+        agent_proof_veto (self, &message->gtrid, rm, message->token, "");
+}
+
 void agent_owner_word (agent_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_OWNER_WORD);
@@ -338,6 +343,9 @@ void agent_owner_word (agent_t *self, const msg_t *message)
     branch_t *branch = rm < 0 || !message->token
                            ? NULL
                            : agent_branch_find (self, &message->gtrid, (uint8_t) rm, message->token);
+    if (rm >= 0 && message->token && message->owner_word.work == WORK_COMMIT &&
+        (message->owner_word.status == WORK_ABSENT || message->owner_word.status == WORK_ERROR))
+        s_not_committed (self, branch, message, (uint8_t) rm);
     if (!branch && rm >= 0 && message->token)
         branch = s_add_committed (self, message, (uint8_t) rm);
     if (!branch && rm >= 0 && message->owner_word.work == WORK_PREPARE)
@@ -364,7 +372,7 @@ void agent_owner_word (agent_t *self, const msg_t *message)
         s_read_only_ended (self, branch, message);
         return;
     }
-    s_overtake_operator (self, branch, message);
+    s_committed_before_operator (self, branch, message);
     if (s_contradicts (branch, message))
         s_is_prepared (self, branch, message);
     /* It was still asked to prepare, while its library had voted to the leader, and has the decision. */

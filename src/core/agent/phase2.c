@@ -40,13 +40,13 @@ void agent_phase2_try (agent_t *self, branch_t *branch)
         work->refuse = branch->state == BRANCH_LOOKING && agent_protocol_of (self, branch)->commits;
         /* Its application may have ended it, and use the session for others by now: only a branch that is
          * listed is a reason to end that. */
-        bool committed =
+        bool decided_commit =
             branch->state == BRANCH_PROVING || branch->state == BRANCH_COMMITTING ||
             (branch->state == BRANCH_ROLLING_BACK && branch->enlisted && branch->told == VOTE_YES);
-        bool may_be_over = committed
+        bool may_be_over = decided_commit
                                ? branch->vote_copy && branch->vote != VOTE_READ_ONLY
                                : branch->origin == ORIGIN_FOUND && !self->config.rms[branch->rm].detaches;
-        if (may_be_over && branch->looked != LOOKED_ONCE) {
+        if (may_be_over && (branch->looked != LOOKED_ONCE || self->config.rms[branch->rm].detaches)) {
             branch->looked = LOOKED_ASKED;
             work->evidence[0] = '\0';
         }
@@ -375,6 +375,12 @@ void agent_rollback_done (agent_t *self, branch_t *branch, const work_done_t *do
             return;
         }
     }
+    if (branch->by_operator && branch->enlisted && done->status == WORK_ABSENT) {
+        agent_heuristic (
+            self, branch, HEUR_HAZARD,
+            "an operator asked for its rollback, but its application may have committed it before");
+        return;
+    }
     if (branch->by_operator) {
         agent_heuristic (self, branch, HEUR_ROLLED_BACK, "rolled back by an operator");
         return;
@@ -398,17 +404,23 @@ void agent_fenced (agent_t *self, branch_t *branch, const work_done_t *done)
         branch->looked = LOOKED_ONCE;
     if (listed && only_looked && !self->config.rms[branch->rm].detaches)
         branch->connection = CONNECTION_STRAY; /* its session may hold it, and is ended now */
-    /* Its owner is done with it, but has only given it up. */
-    const proof_t *owner = agent_proof (self, &branch->gtrid, branch->rm, branch->token);
-    if (listed && branch->enlisted && !branch->evidence[0] && owner && owner->evidence[0]) {
-        memcpy (branch->evidence, owner->evidence, sizeof branch->evidence);
+    proof_t *proof = listed ? agent_proof (self, &branch->gtrid, branch->rm, branch->token) : NULL;
+    if (proof && branch->enlisted && !branch->evidence[0] && proof->evidence[0]) {
+        /* Its owner is done with it, but has only given it up. */
+        memcpy (branch->evidence, proof->evidence, sizeof branch->evidence);
         branch->connection = CONNECTION_STRAY;
+    }
+    bool is_free = listed && branch->connection != CONNECTION_STRAY; /* only this agent can commit it now */
+    if (is_free && branch->state == BRANCH_COMMITTING && proof && proof->kind == JOURNAL_COMMITTING &&
+        proof->copy == COPY_NONE) {
+        proof->copy = self->rms[branch->rm].copy;
+        agent_proof_again (self, &branch->gtrid, branch->rm, branch->token);
     }
     branch->unlisted = branch->unlisted && !listed;
     if (listed)
         branch->prepared_copy = self->rms[branch->rm].copy;
     /* The session that may have committed it is gone, and it is listed: what was tried did not come about. */
-    if (listed && !only_looked && branch->fate == FATE_COMMIT_SENT &&
+    if (is_free && !only_looked && branch->fate == FATE_COMMIT_SENT &&
         (branch->evidence[0] || !branch->enlisted))
         branch->fate = FATE_OPEN;
     bool in_doubt = listed && branch->enlisted && branch->vote == VOTE_NONE && !branch_is_decided (branch);

@@ -495,6 +495,8 @@ branch_t *agent_branch_adopt (agent_t *self, const gtrid_t *gtrid, uint8_t rm, u
 /* The evidence that names the database session of such a branch; NULL: it has no registration. */
 const char *agent_registration_evidence (const agent_t *self, const gtrid_t *gtrid, uint8_t rm,
                                          uint64_t token);
+/* An earlier incarnation has registered the connection of this branch. */
+bool agent_registration_is_replayed (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token);
 /* Calls visit with the gtrid of each registration. */
 void agent_registrations_each (agent_t *self, void (*visit) (agent_t *self, const gtrid_t *gtrid, void *arg),
                                void *arg);
@@ -654,8 +656,9 @@ void agent_proof_owner_gone (agent_t *self, const branch_t *branch);
  * if that still has the branch open. */
 void agent_proof_end_owner (agent_t *self, const proof_t *proof);
 void agent_proof_owner_ended (agent_t *self, const work_done_t *done);
-/* Somebody ends the branch otherwise than by a commit: if it is absent later, that proves none.  Written.
- * evidence: the session of its owner, or "". */
+/* If the branch is absent later, that proves no commit.  Written as "committing" at COPY_NONE, which holds
+ * until the agent sees the branch prepared and commits it itself.  evidence: the session of its owner, or "".
+ */
 void agent_proof_veto (agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token, const char *evidence);
 /* Phase 2 begins: written, with the session of the owner if the branch is enlisted. */
 void agent_proof_committing (agent_t *self, const branch_t *branch);

@@ -173,6 +173,12 @@ const char *agent_registration_evidence (const agent_t *self, const gtrid_t *gtr
     return one ? one->evidence : NULL;
 }
 
+bool agent_registration_is_replayed (const agent_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t token)
+{
+    const registration_t *one = s_find (self, gtrid, rm, token);
+    return one && one->replayed;
+}
+
 /* --- applications that are gone --------------------------------------------------------- */
 
 void agent_registrations_each (agent_t *self, void (*visit) (agent_t *self, const gtrid_t *gtrid, void *arg),

@@ -65,7 +65,8 @@ static bool s_has_rolled_back (const client_tx_t *tx)
 void client_tx_end (session_t *self, client_tx_t *tx, int code, const errinfo_t *error)
 {
     if (code == TXC_OK && s_has_rolled_back (tx))
-        code = TXC_MIXED;
+        code = error_set (&tx->error, TXC_MIXED,
+                          "the decision was commit, but an operator has rolled an enlisted branch back");
     if (code == TXC_MIXED && s_is_undone (tx))
         code = TXC_ROLLED_BACK;
     if (code == TXC_ROLLED_BACK && tx->heuristic)
