@@ -682,6 +682,27 @@ static void s_compared (world_t *w, const char *identity, part_t *parts, size_t 
     world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
+/* The second commit went to the standby before the agent knew of it: that the standby has it shows nothing.
+ */
+static void a_commit_after_the_last_scan_vouches_for_no_other (void **state)
+{
+    world_t *w = *state;
+    uint32_t unsure;
+    work_done_t scan = {.op = WORK_SCAN, .scan = UINT64_MAX, .identity = "A", .position = 5};
+    w->evidence = "position";
+    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
+    w->status[WORK_COMPARE][0] = WORLD_HOLD;
+    part_t parts[2] = {s_commit_here (w)};
+    world_pass (w, 11000);
+    parts[1] = s_commit_here (w);
+    parts[0].here = PART_UNSURE;
+    strcpy (scan.identity, "B");
+    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scan});
+    work_done_t done = {.op = WORK_COMPARE, .body = blob_new (parts, sizeof parts)};
+    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
+    assert_int_equal (s_count_lost (w, &unsure) + unsure, 1);
+}
+
 static void a_full_list_keeps_the_lost_and_the_latest (void **state)
 {
     enum { COMMITS = 10100 };
@@ -1930,6 +1951,7 @@ int main (void)
         TEST (a_copy_behind_a_new_connection_is_asked_for_its_commits),
         TEST (what_another_copy_lacked_the_next_one_may_have),
         TEST (what_an_earlier_state_lacked_stays_on_the_list),
+        TEST (a_commit_after_the_last_scan_vouches_for_no_other),
         TEST (a_full_list_keeps_the_lost_and_the_latest),
         TEST (a_server_that_was_filled_from_another_one_lacks_what_that_lacked),
         TEST (what_a_copy_lacked_is_never_sure_to_be_there),

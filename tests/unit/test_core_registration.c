@@ -159,6 +159,22 @@ static void the_sessions_of_a_stopped_application_are_ended (void **state)
     s_sessions_are_ended (*state);
 }
 
+static void a_connection_that_serves_another_session_stays (void **state)
+{
+    world_t *w = *state;
+    s_registered (w, MODE_2PC);
+    msg_t enlist = w->last[MSG_EXEC];
+    world_kill_session (w);
+    world_pass (w, 50);
+    enlist.gtrid.session += 1000;
+    enlist.token = 1;
+    enlist.exec.timeout_ms = 60000;
+    enlist.exec.registers = false;
+    world_forge (w, 'A', enlist);
+    world_pass (w, 20000);
+    assert_int_equal (world_count (w, "*END_STALLED"), 1); /* of the other database */
+}
+
 static void a_restarted_agent_ends_stalled_sessions (void **state)
 {
     world_t *w = *state;
@@ -536,6 +552,7 @@ int main (void)
         TEST (a_canceled_branch_is_announced),
         TEST (a_registration_ends_after_a_second),
         TEST (the_sessions_of_a_stopped_application_are_ended),
+        TEST (a_connection_that_serves_another_session_stays),
         TEST (a_restarted_agent_ends_stalled_sessions),
         TEST (a_branch_that_was_given_up_keeps_its_registration),
         TEST (a_commit_is_of_the_copy_that_was_registered),

@@ -637,7 +637,8 @@ void agent_copy_settle (agent_t *self, uint8_t rm)
 typedef struct ancestors {
     uint32_t n;
     struct {
-        uint64_t copy, stamp; /* stamp: of the latest such commit */
+        uint64_t copy;
+        uint64_t stamp; /* of the latest such commit that was surely made there; 0: none was */
     } at[ANCESTORS_MAX];
 } ancestors_t;
 
@@ -654,10 +655,25 @@ static bool s_descends (const ancestors_t *self, uint64_t copy)
 static bool s_had (const ancestors_t *self, const commit_t *commit)
 {
     for (uint32_t i = 0; i < self->n; i++)
-        if (self->at[i].copy != commit->copy ||
-            hlc_ms (commit->stamp) + HEARD_MS < hlc_ms (self->at[i].stamp))
+        if (self->at[i].stamp && (self->at[i].copy != commit->copy ||
+                                  hlc_ms (commit->stamp) + HEARD_MS < hlc_ms (self->at[i].stamp)))
             return true;
     return false;
+}
+
+/* The present copy has this commit.  Unless a later scan has found the copy that it names, it may have been
+ * made here, before the agent noticed the change. */
+static void s_add_ancestor (ancestors_t *self, const agent_rm_state_t *state, const commit_t *commit)
+{
+    uint32_t i = 0;
+    while (i < self->n && self->at[i].copy != commit->copy)
+        i++;
+    if (i == ANCESTORS_MAX)
+        return;
+    self->n += i == self->n;
+    self->at[i].copy = commit->copy;
+    if (!self->at[i].stamp && (commit->behind || !state->position))
+        self->at[i].stamp = commit->stamp;
 }
 
 /* Who has what was prepared and committed at another copy was filled from that one: it lacks what that
@@ -676,11 +692,8 @@ static void s_inherit (const agent_t *self, uint8_t rm, part_t *parts, size_t n)
             parts[n].here = commit->unsure ? PART_UNSURE : PART_LOST;
         else if (!commit->lacking && parts[n].here == PART_UNSURE && s_had (&ancestors, commit))
             parts[n].here = PART_HERE;
-        else if (parts[n].here == PART_HERE && commit->settled && !commit->moved &&
-                 !s_descends (&ancestors, commit->copy) && ancestors.n < ANCESTORS_MAX) {
-            ancestors.at[ancestors.n].copy = commit->copy;
-            ancestors.at[ancestors.n++].stamp = commit->stamp;
-        }
+        else if (parts[n].here == PART_HERE && commit->settled && !commit->moved)
+            s_add_ancestor (&ancestors, &self->rms[rm], commit);
     }
 }
 

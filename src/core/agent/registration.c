@@ -196,8 +196,32 @@ static uint64_t s_age_ms (const agent_t *self, const registration_t *one)
                                                                      : age_ms;
 }
 
+/* The application has opened another session, and has enlisted the connection again. */
+static bool s_is_in_use (agent_t *self, const registration_t *one)
+{
+    LIST_EACH (&self->open, link)
+    {
+        const branch_t *branch = CONTAINER (link, branch_t, link);
+        if (branch->rm == one->rm && branch->enlisted && branch->gtrid.session != one->gtrid.session &&
+            branch->began_ms > one->began_ms && strcmp (branch->evidence, one->evidence) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void s_await_scan (agent_t *self, registration_t *one)
+{
+    one->state = REGISTRATION_AWAITS_SCAN;
+    one->scan = self->scans;
+    agent_scan_soon (self, one->rm);
+}
+
 static void s_end_stalled (agent_t *self, registration_t *one)
 {
+    if (s_is_in_use (self, one)) {
+        s_await_scan (self, one);
+        return;
+    }
     uint64_t age_ms = s_age_ms (self, one) - BEGUN_MS;
     age_ms = age_ms < UINT32_MAX ? age_ms : UINT32_MAX;
     work_t *work = update_work (self->update, WORK_END_STALLED);
@@ -240,9 +264,10 @@ void agent_end_stalled_done (agent_t *self, const work_done_t *done)
         registration_t *one = CONTAINER (node, registration_t, node);
         if (one->rm != done->rm || one->state != REGISTRATION_FENCING)
             continue;
-        one->state = done->status == WORK_OK ? REGISTRATION_AWAITS_SCAN : REGISTRATION_CLOSED;
-        one->scan = self->scans;
-        agent_scan_soon (self, one->rm);
+        if (done->status == WORK_OK)
+            s_await_scan (self, one);
+        else
+            one->state = REGISTRATION_CLOSED;
     }
 }
 
