@@ -87,7 +87,6 @@
     X (ANY_DATABASE_ENLISTED, "a connection is enlisted although it leads to another database than its agent's") \
     X (OWNER_VOTE_ALWAYS_COUNTS, "a vote of a library counts before its agent has accepted this leader's log") \
     X (ENDED_WITHOUT_A_LOOK, "an agent ends an owner's session although its branch may have committed long ago") \
-    X (ABSENT_AT_ANY_COPY, "the journal proves the commit of a branch that this copy of the data never had") \
     X (ATTACHED_IGNORED, "a transaction commits while another process is attached")                                  \
     X (SHARED_ONE_PHASE, "a transaction of several branches commits its first in one phase")                         \
     X (ORIGIN_IS_SESSION, "statements carry the number of the session that is open now")                             \
