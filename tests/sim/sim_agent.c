@@ -450,5 +450,7 @@ bool sim_agent_names_lost (const sim_t *sim, const sim_branch_t *branch)
      * tell without a binary log, nor that a restore has lost what an application has committed itself. */
     bool dumb =
         branch->rm->blind || (branch->rm->kind == SIM_RM_MYSQL && branch->owned && branch->rm->put_back);
-    return branch->rm->untold || dumb || self->config.max_ended || sim->journals_lost;
+    /* PostgreSQL has given the id of a prepared branch to another transaction, and no longer knows that. */
+    bool reused = branch->rm->kind == SIM_RM_PGSQL && branch->rm->restarted_unseen && !branch->lost;
+    return branch->rm->untold || dumb || reused || self->config.max_ended || sim->journals_lost;
 }

@@ -244,6 +244,7 @@ void sim_rm_start (sim_t *sim, sim_rm_t *self)
     sim_trace (sim, self->proc.name, "is up again");
     if (!self->unseen) /* put back, and started twice before its agent compares: nobody could tell */
         self->began = self->position;
+    self->restarted_unseen |= self->unseen && self->put_back;
     self->wrote_at = sim->now;
     sim_rm_forget_numbers (sim, self, self->forced);
     if (self->last || self->service || sim->healed)

@@ -44,6 +44,7 @@ struct sim_rm {
     uint64_t copy_life;                /* the first one of this copy */
     bool blind;                        /* mysql-like, without a binary log: it cannot tell what it lacks */
     bool put_back;                     /* an earlier state was restored at some time */
+    bool restarted_unseen;             /* and the server started once more before its agent looked */
     bool untold;                       /* an agent has said that it cannot tell what this copy lacks */
     uint64_t began;                    /* from where on this copy wrote it */
     uint32_t others;                   /* how much of it others write in a millisecond */
