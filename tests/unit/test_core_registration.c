@@ -422,6 +422,20 @@ static void a_branch_that_was_given_up_loses_its_session (void **state)
     assert_true (world_count (w, "*end_session") > 0);
 }
 
+static void the_vote_names_the_session_if_the_journal_does_not (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = s_preparing (w);
+    w->listed = (found_t){.gtrid = world_gtrid (w, tx), .token = session_token (w->session, tx, s_rms[MY])};
+    w->listed_at = MY;
+    s_obey (w, tx, WORK_OK);
+    world_kill_session (w);
+    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
+    world_restart_agent (w, true);
+    world_pass (w, 3000);
+    assert_int_equal (world_count (w, "*end_session"), 1);
+}
+
 static void what_its_owner_did_not_find_is_not_committed (void **state)
 {
     world_t *w = *state;
@@ -566,6 +580,7 @@ int main (void)
         TEST (a_client_cannot_invent_any_number_of_branches),
         TEST (a_look_does_not_replace_the_fence),
         TEST (a_branch_that_was_given_up_loses_its_session),
+        TEST (the_vote_names_the_session_if_the_journal_does_not),
         TEST (what_its_owner_did_not_find_is_not_committed),
         TEST (a_rollback_by_hand_outlives_the_agent),
         TEST (a_rollback_by_hand_that_came_too_late_is_none),

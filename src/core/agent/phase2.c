@@ -258,7 +258,10 @@ void agent_phase2 (agent_t *self, const msg_t *message, bool commit)
     else if (branch) {
         if (commit)
             branch->vote_copy = message->phase2.copy;
-        if (branch->state == BRANCH_ACTIVE && branch->enlisted && message->phase2.evidence[0])
+        /* An owner's vote names its session, which a scan of MariaDB does not. */
+        bool lacks =
+            branch->enlisted ? branch->state == BRANCH_ACTIVE : branch->vote_copy && !branch->evidence[0];
+        if (lacks && message->phase2.evidence[0])
             memcpy (branch->evidence, message->phase2.evidence, sizeof branch->evidence);
         agent_outcome (self, branch, commit);
     } else
