@@ -350,7 +350,7 @@ static void a_client_cannot_invent_any_number_of_branches (void **state)
 
 static void s_did (world_t *w, uint64_t tx, int rm, work_op_t op, uint8_t status)
 {
-    work_done_t done = {.op = op, .status = status};
+    work_done_t done = {.op = (uint8_t) op, .status = status};
     assert_int_equal (
         world_code (w, (session_event_t){.op = OP_OWNED, .tx = tx, .rm = s_rms[rm], .done = &done}), TXC_OK);
 }
