@@ -2,8 +2,8 @@
 ACLOCAL_AMFLAGS = -I m4
 AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)/src/include -I$(top_builddir)/src -I$(top_builddir) \
 	-DPLUGIN_DIR='"$(plugindir)"' -DSYSCONF_DIR='"$(sysconfdir)/txcoord"'
-AM_CFLAGS = $(TXC_CFLAGS)
-AM_LDFLAGS = $(TXC_LDFLAGS)
+AM_CFLAGS = $(TXC_CFLAGS) $(HARDENING_CFLAGS)
+AM_LDFLAGS = $(TXC_LDFLAGS) $(HARDENING_LDFLAGS)
 
 EXTRA_DIST = bootstrap .clang-format
 BUILT_SOURCES =

@@ -44,10 +44,38 @@ AC_SUBST([TXC_CFLAGS])
 AC_SUBST([TXC_LDFLAGS])
 AM_CONDITIONAL([SANITIZED], [test "x$enable_sanitizer" != xno])
 
+# --- hardening ---------------------------------------------------------------
+# The user's CFLAGS and LDFLAGS come later in each command, so a distribution's own choice wins.
+AC_ARG_ENABLE([hardening],
+    [AS_HELP_STRING([--disable-hardening], [add no stack protector, _FORTIFY_SOURCE, RELRO, PIE and similar flags])],
+    [], [enable_hardening=yes])
+AS_IF([test "x$enable_hardening" != xno], [
+    # These probes link, because a stack protector needs support from the C library.
+    AX_APPEND_LINK_FLAGS([-fstack-protector-strong -fstack-clash-protection -fcf-protection],
+        [HARDENING_CFLAGS], [-Werror])
+    AX_APPEND_LINK_FLAGS([-Wl,-z,relro -Wl,-z,now], [HARDENING_LDFLAGS], [-Werror])
+    # libtool gives these two flags only to programs, not to libraries and plugins.
+    AX_CHECK_LINK_FLAG([-fPIE -pie],
+        [HARDENING_CFLAGS="$HARDENING_CFLAGS -fPIE"; HARDENING_LDFLAGS="$HARDENING_LDFLAGS -pie"], [], [-Werror])
+    # The checked functions of _FORTIFY_SOURCE would bypass those of a sanitizer.
+    AC_MSG_CHECKING([whether to define _FORTIFY_SOURCE])
+    AS_CASE(["$CC $TXC_CFLAGS $CFLAGS"], [*-fsanitize=*], [AC_MSG_RESULT([no, because of a sanitizer])],
+        [AC_COMPILE_IFELSE([AC_LANG_SOURCE([[
+            #if defined _FORTIFY_SOURCE || !defined __OPTIMIZE__
+            #error
+            #endif
+            int unused;]])],
+            [AC_MSG_RESULT([yes]); HARDENING_CFLAGS="$HARDENING_CFLAGS -D_FORTIFY_SOURCE=2"],
+            [AC_MSG_RESULT([no, it is defined already or the compiler does not optimize])])])])
+AC_SUBST([HARDENING_CFLAGS])
+AC_SUBST([HARDENING_LDFLAGS])
+AM_CONDITIONAL([HARDENED], [test "x$enable_hardening" != xno])
+
 # --- libraries that every build needs ----------------------------------------
 AC_SEARCH_LIBS([pthread_create], [pthread], [], [AC_MSG_ERROR([POSIX threads are required])])
 AC_SEARCH_LIBS([dlopen], [dl])
 PKG_CHECK_MODULES([ZMQ], [libzmq >= 4.3])
+PKG_CHECK_MODULES([SODIUM], [libsodium])
 PKG_CHECK_MODULES([CZMQ], [libczmq >= 4.2])
 PKG_CHECK_MODULES([PROTOBUF_C], [libprotobuf-c >= 1.3])
 PKG_CHECK_MODULES([JANSSON], [jansson >= 2.13])
@@ -58,20 +86,7 @@ AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([protoc-c is required (Debian: protob
 # --- libraries of one plugin each ---------------------------------------------
 PKG_CHECK_MODULES([LIBPQ], [libpq >= 14], [have_libpq=yes], [have_libpq=no])
 AM_CONDITIONAL([HAVE_LIBPQ], [test $have_libpq = yes])
-AC_ARG_VAR([PG_QUERY_LIBS], [linker flags for libpg_query])
-AC_CHECK_HEADER([pg_query.h], [have_pg_query=yes], [have_pg_query=no])
-# The static library where there is one: the shared one exports a copy of protobuf-c and half of PostgreSQL's own names.
-AS_IF([test -z "$PG_QUERY_LIBS"], [
-    txc_save_LIBS=$LIBS
-    PG_QUERY_LIBS="-lpg_query"
-    LIBS="-l:libpg_query.a $txc_save_LIBS"
-    AC_MSG_CHECKING([for the static libpg_query])
-    AC_LINK_IFELSE([AC_LANG_CALL([], [pg_query_scan])],
-        [PG_QUERY_LIBS="-l:libpg_query.a"; AC_MSG_RESULT([yes])], [AC_MSG_RESULT([no])])
-    LIBS=$txc_save_LIBS])
-have_pgsql=no
-AS_IF([test "$have_libpq$have_pg_query" = yesyes], [have_pgsql=yes])
-AM_CONDITIONAL([HAVE_PGSQL], [test $have_pgsql = yes])
+AM_CONDITIONAL([HAVE_PGSQL], [test $have_libpq = yes])
 
 MYSQL_PC=libmariadb
 PKG_CHECK_MODULES([MYSQL], [libmariadb], [have_mysql=yes],
@@ -84,7 +99,7 @@ PKG_CHECK_MODULES([CURL], [libcurl >= 7.61], [have_curl=yes], [have_curl=no])
 AM_CONDITIONAL([HAVE_CURL], [test $have_curl = yes])
 
 # --- txgate -------------------------------------------------------------------
-PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd >= 0.9.71], [have_microhttpd=yes], [have_microhttpd=no])
+PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd >= 0.9.75 gnutls], [have_microhttpd=yes], [have_microhttpd=no])
 AM_CONDITIONAL([HAVE_MICROHTTPD], [test $have_microhttpd = yes])
 
 # --- tests ---------------------------------------------------------------------
@@ -109,11 +124,12 @@ AC_OUTPUT
 
 AC_MSG_NOTICE([
     txcoord $PACKAGE_VERSION
-      plugin pgsql   $have_pgsql   (libpq: $have_libpq, libpg_query: $have_pg_query)
+      plugin pgsql   $have_libpq   (libpq)
       plugin mysql   $have_mysql
       plugin http    $have_curl   (libcurl)
-      txgate         $have_microhttpd   (libmicrohttpd)
+      txgate         $have_microhttpd   (libmicrohttpd, GnuTLS)
       unit tests     $have_cmocka   (cmocka)
       API reference  $have_doxygen   (make doc; doxygen)
       sanitizer      $enable_sanitizer
+      hardening      $enable_hardening
 ])

@@ -185,7 +185,7 @@ def open_shell(cluster):
     cluster.agents += ("payment",)
     cluster.start_agent("payment")
     cluster.wait_ready()
-    gate = Gate(cluster).start()
+    gate = Gate(cluster, "--local-console").start()
     environment = cluster.environment() | gate.environment() | {
         "PATH": f"{tools}:{os.environ['PATH']}",
         "TXCOORD": f"tcp://127.0.0.1:{cluster.settings['port']}",
@@ -217,6 +217,7 @@ def main():
     options = parser.parse_args()
     # How long a member of a three-phase commit hears nothing before it asks the others.
     settings = {"agent": "    terminate = 2s"} if options.mode == "3pc" else {}
+    settings["whole_database"] = options.keep  # The user of the shell may create tables.
     if options.keep:
         settings["port"] = 7400  # where the examples connect
     cluster = Cluster(build=options.build, replicas=3, settings=settings)

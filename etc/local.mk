@@ -8,7 +8,7 @@ SAMPLES =
 UNITS =
 SYSUSERS =
 
-SAMPLES += etc/txcoord.cfg
+SAMPLES += etc/txcoord.cfg etc/txcoord.nft
 UNITS += etc/txcoord.service.in
 SYSUSERS += etc/txcoord.sysusers
 systemdsystemunit_DATA += etc/txcoord.service

@@ -43,7 +43,6 @@ services:
     environment:
       MARIADB_ROOT_PASSWORD: *root-password
       BANK_PASSWORD: *password
-    hostname: mariadb
     volumes:
       - mariadb:/var/lib/mysql
       - ../../sql:/sql:ro

@@ -35,12 +35,34 @@ groups:
         annotations:
           summary: A branch did not end as its transaction was decided, or may not have
           action: "The coordinator's log names the transaction. Compare its rows in the databases."
-      - alert: TxcoordAgentRefusesLog
-        expr: txcoord_agent_refuses_log == 1
+      - alert: TxcoordLogRejected
+        expr: txcoord_rm_rejects_log == 1
         labels: {severity: critical}
         annotations:
-          summary: "Agent {{ $labels.agent }} refuses the coordinator's log, which is older than what the agent has seen"
+          summary: "{{ $labels.rm }} shows commits that the coordinator's log lacks"
           action: "txctl in-doubt says what to compare before txctl accept-log."
+      - alert: TxcoordLostCommits
+        expr: >-
+          txcoord_rm_lost_commits > 0 or txcoord_rm_perhaps_lost_commits > 0 or txcoord_rm_unlogged_commits > 0
+          or txcoord_rm_gap == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "After a failover or a restore, transactions in {{ $labels.rm }} may differ from other databases"
+          action: "txctl lost {{ $labels.rm }} lists the transactions. Repair them, then run it again with repaired."
+      - alert: TxcoordForeignBranches
+        expr: txcoord_rm_foreign_branches > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prepared branches of another cluster hold locks in {{ $labels.rm }}"
+          action: "txctl in-doubt lists them, with the commands that end them."
+      - alert: TxcoordAgentDown
+        expr: txcoord_agent_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Agent {{ $labels.agent }} does not answer, so a database may have no standby agent"
+          action: "Start it. If it is gone for good, run txctl agent forget {{ $labels.agent }}."
       - alert: TxcoordLogDiskFull
         expr: txcoord_log_space_low == 1
         labels: {severity: critical}
@@ -60,7 +82,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An agent runs, but may not serve its databases
-          action: "txctl status says why: another agent serves them, or their names belong to other databases."
+          action: "txctl status says why: for example, their names belong to other databases."
       - alert: TxcoordOldTransaction
         expr: txcoord_rm_oldest_open_seconds > 300
         labels: {severity: warning}

@@ -2,11 +2,10 @@
  * max_prepared_transactions = 0. cc last_resource.c $(pkg-config --cflags --libs libtxcoord) -o last_resource
  * usage: last_resource ENDPOINT
  *
- * The program is as any other.  What makes bank_pg a last resource is its agent's configuration (txagent.cfg)
- * and a table in that database (sql/postgresql/last_resource.sql): rm bank_pg plugin = pgsql last_resource =
- * 1 It is asked when all others have voted, commits with a marker that proves it, and its answer decides.  So
- * a transaction has one of them, is of mode 2pc, and its statements there are the agent's to run
- * (txc_tx_exec).
+ * The program is like any other.  bank_pg is a last resource because its section of txagent.cfg has
+ * last_resource = 1.  It commits with its marker when all others have voted, and this commit decides.  So a
+ * transaction can have only one last resource, must have the mode 2pc, and runs its statements there with
+ * txc_tx_exec.
  */
 #include <stdio.h>
 #include <string.h>

@@ -47,7 +47,7 @@ def main(number, item, card, amount, address):
         while (record := ORDER.get(client, number)).state in ("running", "undoing"):
             if not ORDER.work(client):  # usually other processes do this, for all orders
                 time.sleep(0.2)
-    print(f"order {number} is {record.state}", record.error)
+    print(f"order {number} is {record.state}", record.error or record.reason)
     return record.state != "done"
 
 

@@ -11,7 +11,7 @@ from django.db import models, transaction
 from django.db.models import F
 
 import txcoord
-from txcoord.django import atomic
+import txcoord.django
 
 if __name__ == "__main__":
     settings.configure(DATABASES={
@@ -30,18 +30,18 @@ class Account(models.Model):
         db_table = "acct"
 
 
-def transfer(client, payer, payee, amount):
-    with atomic(client, GLOBAL, timeout=10) as gtrid:
-        account = Account.objects.using("default").select_for_update().get(id=payer)
-        account.bal -= amount
-        account.save()
-        Account.objects.using("other").filter(id=payee).update(bal=F("bal") + amount)
-        transaction.on_commit(lambda: print(f"{gtrid}: committed"))  # in both
+def transfer(payer, payee, amount):
+    account = Account.objects.using("default").select_for_update().get(id=payer)
+    account.bal -= amount
+    account.save()
+    Account.objects.using("other").filter(id=payee).update(bal=F("bal") + amount)
+    transaction.on_commit(lambda: print(f"a transfer of {amount}: committed"))  # once, when both databases have committed
 
 
 def main():
     with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else "tcp://127.0.0.1:7400") as client:
-        transfer(client, payer=1, payee=1, amount=5)
+        # After a deadlock or a lost connection, run calls the function again, in a new transaction.
+        txcoord.django.run(client, GLOBAL, lambda: transfer(payer=1, payee=1, amount=5), timeout=10)
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from sqlalchemy import BigInteger, Column, Integer, create_engine
 from sqlalchemy.orm import Session, declarative_base
 
 import txcoord
-from txcoord.sqlalchemy import begin
+import txcoord.sqlalchemy
 
 
 class Account:
@@ -26,18 +26,18 @@ class Payee(Account, declarative_base()):
     pass
 
 
-def transfer(client, pg, my, amount):
-    with Session(binds={Payer: pg, Payee: my}, future=True) as session:
-        with begin(client, session, {pg: "bank_pg", my: "bank_my"}, timeout=10) as gtrid:
-            session.get(Payer, 1, with_for_update=True).bal -= amount
-            session.get(Payee, 1, with_for_update=True).bal += amount
-        print(f"{gtrid}: committed")
+def transfer(session):
+    session.get(Payer, 1, with_for_update=True).bal -= 5
+    session.get(Payee, 1, with_for_update=True).bal += 5
 
 
 def main():
     pg, my = (create_engine(url, future=True) for url in sys.argv[1:3])
     with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else "tcp://127.0.0.1:7400") as client:
-        transfer(client, pg, my, 5)
+        with Session(binds={Payer: pg, Payee: my}, future=True) as session:
+            # After a deadlock or a lost connection, run calls the function again, in a new transaction.
+            txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, transfer, timeout=10)
+    print("a transfer of 5: committed")
 
 
 if __name__ == "__main__":

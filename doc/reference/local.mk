@@ -8,15 +8,15 @@ TXC_CLIENT_NEW_LINKS = doc/man/links/txc_client_destroy.3
 TXC_TX_BEGIN_LINKS = doc/man/links/txc_tx_destroy.3 doc/man/links/txc_tx_gtrid.3 \
 	doc/man/links/txc_tx_set_commit_return.3
 TXC_TX_EXEC_LINKS = doc/man/links/txc_tx_exec_last.3 doc/man/links/txc_tx_exec_async.3 doc/man/links/txc_tx_wait.3
-TXC_TX_ROLLBACK_LINKS = doc/man/links/txc_tx_cancel.3
+TXC_TX_ROLLBACK_LINKS = doc/man/links/txc_tx_cancel.3 doc/man/links/txc_tx_set_rollback_only.3
 TXC_PARAM_LINKS = doc/man/links/txc_param_int.3 doc/man/links/txc_param_double.3 doc/man/links/txc_param_bytes.3
 TXC_TX_SAVEPOINT_LINKS = doc/man/links/txc_tx_rollback_to_savepoint.3 doc/man/links/txc_tx_release_savepoint.3
 TXC_RESULT_LINKS = doc/man/links/txc_result_destroy.3 doc/man/links/txc_result_rows.3 \
 	doc/man/links/txc_result_columns.3 doc/man/links/txc_result_affected.3 doc/man/links/txc_result_name.3 \
 	doc/man/links/txc_result_type.3 doc/man/links/txc_result_kind.3 doc/man/links/txc_result_value.3 doc/man/links/txc_result_is_null.3 \
-	doc/man/links/txc_result_tag.3
+	doc/man/links/txc_result_tag.3 doc/man/links/txc_result_insert_id.3 doc/man/links/txc_result_values.3
 TXC_TX_COMMIT_LINKS = doc/man/links/txc_tx_commit_async.3 doc/man/links/txc_tx_commit_poll.3 doc/man/links/txc_tx_commit_within.3 \
-	doc/man/links/txc_tx_fd.3 doc/man/links/txc_tx_progress.3
+	doc/man/links/txc_tx_commit_until.3 doc/man/links/txc_tx_fd.3 doc/man/links/txc_tx_progress.3
 TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enlist_failed.3 doc/man/links/txc_tx_enlist_mysql.3 \
 	doc/man/links/txc_tx_enlist_pg.3
 TXC_XOPEN_PG_LINKS = doc/man/links/txc_xopen_mysql.3

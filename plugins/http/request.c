@@ -63,8 +63,8 @@ static void s_set_options (txc_rm_conn_t *conn)
     }
 }
 
-http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char *path, json_t *body,
-                            txc_rm_error_t *error)
+http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char *path,
+                            const char *traceparent, json_t *body, txc_rm_error_t *error)
 {
     char url[URL_SIZE], reason[CURL_ERROR_SIZE] = "";
     char *text = body ? exact_json (body) : NULL;
@@ -75,6 +75,11 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
     snprintf (url, sizeof url, "%s%s", conn->rm->url, path);
     curl_easy_reset (conn->curl); /* keeps its connection */
     s_set_options (conn);
+    if (traceparent && traceparent[0]) {
+        char header[sizeof "traceparent: " + TRACEPARENT_SIZE];
+        snprintf (header, sizeof header, "traceparent: %s", traceparent);
+        curl_slist_append (headers, header); /* makes a copy */
+    }
     if (text) {
         curl_slist_append (headers, "Content-Type: application/json");
         curl_slist_append (headers, "Expect:");
@@ -103,7 +108,7 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
                    "the service answered %s %.170s with status %ld, not as doc/services.md requires", method,
                    path, answer.status);
     }
-    curl_easy_reset (conn->curl); /* it points to what is freed here */
+    curl_easy_reset (conn->curl); /* the handle points to the memory that is freed below */
     curl_slist_free_all (headers);
     free (received.bytes);
     free (text);

@@ -7,7 +7,6 @@
  */
 #include "config.h"
 
-#include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +21,7 @@
 enum {
     XA_HEURRB = 6,
     XA_HEURCOM = 7,
+    XA_HEURHAZ = 8,
     URL_MAX = 512,
     CALL_MAX = 64,
     PATH_SIZE = 256,
@@ -87,8 +87,10 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     return TXC_RM_OK;
 }
 
-static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_conn_t **conn_p, txc_rm_error_t *error)
+static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn_p,
+                                  txc_rm_error_t *error)
 {
+    (void) account; /* a service has one token for all requests */
     CURL *curl = curl_easy_init();
     if (!curl)
         return http_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "libcurl cannot be initialized");
@@ -125,14 +127,13 @@ static state_t s_state (const http_answer_t *answer, const char *branch)
     return NO_ANSWER;
 }
 
-/* verb: "confirm" or "cancel"; NULL: only asks. */
+/* Sends "confirm" or "cancel", and returns the state that the service answers. */
 static state_t s_ask (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *verb, txc_rm_error_t *error)
 {
     char branch[sizeof conn->branch], path[PATH_SIZE];
     snprintf (branch, sizeof branch, "%s:%s", xid->gtrid, xid->bqual);
-    snprintf (path, sizeof path, "/branches/%s%s%s", branch, verb ? "/" : "", verb ? verb : "");
-    http_answer_t answer =
-        http_request (conn, verb ? "POST" : "GET", path, verb ? json_object() : NULL, error);
+    snprintf (path, sizeof path, "/branches/%s/%s", branch, verb);
+    http_answer_t answer = http_request (conn, "POST", path, xid->traceparent, json_object(), error);
     state_t state = s_state (&answer, branch);
     json_decref (answer.body);
     return state;
@@ -145,10 +146,12 @@ static txc_rm_status_t s_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 {
     (void) options, (void) error;
     snprintf (conn->branch, sizeof conn->branch, "%s:%s", xid->gtrid, xid->bqual);
+    snprintf (conn->traceparent, sizeof conn->traceparent, "%s", xid->traceparent ? xid->traceparent : "");
     return TXC_RM_OK;
 }
 
-/* The statement is the name of the call, and its parameter the body.  NULL with error set. */
+/* Returns the request for a try, or NULL with error set.  The statement is the name of the call, and its
+ * parameter is the body. */
 static json_t *s_try_request (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
                               txc_rm_error_t *error)
 {
@@ -171,7 +174,7 @@ static json_t *s_try_request (const txc_rm_conn_t *conn, const txc_rm_statement_
     return json_pack ("{ss sI so}", "call", statement->sql, "deadline", deadline, "body", body);
 }
 
-/* One row with one column.  False: it is too large. */
+/* Gives the result as one row with one column.  Returns false if it is too large. */
 static bool s_give_result (const json_t *result, const txc_rm_sink_t *sink)
 {
     char *text = exact_json (result ? result : json_null());
@@ -194,18 +197,19 @@ static txc_rm_status_t s_refused (const http_answer_t *answer, txc_rm_error_t *e
     return TXC_RM_ERROR;
 }
 
-/* After LOST the agent cancels the try. */
+/* If the answer is LOST, the agent cancels the try. */
 static txc_rm_status_t s_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                                  const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                                  txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+                                  const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                                  txc_rm_error_t *error)
 {
     char path[PATH_SIZE];
+    if (!prepare_status)
+        return http_fail (error, TXC_RM_ERROR, TXC_EINVAL, "a call must be the only statement of its branch");
     json_t *request = s_try_request (conn, statement, error);
-    (void) evidence;
     if (!request)
         return TXC_RM_ERROR;
     snprintf (path, sizeof path, "/branches/%s", conn->branch);
-    http_answer_t answer = http_request (conn, "PUT", path, request, error);
+    http_answer_t answer = http_request (conn, "PUT", path, conn->traceparent, request, error);
     state_t state = s_state (&answer, conn->branch);
     txc_rm_status_t status = TXC_RM_LOST;
     if (state == CANCELLED)
@@ -227,27 +231,24 @@ static txc_rm_status_t s_heuristic (int kind, const char *text, txc_rm_error_t *
     return TXC_RM_HEURISTIC;
 }
 
-static txc_rm_status_t s_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                 txc_rm_error_t *error)
+/* The answer is never ABSENT, which the agent would take for a commit: a service has no markers. */
+static txc_rm_status_t s_confirm (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    (void) evidence;
     switch (s_ask (conn, xid, "confirm", error)) {
     case CONFIRMED:
         return TXC_RM_OK;
     case CANCELLED:
         return s_heuristic (XA_HEURRB, "the service had cancelled the try by itself", error);
     case UNKNOWN:
-        return http_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the service does not know the try");
+        return s_heuristic (XA_HEURHAZ, "the service does not know the try", error);
     default:
         return TXC_RM_RETRY;
     }
 }
 
-/* "Unknown" is no end: a try may still be on its way. */
-static txc_rm_status_t s_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                   txc_rm_error_t *error)
+/* The state "unknown" does not end the branch, because its try may still be on its way. */
+static txc_rm_status_t s_cancel (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    (void) evidence;
     switch (s_ask (conn, xid, "cancel", error)) {
     case CANCELLED:
         return TXC_RM_OK;
@@ -258,22 +259,16 @@ static txc_rm_status_t s_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     }
 }
 
-static txc_rm_status_t s_evidence (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                   txc_rm_error_t *error)
+static txc_rm_status_t s_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
+                                 txc_rm_error_t *error)
 {
-    static const txc_rm_status_t meanings[] = {[NO_ANSWER] = TXC_RM_LOST,
-                                               [TRIED] = TXC_RM_RETRY,
-                                               [CONFIRMED] = TXC_RM_OK,
-                                               [CANCELLED] = TXC_RM_ROLLED_BACK,
-                                               [UNKNOWN] = TXC_RM_UNKNOWN};
-    (void) evidence;
-    return meanings[s_ask (conn, xid, NULL, error)];
+    return (commit ? s_confirm : s_cancel) (conn, xid, error);
 }
 
-static txc_rm_status_t s_recover (txc_rm_conn_t *conn, void (*found) (void *, const txc_rm_found_t *),
-                                  void *arg, txc_rm_error_t *error)
+static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                        txc_rm_error_t *error)
 {
-    http_answer_t answer = http_request (conn, "GET", "/branches", NULL, error);
+    http_answer_t answer = http_request (conn, "GET", "/branches", NULL, NULL, error);
     json_t *list = json_object_get (answer.body, "tried");
     bool valid = answer.status == 200 && json_is_array (list);
     for (size_t i = 0; valid && i < json_array_size (list); i++) {
@@ -287,56 +282,41 @@ static txc_rm_status_t s_recover (txc_rm_conn_t *conn, void (*found) (void *, co
     return valid ? TXC_RM_OK : TXC_RM_RETRY;
 }
 
-/* --- a service has no sessions, and no branches that are open but not prepared ------------------ */
+/* --- a service has no sessions, no locks, and no branches that are open but not prepared -------- */
 
-static txc_rm_status_t s_nothing_to_do (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    (void) conn, (void) error;
-    return TXC_RM_OK;
-}
-
-static txc_rm_status_t s_nothing_to_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    (void) xid;
-    return s_nothing_to_do (conn, error);
-}
-
-static txc_rm_status_t s_nothing_to_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                                            txc_rm_error_t *error)
+static txc_rm_status_t s_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
     (void) conn, (void) xid;
     return http_fail (error, TXC_RM_ROLLED_BACK, TXC_EPROTO, "the branch has made no call");
 }
 
-static txc_rm_status_t s_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                                  char evidence[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error)
+static txc_rm_status_t s_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
+                              txc_rm_error_t *error)
 {
-    (void) evidence;
-    return s_nothing_to_commit (conn, xid, error);
+    return how == TXC_RM_END_ONE_PHASE ? s_prepare (conn, xid, error) : TXC_RM_OK;
 }
 
-static txc_rm_status_t s_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
-                                txc_rm_error_t *error)
+static txc_rm_status_t s_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
-    (void) dead, (void) evidence;
-    return s_nothing_to_do (conn, error);
+    (void) conn, (void) lock, (void) error;
+    return TXC_RM_OK;
 }
 
-static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance,
-                                void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error)
+/* The scan that follows shows whether the service answers. */
+static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock,
+                                txc_rm_warn_fn *warn, void *arg, txc_rm_error_t *error)
 {
     (void) instance, (void) warn, (void) arg;
-    return s_nothing_to_do (conn, error); /* the search for tries follows */
+    return s_ping (conn, lock, error);
 }
 
-/* By the name that the service gives itself: it can move to another URL. */
-static txc_rm_status_t s_identity (txc_rm_conn_t *conn, char identity[TXC_RM_EVIDENCE_SIZE],
-                                   txc_rm_error_t *error)
+/* A service is identified by the name that it gives itself, so that it can move to another URL. */
+static txc_rm_status_t s_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
-    http_answer_t answer = http_request (conn, "GET", "/branches", NULL, error);
+    http_answer_t answer = http_request (conn, "GET", "/branches", NULL, NULL, error);
     const char *name = s_text (answer.body, "service");
     bool valid = answer.status == 200 && name[0];
-    snprintf (identity, TXC_RM_EVIDENCE_SIZE, "http:%016" PRIx64, digest64 (0, name, strlen (name)));
+    *identity = (txc_rm_identity_t){.database = digest64 (0, name, strlen (name)) | 1, .ends_sessions = true};
     json_decref (answer.body);
     return valid ? TXC_RM_OK : TXC_RM_RETRY;
 }
@@ -346,40 +326,37 @@ static void s_interrupt (txc_rm_conn_t *conn)
     (void) conn; /* a request ends within its time-out */
 }
 
-static int s_is_alive (const txc_rm_conn_t *conn)
+static bool s_is_alive (const txc_rm_conn_t *conn)
 {
     (void) conn;
-    return 1;
+    return true;
 }
+
+static const txc_rm_connection_t s_connection = {.open = s_open,
+                                                 .close = s_close,
+                                                 .connect = s_connect,
+                                                 .disconnect = s_disconnect,
+                                                 .is_alive = s_is_alive,
+                                                 .ping = s_ping,
+                                                 .cancel = s_interrupt,
+                                                 .check = s_check,
+                                                 .identify = s_identify};
+
+static const txc_rm_branch_t s_branch = {
+    .start = s_start, .execute = s_execute, .prepare = s_prepare, .end = s_end};
+
+static const txc_rm_recovery_t s_recovery = {.list_prepared = s_list_prepared, .finish = s_finish};
+
+static const txc_rm_switch_t s_switch = {.abi = TXC_RM_ABI,
+                                         .name = "http",
+                                         .keys = s_keys,
+                                         .detaches = true,
+                                         .is_service = true,
+                                         .connection = &s_connection,
+                                         .branch = &s_branch,
+                                         .recovery = &s_recovery};
 
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)
 {
-    static const txc_rm_switch_t functions = {.abi = TXC_RM_ABI,
-                                              .name = "http",
-                                              .detaches = 1,
-                                              .is_service = 1,
-                                              .keys = s_keys,
-                                              .open = s_open,
-                                              .close = s_close,
-                                              .connect = s_connect,
-                                              .disconnect = s_disconnect,
-                                              .ping = s_nothing_to_do,
-                                              .cancel = s_interrupt,
-                                              .check = s_check,
-                                              .identity = s_identity,
-                                              .start = s_start,
-                                              .execute = s_execute,
-                                              .prepare = s_prepare,
-                                              .commit_one_phase = s_nothing_to_commit,
-                                              .commit_read_only = s_nothing_to_end,
-                                              .rollback_active = s_nothing_to_end,
-                                              .commit = s_commit,
-                                              .rollback = s_rollback,
-                                              .forget = s_nothing_to_end,
-                                              .recover = s_recover,
-                                              .fence = s_fence,
-                                              .fence_all = s_nothing_to_do,
-                                              .evidence = s_evidence,
-                                              .is_alive = s_is_alive};
-    return &functions;
+    return &s_switch;
 }

@@ -7,52 +7,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <txcoord/txcoord.h>
-
 #include "base/check.h"
 #include "base/mem.h"
 
 #include "my.h"
-
-/* --- names ------------------------------------------------------------------------- */
-
-static char *s_hex (char *at, const char *text)
-{
-    static const char digits[] = "0123456789abcdef";
-    *at++ = 'X';
-    *at++ = '\'';
-    for (; *text; text++) {
-        *at++ = digits[(unsigned char) *text >> 4];
-        *at++ = digits[*text & 15];
-    }
-    *at++ = '\'';
-    return at;
-}
-
-void my_xid_format (const txc_rm_xid_t *xid, char *text)
-{
-    ASSERT (strlen (xid->gtrid) <= GTRID_MAX && strlen (xid->bqual) <= BQUAL_MAX && *xid->gtrid);
-    text = s_hex (text, xid->gtrid);
-    *text++ = ',';
-    text = s_hex (text, xid->bqual);
-    sprintf (text, ",%" PRId32, xid->format_id);
-}
-
-void my_evidence_format (const txc_rm_conn_t *conn, char evidence[TXC_RM_EVIDENCE_SIZE])
-{
-    int size = snprintf (evidence, TXC_RM_EVIDENCE_SIZE, "mysql %" PRIu64 " %lu %s", conn->server_start,
-                         conn->session, conn->wrote ? "wrote" : "-");
-    if (conn->phase == MY_PREPARED && conn->gtid[0])
-        snprintf (evidence + size, TXC_RM_EVIDENCE_SIZE - (size_t) size, " %s", conn->gtid);
-}
-
-bool my_evidence_parse (const char *evidence, uint64_t *server_start, unsigned long *session, bool *wrote)
-{
-    char word[8];
-    int n = sscanf (evidence, "mysql %" SCNu64 " %lu %7s", server_start, session, word);
-    *wrote = n == 3 && strcmp (word, "wrote") == 0;
-    return n == 3;
-}
 
 /* --- start --------------------------------------------------------------------------- */
 
@@ -64,9 +22,10 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
         return my_fail_lost (error);
     if (conn->phase != MY_IDLE)
         return my_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the connection still has a branch");
-    if (conn->holds_lock)
-        return my_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the connection holds the agent's lock");
-    my_xid_format (xid, conn->xid);
+    if (conn->account == TXC_RM_RECOVERY)
+        return my_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the recovery account must not run a branch");
+    my_sql_xid (xid->format_id, xid->gtrid, xid->bqual, conn->xid);
+    conn->key = xid->key;
     conn->phase = MY_STARTED;
     conn->isolation = options->isolation;
     conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
@@ -82,34 +41,22 @@ enum { S_FRONT_MAX = 4 };
 typedef struct s_front {
     int n;
     const char *sqls[S_FRONT_MAX];
-    char start[MY_SQL_SIZE], savepoint[64];
+    my_steps_t begin;
+    const char *start; /* XA START; NULL: the branch has begun */
+    char savepoint[64];
 } s_front_t;
-
-/* The isolation level of the next transaction alone; NULL: the session's own. */
-static const char *s_isolation (int isolation)
-{
-    switch (isolation) {
-    case TXC_ISOLATION_READ_COMMITTED:
-        return "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
-    case TXC_ISOLATION_REPEATABLE_READ:
-        return "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";
-    case TXC_ISOLATION_SERIALIZABLE:
-        return "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE";
-    default:
-        return NULL;
-    }
-}
 
 static void s_front_init (s_front_t *front, const txc_rm_conn_t *conn, my_kind_t kind)
 {
-    front->n = 0;
+    front->n = front->begin.n = 0;
+    front->start = NULL;
     if (conn->phase == MY_STARTED) {
         if (!conn->reports)
             front->sqls[front->n++] = "SET SESSION session_track_state_change=1";
-        if (s_isolation (conn->isolation))
-            front->sqls[front->n++] = s_isolation (conn->isolation);
-        snprintf (front->start, sizeof front->start, "XA START %s", conn->xid);
-        front->sqls[front->n++] = front->start;
+        my_sql_start (&front->begin, conn->xid, conn->isolation);
+        for (int i = 0; i < front->begin.n; i++)
+            front->sqls[front->n++] = front->begin.sqls[i];
+        front->start = front->sqls[front->n - 1];
     }
     /* A procedure may end the branch and start another one of the same name, which no answer of the server
      * tells; a savepoint ends with its transaction. */
@@ -268,6 +215,15 @@ static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return false;
 }
 
+/* The SQL script grants the tables and routines one by one, so the account lacks those that were made later.
+ * The server gives the same error for a name that does not exist. */
+static void s_explain_denial (const txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    txc_rm_error_t cause = *error;
+    snprintf (error->text, sizeof error->text, "%.160s; if it exists and is new, run %s again%s", cause.text,
+              my_script (conn), my_login (conn->rm, conn->account) ? " with @account" : "");
+}
+
 /* Takes the outcome into the branch. */
 static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
                                  txc_rm_error_t *error)
@@ -280,6 +236,8 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
         conn->wrote = true;
     conn->unreported |= outcome->rows;
     conn->doubtful |= mysql_insert_id (conn->my) != 0;
+    if (outcome->rc == MY_TABLE_DENIED || outcome->rc == MY_ROUTINE_DENIED)
+        s_explain_denial (conn, error);
     bool good = outcome->rc == 0 && !outcome->refused;
     if (good && kind == MY_CALLS) {
         int rc = s_guard_check (conn, error);
@@ -333,11 +291,9 @@ static txc_rm_status_t s_run (txc_rm_conn_t *conn, const my_verdict_t *verdict,
 }
 
 txc_rm_status_t my_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                            const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+                            const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    my_evidence_format (conn, evidence);
     if (prepare_status)
         *prepare_status = TXC_RM_LOST; /* until it was tried nothing is known */
     txc_rm_status_t status = s_admit (conn, error);
@@ -347,9 +303,8 @@ txc_rm_status_t my_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *state
     if (verdict.kind == MY_REFUSED)
         return my_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "refused: %s", verdict.why);
     status = s_run (conn, &verdict, statement, sink, error);
-    my_evidence_format (conn, evidence);
     /* Never pipelined behind the statement: a branch in which one failed can be prepared all the same. */
     if (status == TXC_RM_OK && prepare_status)
-        *prepare_status = my_prepare (conn, NULL, evidence, error);
+        *prepare_status = my_prepare (conn, NULL, error);
     return status;
 }

@@ -24,7 +24,10 @@
 #include <ma_pvio.h>
 #endif
 
-enum { S_PASSWORD_MAX = 256, S_ENDS_MAX = 2, S_TRUSTED_MAX = 64 };
+enum { S_PASSWORD_MAX = 256, S_ENDS_MAX = 2, S_CLEAN_SIZE = 384, S_TRUSTED_MAX = 64 };
+
+/* The recovery account waits so long for a lock on a table or the server, such as that of a backup. */
+enum { S_RECOVERY_WAIT_S = 2 };
 
 /* --- threads ------------------------------------------------------------------------- */
 
@@ -67,82 +70,34 @@ static void s_unlock (txc_rm_t *rm)
     ASSERT (rc == 0);
 }
 
-static void s_session_add (txc_rm_t *rm, unsigned long session)
+static void s_conn_add (txc_rm_conn_t *conn)
 {
-    s_lock (rm);
-    if (rm->n_sessions == rm->max_sessions) {
-        rm->max_sessions = rm->max_sessions ? 2 * rm->max_sessions : 16;
-        rm->sessions = mem_realloc (rm->sessions, rm->max_sessions * sizeof *rm->sessions);
-    }
-    rm->sessions[rm->n_sessions++] = session;
-    s_unlock (rm);
+    s_lock (conn->rm);
+    conn->next = conn->rm->conns;
+    conn->rm->conns = conn;
+    s_unlock (conn->rm);
 }
 
-static void s_session_remove (txc_rm_t *rm, unsigned long session)
+/* A connection whose greeting has failed is not in the list. */
+static void s_conn_remove (const txc_rm_conn_t *conn)
 {
-    s_lock (rm);
-    size_t i = 0;
-    while (i < rm->n_sessions && rm->sessions[i] != session)
-        i++;
-    ASSERT (i < rm->n_sessions);
-    rm->sessions[i] = rm->sessions[--rm->n_sessions];
-    s_unlock (rm);
-}
-
-/* The resource managers of this process. */
-static pthread_mutex_t s_rms_lock = PTHREAD_MUTEX_INITIALIZER;
-static txc_rm_t *s_rms;
-
-void my_rm_add (txc_rm_t *rm)
-{
-    pthread_mutex_lock (&s_rms_lock);
-    rm->next = s_rms;
-    s_rms = rm;
-    pthread_mutex_unlock (&s_rms_lock);
-}
-
-void my_rm_remove (const txc_rm_t *rm)
-{
-    pthread_mutex_lock (&s_rms_lock);
-    txc_rm_t **at = &s_rms;
-    while (*at != rm)
+    s_lock (conn->rm);
+    txc_rm_conn_t **at = &conn->rm->conns;
+    while (*at && *at != conn)
         at = &(*at)->next;
-    *at = rm->next;
-    pthread_mutex_unlock (&s_rms_lock);
+    if (*at)
+        *at = conn->next;
+    s_unlock (conn->rm);
 }
 
-static bool s_is_same (const char *one, const char *other)
+bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session)
 {
-    return strcmp (one ? one : "", other ? other : "") == 0;
-}
-
-/* Another resource manager of this agent, at the same server: often with the same account.  One that is
- * reached in another way is not recognized; its sessions are ended, and it connects again. */
-static bool s_is_beside (const txc_rm_t *rm, const txc_rm_t *other)
-{
-    return strcmp (rm->name, other->name) != 0 && s_is_same (rm->host, other->host) &&
-           rm->port == other->port && s_is_same (rm->socket, other->socket) &&
-           s_is_same (rm->default_file, other->default_file) &&
-           s_is_same (rm->default_group, other->default_group);
-}
-
-unsigned long *my_sessions (const txc_rm_t *self, size_t *n)
-{
-    unsigned long *all = NULL;
-    *n = 0;
-    pthread_mutex_lock (&s_rms_lock);
-    for (txc_rm_t *rm = s_rms; rm; rm = rm->next) {
-        if (rm != self && !s_is_beside (self, rm))
-            continue;
-        s_lock (rm);
-        all = mem_realloc (all, (*n + rm->n_sessions + 1) * sizeof *all);
-        if (rm->n_sessions)
-            memcpy (all + *n, rm->sessions, rm->n_sessions * sizeof *all);
-        *n += rm->n_sessions;
-        s_unlock (rm);
-    }
-    pthread_mutex_unlock (&s_rms_lock);
-    return all;
+    bool own = false;
+    s_lock (conn->rm);
+    for (const txc_rm_conn_t *one = conn->rm->conns; one && !own; one = one->next)
+        own = one->session == session && one->server_start == conn->server_start;
+    s_unlock (conn->rm);
+    return own;
 }
 
 /* --- dialling ----------------------------------------------------------------------------- */
@@ -276,14 +231,73 @@ static bool s_unlearn (const txc_rm_t *rm, MYSQL *my, txc_rm_error_t *error)
     return false;
 }
 
-/* A session, noted as this process's; NULL with error. */
-static MYSQL *s_dial (txc_rm_t *rm, txc_rm_error_t *error)
+/* True if the server refuses the account or the database, so that another attempt would fail too. */
+static bool s_is_refused (unsigned int number)
+{
+    switch (number) {
+    case 1044: /* the account may not use the database */
+    case 1045: /* wrong account or password */
+    case 1049: /* there is no such database */
+    case 1130: /* no account for this host */
+    case 1524: /* MySQL says this of some accounts that do not exist: their plugin is not loaded */
+    case 1698: /* the system user does not match the account */
+    case 3118: /* MySQL: the account is locked */
+    case 4151: /* MariaDB: the account is locked */
+        return true;
+    default:
+        return false;
+    }
+}
+
+const txc_rm_login_t *my_login (const txc_rm_t *rm, txc_rm_account_t account)
+{
+    ASSERT (account < TXC_RM_FIRST_KEY + rm->n_logins);
+    return account < TXC_RM_FIRST_KEY ? NULL : &rm->logins[account - TXC_RM_FIRST_KEY];
+}
+
+static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_account_t account,
+                                     txc_rm_error_t *error)
+{
+    bool refused = s_is_refused (mysql_errno (my));
+    const txc_rm_login_t *login = my_login (rm, account);
+    if (refused && login)
+        my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                 "cannot connect: %.100s; run roles.sql (sql/mariadb or sql/mysql) with @account, and check "
+                 "accounts/%s/password_file",
+                 mysql_error (my), login->key);
+    else if (refused && account == TXC_RM_RECOVERY)
+        my_fail (
+            error, TXC_RM_LOST, TXC_ECONFIG,
+            "cannot connect with the recovery account: %.110s; run roles.sql (sql/mariadb or sql/mysql), and "
+            "set recovery_user and recovery_password_file",
+            mysql_error (my));
+    else if (refused)
+        my_fail (
+            error, TXC_RM_LOST, TXC_ECONFIG,
+            "cannot connect: %.120s; run roles.sql (sql/mariadb or sql/mysql) in the database, and check "
+            "user, password_file and database",
+            mysql_error (my));
+    else
+        my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %s", mysql_error (my));
+    error->native = (int) mysql_errno (my);
+    copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
+}
+
+/* Returns a new session, or NULL with error. */
+static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *error)
 {
     my_thread_begin();
+    bool recovery = account == TXC_RM_RECOVERY;
+    const txc_rm_login_t *login = my_login (rm, account);
+    const char *user = login ? login->user : recovery ? rm->recovery_user : rm->user;
+    const char *password_file = login      ? login->password_file
+                                : recovery ? rm->recovery_password_file
+                                           : rm->password_file;
     char password[S_PASSWORD_MAX];
-    const char *why = rm->password_file ? password_read (rm->password_file, password, sizeof password) : NULL;
+    const char *why = password_file ? password_read (password_file, password, sizeof password) : NULL;
     if (why) {
-        my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "password_file %.120s: %s", rm->password_file, why);
+        my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "%s %.120s: %s",
+                 recovery ? "recovery_password_file" : "password_file", password_file, why);
         return NULL;
     }
     MYSQL *my = mysql_init (NULL);
@@ -292,13 +306,11 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_error_t *error)
         return NULL;
     }
     s_options (rm, my);
-    MYSQL *good = mysql_real_connect (my, rm->host, rm->user, rm->password_file ? password : NULL,
-                                      rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
+    MYSQL *good = mysql_real_connect (my, rm->host, user, password_file ? password : NULL, rm->database,
+                                      rm->port, rm->socket, CLIENT_MULTI_RESULTS);
     explicit_bzero (password, sizeof password);
     if (!good) {
-        my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %s", mysql_error (my));
-        error->native = (int) mysql_errno (my);
-        copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
+        s_explain_no_connection (rm, my, account, error);
         mysql_close (my);
         return NULL;
     }
@@ -306,29 +318,23 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_error_t *error)
         mysql_close (my);
         return NULL;
     }
-    s_session_add (rm, mysql_thread_id (my));
     s_keepalive (my);
     return my;
-}
-
-static void s_hang_up (txc_rm_t *rm, MYSQL *my, unsigned long session)
-{
-    s_session_remove (rm, session);
-    mysql_close (my);
 }
 
 /* --- the session's state -------------------------------------------------------------------- */
 
 /* What every branch expects of its session.  The server's own idle time-outs would end a branch that waits
  * for its coordinator.  Without max_delayed_threads an INSERT DELAYED is an ordinary one; else another thread
- * would write what no rollback takes back. */
+ * would write what no rollback takes back.  SPACE(0) is the empty string also with the sql_mode
+ * EMPTY_STRING_IS_NULL. */
 static int s_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     const char *sqls[] = {"SET NAMES utf8mb4",
                           conn->mariadb
                               ? "SET SESSION autocommit=1, completion_type=0, wait_timeout=31536000, "
                                 "session_track_transaction_info='STATE', session_track_state_change=1, "
-                                "session_track_system_variables='last_gtid', max_delayed_threads=0, "
+                                "session_track_system_variables=SPACE(0), max_delayed_threads=0, "
                                 "idle_transaction_timeout=0, "
                                 "idle_readonly_transaction_timeout=0, idle_write_transaction_timeout=0"
                               : "SET SESSION autocommit=1, completion_type=0, wait_timeout=31536000, "
@@ -341,6 +347,17 @@ static int s_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
     conn->reports = true;
     conn->used = conn->dirty = false;
     return rcs[0] ? rcs[0] : rcs[1];
+}
+
+/* The recovery account never waits for a row; MySQL raises this time-out to one second.  With binlog_format =
+ * STATEMENT, InnoDB refuses to write at a lower level of isolation. */
+static int s_recovery_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    int rc = my_run (conn, error,
+                     "SET SESSION innodb_lock_wait_timeout=%d, lock_wait_timeout=%d, sql_safe_updates=0, "
+                     "sql_select_limit=18446744073709551615",
+                     conn->mariadb ? 0 : 1, S_RECOVERY_WAIT_S);
+    return rc ? rc : my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ");
 }
 
 int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_s, txc_rm_error_t *error)
@@ -373,19 +390,22 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
 /* Functions, triggers and procedures may change a session as no statement's text tells.  The server reports
  * changes of variables, temporary tables, prepared statements and the role.  Of locks (GET_LOCK),
  * LAST_INSERT_ID and user variables it reports nothing: this takes the first two away, and it fails (EXP is
- * out of range) if there were locks, if there are user variables, or if the reports were turned off. */
-#define S_CLEAN   "SELECT LAST_INSERT_ID(0), EXP(1000 * (RELEASE_ALL_LOCKS() + COUNT(*)"
+ * out of range) if there were locks, if there are user variables, or if the reports were turned off.  The
+ * session's tag is a lock too, and is taken again. */
+#define S_CLEAN                                                                                              \
+    "SELECT LAST_INSERT_ID(0), EXP(1000 * (ABS(RELEASE_ALL_LOCKS() - GET_LOCK('%s', 0)) + COUNT(*)%s%s"
 #define S_REPORTS " + 1 - @@session_track_state_change"
 #define S_MARIADB ")) FROM information_schema.USER_VARIABLES"
 #define S_MYSQL                                                                                              \
     " + 1 - @@performance_schema)) FROM performance_schema.user_variables_by_thread WHERE THREAD_ID = "      \
     "PS_CURRENT_THREAD_ID()"
 
-static const char *s_clean (const txc_rm_conn_t *conn)
+static const char *s_clean (const txc_rm_conn_t *conn, char sql[S_CLEAN_SIZE])
 {
-    if (conn->mariadb)
-        return conn->reports ? S_CLEAN S_REPORTS S_MARIADB : S_CLEAN S_MARIADB;
-    return conn->reports ? S_CLEAN S_REPORTS S_MYSQL : S_CLEAN S_MYSQL;
+    int size = snprintf (sql, S_CLEAN_SIZE, S_CLEAN, conn->tag, conn->reports ? S_REPORTS : "",
+                         conn->mariadb ? S_MARIADB : S_MYSQL);
+    ASSERT (size < S_CLEAN_SIZE);
+    return sql;
 }
 
 /* That costs as much as a statement of the branch's.  So it is left out behind texts that left nothing when
@@ -433,8 +453,9 @@ int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rc
     const char *all[S_ENDS_MAX + 1];
     ASSERT (n > 0 && n <= S_ENDS_MAX);
     memcpy (all, sqls, (size_t) n * sizeof *all);
-    all[n] = s_clean (conn);
+    char clean[S_CLEAN_SIZE];
     bool asked = MY_PIPELINE && s_is_doubtful (conn);
+    all[n] = asked ? s_clean (conn, clean) : NULL;
     if (my_batch_ahead (conn, n, asked, all, rcs, error) != 0)
         return MY_LOST;
     if (rcs[n - 1] == 0)
@@ -450,14 +471,35 @@ int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rc
 void my_session_over (txc_rm_conn_t *conn)
 {
     txc_rm_error_t error;
-    const char *sql = s_clean (conn);
-    if (conn->used && !conn->lost)
-        s_left (conn, MY_PIPELINE && my_send (conn, sql, strlen (sql), &error) == 0);
+    char sql[S_CLEAN_SIZE];
+    if (!conn->used || conn->lost)
+        return;
+    s_clean (conn, sql);
+    s_left (conn, MY_PIPELINE && my_send (conn, sql, strlen (sql), &error) == 0);
+}
+
+bool my_session_reset (txc_rm_conn_t *conn)
+{
+    txc_rm_error_t error;
+    conn->n_texts = 0;
+    conn->doubtful = false;
+    my_cache_clear (conn->cache); /* the reset drops them at the server */
+    /* Behind the reset character_set_database is the server's, not that of the database. */
+    char *database = conn->my->db ? mem_strdup (conn->my->db) : NULL;
+    bool good = mysql_reset_connection (conn->my) == 0;
+    if (good && database)
+        good = mysql_select_db (conn->my, database) == 0;
+    if (good)
+        good = s_session_begin (conn, &error) == 0;
+    if (good)
+        good = my_run (conn, &error, "DO GET_LOCK('%s', 0)", conn->tag) == 0;
+    free (database);
+    conn->lost |= !good;
+    return good;
 }
 
 void my_session_renew (txc_rm_conn_t *conn)
 {
-    txc_rm_error_t error;
     if (!conn->left || conn->lost)
         return;
     conn->left = false;
@@ -465,15 +507,8 @@ void my_session_renew (txc_rm_conn_t *conn)
         s_read_clean (conn);
     conn->n_texts = 0;
     conn->doubtful = false;
-    if ((!conn->dirty && MY_PIPELINE) || conn->lost)
-        return;
-    my_cache_clear (conn->cache); /* the reset drops them at the server */
-    /* Behind the reset character_set_database is the server's, not that of the database. */
-    char *database = conn->my->db ? mem_strdup (conn->my->db) : NULL;
-    if (mysql_reset_connection (conn->my) != 0 || (database && mysql_select_db (conn->my, database) != 0) ||
-        s_session_begin (conn, &error) != 0)
-        conn->lost = true; /* nothing is lost but the session itself */
-    free (database);
+    if ((conn->dirty || !MY_PIPELINE) && !conn->lost)
+        my_session_reset (conn);
 }
 
 /* --- connect, disconnect ------------------------------------------------------------------------ */
@@ -517,19 +552,33 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (mysql_set_server_option (conn->my, MYSQL_OPTION_MULTI_STATEMENTS_OFF) != 0)
         return my_error (conn, "multi-statements off", error);
     int rc = s_session_begin (conn, error);
-    return rc ? rc : s_server_start (conn, error);
+    if (rc == 0 && conn->account == TXC_RM_RECOVERY)
+        rc = s_recovery_begin (conn, error);
+    if (rc == 0)
+        rc = s_server_start (conn, error);
+    char database[256] = "";
+    if (rc == 0)
+        rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
+    my_name_locks (conn, database);
+    uint64_t detaches = 0;
+    if (rc == 0 && !conn->mariadb)
+        s_number (conn->my, "SELECT @@xa_detach_on_prepare", &detaches);
+    conn->detaches = detaches != 0;
+    return rc;
 }
 
-txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_conn_t **conn_p, txc_rm_error_t *error)
+txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn_p,
+                            txc_rm_error_t *error)
 {
     MAGIC_CHECK (rm, MY_RM_MAGIC);
     *conn_p = NULL;
-    MYSQL *my = s_dial (rm, error);
+    MYSQL *my = s_dial (rm, account, error);
     if (!my)
         return TXC_RM_LOST;
     txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
     MAGIC_SET (conn, MY_CONN_MAGIC);
     conn->rm = rm;
+    conn->account = account;
     conn->my = my;
     conn->wire = fcntl (s_socket (my), F_DUPFD_CLOEXEC, 0);
     conn->session = mysql_thread_id (my);
@@ -542,10 +591,13 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_conn_t **conn_p, txc_rm_error_t
     if (conn->wire < 0)
         my_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
     if (conn->wire < 0 || s_greet (conn, error) != 0) {
+        if (error->code == TXC_ERM)
+            error->code = TXC_ERMFAIL;
         my_disconnect (&conn);
         return TXC_RM_LOST;
     }
     s_let_wait (my, rm->read_timeout_ms);
+    s_conn_add (conn);
     *conn_p = conn;
     return TXC_RM_OK;
 }
@@ -558,10 +610,10 @@ void my_disconnect (txc_rm_conn_t **conn_p)
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     my_thread_begin();
     my_cache_destroy (&conn->cache);
-    s_hang_up (conn->rm, conn->my, conn->session);
+    s_conn_remove (conn);
+    mysql_close (conn->my);
     if (conn->wire >= 0)
         close (conn->wire);
-    my_lock_gone (conn);
     MAGIC_CLEAR (conn, MY_CONN_MAGIC);
     free (conn);
     *conn_p = NULL;
@@ -569,7 +621,7 @@ void my_disconnect (txc_rm_conn_t **conn_p)
 
 /* --- the rest -------------------------------------------------------------------------------------- */
 
-txc_rm_status_t my_ping (txc_rm_conn_t *conn, txc_rm_error_t *error)
+txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     my_thread_begin();
@@ -577,31 +629,39 @@ txc_rm_status_t my_ping (txc_rm_conn_t *conn, txc_rm_error_t *error)
         return my_fail_lost (error);
     my_session_renew (conn);
     s_let_wait (conn->my, conn->rm->connect_timeout_ms);
-    /* Whoever waits for the lock looks at the number of the last statement, and a ping is none. */
-    bool alive = conn->holds_lock ? my_run (conn, error, "DO 0") == 0 : mysql_ping (conn->my) == 0;
+    txc_rm_status_t status = my_test_lock (conn, lock, error);
     s_let_wait (conn->my, conn->rm->read_timeout_ms);
-    if (alive)
-        return TXC_RM_OK;
-    if (!conn->lost)
-        my_error (conn, "ping", error);
-    conn->lost = true;
-    return TXC_RM_LOST;
+    return status;
 }
 
-void my_cancel (txc_rm_conn_t *conn)
+/* While a session runs a stored program with SQL SECURITY DEFINER, such as the marker's procedure, the server
+ * counts it as a session of the definer.  Its own account can then neither see nor kill it.  So cancel and
+ * cut_off also try the recovery account, which may have the privileges. */
+
+/* Returns false if this account may not cancel the statement, or may not log in: a client can change the
+ * password of its account. */
+static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
 {
     txc_rm_error_t error;
-    MYSQL *my = s_dial (conn->rm, &error);
+    MYSQL *my = s_dial (conn->rm, account, &error);
     if (!my)
-        return; /* the statement runs on until its own time-out */
-    unsigned long session = mysql_thread_id (my);
-    uint64_t start; /* of the server: in another run conn's number is somebody else's */
+        return error.code != TXC_ECONFIG; /* with true, the statement runs on until its own time-out */
+    uint64_t start;                       /* of the server: in another run conn's number is somebody else's */
     if (s_number (my, s_server_start_sql (conn->mariadb), &start) && start == conn->server_start) {
         char sql[64];
         int size = snprintf (sql, sizeof sql, "KILL QUERY %lu", conn->session);
         mysql_real_query (my, sql, (unsigned long) size);
     }
-    s_hang_up (conn->rm, my, session);
+    bool denied = mysql_errno (my) == MY_KILL_DENIED;
+    mysql_close (my);
+    return !denied;
+}
+
+/* If neither account may cancel the statement, the operation ends as lost. */
+void my_cancel (txc_rm_conn_t *conn)
+{
+    if (!s_kill_query (conn, conn->account) && !s_kill_query (conn, TXC_RM_RECOVERY))
+        shutdown (conn->wire, SHUT_RDWR);
 }
 
 /* The descriptor stays, since cut_off may be using it, but leads nowhere. */
@@ -621,22 +681,41 @@ void my_let_go (txc_rm_conn_t *conn)
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu AND NOT (COMMAND = 'Sleep' AND "     \
     "TIME > 2)"
 
-void my_cut_off (txc_rm_conn_t *conn, int anyway)
+typedef enum s_sight { S_WORKING, S_NOT_WORKING, S_NO_ANSWER } s_sight_t;
+
+static s_sight_t s_look_at (const txc_rm_conn_t *conn, txc_rm_account_t account)
 {
     txc_rm_error_t error;
-    MYSQL *my = s_dial (conn->rm, &error);
-    unsigned long session = my ? mysql_thread_id (my) : 0;
+    MYSQL *my = s_dial (conn->rm, account, &error);
+    if (!my)
+        return S_NO_ANSWER;
     uint64_t start, works;
     char sql[sizeof S_WORKS + 24];
     snprintf (sql, sizeof sql, S_WORKS, conn->session);
-    bool told = my && s_number (my, s_server_start_sql (conn->mariadb), &start) && s_number (my, sql, &works);
-    if (told ? start != conn->server_start || works == 0 : anyway)
-        shutdown (conn->wire, SHUT_RDWR);
-    if (my)
-        s_hang_up (conn->rm, my, session);
+    bool told = s_number (my, s_server_start_sql (conn->mariadb), &start) && s_number (my, sql, &works);
+    mysql_close (my);
+    if (!told)
+        return S_NO_ANSWER;
+    return start == conn->server_start && works > 0 ? S_WORKING : S_NOT_WORKING;
 }
 
-int my_is_alive (const txc_rm_conn_t *conn)
+static bool s_must_cut_off (const txc_rm_conn_t *conn, txc_rm_cut_t when)
+{
+    if (when == TXC_RM_CUT_ALWAYS)
+        return true;
+    s_sight_t sight = s_look_at (conn, conn->account);
+    if (sight == S_NOT_WORKING && conn->account != TXC_RM_RECOVERY)
+        sight = s_look_at (conn, TXC_RM_RECOVERY);
+    return sight == S_NOT_WORKING || (sight == S_NO_ANSWER && when == TXC_RM_CUT_UNLESS_WORKING);
+}
+
+void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when)
+{
+    if (s_must_cut_off (conn, when))
+        shutdown (conn->wire, SHUT_RDWR);
+}
+
+bool my_is_alive (const txc_rm_conn_t *conn)
 {
     return !conn->lost;
 }

@@ -3,7 +3,7 @@
  * any other.
  *
  * The server refuses a branch that another session still holds with "unknown
- * XID" (1397), although XA RECOVER lists it: that is RETRY, not ABSENT.  No
+ * XID" (1397), although XA RECOVER lists it: that is HELD, not ABSENT.  No
  * error of XA COMMIT or XA ROLLBACK ends a prepared branch, with two
  * exceptions: a branch that changed nothing is forgotten when its session ends,
  * and whoever asks first is told 1402; and a statement that is killed when it
@@ -17,14 +17,13 @@
 #include <time.h>
 
 #include "base/check.h"
-#include "base/id.h"
 
 #include "my.h"
 
 enum {
     S_XA_HEURRB = 6, /* X/Open's number: rolled back heuristically */
-    S_PROGRAM_MS = 3000,
-    S_LAST_MOMENT_MS = 50,
+    S_ENDING_MS = 200,
+    S_LAST_MOMENT_MS = 20,
     S_LOCK_WAIT_S = 5 /* for a lock on the whole server, on a connection without a time-out of its own */
 };
 
@@ -33,6 +32,8 @@ static txc_rm_status_t s_make_ready (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (conn->phase != MY_IDLE)
         return my_fail (error, TXC_RM_RETRY, TXC_EPROTO, "the connection is busy with its own branch");
+    if (conn->account == TXC_RM_RECOVERY)
+        return TXC_RM_OK;
     my_session_renew (conn);
     /* The server's own time-out may be a day, in which nobody would learn why the branch does not end.  With
      * autocommit off the server would take the session as being inside a transaction (1400). */
@@ -41,64 +42,132 @@ static txc_rm_status_t s_make_ready (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rc == 0 ? TXC_RM_OK : rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
 }
 
-#define S_HELD "the session that prepared the branch still holds it"
-
-/* OK, ABSENT, RETRY, LOST. */
-static txc_rm_status_t s_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+/* Returns HELD if the branch is prepared, although this session cannot end it.  Else ABSENT, RETRY, LOST. */
+static txc_rm_status_t s_held_or_absent (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
     txc_rm_status_t status = my_is_listed (conn, xid, error);
-    return status == TXC_RM_ABSENT
-               ? my_fail (error, status, TXC_ENOTA, "the server does not list the branch as prepared")
-               : status;
-}
-
-/* The server does not know the branch, or denies it. */
-static txc_rm_status_t s_unknown (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    txc_rm_status_t status = s_is_listed (conn, xid, error);
-    return status == TXC_RM_OK ? my_fail (error, TXC_RM_RETRY, TXC_ERM, S_HELD) : status;
-}
-
-/* How long this branch has been seen held.  If another one has its place in the table, it is counted from
- * that one's end. */
-static uint64_t s_held_ms (txc_rm_t *rm, const txc_rm_xid_t *xid)
-{
-    uint64_t branch = digest64 (0, xid->bqual, strlen (xid->bqual));
-    int rc = pthread_mutex_lock (&rm->lock);
-    ASSERT (rc == 0);
-    uint64_t now_ms = my_now_ms();
-    my_held_t *held = &rm->held[branch % MY_HELD_MAX];
-    if (held->branch != branch && now_ms - held->seen_ms > S_PROGRAM_MS)
-        *held = (my_held_t){.branch = branch, .since_ms = now_ms};
-    uint64_t held_ms = 0;
-    if (held->branch == branch) {
-        held->seen_ms = now_ms;
-        held_ms = now_ms - held->since_ms;
-    }
-    pthread_mutex_unlock (&rm->lock);
-    return held_ms;
-}
-
-/* If a session is just ending, MariaDB answers another one's XA COMMIT with OK, and leaves the branch
- * prepared but unlisted.  A session that the agent knows is therefore seen gone first.  A program that runs
- * txgate's statements is known by a lock with the branch's name.  It gets some time to commit by itself, then
- * its session is ended.  OK: no such session holds the branch; RETRY, ABSENT, LOST. */
-static txc_rm_status_t s_await_program (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    char sql[MY_SQL_SIZE], holder[24];
-    snprintf (sql, sizeof sql, "SELECT IS_USED_LOCK('txcoord:%s')", xid->bqual);
-    int rc = my_value (conn, sql, holder, sizeof holder, error);
-    if (rc != 0)
-        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    txc_rm_status_t status = s_is_listed (conn, xid, error);
-    if (status == TXC_RM_OK && holder[0])
-        status = s_held_ms (conn->rm, xid) < S_PROGRAM_MS
-                     ? my_fail (error, TXC_RM_RETRY, TXC_ERM, S_HELD)
-                     : my_end_session (conn, strtoul (holder, NULL, 10), error);
-    if (status == TXC_RM_OK) /* the server releases the lock a moment before the branch */
-        nanosleep (&(struct timespec){.tv_nsec = S_LAST_MOMENT_MS * 1000000L}, NULL);
+    if (status == TXC_RM_OK)
+        return my_fail (error, TXC_RM_HELD, TXC_ERM, "the session that prepared the branch still holds it");
+    if (status == TXC_RM_ABSENT)
+        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server does not list the branch as prepared");
     return status;
 }
+
+/* --- the session that has prepared the branch --------------------------------------------------- */
+
+/* [!] A session gives up its prepared branch in two steps.  It releases the XID when it begins to end, or
+ * when it is reset, as a pool does.  It releases the transaction only at its very end.  In between, XA COMMIT
+ * and XA ROLLBACK of another session answer OK and do nothing.  MariaDB then does not even list the branch
+ * until it restarts.  So the plugin sends these statements only after that session is gone, and checks the
+ * marker afterwards.  MySQL behaves like this only with xa_detach_on_prepare = OFF. */
+
+static bool s_reads_markers (const txc_rm_conn_t *conn)
+{
+    return conn->rm->markers && conn->account == TXC_RM_RECOVERY;
+}
+
+static void s_pause (long ms)
+{
+    nanosleep (&(struct timespec){.tv_nsec = ms * 1000000}, NULL);
+}
+
+/* Tells whether the server has a session that meets the condition.  Returns 0, an error number, or MY_LOST.
+ */
+static int s_has_session (txc_rm_conn_t *conn, const char *condition, bool *has, txc_rm_error_t *error)
+{
+    char sql[128], count[24];
+    snprintf (sql, sizeof sql, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE %s", condition);
+    int rc = my_value (conn, sql, count, sizeof count, error);
+    *has = strcmp (count, "0") != 0;
+    return rc;
+}
+
+typedef struct s_attachment {
+    char words[40]; /* with which InnoDB's status names the session */
+    bool is_known, is_attached;
+} s_attachment_t;
+
+static void s_status_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    s_attachment_t *attachment = arg;
+    const char *list = values[2] ? strstr (values[2], "LIST OF TRANSACTIONS FOR EACH SESSION") : NULL;
+    attachment->is_known = list != NULL; /* a status that is too long loses the beginning of this list */
+    attachment->is_attached = list && strstr (list, attachment->words);
+}
+
+/* The server drops a session from its list before the session releases its transaction.  Only InnoDB's status
+ * shows the session after that: the table INNODB_TRX is a cache.  If the status does not tell, a pause must
+ * do. Returns 0, or MY_LOST. */
+static int s_is_attached (txc_rm_conn_t *conn, unsigned long session, bool *is_attached)
+{
+    txc_rm_error_t ignored;
+    s_attachment_t attachment = {0};
+    snprintf (attachment.words, sizeof attachment.words, " thread id %lu,", session);
+    if (my_query (conn, "SHOW ENGINE INNODB STATUS", s_status_row, &attachment, &ignored) == MY_LOST)
+        return MY_LOST;
+    if (!attachment.is_known)
+        s_pause (S_LAST_MOMENT_MS);
+    *is_attached = attachment.is_attached;
+    return 0;
+}
+
+typedef struct s_search {
+    unsigned long session;
+    bool is_found;
+} s_search_t;
+
+static void s_search_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    s_search_t *search = arg;
+    search->is_found |= strtoul (values[0], NULL, 10) == search->session;
+}
+
+/* OK: the session that the marker names is gone.  HELD, ABSENT, RETRY, LOST. */
+static txc_rm_status_t s_check_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+{
+    unsigned long holder;
+    int rc = my_find_holder (conn, &xid->key, &holder, error);
+    if (rc != 0 || holder == 0)
+        return my_status (conn, rc, error);
+    s_search_t search = {.session = holder};
+    rc = my_query (conn, MY_LIST_SESSIONS, s_search_row, &search, error);
+    if (rc != 0)
+        return my_status (conn, rc, error);
+    bool lives = search.is_found;
+    if (!lives && s_is_attached (conn, holder, &lives) != 0)
+        return my_fail_lost (error);
+    return lives ? s_held_or_absent (conn, xid, error) : TXC_RM_OK;
+}
+
+/* Without markers, any session that is ending may be the branch's.  The wait has a limit, because the long
+ * rollback of a stranger must not stop the agent.  OK, RETRY, LOST. */
+static txc_rm_status_t s_await_ending (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    uint64_t deadline = my_now_ms() + S_ENDING_MS;
+    bool ending;
+    int rc;
+    do {
+        rc = s_has_session (conn, "COMMAND IN ('Killed', 'Busy')", &ending, error);
+        s_pause (S_LAST_MOMENT_MS);
+    } while (rc == 0 && ending && my_now_ms() < deadline);
+    return my_status (conn, rc, error);
+}
+
+/* Checks that the branch has released its marker: OK, RETRY, LOST. */
+static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+{
+    txc_rm_status_t status = s_reads_markers (conn) ? my_settle (conn, &xid->key, false, error) : TXC_RM_OK;
+    if (status == TXC_RM_HELD)
+        return my_fail (
+            error, TXC_RM_RETRY, TXC_ERM,
+            "the server says that it has ended the branch, but the branch's marker is still locked: "
+            "restart the server if this lasts");
+    return status == TXC_RM_ABSENT ? TXC_RM_OK : status;
+}
+
+/* --- finishing ---------------------------------------------------------------------------------- */
 
 /* An error that is no outcome: read-only server, global read lock, cancelled.  The branch stays prepared as a
  * rule; but a commit that is killed, or runs out of time, in its last moment has been done all the same. */
@@ -116,13 +185,13 @@ static txc_rm_status_t s_refused (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, 
     return conn->lost ? TXC_RM_LOST : TXC_RM_RETRY;
 }
 
-/* "Rolled back" (1402): right for a branch that changed nothing, whatever the outcome. */
-static txc_rm_status_t s_forgotten (bool commit, const char *evidence, txc_rm_error_t *error)
+/* The server has answered a commit with "rolled back" (1402).  This is normal for a branch that changed
+ * nothing.  A branch with a marker has changed a row, and the agent learns its end from the marker. */
+static txc_rm_status_t s_forgotten (const txc_rm_conn_t *conn, bool wrote, txc_rm_error_t *error)
 {
-    uint64_t server_start;
-    unsigned long session;
-    bool wrote;
-    if (!commit || !my_evidence_parse (evidence, &server_start, &session, &wrote) || !wrote)
+    if (conn->rm->markers)
+        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server has rolled the branch back");
+    if (!wrote)
         return TXC_RM_OK;
     my_fail (error, TXC_RM_HEURISTIC, TXC_ERM,
              "the server itself rolled the branch back, although the branch had changed rows");
@@ -143,79 +212,40 @@ static int s_run (txc_rm_conn_t *conn, const char *verb, const char *text, bool 
         return MY_LOST;
     if (rc != MY_XA_OUTSIDE)
         return rc;
-    /* MySQL detached it when it was prepared: with autocommit off, it is then as if it were another's. */
+    /* MySQL has detached the prepared branch, and ends a detached branch only with autocommit on. */
     *own = false;
     conn->phase = MY_IDLE;
     rc = my_session_set (conn, true, conn->lock_timeout_s, error);
     return rc ? rc : my_run (conn, error, "XA %s %s", verb, text);
 }
 
-static txc_rm_status_t s_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
-                                 const char *evidence, txc_rm_error_t *error)
+txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     if (conn->lost)
         return my_fail_lost (error);
     char text[MY_XID_SIZE];
-    my_xid_format (xid, text);
+    my_sql_xid (xid->format_id, xid->gtrid, xid->bqual, text);
     bool own = conn->phase == MY_PREPARED && strcmp (conn->xid, text) == 0;
+    bool wrote = own && conn->wrote;
+    bool is_foreign = !own;
     txc_rm_status_t ready = own ? TXC_RM_OK : s_make_ready (conn, error);
-    if (ready == TXC_RM_OK && !own && (!*evidence || strcmp (evidence, TXC_RM_NO_SESSION) == 0))
-        ready = s_await_program (conn, xid, error);
+    if (ready == TXC_RM_OK && is_foreign && !conn->detaches)
+        ready = s_reads_markers (conn) ? s_check_holder (conn, xid, error) : s_await_ending (conn, error);
     if (ready != TXC_RM_OK)
         return ready;
+
     int rc = s_run (conn, commit ? "COMMIT" : "ROLLBACK", text, &own, error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
     if (rc == MY_XA_NOTA)
-        return s_unknown (conn, xid, error);
+        return s_held_or_absent (conn, xid, error);
     if (rc != 0 && rc != MY_XA_RBROLLBACK)
         return s_refused (conn, xid, commit, error);
     if (own)
         conn->phase = MY_IDLE;
     my_session_over (conn);
-    return rc == 0 ? TXC_RM_OK : s_forgotten (commit, evidence, error);
-}
-
-txc_rm_status_t my_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                           txc_rm_error_t *error)
-{
-    return s_finish (conn, xid, true, evidence, error);
-}
-
-txc_rm_status_t my_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                             txc_rm_error_t *error)
-{
-    return s_finish (conn, xid, false, evidence, error);
-}
-
-/* Nobody can list the branches that are open.  But the server refuses a second one of the same name. */
-txc_rm_status_t my_end_owner (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                              txc_rm_error_t *error)
-{
-    MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    txc_rm_status_t ready = s_make_ready (conn, error);
-    if (ready != TXC_RM_OK)
-        return ready;
-    char text[MY_XID_SIZE];
-    my_xid_format (xid, text);
-    int rc = my_run (conn, error, "XA START %s", text);
-    if (rc == MY_XA_DUPID)
-        return my_fence (conn, NULL, evidence, error);
-    if (rc == 0)
-        rc = my_run (conn, error, "XA END %s", text);
-    if (rc == 0)
-        rc = my_run (conn, error, "XA ROLLBACK %s", text);
-    my_session_over (conn);
-    conn->lost |= rc != 0; /* the branch that was begun here ends with its session */
-    return rc == 0 ? TXC_RM_OK : TXC_RM_LOST;
-}
-
-/* The server keeps nothing of a branch that ended. */
-txc_rm_status_t my_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    (void) xid;
-    (void) error;
-    return TXC_RM_OK;
+    if (rc == MY_XA_RBROLLBACK && commit)
+        return s_forgotten (conn, wrote, error);
+    return is_foreign ? s_verify (conn, xid, error) : TXC_RM_OK;
 }

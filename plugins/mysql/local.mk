@@ -6,22 +6,24 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/branch.c \
 	plugins/mysql/check.c \
 	plugins/mysql/conn.c \
-	plugins/mysql/copy.c \
 	plugins/mysql/finish.c \
 	plugins/mysql/lock.c \
+	plugins/mysql/markers.c \
 	plugins/mysql/param.c \
 	plugins/mysql/prepare.c \
+	plugins/mysql/proof.c \
 	plugins/mysql/query.c \
 	plugins/mysql/recover.c \
 	plugins/mysql/result.c \
 	plugins/mysql/screen.c \
+	plugins/mysql/sessions.c \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
-	plugins/mysql/waits.c \
+	plugins/shared/my_sql.c plugins/shared/my_sql.h \
 	plugins/shared/password.c plugins/shared/password.h
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
-plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
-plugins_mysql_txc_rm_mysql_la_LIBADD = src/base/libbase.la $(MYSQL_LIBS)
+plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS)
+plugins_mysql_txc_rm_mysql_la_LIBADD = src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS)
 # nodelete: threads that used the client library call back into the plugin when they end.
 plugins_mysql_txc_rm_mysql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version \
 	-export-symbols-regex '^txc_rm_switch$$' -Wl,-z,nodelete

@@ -1,154 +1,100 @@
 /*
- * lock.c - one agent a resource manager: a user lock, held by a session.
+ * lock.c - the user locks (GET_LOCK) that let only one agent serve a database.
  *
- * The machine of an agent may die without a word, and its session live on for
- * hours.  So the agent runs a statement on that session every second.  A session
- * whose last statement stays the same for takeover_ms, by the clock of the agent
- * that waits for the lock, is ended.  Should its agent live after all, it has
- * lost every session by the time the new one looks through the server
- * (fence_all), and gets no new one that does not first ask who holds the lock
- * (holds_lock).
+ *   scope   keeps other agents away.  User locks belong to the whole server, so its
+ *           name is made from the names of the database and the resource manager.
+ *   number  has the agent's random number in its name; see shared/my_sql.h.  New
+ *           connections and markers test it.
+ *   tag     is held by each session of an agent.  Its name is that of the scope,
+ *           with the session's number.  The next agent ends the sessions that have
+ *           such a tag, and no others, whichever accounts they use.
+ *
+ * One session holds the first two.  An agent can stop, or its machine can die,
+ * while that session lives on.  So the server ends the session when it has been
+ * idle for takeover_ms.
  */
 #include "config.h"
 
-#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "base/mem.h"
+#include "base/id.h"
 
 #include "my.h"
 
-enum { S_LOCK_WAIT_S = 3 };
+enum {
+    S_LOCK_WAIT_S = 1
+}; /* the session of an agent that has just ended needs a moment to release its locks */
 
-/* --- which session of ours holds it ---------------------------------------------------- */
-
-static void s_note (txc_rm_conn_t *conn, unsigned long session)
+void my_name_locks (txc_rm_conn_t *conn, const char *database)
 {
-    int rc = pthread_mutex_lock (&conn->rm->lock);
-    ASSERT (rc == 0);
-    conn->rm->lock_session = session;
-    conn->rm->lock_server_start = conn->server_start;
-    pthread_mutex_unlock (&conn->rm->lock);
+    uint64_t digest = digest64 (0, conn->rm->name, strlen (conn->rm->name) + 1);
+    digest = digest64 (digest, database, strlen (database));
+    snprintf (conn->scope, sizeof conn->scope, "txcoord.rm%016" PRIx64, digest);
+    snprintf (conn->tag, sizeof conn->tag, "%.32s.%lu", conn->scope, conn->session);
 }
 
-void my_lock_gone (txc_rm_conn_t *conn)
+static int s_take_number (txc_rm_conn_t *conn, uint64_t lock, bool *taken, txc_rm_error_t *error)
 {
-    if (conn->holds_lock)
-        s_note (conn, 0);
-}
-
-static bool s_is_ours (const txc_rm_conn_t *conn, const char *holder)
-{
-    int rc = pthread_mutex_lock (&conn->rm->lock);
-    ASSERT (rc == 0);
-    bool ours = conn->rm->lock_session != 0 && conn->rm->lock_server_start == conn->server_start &&
-                strtoul (holder, NULL, 10) == conn->rm->lock_session;
-    pthread_mutex_unlock (&conn->rm->lock);
-    return ours;
-}
-
-/* The number of the session that holds the lock; "": none.  0, a number, MY_LOST. */
-static int s_holder (txc_rm_conn_t *conn, char holder[24], txc_rm_error_t *error)
-{
-    char sql[96];
-    snprintf (sql, sizeof sql, "SELECT IS_USED_LOCK('txcoord.%s')", conn->rm->name);
-    return my_value (conn, sql, holder, 24, error);
-}
-
-/* --- a holder that is silent -------------------------------------------------------------- */
-
-/* The session has run no statement for too long.  One that runs one now is not silent.  MySQL does not number
- * them: there nobody is replaced. */
-static bool s_is_silent (txc_rm_conn_t *conn, const char *holder)
-{
-    txc_rm_t *rm = conn->rm;
-    txc_rm_error_t ignored;
-    char sql[160], heard[MY_HOLDER_SIZE] = "";
-    snprintf (sql, sizeof sql,
-              "SELECT CONCAT(ID, ' ', QUERY_ID) FROM information_schema.PROCESSLIST"
-              " WHERE ID = %lu AND COMMAND = 'Sleep'",
-              strtoul (holder, NULL, 10));
-    if (!conn->mariadb || my_value (conn, sql, heard, sizeof heard, &ignored) != 0)
-        return false;
-    if (!heard[0] || strcmp (heard, rm->holder) != 0) {
-        copy_text (rm->holder, sizeof rm->holder, heard);
-        rm->holder_since_ms = my_now_ms();
-        return false;
-    }
-    return my_now_ms() - rm->holder_since_ms >= rm->takeover_ms;
-}
-
-/* True if its session is gone: the lock is free. */
-static bool s_end_silent (txc_rm_conn_t *conn, const char *holder, void (*warn) (void *arg, const char *text),
-                          void *arg)
-{
-    txc_rm_error_t error;
-    char text[160];
-    if (!s_is_silent (conn, holder) || my_end_session (conn, strtoul (holder, NULL, 10), &error) != TXC_RM_OK)
-        return false;
-    snprintf (text, sizeof text,
-              "took over from another agent, whose session (%s) had been silent for %" PRIu64 " s", holder,
-              (my_now_ms() - conn->rm->holder_since_ms) / 1000);
-    warn (arg, text);
-    return true;
-}
-
-/* --- the lock --------------------------------------------------------------------------------- */
-
-/* Held already by this session is well, too; a session that has just been lost may take a moment to give it
- * up.  0 with *taken, a number, MY_LOST. */
-static int s_take (txc_rm_conn_t *conn, bool *taken, txc_rm_error_t *error)
-{
-    char sql[160], value[24];
-    const char *rm = conn->rm->name;
-    snprintf (sql, sizeof sql,
-              "SELECT IS_USED_LOCK('txcoord.%s') <=> CONNECTION_ID() OR GET_LOCK('txcoord.%s', %d)", rm, rm,
-              S_LOCK_WAIT_S);
+    char sql[192], value[8];
+    int size = snprintf (sql, sizeof sql, "SELECT GET_LOCK(" MY_SERVER_LOCK ", 0)", (int64_t) lock);
+    if (conn->rm->markers)
+        snprintf (sql + size, sizeof sql - (size_t) size,
+                  " AND GET_LOCK(" MY_DATABASE_LOCK ("DATABASE()") ", 0)", (int64_t) lock);
     int rc = my_value (conn, sql, value, sizeof value, error);
-    *taken = rc == 0 && strcmp (value, "1") == 0;
-    if (*taken) {
-        conn->holds_lock = true;
-        s_note (conn, conn->session);
-    }
+    *taken = strcmp (value, "1") == 0;
     return rc;
 }
 
-txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance,
-                         void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error)
+txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_error_t *error)
 {
-    bool taken;
-    char holder[24] = "";
-    int rc = s_take (conn, &taken, error);
-    if (rc == 0 && !taken)
-        rc = s_holder (conn, holder, error);
-    if (rc == 0 && !taken && s_end_silent (conn, holder, warn, arg))
-        rc = s_take (conn, &taken, error);
+    char sql[256], holder[24];
+    uint32_t idle_s = (conn->rm->takeover_ms + 999) / 1000;
+    int rc = my_run (conn, error, "SET SESSION wait_timeout=%u, net_read_timeout=%u, net_write_timeout=%u",
+                     idle_s, idle_s, idle_s);
+    snprintf (sql, sizeof sql, "SELECT IF(GET_LOCK('%s', %d), 'ours', IS_USED_LOCK('%s'))", conn->scope,
+              S_LOCK_WAIT_S, conn->scope);
+    if (rc == 0)
+        rc = my_value (conn, sql, holder, sizeof holder, error);
     if (rc != 0)
-        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_ERROR;
-    if (taken)
-        return TXC_RM_OK;
-    return my_fail (
-        error, TXC_RM_ERROR, TXC_ELOCKED,
-        "%.64s is refused, because another agent serves this resource manager (session %s has the lock "
-        "txcoord.%s): stop the other agent, or KILL this session if its machine is gone",
-        instance, holder, conn->rm->name);
+        return my_status (conn, rc, error);
+    if (strcmp (holder, "ours") != 0)
+        return my_fail (
+            error, TXC_RM_ERROR, TXC_ELOCKED,
+            "another agent serves this resource manager (session %s has its lock); %.64s can take "
+            "over when that agent ends or falls silent",
+            holder[0] ? holder : "unknown", instance);
+    bool taken;
+    rc = s_take_number (conn, lock, &taken, error);
+    if (rc == 0 && !taken)
+        return my_fail (error, TXC_RM_RETRY, TXC_ERM, "another session has the lock txcoord.%" PRId64,
+                        (int64_t) lock);
+    conn->lock = lock;
+    return my_status (conn, rc, error);
 }
 
-txc_rm_status_t my_holds_lock (txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* The session takes its tag before it tests the lock.  So either the next agent finds the tag, or the test
+ * fails. */
+txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
-    MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    char holder[24];
-    int rc = s_holder (conn, holder, error);
-    if (rc != 0)
-        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    if (!holder[0])
-        return my_fail (error, TXC_RM_RETRY, TXC_ENOTREADY,
-                        "the session that holds the agent's lock was lost; the agent is opening another one");
-    if (s_is_ours (conn, holder))
+    char name[96], sql[384], held[8];
+    if (conn->rm->markers)
+        snprintf (name, sizeof name, MY_DATABASE_LOCK ("DATABASE()"), (int64_t) lock);
+    else
+        snprintf (name, sizeof name, MY_SERVER_LOCK, (int64_t) lock);
+    snprintf (sql, sizeof sql,
+              "SELECT IF(IF(IS_FREE_LOCK('%s'), GET_LOCK('%s', 0), 1), IS_USED_LOCK(%s) IS NOT NULL, 0)",
+              conn->tag, conn->tag, name);
+    if (my_value (conn, sql, held, sizeof held, error) != 0) {
+        conn->lost = true;
+        return TXC_RM_LOST;
+    }
+    conn->lock = lock;
+    if (strcmp (held, "1") == 0)
         return TXC_RM_OK;
-    return my_fail (error, TXC_RM_ERROR, TXC_ELOCKED,
-                    "another agent has taken over this resource manager; this agent changes nothing there");
+    return my_fail (
+        error, TXC_RM_ERROR, TXC_ENOTREADY,
+        "the agent's lock is not held on the server of this connection: the agent has lost it, or the "
+        "connection leads to another server");
 }

@@ -4,17 +4,19 @@
  *     switch.c   the ABI's table, configuration
  *     conn.c     connections: connect, ping, cancel, cut off, the session's state
  *     query.c    statements of our own, pipelined; errors
- *     screen.c   which SQL a branch may run
+ *     screen.c   refuses SQL that would end a branch by mistake
  *     stmt.c     prepared statements, cached by text
  *     param.c    parameters of a statement
  *     result.c   a statement's result into the agent's sink
  *     branch.c   start and execute
  *     prepare.c  the vote, and the ends of a branch that is not prepared
  *     finish.c   the ends of a prepared branch
- *     recover.c  recover, fence, evidence
- *     check.c    what would lose data later
- *     copy.c     which copy of the data it is, and what that lacks
- *     lock.c     one agent a resource manager
+ *     recover.c  lists prepared branches, and ends the sessions of agents
+ *     markers.c  settles branches by their markers, lists and sweeps markers
+ *     proof.c    tells the markers of the agent's branches from forged ones
+ *     sessions.c the sessions of applications, and lock waits
+ *     check.c    what would lose data later; the database's identity
+ *     lock.c     the locks that let only one agent serve a database
  *
  * A branch runs with autocommit off.  XA START travels in front of the first
  * statement without waiting for its answer; should it fail, the statement has
@@ -25,12 +27,15 @@
 #define MYSQL_MY_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include <mysql.h>
 
 #include "base/bounds.h"
+#include "base/buffer.h"
+#include "shared/my_sql.h"
 #include <txcoord/txc_rm.h>
 
 /* MariaDB's client sends a statement while the answers to earlier ones are still to come; MySQL's own does
@@ -61,11 +66,9 @@ typedef bool my_bool_t;
 #define MY_CONN_MAGIC 0x74786d32u
 
 enum {
-    MY_XID_SIZE = 4 * GTRID_MAX + 32, /* X'..',X'..',format: two digits a byte of both parts */
     MY_SQL_SIZE = MY_XID_SIZE + 64,
     MY_GUARD_SIZE = 24,
-    MY_HOLDER_SIZE = 64,
-    MY_GTID_SIZE = 43, /* domain, server, number */
+    MY_LOCK_NAME_SIZE = 65,
     MY_LOCK_TIMEOUT_UNSET = 0,
     MY_TEXTS_MAX = 256,
     MY_NEW_TEXTS_MAX = 16
@@ -75,49 +78,44 @@ enum {
 enum {
     MY_NO_SUCH_THREAD = 1094,
     MY_KILL_DENIED = 1095,
-    MY_PRIVILEGE_NEEDED = 1227,
-    MY_UNKNOWN_VARIABLE = 1193,
+    MY_TABLE_DENIED = 1142,
     MY_LOCK_WAIT_TIMEOUT = 1205,
+    MY_DEADLOCK = 1213,
+    MY_ROUTINE_DENIED = 1370,
     MY_XA_NOTA = 1397,
     MY_XA_OUTSIDE = 1400,
     MY_XA_RMERR = 1401,
     MY_XA_RBROLLBACK = 1402,
-    MY_XA_DUPID = 1440,
     MY_XA_RBTIMEOUT = 1613,
-    MY_XA_RBDEADLOCK = 1614
+    MY_XA_RBDEADLOCK = 1614,
+    MY_LOCK_NOWAIT = 3572 /* MySQL */
 };
 
 /* Answers of a statement of our own: 0, the server's error number, or this. */
 enum { MY_LOST = -1 };
 
-/* A branch that a program's session holds, and since when the agent waits for it. */
-typedef struct my_held {
-    uint64_t branch, since_ms, seen_ms;
-} my_held_t;
-enum { MY_HELD_MAX = 1024 };
+/* The advice for a missing table, procedure, account or privilege; a format for my_script. */
+#define MY_RUN_SCRIPT "run %s in the database"
 
 struct txc_rm {
     uint32_t magic;
     char name[RM_NAME_MAX + 1];
     char *host, *socket, *user, *password_file, *database; /* NULL: the client library's own */
+    char *recovery_user, *recovery_password_file;
+    const txc_rm_login_t *logins; /* the accounts of keys; borrowed */
+    uint32_t n_logins;
     char *default_file, *default_group;
     char *ssl_ca, *ssl_cert, *ssl_key;
     bool ssl_verify;
+    bool markers;
     uint32_t port;
     uint32_t connect_timeout_ms, read_timeout_ms, fence_timeout_ms, takeover_ms;
     uint32_t statement_cache;
 
-    pthread_mutex_t lock;
-    my_held_t held[MY_HELD_MAX];
-    txc_rm_t *next;          /* the next one of this process */
-    unsigned long *sessions; /* of this process, so that fence_all spares them; under lock */
-    size_t n_sessions, max_sessions;
-    unsigned long lock_session; /* the one that holds the agent's lock, 0: none; under lock */
-    uint64_t lock_server_start; /* ... and the server's run that it is of */
+    _Atomic uint64_t secret[2]; /* for the proofs of markers; `identify` reads it from the database */
 
-    /* Another agent that holds the lock; only the connection that check runs on uses these. */
-    char holder[MY_HOLDER_SIZE]; /* its session, and the last statement of that */
-    uint64_t holder_since_ms;    /* since when that has not changed */
+    pthread_mutex_t lock;
+    txc_rm_conn_t *conns; /* the open connections; protected by lock */
 };
 
 typedef enum my_phase {
@@ -141,19 +139,26 @@ typedef struct my_cache my_cache_t;
 struct txc_rm_conn {
     uint32_t magic;
     txc_rm_t *rm;
+    txc_rm_conn_t *next; /* in rm->conns */
+    txc_rm_account_t account;
     MYSQL *my;
     int wire; /* of its socket, a descriptor that stays open until disconnect: cut_off uses it from any thread
                */
     unsigned long session; /* the server's number for it, fixed: cancel reads it from other threads */
     uint64_t server_start; /* when the server was started, by its own clock: numbers repeat after a restart */
     bool mariadb;          /* else MySQL */
-    bool lost;             /* nothing more can be learnt through it */
+    bool detaches; /* a session releases its branch when it prepares it (MySQL's xa_detach_on_prepare) */
+    bool lost;     /* nothing more can be learnt through it */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
+
+    /* the locks; see lock.c */
+    char scope[MY_LOCK_NAME_SIZE]; /* the name of the lock that keeps other agents away */
+    char tag[MY_LOCK_NAME_SIZE];   /* the name of the lock that shows this session to the next agent */
+    uint64_t lock;                 /* the number of the agent's lock, from ping or check */
 
     /* the session */
     bool autocommit;
     uint32_t lock_timeout_s; /* as set; MY_LOCK_TIMEOUT_UNSET: the server's own */
-    bool holds_lock;         /* the agent's lock: see check */
     bool reports;            /* the server reports changes of it */
     bool used;               /* the branch ran something in it */
     bool left;               /* a branch has ended since it was as new */
@@ -170,7 +175,7 @@ struct txc_rm_conn {
     /* the branch */
     my_phase_t phase;
     char xid[MY_XID_SIZE];
-    char gtid[MY_GTID_SIZE]; /* of XA PREPARE; "": no binary log */
+    txc_rm_key_t key;
     int isolation;
     uint32_t wanted_lock_timeout_s;
     bool failed;                /* its vote is no: a statement of it failed */
@@ -187,6 +192,12 @@ struct txc_rm_conn {
 txc_rm_status_t my_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
     __attribute__ ((format (printf, 4, 5)));
 txc_rm_status_t my_fail_lost (txc_rm_error_t *error);
+
+/* Returns the status of an operation of the recovery account whose statements have answered rc: OK, LOST, or
+ * RETRY.  If something of the SQL script is missing, error gets TXC_ECONFIG and says so. */
+txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
+/* Returns the name of the SQL script for this kind of server. */
+const char *my_script (const txc_rm_conn_t *conn);
 
 /* Takes over the client library's last error (context: what was tried) and notes a lost connection.  Returns
  * the server's error number, or MY_LOST. */
@@ -217,28 +228,35 @@ int my_batch_ahead (txc_rm_conn_t *conn, int n, bool ahead, const char *const *s
 /* Runs a query and hands each row to row.  0, an error number, MY_LOST. */
 typedef void (my_row_fn) (void *arg, char **values, const unsigned long *sizes);
 int my_query (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg, txc_rm_error_t *error);
+/* The same with a format. */
+int my_queryf (txc_rm_conn_t *conn, my_row_fn *row, void *arg, txc_rm_error_t *error, const char *format, ...)
+    __attribute__ ((format (printf, 5, 6)));
+/* Adds to a statement that is being built.  sql->bytes is always a string; the caller frees it. */
+void my_append (buffer_t *sql, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 /* The first column of the first row; "" for NULL or no row. */
 int my_value (txc_rm_conn_t *conn, const char *sql, char *value, size_t size, txc_rm_error_t *error);
 
 /* Takes in what the server reported about the transaction along with an answer. */
 void my_note_state (txc_rm_conn_t *conn);
-/* ... and which GTID the statement has in the binary log: "" if none. */
-void my_note_gtid (txc_rm_conn_t *conn);
 
 /* --- conn.c ----------------------------------------------------------- */
 
 /* Before the client library is used: tells it of a thread that is new to it. */
 void my_thread_begin (void);
 
-txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_conn_t **conn, txc_rm_error_t *error);
+/* Returns the login of a key's account, or NULL for the agent's two accounts. */
+const txc_rm_login_t *my_login (const txc_rm_t *rm, txc_rm_account_t account);
+
+txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                            txc_rm_error_t *error);
 void my_disconnect (txc_rm_conn_t **conn_p);
-txc_rm_status_t my_ping (txc_rm_conn_t *conn, txc_rm_error_t *error);
+txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
 void my_cancel (txc_rm_conn_t *conn);
-void my_cut_off (txc_rm_conn_t *conn, int anyway);
+void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
 /* The client library has closed a lost connection: the server is to notice, though we still have a
  * descriptor. */
 void my_let_go (txc_rm_conn_t *conn);
-int my_is_alive (const txc_rm_conn_t *conn);
+bool my_is_alive (const txc_rm_conn_t *conn);
 
 /* Sets autocommit and the lock time-out where they differ from what the session has.  0, number, MY_LOST.
  */
@@ -250,13 +268,12 @@ int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rc
 void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind);
 /* Behind a branch that ended in another way. */
 void my_session_over (txc_rm_conn_t *conn);
+/* Resets the session, which rolls back a branch that is not prepared.  False: the connection is lost. */
+bool my_session_reset (txc_rm_conn_t *conn);
 /* Before the session is used again: makes it as new. */
 void my_session_renew (txc_rm_conn_t *conn);
-/* From open to close. */
-void my_rm_add (txc_rm_t *rm);
-void my_rm_remove (const txc_rm_t *rm);
-/* The numbers of this process's sessions at that server, to be freed; *n of them. */
-unsigned long *my_sessions (const txc_rm_t *self, size_t *n);
+/* True if this session of conn's server belongs to a connection of conn's resource manager. */
+bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session);
 
 /* --- screen.c ---------------------------------------------------------- */
 
@@ -304,7 +321,8 @@ typedef struct my_outcome {
     bool refused; /* by the sink, or more than one set of rows: error is filled */
     bool rows;    /* it returned rows: so many */
     int64_t returned;
-    int64_t changed; /* rows that were changed, as far as the server told */
+    int64_t changed;    /* rows that were changed, as far as the server told */
+    uint64_t insert_id; /* the first value that was generated for an AUTO_INCREMENT column, or 0 */
 } my_outcome_t;
 
 /* Reads the answer to the statement that was sent (one that sets rows apart: a procedure's too) into the
@@ -320,85 +338,106 @@ my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, my_kind_
                                  const txc_rm_sink_t *sink, txc_rm_error_t *error);
 /* Reads its answer, which counts for nothing. */
 void my_skip_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt);
-/* --- branch.c ------------------------------------------------------------ */
 
-/* X'gtrid',X'bqual',format; xid has room for MY_XID_SIZE. */
-void my_xid_format (const txc_rm_xid_t *xid, char *text);
-/* Fills evidence: the server's start, the session, whether rows were changed; of a branch that this
- * connection has prepared also the place of that in MariaDB's binary log, a GTID, if there is one. */
-void my_evidence_format (const txc_rm_conn_t *conn, char evidence[TXC_RM_EVIDENCE_SIZE]);
-/* Reads it back.  False if it is anything else. */
-bool my_evidence_parse (const char *evidence, uint64_t *server_start, unsigned long *session, bool *wrote);
+/* --- branch.c ------------------------------------------------------------ */
 
 txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
                           const txc_rm_branch_options_t *options, txc_rm_error_t *error);
 txc_rm_status_t my_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                            const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_status_t *prepare_status, txc_rm_error_t *error);
+                            const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                            txc_rm_error_t *error);
 
 /* --- prepare.c ------------------------------------------------------------ */
 
-txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_error_t *error);
-txc_rm_status_t my_commit_one_phase (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-txc_rm_status_t my_commit_read_only (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-txc_rm_status_t my_rollback_active (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+txc_rm_status_t my_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
+                        txc_rm_error_t *error);
 
 /* --- finish.c ------------------------------------------------------------- */
 
-txc_rm_status_t my_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                           txc_rm_error_t *error);
-txc_rm_status_t my_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                             txc_rm_error_t *error);
-txc_rm_status_t my_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-txc_rm_status_t my_end_owner (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                              txc_rm_error_t *error);
+txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
 
 /* --- lock.c --------------------------------------------------------------- */
 
-/* Takes the lock that keeps other agents away, for as long as conn lives: OK, ERROR (TXC_ELOCKED: another
- * agent holds it, and lives), LOST. */
-txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance,
-                         void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error);
-/* Behind disconnect. */
-void my_lock_gone (txc_rm_conn_t *conn);
-txc_rm_status_t my_holds_lock (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Sets conn->scope and conn->tag.  database: the name of the session's default database. */
+void my_name_locks (txc_rm_conn_t *conn, const char *database);
+
+/* Takes the agent's locks, for as long as conn lives: OK, ERROR (TXC_ELOCKED: another agent has them), RETRY,
+ * LOST. */
+txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_error_t *error);
+
+/* Tags the session, and tests that the agent's lock is held: OK, ERROR, LOST. */
+txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
 
 /* --- recover.c ------------------------------------------------------------- */
 
-/* Does XA RECOVER list it?  OK, ABSENT; or LOST, RETRY with error: the server did not tell. */
+uint64_t my_now_ms (void);
+
+/* Calls found for each branch that XA RECOVER lists, also on a read-only server: OK, RETRY, LOST. */
+txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg, txc_rm_error_t *error);
+
+/* Tells whether the branch is prepared: OK, ABSENT, RETRY, LOST. */
 txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 
-txc_rm_status_t my_recover (txc_rm_conn_t *conn, void (*found) (void *arg, const txc_rm_found_t *branch),
-                            void *arg, txc_rm_error_t *error);
-txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
+txc_rm_status_t my_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
+
+/* Ends a session, and waits until it is gone: OK, RETRY, LOST.  ABSENT: there was no such session. */
+txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);
+
+/* Ends the sessions of other agents for this resource manager, as far as conn's account sees them: OK, RETRY,
+ * LOST. */
+txc_rm_status_t my_end_other_agents (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- markers.c --------------------------------------------------------------- */
+
+/* The condition for one marker, and its arguments. */
+#define MY_KEY_IS   "rm = %" PRId64 " AND session = %" PRId64 " AND n = %" PRId64 " AND token = %" PRId64
+#define MY_KEY(key) (int64_t) (key)->rm, (int64_t) (key)->session, (int64_t) (key)->n, (int64_t) (key)->token
+
+/* Reads a key from the columns session, n, token and mode. */
+txc_rm_key_t my_key_of_row (uint64_t rm, char **values);
+
+txc_rm_status_t my_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse, txc_rm_error_t *error);
+txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
+                                 txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error);
+txc_rm_status_t my_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
+                          const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
                           txc_rm_error_t *error);
-txc_rm_status_t my_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
+
+/* --- proof.c -------------------------------------------------------------------- */
+
+/* Returns the proof for the marker with this key.  Any thread. */
+uint64_t my_proof (const txc_rm_t *rm, const txc_rm_key_t *key);
+
+/* Reads rm->secret, with the recovery account.  Returns 0, an error number, or MY_LOST. */
+int my_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- sessions.c ----------------------------------------------------------------- */
+
+/* Finds the session that has inserted this marker, committed or not.  *holder is 0 if there is no such
+ * marker, or if it was inserted on another server or before a restart.  Returns 0, an error number, or
+ * MY_LOST. */
+int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
+                    txc_rm_error_t *error);
+
+/* Lists the sessions, with their numbers in the first column.  information_schema.PROCESSLIST costs MariaDB
+ * nine times as much, because each query of it creates a temporary table on disk. */
+#define MY_LIST_SESSIONS "SHOW PROCESSLIST"
+
+uint64_t my_session (const txc_rm_conn_t *conn);
+txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_fn *found, void *arg,
+                               txc_rm_error_t *error);
+txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
                                 txc_rm_error_t *error);
-txc_rm_status_t my_fence_all (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* Kills a session until the server says that there is none of that number: OK, RETRY, LOST. */
-txc_rm_status_t my_end_session (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);
-uint64_t my_now_ms (void);
-txc_rm_status_t my_evidence (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                             txc_rm_error_t *error);
 
 /* --- check.c ---------------------------------------------------------------- */
 
-txc_rm_status_t my_may_end_sessions (txc_rm_conn_t *conn, txc_rm_error_t *error);
-txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance,
-                          void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error);
-
-/* --- copy.c ------------------------------------------------------------------ */
-
-txc_rm_status_t my_identity (txc_rm_conn_t *conn, char identity[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error);
-txc_rm_status_t my_position (txc_rm_conn_t *conn, uint64_t *position, txc_rm_error_t *error);
-txc_rm_status_t my_compare (txc_rm_conn_t *conn, const char *before, uint32_t n, txc_rm_commit_t *commits,
-                            txc_rm_error_t *error);
-
-/* --- waits.c ----------------------------------------------------------------- */
-
-uint64_t my_session (const txc_rm_conn_t *conn, const char *evidence);
-txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, int describe, txc_rm_wait_fn *found, void *arg,
-                               txc_rm_error_t *error);
+txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                          void *arg, txc_rm_error_t *error);
+txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
 
 #endif

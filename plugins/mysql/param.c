@@ -246,6 +246,13 @@ int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQ
     case TXC_BYTES:
         s_bind (bind, MYSQL_TYPE_BLOB, param->value, param->size);
         break;
+    case TXC_ARRAY:
+        my_fail (
+            error, TXC_RM_ERROR, TXC_EINVAL,
+            "parameter %d is an array or a list, which this database does not have: write one ? for each "
+            "element, as in IN (?, ?), or pass it as JSON",
+            i + 1);
+        return S_WRONG;
     default: /* JSON is text here */
         s_bind (bind, MYSQL_TYPE_STRING, param->value, param->size);
     }

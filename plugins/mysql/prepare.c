@@ -120,37 +120,128 @@ static s_change_t s_change (txc_rm_conn_t *conn, txc_rm_error_t *error)
                                                                                                  : S_CHANGED;
 }
 
+/* --- the marker ------------------------------------------------------------------------- */
+
+/* The statements that mark a branch and end it, as they are sent. */
+typedef struct s_ending {
+    my_steps_t steps;
+    char joined[MY_JOINED_SIZE];
+    int n;
+    const char *sqls[2];
+} s_ending_t;
+
+/* Begins the statements with the marker, or without markers with the test of the agent's lock.  The
+ * database's identity only selects the procedure's error, and s_explain_mark replaces both errors. */
+static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_phase)
+{
+    my_marking_t marking = {.lock = conn->lock, .key = conn->key};
+    if (conn->rm->markers)
+        my_sql_agent_mark (steps, &marking, one_phase, my_proof (conn->rm, &conn->key));
+    else
+        my_sql_test_lock (steps, conn->lock);
+}
+
+/* If rc is an error of the marker's statement, replaces error by a better one, and returns true. */
+static bool s_explain_mark (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
+{
+    if (rc == MY_NOT_SERVED || rc == MY_OTHER_DATABASE || rc == MY_LOCK_TEST_FAILED) {
+        my_fail (
+            error, TXC_RM_ERROR, TXC_ENOTREADY,
+            "the agent has lost its lock on the database while the branch ran: run the transaction again");
+        return true;
+    }
+    if (!my_sql_lacks_setup (rc))
+        return false;
+    my_status (conn, rc, error);
+    return true;
+}
+
+/* The server reports the marker as a statement that is not safe to repeat, which would make the plugin clean
+ * the session after every branch.  Returns true if such a report can only be the marker's, and so can be
+ * ignored. */
+static bool s_is_harmless (const txc_rm_conn_t *conn)
+{
+    return !conn->doubtful && !conn->unreported;
+}
+
+/* [!] The server ends a branch as it is told, also after the marker has failed.  So in MariaDB all steps
+ * become one statement.  In MySQL the marker runs now, and only the XA statements are left to send.  Returns
+ * 0, the marker's error number, or MY_LOST. */
+static int s_arrange (txc_rm_conn_t *conn, s_ending_t *ending, txc_rm_error_t *error)
+{
+    const my_steps_t *steps = &ending->steps;
+    if (conn->mariadb) {
+        my_sql_join (steps, ending->joined);
+        ending->n = 1;
+        ending->sqls[0] = ending->joined;
+        return 0;
+    }
+    ending->n = 2;
+    ending->sqls[0] = steps->sqls[steps->n - 2];
+    ending->sqls[1] = steps->sqls[steps->n - 1];
+    return steps->n > 2 ? my_run (conn, error, "%s", steps->sqls[0]) : 0;
+}
+
+/* Rolls the branch back if it is still active, which shows that its marker has failed.  The usual reason is a
+ * backup that locks the server, and then XA ROLLBACK would wait too.  A reset of the session does not wait.
+ */
+static bool s_drop_if_active (txc_rm_conn_t *conn)
+{
+    txc_rm_error_t ignored;
+    if (my_run (conn, &ignored, "XA END %s", conn->xid) != 0 || !my_session_reset (conn))
+        return false;
+    conn->phase = MY_IDLE;
+    return true;
+}
+
+/* The vote is no, because the marker or a statement after it has failed. */
+static txc_rm_status_t s_give_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    return s_drop_if_active (conn) ? TXC_RM_ROLLED_BACK : s_vote_no (conn, error);
+}
+
 /* --- prepare ---------------------------------------------------------------------------- */
 
-/* XA END and XA PREPARE in one round trip: a PREPARE whose END failed fails too (1399), it prepares nothing
- * else.  In front of them, where a statement that returned rows may have hidden it, the question what was
- * written for good. */
-static txc_rm_status_t s_end_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* If XA END fails, XA PREPARE fails too (1399), so they can share a round trip.  If a statement has returned
+ * rows, the server has not reported its tables yet.  Then the question about them goes first. */
+static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    char end[MY_SQL_SIZE], prepare[MY_SQL_SIZE];
-    snprintf (end, sizeof end, "XA END %s", conn->xid);
-    snprintf (prepare, sizeof prepare, "XA PREPARE %s", conn->xid);
-    const char *sqls[] = {S_ASK_FIRST, S_ASK_THEN, end, prepare};
-    int rcs[4] = {0}, first = conn->unreported ? 0 : 2;
-    conn->reports &= first != 0;
-    if (my_batch (conn, 4 - first, sqls + first, rcs + first, error) != 0)
+    s_ending_t ending;
+    const char *sqls[4];
+    int n = 0, rcs[4] = {0};
+    bool harmless = s_is_harmless (conn);
+    if (conn->unreported) {
+        conn->reports = false;
+        sqls[n++] = S_ASK_FIRST;
+        sqls[n++] = S_ASK_THEN;
+    }
+    ending.steps.n = 0;
+    s_add_mark (conn, &ending.steps, false);
+    my_sql_prepare (&ending.steps, conn->xid);
+    int rc = s_arrange (conn, &ending, error);
+    for (int i = 0; i < ending.n; i++)
+        sqls[n++] = ending.sqls[i];
+    if (rc == 0)
+        rc = my_batch (conn, n, sqls, rcs, error);
+    if (rc == MY_LOST)
         return TXC_RM_LOST;
     if (conn->wrote_untransactional)
         return s_vote_no_for_good (conn, error);
-    if (rcs[0] == 0 && rcs[1] == 0 && rcs[2] == 0 && rcs[3] == 0) {
-        conn->phase = MY_PREPARED;
-        my_note_gtid (conn);
-        return TXC_RM_OK;
+    for (int i = 0; i < n && rc == 0; i++)
+        rc = rcs[i];
+    if (rc != 0) {
+        s_explain_mark (conn, rc, error);
+        return s_give_up (conn, error);
     }
-    return s_vote_no (conn, error);
+    conn->phase = MY_PREPARED;
+    conn->doubtful &= !harmless;
+    return TXC_RM_OK;
 }
 
-txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_error_t *error)
+txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     (void) xid; /* a connection has one branch */
-    my_evidence_format (conn, evidence);
     if (conn->lost)
         return my_fail_lost (error);
     if (conn->phase == MY_PREPARED)
@@ -174,10 +265,7 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, char e
     }
     if (conn->wrote_untransactional)
         return s_vote_no_for_good (conn, error);
-    txc_rm_status_t status = s_end_and_prepare (conn, error);
-    if (status == TXC_RM_OK)
-        my_evidence_format (conn, evidence);
-    return status;
+    return s_mark_and_prepare (conn, error);
 }
 
 /* --- the ends of a branch that is not prepared ---------------------------------------------- */
@@ -215,25 +303,38 @@ static bool s_says_rolled_back (txc_rm_conn_t *conn)
 
 /* XA COMMIT ... ONE PHASE.  A refusal that leaves the branch to be rolled back is a no; one that leaves
  * nothing tells nothing, unless the server names a rollback. */
-static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, txc_rm_error_t *error)
+static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_error_t *error)
 {
-    char end[MY_SQL_SIZE], commit[MY_SQL_SIZE];
-    snprintf (end, sizeof end, "XA END %s", conn->xid);
-    snprintf (commit, sizeof commit, "XA COMMIT %s ONE PHASE", conn->xid);
-    const char *sqls[] = {end, commit};
+    s_ending_t ending;
     int rcs[2];
-    if (my_session_end (conn, 2, sqls, rcs, error) != 0)
+    bool harmless = s_is_harmless (conn);
+    ending.steps.n = 0;
+    if (wrote)
+        s_add_mark (conn, &ending.steps, true);
+    my_sql_commit_one_phase (&ending.steps, conn->xid);
+    int rc = s_arrange (conn, &ending, error);
+    if (rc != 0) { /* the commit was not sent */
+        s_explain_mark (conn, rc, error);
+        return rc == MY_LOST ? TXC_RM_LOST : s_give_up (conn, error);
+    }
+    conn->doubtful &= !harmless;
+    if (my_session_end (conn, ending.n, ending.sqls, rcs, error) != 0)
         return TXC_RM_LOST;
-    if (rcs[1] == 0) { /* whatever XA END said: one that is killed in its last moment has been done, too */
+    rc = rcs[ending.n - 1];
+    if (rc == 0) { /* XA END may have reported an error, if it was killed after it had done its work */
         s_over (conn);
         return TXC_RM_OK;
     }
+    if (s_explain_mark (conn, rc, error))
+        return s_give_up (conn, error);
     /* A commit waits for no lock but the one that a global read lock holds back, before it changes anything.
      */
-    bool named = rcs[1] == MY_XA_RBROLLBACK || rcs[1] == MY_XA_RBTIMEOUT || rcs[1] == MY_XA_RBDEADLOCK ||
-                 rcs[1] == MY_LOCK_WAIT_TIMEOUT || s_says_rolled_back (conn);
+    bool named = rc == MY_XA_RBROLLBACK || rc == MY_XA_RBTIMEOUT || rc == MY_XA_RBDEADLOCK ||
+                 rc == MY_LOCK_WAIT_TIMEOUT || s_says_rolled_back (conn);
     if (named)
-        return s_vote_no (conn, error);
+        return s_give_up (conn, error);
+    if (s_drop_if_active (conn))
+        return TXC_RM_ROLLED_BACK;
     if (s_is_rolled_back (conn, rcs[0] != 0)) {
         s_over (conn);
         return TXC_RM_ROLLED_BACK;
@@ -242,12 +343,9 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, txc_rm_error_t *err
     return TXC_RM_LOST;
 }
 
-txc_rm_status_t my_commit_one_phase (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+/* voted_read_only: prepare has already found that the branch wrote nothing. */
+static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool voted_read_only, txc_rm_error_t *error)
 {
-    MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    (void) xid;
-    if (conn->lost)
-        return my_fail_lost (error);
     if (conn->phase == MY_STARTED && !conn->failed) {
         s_over (conn);
         return TXC_RM_OK; /* it ran nothing */
@@ -260,22 +358,24 @@ txc_rm_status_t my_commit_one_phase (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
         my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "a statement of the branch failed");
         return s_vote_no (conn, error);
     }
-    return s_commit_in_one (conn, error);
+    s_change_t change = voted_read_only ? S_UNCHANGED : s_change (conn, error);
+    if (change == S_CHANGE_LOST)
+        return TXC_RM_LOST;
+    return s_commit_in_one (conn, change == S_CHANGED, error);
 }
 
-/* Committed rather than rolled back: should the server have told less than it knew, nothing is lost. */
-txc_rm_status_t my_commit_read_only (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    txc_rm_status_t status = my_commit_one_phase (conn, xid, error);
-    return status == TXC_RM_ROLLED_BACK ? TXC_RM_OK : status;
-}
-
-txc_rm_status_t my_rollback_active (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+txc_rm_status_t my_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    (void) xid;
+    (void) xid; /* a connection has one branch */
     if (conn->lost)
         return my_fail_lost (error);
+    if (how == TXC_RM_END_ONE_PHASE)
+        return s_commit (conn, false, error);
+    if (how == TXC_RM_END_READ_ONLY) { /* such a branch wrote nothing, so a rollback is as good as a commit */
+        txc_rm_status_t status = s_commit (conn, true, error);
+        return status == TXC_RM_ROLLED_BACK ? TXC_RM_OK : status;
+    }
     if (conn->phase == MY_IDLE)
         return TXC_RM_OK;
     ASSERT (conn->phase != MY_PREPARED);

@@ -13,6 +13,7 @@
 #include "my.h"
 
 enum {
+    S_STATEMENT_SIZE = MY_JOINED_SIZE,
     S_CLIENT_FIRST = 2000,
     S_CLIENT_LAST = 2999,
     S_MARIADB_CLIENT_FIRST = 5000,
@@ -39,6 +40,27 @@ txc_rm_status_t my_fail (txc_rm_error_t *error, txc_rm_status_t status, int code
 txc_rm_status_t my_fail_lost (txc_rm_error_t *error)
 {
     return my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to the server was already lost");
+}
+
+const char *my_script (const txc_rm_conn_t *conn)
+{
+    return conn->mariadb ? "sql/mariadb/roles.sql" : "sql/mysql/roles.sql";
+}
+
+txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
+{
+    if (rc == 0)
+        return TXC_RM_OK;
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    if (my_sql_lacks_setup (rc)) {
+        txc_rm_error_t cause = *error;
+        my_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                 "txcoord's tables, procedures or privileges are incomplete: " MY_RUN_SCRIPT " (%.150s)",
+                 my_script (conn), cause.text);
+        error->native = rc;
+    }
+    return TXC_RM_RETRY;
 }
 
 /* Errors after which nothing more can be learnt through the connection: those of the client library (a lost
@@ -68,13 +90,23 @@ static bool s_is_lost (unsigned int number)
     }
 }
 
+/* True for the plugin's statements that mark or end a branch. */
+static bool s_ends_branch (const char *sql)
+{
+    static const char *const starts[] = {"XA ", "BEGIN NOT ATOMIC ", "CALL txcoord_"};
+    for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+        if (strncmp (sql, starts[i], strlen (starts[i])) == 0)
+            return true;
+    return false;
+}
+
 /* Why a statement of ours failed, where the server's words do not say what to do.  The end of a branch waits
  * for no lock but those that close the whole server. */
 static const char *s_explain (unsigned int number, const char *text, const char *context)
 {
     if (number == S_NEW_COLUMNS)
         return s_new_columns;
-    if (strncmp (context, "XA ", 3) != 0)
+    if (!s_ends_branch (context))
         return text;
     if (number == MY_LOCK_WAIT_TIMEOUT)
         return "another session, probably a backup, locks the whole server (FLUSH TABLES WITH READ LOCK or "
@@ -84,6 +116,17 @@ static const char *s_explain (unsigned int number, const char *text, const char 
     return text;
 }
 
+/* The first words of a statement are enough.  An XID or a key would leave no room for the reason. */
+static int s_context_size (const char *context)
+{
+    enum { CONTEXT_MAX = 40 };
+    const char *xid = strstr (context, " X'");
+    size_t size = xid ? (size_t) (xid - context) : strlen (context);
+    if (s_ends_branch (context) && strcspn (context, "(") < size)
+        size = strcspn (context, "(");
+    return size < CONTEXT_MAX ? (int) size : CONTEXT_MAX;
+}
+
 int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstate, const char *text,
                    const char *context, txc_rm_error_t *error)
 {
@@ -91,9 +134,7 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     bool lost = number == 0 || s_is_lost (number);
     *error = (txc_rm_error_t){.code = lost ? TXC_ERMFAIL : TXC_ERM, .native = (int) number};
     copy_text (error->sqlstate, sizeof error->sqlstate, sqlstate);
-    /* Of a statement of ours its first words are enough: behind them lies an XID that would leave no room. */
-    const char *id = strstr (context, " X'");
-    snprintf (error->text, sizeof error->text, "%.*s%s%s", id ? (int) (id - context) : 160, context,
+    snprintf (error->text, sizeof error->text, "%.*s%s%s", s_context_size (context), context,
               *context ? ": " : "", s_explain (number, text, context));
     if (!lost)
         return (int) number;
@@ -125,23 +166,6 @@ void my_note_state (txc_rm_conn_t *conn)
     conn->doubtful |= state[5] == 's'; /* not safe to repeat: GET_LOCK, a sequence, LIMIT, ... */
     conn->wrote_untransactional |= state[3] == 'w';
     conn->opened_to_write |= state[4] == 'W';
-}
-
-void my_note_gtid (txc_rm_conn_t *conn)
-{
-    const char *text;
-    size_t size;
-    bool is_value = false;
-    conn->gtid[0] = '\0';
-    int rc = mysql_session_track_get_first (conn->my, SESSION_TRACK_SYSTEM_VARIABLES, &text, &size);
-    for (; rc == 0;
-         rc = mysql_session_track_get_next (conn->my, SESSION_TRACK_SYSTEM_VARIABLES, &text, &size)) {
-        if (is_value && size < sizeof conn->gtid) {
-            memcpy (conn->gtid, text, size);
-            conn->gtid[size] = '\0';
-        }
-        is_value = !is_value && size == strlen ("last_gtid") && memcmp (text, "last_gtid", size) == 0;
-    }
 }
 
 /* --- one statement ------------------------------------------------------------------ */
@@ -184,7 +208,7 @@ int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error)
 
 int my_run (txc_rm_conn_t *conn, txc_rm_error_t *error, const char *format, ...)
 {
-    char sql[MY_SQL_SIZE + 256];
+    char sql[S_STATEMENT_SIZE];
     va_list args;
     va_start (args, format);
     int size = vsnprintf (sql, sizeof sql, format, args);
@@ -251,6 +275,8 @@ int my_query (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg, t
     if (mysql_read_query_result (conn->my) != 0)
         return my_error (conn, sql, error);
     MYSQL_RES *rows = mysql_store_result (conn->my);
+    if (!rows && mysql_errno (conn->my) != 0) /* an error can follow the columns, such as a lock time-out */
+        return my_error (conn, sql, error);
     if (!rows) {
         my_error (conn, sql, error);
         conn->lost = true; /* no rows where there are always some: the stream is not what it should be */
@@ -261,6 +287,29 @@ int my_query (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg, t
         row (arg, values, mysql_fetch_lengths (rows));
     mysql_free_result (rows);
     return 0;
+}
+
+int my_queryf (txc_rm_conn_t *conn, my_row_fn *row, void *arg, txc_rm_error_t *error, const char *format, ...)
+{
+    char sql[S_STATEMENT_SIZE];
+    va_list args;
+    va_start (args, format);
+    int size = vsnprintf (sql, sizeof sql, format, args);
+    va_end (args);
+    ASSERT (size > 0 && (size_t) size < sizeof sql);
+    return my_query (conn, sql, row, arg, error);
+}
+
+void my_append (buffer_t *sql, const char *format, ...)
+{
+    char part[S_STATEMENT_SIZE];
+    va_list args;
+    va_start (args, format);
+    int size = vsnprintf (part, sizeof part, format, args);
+    va_end (args);
+    ASSERT (size >= 0 && (size_t) size < sizeof part);
+    buffer_add (sql, part, (size_t) size + 1);
+    sql->size--; /* the next part replaces the NUL byte */
 }
 
 typedef struct s_first {

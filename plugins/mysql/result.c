@@ -120,6 +120,8 @@ static void s_done (const txc_rm_sink_t *sink, my_kind_t kind, const my_outcome_
     if (outcome->rows && kind == MY_WRITES)
         affected = outcome->returned; /* RETURNING: a row for each that was changed */
     sink->done (sink->arg, affected, tag ? tag : "");
+    if (outcome->insert_id != 0)
+        sink->insert_id (sink->arg, outcome->insert_id);
 }
 
 /* --- as text -------------------------------------------------------------------------------------- */
@@ -158,10 +160,12 @@ static void s_text_result (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, my_ou
         outcome->rows = true;
         s_text_rows (conn, rows, sink, outcome, error);
     }
-    if (mysql_errno (conn->my) != 0)
+    if (mysql_errno (conn->my) != 0) {
         outcome->rc = my_error (conn, "", outcome->refused ? &late : error);
-    else if (!rows && mysql_affected_rows (conn->my) != UINT64_MAX)
+    } else if (!rows && mysql_affected_rows (conn->my) != UINT64_MAX) {
         outcome->changed += (int64_t) mysql_affected_rows (conn->my);
+        outcome->insert_id = mysql_insert_id (conn->my);
+    }
     if (rows)
         mysql_free_result (rows);
 }
@@ -299,6 +303,7 @@ static void s_prepared_result (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_
         mysql_stmt_free_result (stmt);
     } else if (mysql_stmt_affected_rows (stmt) != UINT64_MAX) {
         outcome->changed += (int64_t) mysql_stmt_affected_rows (stmt);
+        outcome->insert_id = mysql_stmt_insert_id (stmt);
     }
 }
 

@@ -1,11 +1,16 @@
 /*
- * screen.c - which SQL a branch may run.
+ * screen.c - the screen: which SQL a branch may run.
  *
- * A statement of MariaDB or MySQL is what its first words say, and the client
- * runs without multi-statements, so that nothing hides behind them.  What may
- * run is a list of first words; whatever is not on it is refused: XA, BEGIN,
- * COMMIT, LOCK, DDL, compound statements, KILL, USE, HANDLER, LOAD DATA,
- * PREPARE and EXECUTE, and what a later server may add.
+ * The screen guards against mistakes, such as a COMMIT in a branch.  It is not
+ * a security boundary: a stored procedure gets around it, and the server may
+ * read a text differently.  Only the privileges of the database's account limit
+ * a client.  The screen needs linear time and constant memory, however deep or
+ * long a statement is.
+ *
+ * The first words tell the kind of a statement, because the connection has no
+ * multi-statements.  A list has the first words that may run.  All others are
+ * refused: XA, BEGIN, COMMIT, LOCK, DDL, compound statements, KILL, USE, HANDLER,
+ * LOAD DATA, PREPARE and EXECUTE, and what a later server may add.
  *
  * The words are read as the server reads them: plain comments count as space.
  * What is inside an executable comment (slash, star, exclamation mark) runs or
@@ -78,8 +83,8 @@ static bool s_skip (s_scan_t *scan)
     return true;
 }
 
-/* Steps over a quoted text; scan is at its quote.  False if it does not end.  Backslashes escape; under
- * NO_BACKSLASH_ESCAPES they do not, so that who decides by what follows refuses texts with one. */
+/* Steps over a quoted text; scan is at its quote.  False if it does not end.  Backslashes escape, as
+ * they do without NO_BACKSLASH_ESCAPES. */
 static bool s_skip_quoted (s_scan_t *scan)
 {
     char quote = *scan->at++;
@@ -156,6 +161,12 @@ static const char s_why_set[] =
     "properties, or a variable that the agent needs";
 static const char s_why_rollback[] =
     "ROLLBACK without TO SAVEPOINT would end the branch: roll the global transaction back";
+static const char s_why_own_table[] = "only the agent may use txcoord_branch, txcoord_swept and "
+                                      "txcoord_database: if the name is only a part of "
+                                      "a value, pass this value as a parameter";
+static const char s_why_set_statement[] = "each value of SET STATEMENT must be a word, a variable, a string "
+                                          "without backslashes, or decimal numbers with "
+                                          "+ - * /, and a space must stand before FOR";
 static const char s_why_temporary[] = "a branch can create and drop only temporary tables";
 
 static my_verdict_t s_refuse (const s_token_t *token, const char *why)
@@ -168,24 +179,44 @@ static my_verdict_t s_allow (my_kind_t kind)
     return (my_verdict_t){kind, NULL};
 }
 
-static my_verdict_t s_screen (s_scan_t scan, int depth);
-
-/* SET STATEMENT variable=value, ... FOR statement: what counts is the statement. */
-static my_verdict_t s_set_statement (s_scan_t scan, int depth)
+static bool s_is_arithmetic (const s_token_t *token)
 {
-    int parentheses = 0;
-    for (;;) {
-        s_token_t token = s_next (&scan);
-        if (token.type == '(')
-            parentheses++;
-        else if (token.type == ')')
-            parentheses--;
-        else if (token.type == '?' || token.type == '\0' || memchr (token.text, '\\', token.size))
-            return s_refuse (&token,
-                             s_why_unknown); /* where a text with a backslash ends depends on sql_mode */
-        else if (parentheses == 0 && s_is (&token, "FOR"))
-            return s_screen (scan, depth + 1);
+    if (token->type != 'w')
+        return token->type != '\0' && strchr (".+-*/", token->type);
+    for (size_t i = 0; i < token->size; i++)
+        if (token->text[i] < '0' || token->text[i] > '9')
+            return false;
+    return true;
+}
+
+/* Steps over a value of SET STATEMENT, and returns the token after it.  Only simple values pass, because FOR
+ * can be a part of an expression, and because the server splits 9e0FOR into a number and a keyword. */
+static s_token_t s_after_value (s_scan_t *scan)
+{
+    s_token_t token = s_next (scan);
+    if (s_is_arithmetic (&token)) {
+        while (s_is_arithmetic (&token))
+            token = s_next (scan);
+        return token;
     }
+    while (token.type == '@')
+        token = s_next (scan);
+    bool is_word = token.type == 'w' && (*token.text < '0' || *token.text > '9');
+    bool is_string = (token.type == '\'' || token.type == '"') && !memchr (token.text, '\\', token.size);
+    return is_word || is_string ? s_next (scan) : token;
+}
+
+/* Steps over "variable = value, ... FOR".  Returns false if the text has another form. */
+static bool s_skip_statement_variables (s_scan_t *scan)
+{
+    s_token_t token;
+    do {
+        s_next (scan);
+        if (s_next (scan).type != '=')
+            return false;
+        token = s_after_value (scan);
+    } while (token.type == ',');
+    return s_is (&token, "FOR");
 }
 
 /* Variables whose change would let the branch end, escape the binary log or blind us.  They are looked for in
@@ -201,29 +232,20 @@ static const char *const s_forbidden_variables[] = {
 static const char *const s_barred[] = {"PASSWORD", "ROLE",      "DEFAULT", "TRANSACTION", "GLOBAL", "PERSIST",
                                        "NAMES",    "CHARACTER", "CHARSET", "CHAR",        NULL};
 
-/* Where a text with a backslash ends depends on sql_mode: what looks like a part of it may stand behind it.
- */
-static bool s_may_hide (const s_token_t *token, const char *end)
+static bool s_has_forbidden_variable (s_scan_t scan)
 {
-    if ((token->type != '\'' && token->type != '"') || !memchr (token->text, '\\', token->size))
-        return false;
-    for (const char *const *word = s_barred; *word; word++)
-        if (s_contains (token->text, (size_t) (end - token->text), *word))
+    for (const char *const *name = s_forbidden_variables; *name; name++)
+        if (s_contains (scan.at, (size_t) (scan.end - scan.at), *name))
             return true;
     return false;
 }
 
-static my_verdict_t s_set (s_scan_t scan, int depth)
+static my_verdict_t s_assignments (s_scan_t scan)
 {
-    for (const char *const *name = s_forbidden_variables; *name; name++)
-        if (s_contains (scan.at, (size_t) (scan.end - scan.at), *name))
-            return (my_verdict_t){MY_REFUSED, s_why_set};
-    s_token_t token = s_next (&scan);
-    if (s_is (&token, "STATEMENT"))
-        return s_set_statement (scan, depth);
     int parentheses = 0;
-    for (bool begins = true; token.type != '\0'; token = s_next (&scan)) {
-        if (token.type == '?' || (begins && s_is_one_of (&token, s_barred)) || s_may_hide (&token, scan.end))
+    bool begins = true;
+    for (s_token_t token = s_next (&scan); token.type != '\0'; token = s_next (&scan)) {
+        if (token.type == '?' || (begins && s_is_one_of (&token, s_barred)))
             return s_refuse (&token, s_why_set);
         parentheses += token.type == '(' ? 1 : token.type == ')' ? -1 : 0;
         begins = token.type == ',' && parentheses == 0;
@@ -263,13 +285,14 @@ static my_verdict_t s_analyze (s_scan_t scan)
     return s_allow (MY_CONTROLS);
 }
 
-static my_verdict_t s_screen (s_scan_t scan, int depth)
+/* Judges a statement other than SET. */
+static my_verdict_t s_screen (s_scan_t scan)
 {
     static const char *const reads[] = {"SELECT",   "WITH", "VALUES", "SHOW", "EXPLAIN",
                                         "DESCRIBE", "DESC", "HELP",   NULL};
     static const char *const writes[] = {"INSERT", "UPDATE", "DELETE", "REPLACE", NULL};
     s_token_t token = s_next (&scan);
-    while (token.type == '(' || (token.type == ';' && depth == 0))
+    while (token.type == '(')
         token = s_next (&scan);
     if (s_is_one_of (&token, reads))
         return s_allow (MY_READS);
@@ -287,12 +310,38 @@ static my_verdict_t s_screen (s_scan_t scan, int depth)
         return s_create_or_drop (scan);
     if (s_is (&token, "ANALYZE"))
         return s_analyze (scan);
-    if (s_is (&token, "SET") && depth == 0)
-        return s_set (scan, depth);
     return s_refuse (&token, s_why_unknown);
+}
+
+static my_verdict_t s_set (s_scan_t scan)
+{
+    if (s_has_forbidden_variable (scan))
+        return (my_verdict_t){MY_REFUSED, s_why_set};
+    s_scan_t rest = scan;
+    s_token_t token = s_next (&rest);
+    if (!s_is (&token, "STATEMENT"))
+        return s_assignments (scan);
+    return s_skip_statement_variables (&rest) ? s_screen (rest)
+                                              : (my_verdict_t){MY_REFUSED, s_why_set_statement};
+}
+
+/* An account with privileges on the whole database could empty these tables by mistake, for example in a loop
+ * over all tables. */
+static bool s_names_own_table (const char *sql, size_t size)
+{
+    if (!s_contains (sql, size, "txcoord_"))
+        return false;
+    return s_contains (sql, size, "txcoord_branch") || s_contains (sql, size, "txcoord_swept") ||
+           s_contains (sql, size, "txcoord_database");
 }
 
 my_verdict_t my_screen (const char *sql, size_t size)
 {
-    return s_screen ((s_scan_t){sql, sql + size}, 0);
+    if (s_names_own_table (sql, size))
+        return (my_verdict_t){MY_REFUSED, s_why_own_table};
+    s_scan_t scan = {sql, sql + size}, rest = scan;
+    s_token_t token;
+    while ((token = s_next (&rest)).type == ';')
+        scan = rest;
+    return s_is (&token, "SET") ? s_set (rest) : s_screen (scan);
 }

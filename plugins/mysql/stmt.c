@@ -2,7 +2,8 @@
  * stmt.c - prepared statements, cached by text.
  *
  * A list, most recently used first; the last one makes room.  Each costs the
- * server memory and one of max_prepared_stmt_count, hence the bound.
+ * server memory and one of max_prepared_stmt_count, hence the bound.  A
+ * second bound on the size of the texts limits the memory of the agent.
  */
 #include "config.h"
 
@@ -16,6 +17,8 @@
 
 #include "my.h"
 
+enum { S_TEXTS_MAX = 256 * 1024 }; /* bytes of all texts; a longer text is the only one in its cache */
+
 typedef struct s_entry {
     list_t node;
     MYSQL_STMT *stmt;
@@ -27,6 +30,7 @@ typedef struct s_entry {
 struct my_cache {
     list_t entries;
     uint32_t count, capacity;
+    size_t size; /* of all texts */
 };
 
 static s_entry_t *s_entry (list_t *node)
@@ -39,6 +43,7 @@ static void s_remove (my_cache_t *self, s_entry_t *entry)
     ASSERT (self->count > 0);
     list_remove (&entry->node);
     self->count--;
+    self->size -= entry->size;
     mysql_stmt_close (entry->stmt);
     free (entry);
 }
@@ -127,7 +132,7 @@ MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const char *sql, size_t size, int
         mysql_stmt_close (stmt);
         return NULL;
     }
-    if (self->count == self->capacity)
+    while (self->count == self->capacity || (self->count > 0 && self->size + size > S_TEXTS_MAX))
         s_remove (self, s_entry (self->entries.prev));
     s_entry_t *entry = mem_alloc (sizeof *entry + size);
     entry->stmt = stmt;
@@ -136,5 +141,6 @@ MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const char *sql, size_t size, int
     memcpy (entry->text, sql, size);
     s_push (self, entry);
     self->count++;
+    self->size += size;
     return stmt;
 }

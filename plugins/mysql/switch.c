@@ -4,8 +4,11 @@
 #include "config.h"
 
 #include <errno.h>
+#include <pwd.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -18,6 +21,8 @@ static const char *const s_keys[] = {"socket",
                                      "port",
                                      "user",
                                      "password_file",
+                                     "recovery_user",
+                                     "recovery_password_file",
                                      "database",
                                      "default_file",
                                      "default_group",
@@ -61,16 +66,43 @@ static bool s_number (txc_rm_config_fn *config, void *arg, const char *key, uint
 
 static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
-    uint32_t verify = rm->ssl_ca != NULL;
+    uint32_t verify = rm->ssl_ca != NULL, markers = 1;
     bool good = s_number (config, arg, "port", 1, 65535, &rm->port, error) &&
                 s_number (config, arg, "ssl_verify", 0, 1, &verify, error) &&
+                s_number (config, arg, "markers", 0, 1, &markers, error) &&
                 s_number (config, arg, "connect_timeout_ms", 100, 600000, &rm->connect_timeout_ms, error) &&
                 s_number (config, arg, "read_timeout_ms", 1000, 86400000, &rm->read_timeout_ms, error) &&
                 s_number (config, arg, "fence_timeout_ms", 100, 600000, &rm->fence_timeout_ms, error) &&
                 s_number (config, arg, "takeover_ms", 3000, 86400000, &rm->takeover_ms, error) &&
                 s_number (config, arg, "statement_cache", 1, 10000, &rm->statement_cache, error);
     rm->ssl_verify = verify != 0;
+    rm->markers = markers != 0;
     return good;
+}
+
+/* Gives the recovery account its default name.  Without `user`, the client library takes the name of the work
+ * account from the option file, or else from the process's user. */
+static bool s_name_recovery_user (txc_rm_t *rm, txc_rm_error_t *error)
+{
+    static const char suffix[] = "_recovery";
+    if (rm->recovery_user)
+        return true;
+    const char *user = rm->user;
+    struct passwd entry, *found = NULL;
+    char texts[4096];
+    if (!user && !rm->default_file && !rm->default_group)
+        getpwuid_r (geteuid(), &entry, texts, sizeof texts, &found);
+    if (found)
+        user = found->pw_name;
+    if (!user) {
+        my_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                 "the recovery account has no name: set user or recovery_user");
+        return false;
+    }
+    size_t size = strlen (user) + sizeof suffix;
+    rm->recovery_user = mem_calloc (size, 1);
+    snprintf (rm->recovery_user, size, "%s%s", user, suffix);
+    return true;
 }
 
 /* --- open, close ----------------------------------------------------------------------- */
@@ -89,14 +121,13 @@ static void s_close (txc_rm_t **rm_p)
     if (!rm)
         return;
     MAGIC_CHECK (rm, MY_RM_MAGIC);
-    ASSERT (rm->n_sessions == 0);
-    my_rm_remove (rm);
+    ASSERT (rm->conns == NULL);
     MAGIC_CLEAR (rm, MY_RM_MAGIC);
-    char **texts[] = {&rm->host,         &rm->socket,        &rm->user,   &rm->password_file, &rm->database,
-                      &rm->default_file, &rm->default_group, &rm->ssl_ca, &rm->ssl_cert,      &rm->ssl_key};
+    char **texts[] = {&rm->host,     &rm->socket,       &rm->user,          &rm->password_file,
+                      &rm->database, &rm->default_file, &rm->default_group, &rm->ssl_ca,
+                      &rm->ssl_cert, &rm->ssl_key,      &rm->recovery_user, &rm->recovery_password_file};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         free (*texts[i]);
-    free (rm->sessions);
     int rc = pthread_mutex_destroy (&rm->lock);
     ASSERT (rc == 0);
     free (rm);
@@ -115,11 +146,12 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     int rc = pthread_mutex_init (&rm->lock, NULL);
     ASSERT (rc == 0);
     copy_text (rm->name, sizeof rm->name, name);
-    my_rm_add (rm);
     rm->host = s_text (config, arg, "host");
     rm->socket = s_text (config, arg, "socket");
     rm->user = s_text (config, arg, "user");
     rm->password_file = s_text (config, arg, "password_file");
+    rm->recovery_user = s_text (config, arg, "recovery_user");
+    rm->recovery_password_file = s_text (config, arg, "recovery_password_file");
     rm->database = s_text (config, arg, "database");
     rm->default_file = s_text (config, arg, "default_file");
     rm->default_group = s_text (config, arg, "default_group");
@@ -129,9 +161,9 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     rm->connect_timeout_ms = 5000;
     rm->read_timeout_ms = 3600000; /* longer than any lock wait: a wait must not look like a lost server */
     rm->fence_timeout_ms = 5000;
-    rm->takeover_ms = 30000;
+    rm->takeover_ms = 8000;
     rm->statement_cache = 64;
-    bool good = s_numbers (rm, config, arg, error);
+    bool good = s_numbers (rm, config, arg, error) && s_name_recovery_user (rm, error);
     if (good && rm->host && rm->socket) {
         my_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "host and socket are both set: remove one of the two");
         good = false;
@@ -144,46 +176,75 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     return TXC_RM_OK;
 }
 
+static txc_rm_status_t s_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_login_t *logins,
+                                     txc_rm_error_t *error)
+{
+    MAGIC_CHECK (rm, MY_RM_MAGIC);
+    for (uint32_t i = 0; i < n; i++)
+        if (strcmp (logins[i].user, rm->recovery_user) == 0)
+            return my_fail (
+                error, TXC_RM_ERROR, TXC_ECONFIG,
+                "the user of the key %s is the recovery account: create another one with roles.sql "
+                "(sql/mariadb or sql/mysql) and @account",
+                logins[i].key);
+    rm->logins = logins;
+    rm->n_logins = n;
+    return TXC_RM_OK;
+}
+
 /* --- the table --------------------------------------------------------------------------- */
+
+static const txc_rm_connection_t s_connection = {
+    .open = s_open,
+    .close = s_close,
+    .set_logins = s_set_logins,
+    .connect = my_connect,
+    .disconnect = my_disconnect,
+    .is_alive = my_is_alive,
+    .ping = my_ping,
+    .cancel = my_cancel,
+    .cut_off = my_cut_off,
+    .fence = my_fence,
+    .check = my_check,
+    .identify = my_identify,
+};
+
+static const txc_rm_branch_t s_branch = {
+    .start = my_start,
+    .execute = my_execute,
+    .prepare = my_prepare,
+    .end = my_end,
+};
+
+static const txc_rm_recovery_t s_recovery = {
+    .list_prepared = my_list_prepared,
+    .finish = my_finish,
+};
+
+static const txc_rm_markers_t s_markers = {
+    .settle = my_settle,
+    .list_markers = my_list_markers,
+    .sweep = my_sweep,
+};
+
+static const txc_rm_sessions_t s_sessions = {
+    .session = my_session,
+    .list_sessions = my_list_sessions,
+    .lock_waits = my_lock_waits,
+    .end_session = my_end_session,
+    .lock_waits_ms = 100,
+};
 
 static const txc_rm_switch_t s_switch = {
     .abi = TXC_RM_ABI,
     .name = "mysql",
-    .needs_journal = 1, /* the server keeps no record of a branch that ended */
-    .detaches = 0,      /* MariaDB lets only the branch's own session end it while that lives */
     .keys = s_keys,
-    .open = s_open,
-    .close = s_close,
-    .connect = my_connect,
-    .disconnect = my_disconnect,
-    .ping = my_ping,
-    .cancel = my_cancel,
-    .cut_off = my_cut_off,
-    .check = my_check,
-    .holds_lock = my_holds_lock,
-    .identity = my_identity,
-    .start = my_start,
-    .execute = my_execute,
-    .prepare = my_prepare,
-    .commit_one_phase = my_commit_one_phase,
-    .commit_read_only = my_commit_read_only,
-    .rollback_active = my_rollback_active,
-    .commit = my_commit,
-    .rollback = my_rollback,
-    .forget = my_forget,
-    .recover = my_recover,
-    .fence = my_fence,
-    .end_owner = my_end_owner,
-    .end_stalled = my_end_stalled,
-    .fence_all = my_fence_all,
-    .evidence = my_evidence,
-    .is_alive = my_is_alive,
-    .may_end_sessions = my_may_end_sessions,
-    .position = my_position,
-    .compare = my_compare,
-    .session = my_session,
-    .lock_waits = my_lock_waits,
-    .lock_waits_ms = 100,
+    .detaches = false, /* in MariaDB, a session holds its prepared branch until the session ends */
+    .connection = &s_connection,
+    .branch = &s_branch,
+    .recovery = &s_recovery,
+    .markers = &s_markers,
+    .sessions = &s_sessions,
 };
 
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)

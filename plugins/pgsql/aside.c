@@ -10,9 +10,7 @@
 #include "pg.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <poll.h>
-#include <stdio.h>
 #include <sys/socket.h>
 #include <time.h>
 
@@ -27,6 +25,11 @@ uint64_t pg_now_ms (void)
     struct timespec now;
     clock_gettime (CLOCK_MONOTONIC, &now);
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
+}
+
+void pg_sleep_ms (uint32_t ms)
+{
+    poll (NULL, 0, (int) ms);
 }
 
 /* False: the time is over. */
@@ -70,11 +73,10 @@ static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
 {
     uint64_t until_ms = pg_now_ms() + S_ASIDE_MS;
     txc_rm_error_t ignored;
-    char pid[16], started[24];
-    snprintf (pid, sizeof pid, "%d", conn->identity.pid);
-    snprintf (started, sizeof started, "%" PRId64, conn->identity.started_us);
-    const char *params[] = {pid, started};
-    PGconn *pg = pg_dial (conn->rm, PQconnectStartParams, &ignored);
+    const char *params[] = {conn->pid, conn->started_us};
+    /* A client must not escape a cancel by changing the password or the settings of its own role. */
+    txc_rm_account_t account = conn->account < TXC_RM_FIRST_KEY ? conn->account : TXC_RM_RECOVERY;
+    PGconn *pg = pg_dial (conn->rm, account, PQconnectStartParams, &ignored);
     PGresult *result = NULL;
     if (pg && s_connects (pg, until_ms) && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
         pg_answers (pg, until_ms))
@@ -87,9 +89,7 @@ static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
     return told;
 }
 
-#define S_SESSION                                                                                            \
-    " FROM pg_catalog.pg_stat_activity WHERE pid = $1::int4"                                                 \
-    " AND (extract(epoch FROM backend_start) * 1000000)::int8 = $2::int8"
+#define S_SESSION " FROM pg_catalog.pg_stat_activity WHERE " PG_IS_SESSION
 
 void pg_cancel (txc_rm_conn_t *conn)
 {
@@ -98,18 +98,26 @@ void pg_cancel (txc_rm_conn_t *conn)
     s_ask (conn, "SELECT pg_catalog.pg_cancel_backend(pid)" S_SESSION, &ignored);
 }
 
-/* It has answered: its server waits for the next statement, or, for a minute, for somebody to read the
- * result. Whoever has answered only just now may still be heard. */
+/* True if the session has answered: it waits for the next statement, or has waited a minute for the agent to
+ * read the result.  An answer that was sent just now can still arrive. */
 #define S_HAS_ANSWERED                                                                                       \
     "SELECT (state LIKE 'idle%' AND state_change < clock_timestamp() - interval '2 s')"                      \
     " OR (state = 'active' AND wait_event = 'ClientWrite'"                                                   \
     " AND state_change < clock_timestamp() - interval '1 min')"
 
-void pg_cut_off (txc_rm_conn_t *conn, int anyway)
+static bool s_must_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when)
+{
+    if (when == TXC_RM_CUT_ALWAYS)
+        return true;
+    char answered;
+    if (!s_ask (conn, S_HAS_ANSWERED S_SESSION, &answered))
+        return when == TXC_RM_CUT_UNLESS_WORKING;
+    return answered == 't' || answered == '\0';
+}
+
+void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when)
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    char answered;
-    bool told = s_ask (conn, S_HAS_ANSWERED S_SESSION, &answered);
-    if (told ? answered == 't' || answered == '\0' : anyway)
+    if (s_must_cut_off (conn, when))
         shutdown (conn->wire, SHUT_RDWR);
 }

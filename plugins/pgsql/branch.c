@@ -16,12 +16,12 @@
     "the columns of the result have changed since the agent prepared the statement (ALTER TABLE, or "        \
     "another search_path): run the transaction again"
 
-/* What one call of execute puts into the pipeline; it reads the results in the same order. */
+/* The commands that one call of execute puts into the pipeline. */
 typedef struct s_plan {
     pg_entry_t *entry;
-    bool first;   /* BEGIN and the mark go in front */
-    bool ask;     /* the xid, behind the statement */
-    bool prepare; /* the guard and PREPARE, behind it */
+    bool first;   /* BEGIN and PG_OPEN go before the statement */
+    bool ask;     /* PG_ASK goes after it */
+    bool prepare; /* the marker and PREPARE TRANSACTION go after it */
 } s_plan_t;
 
 /* Why the pipeline up to the statement did not succeed. */
@@ -53,30 +53,23 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
         return pg_fail_lost (conn, error);
     if (conn->phase != PG_IDLE || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
         return pg_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the connection already has a branch");
-    if (conn->holds_lock)
-        return pg_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the connection holds the agent's lock");
+    if (conn->account == TXC_RM_RECOVERY)
+        return pg_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the recovery role runs no branches");
     if (!pg_gid (xid, conn->gid) || options->isolation < 0 || options->isolation > TXC_ISOLATION_SERIALIZABLE)
         return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "not a valid branch id or isolation level");
     conn->isolation = options->isolation;
     conn->lock_timeout_ms = options->lock_timeout_ms;
-    conn->xid[0] = '\0';
-    conn->doomed = conn->doubtful = false;
+    conn->key = xid->key;
+    conn->writes = conn->doomed = conn->doubtful = false;
     conn->branch++;
     conn->phase = PG_STARTED;
     return TXC_RM_OK;
 }
 
-void pg_save_xid (txc_rm_conn_t *conn, const PGresult *result, int column)
-{
-    if (PQresultStatus (result) == PGRES_TUPLES_OK && PQntuples (result) == 1 &&
-        !PQgetisnull (result, 0, column))
-        copy_text (conn->xid, sizeof conn->xid, PQgetvalue (result, 0, column));
-}
-
 /* --- the pipeline of a first statement ------------------------------------------ */
 
-/* What an earlier branch left in the session, each in a Sync of its own: it travels with the next branch's
- * BEGIN. */
+/* Removes the leftovers of earlier branches, together with the next BEGIN.  Each command has a Sync of its
+ * own.  Returns their number. */
 static uint32_t s_send_cleanup (txc_rm_conn_t *conn)
 {
     uint32_t n = conn->n_closing;
@@ -111,29 +104,21 @@ static void s_read_cleanup (txc_rm_conn_t *conn, uint32_t n)
     }
 }
 
-static unsigned s_open_variant (const txc_rm_conn_t *conn, const s_plan_t *plan)
+static void s_send_open (txc_rm_conn_t *conn)
 {
-    /* A statement that surely writes gets its xid at once: it comes with a row that is sent anyway. */
-    return PG_OPEN + (conn->lock_timeout_ms ? PG_WITH_LOCK_TIMEOUT : 0u) +
-           (plan->entry->verdict.kind == PG_WRITES ? PG_WITH_XID : 0u);
-}
-
-static void s_send_open (txc_rm_conn_t *conn, const s_plan_t *plan)
-{
-    char timeout[16];
-    snprintf (timeout, sizeof timeout, "%u", conn->lock_timeout_ms);
-    const char *params[] = {conn->gid, timeout};
+    char timeout[PG_NUMBER_SIZE];
+    const char *params[] = {conn->gid, conn->rm->application, pg_int8 (conn->lock_timeout_ms, timeout)};
     pg_send_own (conn, PG_BEGIN + (unsigned) conn->isolation, 0, NULL);
-    pg_send_own (conn, s_open_variant (conn, plan), conn->lock_timeout_ms ? 2 : 1, params);
+    if (conn->lock_timeout_ms)
+        pg_send_own (conn, PG_OPEN_WITH_TIMEOUT, 3, params);
+    else
+        pg_send_own (conn, PG_OPEN, 2, params);
 }
 
-/* The first error among BEGIN and the mark, or NULL; the caller clears it. */
-static PGresult *s_read_open (txc_rm_conn_t *conn, const s_plan_t *plan)
+/* Returns the first error of BEGIN and PG_OPEN, or NULL.  The caller clears it. */
+static PGresult *s_read_open (txc_rm_conn_t *conn)
 {
     PGresult *begun = pg_read (conn), *opened = pg_read (conn);
-    unsigned variant = s_open_variant (conn, plan) - PG_OPEN;
-    if (variant & PG_WITH_XID)
-        pg_save_xid (conn, opened, variant & PG_WITH_LOCK_TIMEOUT ? 2 : 1);
     bool begun_ok = pg_ok (begun), opened_ok = pg_ok (opened);
     PGresult *failed = !begun_ok ? begun : !opened_ok ? opened : NULL;
     if (failed != begun)
@@ -158,6 +143,20 @@ enum {
     S_NUMERIC = 1700
 };
 
+/* Returns the size of the name with which a TXC_ARRAY begins; 0 if the server is to infer the type. */
+static size_t s_element_size (const txc_rm_param_t *array)
+{
+    return strspn (array->value, "abcdefghijklmnopqrstuvwxyz0123456789");
+}
+
+static bool s_has_unknown_elements (const txc_rm_param_t *param)
+{
+    if (param->type != TXC_ARRAY || !param->value)
+        return false;
+    size_t size = s_element_size (param);
+    return size > 0 && pg_array_type (param->value, size) == 0;
+}
+
 /* The type that the value has where it stands in the statement itself: an inferred one would be that of the
  * column beside it, into which a larger number does not fit. */
 static Oid s_type_of (const txc_rm_param_t *param)
@@ -179,10 +178,12 @@ static Oid s_type_of (const txc_rm_param_t *param)
         return S_BYTEA;
     case TXC_DATE:
         return S_DATE;
-    case TXC_DATETIME: { /* what stands behind the time is a distance from UTC, or the name of a zone */
+    case TXC_DATETIME: { /* text after the time is an offset from UTC, or the name of a zone */
         const char *time = strpbrk (param->value, " T");
         return time && time[1 + strspn (time + 1, "0123456789:.")] ? S_TIMESTAMPTZ : S_TIMESTAMP;
     }
+    case TXC_ARRAY:
+        return pg_array_type (param->value, s_element_size (param));
     default: /* a TIME may be an interval, too */
         return S_INFERRED;
     }
@@ -199,6 +200,8 @@ static void s_params_init (pg_params_t *params, const txc_rm_statement_t *statem
     for (size_t i = 0; i < n; i++) {
         const txc_rm_param_t *param = &statement->params[i];
         params->values[i] = param->value;
+        if (param->type == TXC_ARRAY && param->value)
+            params->values[i] += s_element_size (param);
         params->types[i] = s_type_of (param);
         params->sizes[i] = (int) param->size;
         params->formats[i] = param->type == TXC_BYTES; /* binary; else text */
@@ -227,12 +230,11 @@ static int s_find_nul (const txc_rm_statement_t *statement)
 static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan, const txc_rm_statement_t *statement,
                     const pg_params_t *params)
 {
-    const char *mark[] = {conn->gid, conn->user};
     if (plan->first)
-        s_send_open (conn, plan);
+        s_send_open (conn);
     pg_send_entry (conn, plan->entry, statement->sql, params);
     if (plan->ask)
-        pg_send_own (conn, PG_ASK, 2, mark);
+        pg_send_ask (conn);
     if (plan->prepare)
         pg_send_prepare (conn);
     pg_send_sync (conn);
@@ -243,7 +245,7 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, const txc_
                            pg_streamed_t *streamed, txc_rm_error_t *error)
 {
     s_outcome_t outcome = {.status = TXC_RM_OK, .vote = TXC_RM_ERROR};
-    PGresult *failed = plan->first ? s_read_open (conn, plan) : NULL;
+    PGresult *failed = plan->first ? s_read_open (conn) : NULL;
     if (failed) {
         outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, failed);
         outcome.stale = pg_is_stale (conn, failed);
@@ -260,12 +262,13 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, const txc_
     }
     if (plan->ask) {
         PGresult *asked = pg_read (conn);
-        pg_save_xid (conn, asked, 0);
         if (outcome.status == TXC_RM_OK && asked && !pg_ok (asked)) {
             outcome.stale = pg_is_stale (conn, asked);
-            outcome.escaped = pg_has_state (asked, "22012");
+            outcome.escaped = pg_failure (asked) == PG_SQL_IS_NOT_BRANCH;
             outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_EBRANCH, asked);
-        } else if (pg_wrote_nothing (asked))
+        } else if (pg_is_true (asked, 0))
+            conn->writes = true;
+        else if (pg_ok (asked))
             outcome.vote = TXC_RM_READ_ONLY;
         PQclear (asked);
     }
@@ -292,7 +295,7 @@ static bool s_may_repeat (txc_rm_conn_t *conn, const s_plan_t *plan, const s_out
     return pg_is_alive (conn);
 }
 
-/* What the statement left of the branch. */
+/* Brings the branch's state in line with the statement's outcome, and returns the status of execute. */
 static txc_rm_status_t s_conclude (txc_rm_conn_t *conn, s_outcome_t *outcome, const pg_streamed_t *streamed,
                                    txc_rm_error_t *error)
 {
@@ -343,10 +346,17 @@ static txc_rm_status_t s_precheck (txc_rm_conn_t *conn, const txc_rm_statement_t
     int nul = s_find_nul (statement);
     if (nul)
         return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "parameter %d contains a NUL byte", nul);
+    for (int i = 0; i < statement->n_params; i++)
+        if (s_has_unknown_elements (&statement->params[i]))
+            return pg_fail (
+                error, TXC_RM_ERROR, TXC_EINVAL,
+                "parameter %d is an array of an unknown type: write it as \"text {a,b}\", and cast it "
+                "in the statement",
+                i + 1);
     return TXC_RM_OK;
 }
 
-/* Judges the statement and decides what travels with it.  False: refused. */
+/* Judges the statement, and chooses the commands that go with it.  Returns false if it is refused. */
 static bool s_make_plan (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, bool last, s_plan_t *plan,
                          txc_rm_error_t *error)
 {
@@ -370,16 +380,16 @@ static bool s_make_plan (txc_rm_conn_t *conn, const txc_rm_statement_t *statemen
                  verdict->params, statement->n_params);
         return false;
     }
-    /* The vote needs the xid: known, or sure to be given.  Else the branch is asked whether it wrote at all.
-     */
-    bool writes = verdict->kind == PG_WRITES || conn->xid[0] != '\0';
-    bool knows_xid = conn->xid[0] != '\0' || (plan->first && verdict->kind == PG_WRITES);
-    plan->prepare = last && writes;
-    plan->ask = !plan->prepare && !knows_xid && (last || verdict->kind != PG_READS);
+    /* A statement that writes by its text spares the question whether the branch has written.  If it changes
+     * no row, the branch is prepared in vain, which costs less than another round trip for all branches. */
+    bool writes = conn->writes || verdict->kind == PG_WRITES;
+    conn->writes |= plan->first && writes;
+    plan->prepare = last && writes && !conn->rm->last_resource;
+    plan->ask = !plan->prepare && !conn->writes && (last || verdict->kind != PG_READS);
     return true;
 }
 
-/* Runs the plan, once more if it may.  What the statement did to the branch is in outcome. */
+/* Runs the plan, and repeats it once if the server had forgotten a prepared statement. */
 static txc_rm_status_t s_carry_out (txc_rm_conn_t *conn, const s_plan_t *plan,
                                     const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
                                     s_outcome_t *outcome, txc_rm_error_t *error)
@@ -392,28 +402,26 @@ static txc_rm_status_t s_carry_out (txc_rm_conn_t *conn, const s_plan_t *plan,
         *outcome = s_attempt (conn, plan, statement, &params, sink, &streamed, error);
     s_params_fini (&params);
     if (outcome->status != TXC_RM_OK)
-        plan->entry->branch = 0; /* it did not run to its end: what it leaves behind is not known */
+        plan->entry->branch = 0; /* a statement that has failed has not shown that it is harmless */
     return s_conclude (conn, outcome, &streamed, error);
 }
 
 txc_rm_status_t pg_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                            const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+                            const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     s_outcome_t outcome = {.vote = TXC_RM_ERROR};
     s_plan_t plan;
-    pg_evidence_format (conn, false, evidence);
     txc_rm_status_t status = s_precheck (conn, statement, error);
     if (status == TXC_RM_OK)
         status = s_make_plan (conn, statement, prepare_status != NULL, &plan, error)
                      ? s_carry_out (conn, &plan, statement, sink, &outcome, error)
                      : TXC_RM_ERROR;
-    pg_evidence_format (conn, outcome.vote == TXC_RM_OK, evidence);
     if (prepare_status == NULL)
         return status;
     *prepare_status = status == TXC_RM_LOST ? TXC_RM_LOST : outcome.vote;
-    if (status == TXC_RM_OK && outcome.vote == TXC_RM_ERROR) /* it wrote after all: prepare it now */
-        *prepare_status = pg_prepare (conn, NULL, evidence, error);
+    if (status == TXC_RM_OK &&
+        outcome.vote == TXC_RM_ERROR) /* the branch has written, and is not prepared yet */
+        *prepare_status = pg_prepare (conn, NULL, error);
     return status;
 }

@@ -1,5 +1,6 @@
 /*
- * check.c - what would lose data, or stop everything, later.
+ * check.c - checks what would lose data or stop everything later, and identifies
+ * the database.
  */
 #include "pg.h"
 
@@ -10,121 +11,267 @@
 
 #include "base/check.h"
 
-/* Columns of the settings query. */
+typedef struct s_check {
+    txc_rm_warn_fn *warn;
+    void *arg;
+    const char *recovery_user;
+    txc_rm_error_t *error;
+} s_check_t;
+
+static void s_warn (const s_check_t *check, const char *text)
+{
+    if (check->warn)
+        check->warn (check->arg, text);
+}
+
+/* --- settings and privileges -------------------------------------------------------- */
+
 enum {
     S_MAX_PREPARED,
-    S_RECOVERY,
     S_READ_ONLY,
-    S_SYNC_COMMIT,
-    S_FSYNC,
-    S_FULL_PAGES,
-    S_SUPERUSER,
+    S_NO_SYNC_COMMIT,
+    S_NO_FSYNC,
+    S_NO_FULL_PAGES,
+    S_NO_AUTOVACUUM,
+    S_SQL_ASCII,
     S_IDLE_TIMEOUT,
-    S_ENCODING
+    S_RECOVERABLE,
+    S_MAY_MARK,
+    S_MAY_RECOVER
 };
 
-#define S_SETTINGS                                                                                           \
-    "SELECT current_setting('max_prepared_transactions'), pg_is_in_recovery(),"                              \
-    " current_setting('default_transaction_read_only'), current_setting('synchronous_commit'),"              \
-    " current_setting('fsync'), current_setting('full_page_writes'),"                                        \
-    " (SELECT rolsuper FROM pg_roles WHERE rolname = session_user),"                                         \
-    " (SELECT setting::int8 > 0 FROM pg_settings WHERE name = 'idle_in_transaction_session_timeout'),"       \
-    " current_setting('server_encoding')"
+/* Each role has its own settings.  $1 is the recovery role. */
+static const char s_settings[] =
+    "SELECT current_setting('max_prepared_transactions'), current_setting('transaction_read_only')::bool,"
+    " current_setting('synchronous_commit') = 'off', NOT current_setting('fsync')::bool,"
+    " NOT current_setting('full_page_writes')::bool, NOT current_setting('autovacuum')::bool,"
+    " current_setting('server_encoding') = 'SQL_ASCII',"
+    " current_setting('idle_in_transaction_session_timeout') <> '0',"
+    " pg_has_role($1::name, session_user, 'USAGE'), " PG_SQL_MAY_MARK
+    ", pg_has_role(session_user, $1::name, 'MEMBER')";
 
-typedef struct s_warn {
-    void (*warn) (void *arg, const char *text);
-    void *arg;
-} s_warn_t;
-
-static void s_warn (const s_warn_t *to, const char *text)
+/* Returns the variable with which the SQL script sets up the role of this session. */
+static const char *s_variable (const txc_rm_conn_t *conn)
 {
-    if (to->warn)
-        to->warn (to->arg, text);
+    return conn->account == TXC_RM_RECOVERY ? "recovery" : conn->account == TXC_RM_WORK ? "agent" : "account";
 }
 
-/* A failover is better prepared for than explained. */
-static void s_warn_history (txc_rm_conn_t *conn, const s_warn_t *to)
+/* Refuses settings that no role may have. */
+static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresult *settings,
+                                         txc_rm_error_t *error)
 {
-    txc_rm_error_t error;
-    char text[sizeof error.text + 96];
-    PGresult *history = pg_timeline_history (conn, &error);
-    if (history == NULL && !conn->lost) {
-        snprintf (text, sizeof text,
-                  "after a failover the agent could not tell which commits this database has: %s",
-                  error.text);
-        s_warn (to, text);
-    }
-    PQclear (history);
-}
-
-static txc_rm_status_t s_refuse_settings (const txc_rm_conn_t *conn, const PGresult *r, txc_rm_error_t *error)
-{
-    const char *text = NULL;
     if (conn->pooled)
-        text =
-            "there is a connection pooler between the agent and PostgreSQL: connect to PostgreSQL directly";
-    else if (PQgetvalue (r, 0, S_RECOVERY)[0] == 't')
-        text = "the server is a standby: connect to the primary";
-    else if (atoi (PQgetvalue (r, 0, S_MAX_PREPARED)) == 0 && !conn->rm->last_resource)
-        text = "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
-               "PostgreSQL; or use this database as the last resource (last_resource = 1)";
-    else if (strcmp (PQgetvalue (r, 0, S_READ_ONLY), "on") == 0)
-        text = "default_transaction_read_only is on: set it to off for the agent's role (ALTER ROLE ... SET "
-               "...)";
-    else if (strcmp (PQgetvalue (r, 0, S_SYNC_COMMIT), "off") == 0)
-        text = "synchronous_commit is off, so a committed branch could be lost: set it to on for the agent's "
-               "role (ALTER ROLE ... SET synchronous_commit = on)";
-    return text ? pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%s", text) : TXC_RM_OK;
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "there is a connection pooler between the agent and PostgreSQL: connect to PostgreSQL "
+            "directly");
+    if (pg_is_true (settings, S_READ_ONLY))
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "default_transaction_read_only is on for role \"%s\": run " PG_SQL_SCRIPT
+                        " with -v %s=%s, which turns it off",
+                        conn->user, s_variable (conn), conn->user);
+    if (pg_is_true (settings, S_NO_SYNC_COMMIT))
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "synchronous_commit is off for role \"%s\", so a commit could be lost: run " PG_SQL_SCRIPT
+            " with -v %s=%s, which turns it on",
+            conn->user, s_variable (conn), conn->user);
+    return TXC_RM_OK;
 }
 
-static void s_warn_settings (const txc_rm_conn_t *conn, const PGresult *r, const s_warn_t *to)
+static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult *settings,
+                                      txc_rm_error_t *error)
+{
+    const txc_rm_t *rm = work->rm;
+    if (pg_get_int8 (settings, 0, S_MAX_PREPARED) == 0 && !rm->last_resource)
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
+            "PostgreSQL; or use this database as the last resource (last_resource = 1)");
+    if (strcmp (work->user, rm->recovery_user) == 0)
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "the statements of applications would run as the recovery role: create two roles "
+                        "with " PG_SQL_SCRIPT ", and correct conninfo or recovery_user");
+    if (!pg_is_true (settings, S_RECOVERABLE))
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "the recovery role could not finish the branches of the work role: run " PG_SQL_SCRIPT
+                        " with -v %s=%s -v recovery=%s",
+                        s_variable (work), work->user, rm->recovery_user);
+    if (rm->markers && !pg_is_true (settings, S_MAY_MARK))
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "the function txcoord.mark is missing, or the work role may not call it: run " PG_SQL_SCRIPT
+            " in this database with -v %s=%s",
+            s_variable (work), work->user);
+    return TXC_RM_OK;
+}
+
+/* PostgreSQL counts a superuser as a member of every role. */
+static void s_warn_powerful (const txc_rm_conn_t *work, const PGresult *settings, const s_check_t *check)
 {
     char text[256];
-    uint32_t slots = (uint32_t) atoi (PQgetvalue (r, 0, S_MAX_PREPARED));
-    if (conn->rm->max_branches > slots && !conn->rm->last_resource) {
-        snprintf (text, sizeof text,
-                  "max_prepared_transactions (%" PRIu32 ") is smaller than the agent's max_branches (%" PRIu32
-                  "): if many branches are prepared, others are rolled back",
-                  slots, conn->rm->max_branches);
-        s_warn (to, text);
-    }
-    if (strcmp (PQgetvalue (r, 0, S_FSYNC), "off") == 0)
-        s_warn (to, "fsync is off: a crash of the machine can lose prepared and committed branches, or "
-                    "damage the database");
-    if (strcmp (PQgetvalue (r, 0, S_FULL_PAGES), "off") == 0)
-        s_warn (to, "full_page_writes is off: a crash of the machine can damage the database");
-    if (PQgetvalue (r, 0, S_SUPERUSER)[0] == 't')
-        s_warn (to, "the agent's role is a superuser: use a role with fewer privileges, as in "
-                    "sql/postgresql/roles.sql");
-    if (PQgetvalue (r, 0, S_IDLE_TIMEOUT)[0] == 't')
-        s_warn (to, "idle_in_transaction_session_timeout is set: it rolls back branches that wait for their "
-                    "next statement");
-    if (strcmp (PQgetvalue (r, 0, S_ENCODING), "SQL_ASCII") == 0)
-        s_warn (to, "the database's encoding is SQL_ASCII: the agent cannot read text that is not UTF-8");
+    snprintf (
+        text, sizeof text,
+        "role \"%s\" is a superuser or a member of the recovery role, so clients can harm each other: use a "
+        "role with fewer privileges, as in " PG_SQL_SCRIPT,
+        work->user);
+    if (pg_is_true (settings, S_MAY_RECOVER))
+        s_warn (check, text);
 }
 
-txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance,
-                          void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error)
+static void s_warn_work (const txc_rm_conn_t *work, const PGresult *settings, const s_check_t *check)
+{
+    const txc_rm_t *rm = work->rm;
+    uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED);
+    if (rm->max_branches > slots && !rm->last_resource) {
+        char text[256];
+        snprintf (text, sizeof text,
+                  "max_prepared_transactions (%" PRIu64 ") is smaller than the agent's max_branches (%" PRIu32
+                  "): if many branches are prepared, others are rolled back",
+                  slots, rm->max_branches);
+        s_warn (check, text);
+    }
+    if (pg_is_true (settings, S_NO_FSYNC))
+        s_warn (check, "fsync is off: a crash of the machine can lose prepared and committed branches, or "
+                       "damage the database");
+    if (pg_is_true (settings, S_NO_FULL_PAGES))
+        s_warn (check, "full_page_writes is off: a crash of the machine can damage the database");
+    if (pg_is_true (settings, S_NO_AUTOVACUUM) && rm->markers)
+        s_warn (check, "autovacuum is off: the table txcoord.branch grows with each commit, unless you run "
+                       "VACUUM on it regularly");
+    if (pg_is_true (settings, S_IDLE_TIMEOUT))
+        s_warn (check,
+                "idle_in_transaction_session_timeout is set: it rolls back branches that wait for their "
+                "next statement");
+    if (pg_is_true (settings, S_SQL_ASCII))
+        s_warn (check, "the database's encoding is SQL_ASCII: the agent cannot read text that is not UTF-8");
+}
+
+static txc_rm_status_t s_check_session (txc_rm_conn_t *conn, const s_check_t *check)
+{
+    PGresult *settings;
+    txc_rm_status_t status =
+        pg_query_rows (conn, s_settings, 1, &check->recovery_user, &settings, check->error);
+    if (status == TXC_RM_OK)
+        status = s_refuse_session (conn, settings, check->error);
+    if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY)
+        status = s_refuse_work (conn, settings, check->error);
+    if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY)
+        s_warn_powerful (conn, settings, check);
+    if (status == TXC_RM_OK && conn->account == TXC_RM_WORK)
+        s_warn_work (conn, settings, check);
+    PQclear (settings);
+    return status;
+}
+
+/* Only a session of the work role shows which settings that role gets. */
+static txc_rm_status_t s_check_work (txc_rm_t *rm, const s_check_t *check)
+{
+    txc_rm_conn_t *work;
+    txc_rm_status_t status = pg_connect (rm, TXC_RM_WORK, &work, check->error);
+    if (status == TXC_RM_OK)
+        status = s_check_session (work, check);
+    pg_disconnect (&work);
+    return status == TXC_RM_LOST ? TXC_RM_RETRY : status; /* the caller's connection is not lost */
+}
+
+txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, void *arg,
+                                   txc_rm_error_t *error)
+{
+    s_check_t check = {.warn = warn, .arg = arg, .recovery_user = conn->rm->recovery_user, .error = error};
+    return s_check_session (conn, &check);
+}
+
+/* A client can change the password and the settings of its role, which must not stop the other clients. */
+static void s_warn_keys (txc_rm_t *rm, const s_check_t *check)
+{
+    for (uint32_t i = 0; i < rm->n_logins; i++) {
+        txc_rm_conn_t *conn;
+        txc_rm_error_t error = {0};
+        if (pg_connect (rm, TXC_RM_FIRST_KEY + i, &conn, &error) != TXC_RM_OK ||
+            pg_check_key_role (conn, check->warn, check->arg, &error) != TXC_RM_OK) {
+            char text[sizeof error.text + 80];
+            snprintf (text, sizeof text, "the key %s cannot run transactions: %s", rm->logins[i].key,
+                      error.text);
+            s_warn (check, text);
+        }
+        pg_disconnect (&conn);
+    }
+}
+
+static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    static const char sql[] =
+        "SELECT bool_and(has_table_privilege(name, privilege)) AND EXISTS (" PG_SQL_DATABASE ")"
+        " FROM unnest('{txcoord.branch,txcoord.swept}'::text[]) name,"
+        " unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK && !pg_is_true (result, 0))
+        status = pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "the recovery role may not change the tables of the schema txcoord, or txcoord.identity is "
+            "empty: run " PG_SQL_SCRIPT " in this database with -v recovery=%s",
+            conn->user);
+    PQclear (result);
+    return status;
+}
+
+txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                          void *arg, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    if (!pg_is_alive (conn))
-        return pg_fail_lost (conn, error);
-    PGresult *result = pg_run (conn, S_SETTINGS, 0, NULL);
-    if (result == NULL)
-        return pg_fail_lost (conn, error);
-    txc_rm_status_t status;
-    if (PQresultStatus (result) != PGRES_TUPLES_OK)
-        status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, result);
-    else
-        status = s_refuse_settings (conn, result, error);
-    if (status == TXC_RM_OK) {
-        s_warn_settings (conn, result, &(s_warn_t){warn, arg});
-        s_warn_history (conn, &(s_warn_t){warn, arg});
-        if (conn->rm->last_resource)
-            status = pg_check_last (conn, error);
-        if (status == TXC_RM_OK && !conn->holds_lock)
-            status = pg_lock (conn, instance, warn, arg, error);
-    }
+    ASSERT (conn->account == TXC_RM_RECOVERY);
+    s_check_t check = {.warn = warn, .arg = arg, .recovery_user = conn->user, .error = error};
+    txc_rm_status_t status = s_check_session (conn, &check);
+    if (status == TXC_RM_OK && conn->rm->markers)
+        status = s_check_tables (conn, error);
+    if (status == TXC_RM_OK)
+        status = s_check_work (conn->rm, &check);
+    if (status == TXC_RM_OK)
+        status = pg_lock (conn, instance, lock, warn, arg, error);
+    if (status == TXC_RM_OK)
+        status = pg_fence_others (conn, error);
+    if (status == TXC_RM_OK)
+        s_warn_keys (conn->rm, &check);
+    return status == TXC_RM_RETRY && error->code == TXC_ECONFIG ? TXC_RM_ERROR : status;
+}
+
+/* --- identity ------------------------------------------------------------------------- */
+
+#define S_IDENTIFY(database) "SELECT (" database "), current_setting('transaction_read_only')::bool"
+
+/* A managed service may deny pg_control_system.  Then the database has only its name to be known by. */
+static txc_rm_status_t s_choose_identity (txc_rm_conn_t *conn, const char **sql, txc_rm_error_t *error)
+{
+    *sql = S_IDENTIFY (PG_SQL_DATABASE);
+    if (conn->rm->markers)
+        return TXC_RM_OK;
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (
+        conn, "SELECT has_function_privilege('pg_control_system()', 'EXECUTE')", 0, NULL, &result, error);
+    *sql = pg_is_true (result, 0) ? S_IDENTIFY (PG_SQL_DATABASE_DIGEST)
+                                  : S_IDENTIFY ("hashtextextended(current_database(), 0) | 1");
+    PQclear (result);
+    return status;
+}
+
+txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
+{
+    const char *sql;
+    PGresult *result = NULL;
+    txc_rm_status_t status = s_choose_identity (conn, &sql, error);
+    if (status == TXC_RM_OK)
+        status = pg_query_rows (conn, sql, 0, NULL, &result, error);
+    if (status != TXC_RM_OK)
+        return status;
+    /* The right to end a session depends on its role, so the library checks it for each connection. */
+    *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
+    if (identity->database == 0)
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                          "the table txcoord.identity is empty: run " PG_SQL_SCRIPT " in this database");
+    else if (pg_is_true (result, 1))
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "the database has become read-only");
     PQclear (result);
     return status;
 }

@@ -1,75 +1,78 @@
 /*
- * conn.c - connections: connect, greet, ping.
+ * conn.c - connect and disconnect.
  */
 #include <config.h>
 
 #include "pg.h"
 
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "shared/password.h"
 
-enum { S_PASSWORD_MAX = 1024, S_ANSWER_MS = 10000 };
-
-static char s_application[32];
-static pthread_once_t s_application_once = PTHREAD_ONCE_INIT;
-
-static void s_draw_application (void)
-{
-    uint64_t number;
-    if (getrandom (&number, sizeof number, 0) != (ssize_t) sizeof number)
-        NEVER();
-    snprintf (s_application, sizeof s_application, "txagent/%016llx", (unsigned long long) number);
-}
-
-const char *pg_application (void)
-{
-    ASSERT (pthread_once (&s_application_once, s_draw_application) == 0);
-    return s_application;
-}
+enum { S_PASSWORD_MAX = 1024 };
 
 /* --- connecting -------------------------------------------------------------- */
 
-/* The server is to notice, too, that this machine died: within a minute, not two hours.  And it is to leave
- * the sessions alone that wait for their next branch. */
+/* The server must notice the death of this machine within a minute, not after two hours.  It must not end
+ * sessions that wait for their next branch. */
 #define S_SERVER_OPTIONS                                                                                     \
     "-c tcp_keepalives_idle=30 -c tcp_keepalives_interval=10 -c tcp_keepalives_count=3 -c "                  \
     "tcp_user_timeout=60000 -c idle_session_timeout=0"
 
-/* Ours lie in front of the conninfo, which may override them, and behind it what it may not change.  The
- * server is to read statements as our parser does: in UTF-8, with standard strings. */
-PGconn *pg_dial (txc_rm_t *rm, pg_dial_fn *dial, txc_rm_error_t *error)
+/* The recovery role has the privileges of all applications.  So it must never find a function or an operator
+ * that one of them has put into a schema.  S_RECOVERY_SETTINGS repeats this, in case conninfo has options. */
+#define S_RECOVERY_PATH " -c search_path=pg_catalog,pg_temp"
+
+/* Returns the login of a key's role, or NULL for the agent's two roles. */
+static const txc_rm_login_t *s_login (const txc_rm_t *rm, txc_rm_account_t account)
 {
+    ASSERT (account < TXC_RM_FIRST_KEY + rm->n_logins);
+    return account < TXC_RM_FIRST_KEY ? NULL : &rm->logins[account - TXC_RM_FIRST_KEY];
+}
+
+/* libpq takes the last value of a key that is not NULL.  So conninfo can override the keys before it, but not
+ * those after it.  The server must read statements in UTF-8, as our parser does. */
+PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, pg_dial_fn *dial, txc_rm_error_t *error)
+{
+    bool recovers = account == TXC_RM_RECOVERY;
     char password[S_PASSWORD_MAX] = "";
-    const char *why = rm->password_file ? password_read (rm->password_file, password, sizeof password) : NULL;
-    if (!why && rm->password_file && !password[0])
+    const txc_rm_login_t *login = s_login (rm, account);
+    const char *user = login ? login->user : recovers ? rm->recovery_user : NULL;
+    const char *file = login ? login->password_file : rm->password_files[account];
+    const char *why = file ? password_read (file, password, sizeof password) : NULL;
+    if (!why && file && !password[0])
         why = "it has no password";
     if (why) {
-        pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "password_file %s: %s", rm->password_file, why);
+        pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%spassword_file %s: %s", recovers ? "recovery_" : "",
+                 file, why);
         return NULL;
     }
-    const char *keys[] = {"connect_timeout",
-                          "keepalives_idle",
-                          "keepalives_interval",
-                          "keepalives_count",
-                          "tcp_user_timeout",
-                          "options",
-                          "dbname",
-                          "application_name",
-                          "client_encoding",
-                          password[0] ? "password" : NULL,
-                          NULL};
-    const char *values[] = {
-        "10",   "30",     "10", "3", "30000", S_SERVER_OPTIONS, rm->conninfo, pg_application(),
-        "UTF8", password, NULL};
+    const char *const options[][2] = {
+        {"connect_timeout", "10"},
+        {"keepalives_idle", "30"},
+        {"keepalives_interval", "10"},
+        {"keepalives_count", "3"},
+        {"tcp_user_timeout", "30000"},
+        {"options", recovers ? S_SERVER_OPTIONS S_RECOVERY_PATH : S_SERVER_OPTIONS},
+        {"dbname", rm->conninfo}, /* libpq expands the first dbname */
+        {"dbname", rm->database},
+        {"user", user},
+        {"password", password[0] ? password : NULL},
+        {"application_name", rm->application},
+        {"client_encoding", "UTF8"},
+    };
+    enum { N = sizeof options / sizeof *options };
+    const char *keys[N + 1] = {NULL}, *values[N + 1] = {NULL};
+    for (size_t i = 0; i < N; i++) {
+        keys[i] = options[i][0];
+        values[i] = options[i][1];
+    }
     PGconn *pg = dial (keys, values, 1);
     explicit_bzero (password, sizeof password);
     if (pg == NULL)
@@ -88,112 +91,116 @@ static void s_notice (void *arg, const PGresult *notice)
         conn->warned = true;
 }
 
-/* A server whose processes were all started anew, since one of them had crashed, has a new checkpointer,
- * which is the oldest of those that belong to nobody.  The number is below any position of a log. */
-#define S_RUN                                                                                                \
-    " 1 + ((extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint"                               \
-    "   + (SELECT coalesce(min(pid), 0) FROM pg_stat_activity WHERE datid IS NULL AND usesysid IS NULL))"    \
-    "   % 16000057"
+enum { S_STANDBY, S_PID, S_USER, S_STARTED };
 
 #define S_GREETING                                                                                           \
-    "SELECT pg_is_in_recovery(),"                                                                            \
-    " CASE WHEN pg_is_in_recovery() THEN NULL ELSE pg_walfile_name(pg_current_wal_insert_lsn()) END,"        \
-    " (SELECT system_identifier FROM pg_control_system()),"                                                  \
-    " pg_backend_pid(), session_user,"                                                                       \
-    " (SELECT (extract(epoch FROM backend_start) * 1000000)::bigint FROM pg_stat_activity"                   \
-    "   WHERE pid = pg_backend_pid()),"                                                                      \
-    " (SELECT oid FROM pg_database WHERE datname = current_database()),"                                     \
-    " (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint," S_RUN ","                         \
-    " split_part(next_xid, ':', 1)::bigint << 32 | split_part(next_xid, ':', 2)::bigint,"                    \
-    " redo_lsn = checkpoint_lsn AND current_setting('wal_level') <> 'minimal' FROM pg_control_checkpoint()"
+    "SELECT pg_catalog.pg_is_in_recovery(), pid, session_user,"                                              \
+    " (extract(epoch FROM backend_start) * 1000000)::int8"                                                   \
+    " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
 
-static uint32_t s_run_before (txc_rm_t *rm, uint32_t run)
-{
-    uint64_t runs = atomic_load (&rm->runs);
-    while ((uint32_t) runs != run)
-        if (atomic_compare_exchange_weak (&rm->runs, &runs, runs << 32 | run))
-            return (uint32_t) runs;
-    return (uint32_t) (runs >> 32);
-}
-
-/* Later checkpoints tell of ids that this run gave out: what the first connection saw counts for all others.
- */
-static void s_first_xid (txc_rm_conn_t *conn, uint64_t next, bool is_of_run)
-{
-    enum { BITS = 40 };
-    uint64_t run = (uint64_t) conn->identity.run << BITS;
-    if (is_of_run && next >> BITS == 0)
-        atomic_store (&conn->rm->first, run | next);
-    uint64_t first = atomic_load (&conn->rm->first);
-    conn->first_is_of_run = first && first >> BITS == conn->identity.run;
-    conn->first_xid = conn->first_is_of_run ? first & ((UINT64_C (1) << BITS) - 1) : next;
-}
+/* A sweep must see the markers that commit while it runs.  Our queries are too small to gain from
+ * compilation. */
+#define S_RECOVERY_SETTINGS                                                                                  \
+    "SELECT pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', false),"                             \
+    " pg_catalog.set_config('default_transaction_isolation', 'read committed', false),"                      \
+    " pg_catalog.set_config('jit', 'off', false)"
 
 static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    conn->version = PQserverVersion (conn->pg);
-    if (conn->version < 140000)
-        return pg_fail (error, TXC_RM_LOST, TXC_EVERSION, "PostgreSQL %d is too old: 14 or newer is needed",
-                        conn->version / 10000);
-    pg_send_sql (conn, S_GREETING, 0, NULL);
-    pg_send_sync (conn);
-    if (!pg_answers (conn->pg, pg_now_ms() + S_ANSWER_MS))
-        return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "PostgreSQL does not answer on a new connection");
-    PGresult *result = pg_read (conn);
-    if (!pg_read_sync (conn)) {
+    int version = PQserverVersion (conn->pg);
+    if (version < 140000)
+        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "PostgreSQL %d is too old: 14 or newer is needed",
+                        version / 10000);
+    PGresult *result = NULL;
+    if (conn->account == TXC_RM_RECOVERY) {
+        result = pg_run_in_time (conn, S_RECOVERY_SETTINGS, 0, NULL);
+        conn->lost = !pg_ok (result);
         PQclear (result);
+    }
+    result = pg_run_in_time (conn, S_GREETING, 0, NULL);
+    if (result == NULL)
         return pg_fail_lost (conn, error);
+    txc_rm_status_t status = TXC_RM_OK;
+    if (PQntuples (result) != 1)
+        status = pg_fail_result (error, TXC_RM_LOST, TXC_ERMFAIL, result);
+    else if (pg_is_true (result, S_STANDBY))
+        status = pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
+                          "the server is a standby: write the primary into conninfo, or all hosts and "
+                          "target_session_attrs=primary");
+    else {
+        copy_text (conn->pid, sizeof conn->pid, PQgetvalue (result, 0, S_PID));
+        copy_text (conn->started_us, sizeof conn->started_us, PQgetvalue (result, 0, S_STARTED));
+        copy_text (conn->user, sizeof conn->user, PQgetvalue (result, 0, S_USER));
+        conn->pooled = atoi (conn->pid) != PQbackendPID (conn->pg);
     }
-    if (PQresultStatus (result) != PGRES_TUPLES_OK || PQntuples (result) != 1) {
-        pg_fail_result (error, TXC_RM_LOST, TXC_ERMFAIL, result);
-        PQclear (result);
-        return TXC_RM_LOST;
-    }
-    bool standby = PQgetvalue (result, 0, 0)[0] == 't';
-    char timeline[9];
-    copy_text (timeline, sizeof timeline, PQgetvalue (result, 0, 1));
-    conn->identity = (pg_identity_t){.system = strtoull (PQgetvalue (result, 0, 2), NULL, 10),
-                                     .timeline = (uint32_t) strtoul (timeline, NULL, 16),
-                                     .pid = atoi (PQgetvalue (result, 0, 3)),
-                                     .started_us = strtoll (PQgetvalue (result, 0, 5), NULL, 10),
-                                     .run = (uint32_t) strtoul (PQgetvalue (result, 0, 8), NULL, 10)};
-    conn->run_before = s_run_before (conn->rm, conn->identity.run);
-    copy_text (conn->user, sizeof conn->user, PQgetvalue (result, 0, 4));
-    conn->database = (uint32_t) strtoul (PQgetvalue (result, 0, 6), NULL, 10);
-    conn->server_started_us = strtoll (PQgetvalue (result, 0, 7), NULL, 10);
-    s_first_xid (conn, strtoull (PQgetvalue (result, 0, 9), NULL, 10), PQgetvalue (result, 0, 10)[0] == 't');
-    conn->pooled = conn->identity.pid != PQbackendPID (conn->pg);
     PQclear (result);
-    if (standby)
-        return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
-                        "the server is a standby: write the primary into conninfo, or all hosts and "
-                        "target_session_attrs=primary");
-    return TXC_RM_OK;
+    return status;
 }
 
-txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_conn_t **conn_p, txc_rm_error_t *error)
+/* Returns the server's words if it has refused the role or the database, or NULL.  libpq has no SQLSTATE for
+ * a failed connection.  In another language, a refusal counts as an error that can go away. */
+static const char *s_refusal (const char *text)
+{
+    static const char *const words[] = {"authentication failed", "pg_hba.conf", "\" does not exist",
+                                        "not permitted to log in", "permission denied for database"};
+    static const char severity[] = "FATAL:  ";
+    for (const char *at = text; (at = strstr (at, severity)) != NULL;) {
+        at += sizeof severity - 1;
+        for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+            if (memmem (at, strcspn (at, "\n"), words[i], strlen (words[i])))
+                return at;
+    }
+    return NULL;
+}
+
+static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    const char *text = PQerrorMessage (conn->pg);
+    const char *refusal =
+        PQconnectionNeedsPassword (conn->pg) ? "the role needs a password" : s_refusal (text);
+    if (!refusal)
+        return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %.*s", (int) strcspn (text, "\n"),
+                        text);
+    const txc_rm_login_t *login = s_login (conn->rm, conn->account);
+    if (login)
+        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                        "cannot connect: %.*s: run " PG_SQL_SCRIPT
+                        " with -v account=%s, and check pg_hba.conf and "
+                        "accounts/%s/password_file",
+                        (int) strcspn (refusal, "\n"), refusal, login->user, login->key);
+    return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                    "cannot connect: %.*s: run " PG_SQL_SCRIPT ", and check pg_hba.conf, %s",
+                    (int) strcspn (refusal, "\n"), refusal,
+                    conn->account == TXC_RM_RECOVERY ? "conninfo, recovery_user and recovery_password_file"
+                                                     : "conninfo and password_file");
+}
+
+txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn_p,
+                            txc_rm_error_t *error)
 {
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     *conn_p = NULL;
     txc_rm_error_t local;
     error = error ? error : &local;
-    PGconn *pg = pg_dial (rm, PQconnectdbParams, error);
+    PGconn *pg = pg_dial (rm, account, PQconnectdbParams, error);
     if (pg == NULL)
         return TXC_RM_LOST;
     txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
     MAGIC_SET (conn, PG_CONN_MAGIC);
     conn->rm = rm;
     conn->pg = pg;
+    conn->account = account;
     conn->wire = -1;
     conn->cache = pg_cache_new (rm->statement_cache);
     PQsetNoticeReceiver (pg, s_notice, conn);
     txc_rm_status_t status;
-    if (PQstatus (pg) != CONNECTION_OK || !PQenterPipelineMode (pg)) {
-        const char *text = PQerrorMessage (pg);
-        status = pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %.*s", (int) strcspn (text, "\n"),
-                          text);
-    } else
+    if (PQstatus (pg) != CONNECTION_OK || !PQenterPipelineMode (pg))
+        status = s_fail_connect (conn, error);
+    else
         status = s_greet (conn, error);
+    if (status == TXC_RM_OK && account >= TXC_RM_FIRST_KEY &&
+        pg_check_key_role (conn, NULL, NULL, error) != TXC_RM_OK)
+        status = TXC_RM_LOST;
     if (status == TXC_RM_OK && (conn->wire = fcntl (PQsocket (pg), F_DUPFD_CLOEXEC, 0)) < 0)
         status = pg_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
     if (status != TXC_RM_OK) {
@@ -221,15 +228,6 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
 
 /* --- health -------------------------------------------------------------- */
 
-txc_rm_status_t pg_ping (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    pg_send_sync (conn); /* answered by ReadyForQuery alone: nothing is parsed or run */
-    if (!conn->lost && !pg_answers (conn->pg, pg_now_ms() + S_ANSWER_MS))
-        conn->lost = true;
-    return pg_read_sync (conn) ? TXC_RM_OK : pg_fail_lost (conn, error);
-}
-
 /* The descriptor stays, since cut_off may be using it, but leads nowhere. */
 void pg_let_go (txc_rm_conn_t *conn)
 {
@@ -240,8 +238,17 @@ void pg_let_go (txc_rm_conn_t *conn)
     close (nowhere);
 }
 
-int pg_is_alive (const txc_rm_conn_t *conn)
+bool pg_is_alive (const txc_rm_conn_t *conn)
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     return !conn->lost && PQstatus (conn->pg) == CONNECTION_OK;
+}
+
+txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!pg_is_alive (conn))
+        return pg_fail_lost (conn, error);
+    if (conn->phase != PG_IDLE || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
+        return pg_fail (error, TXC_RM_RETRY, TXC_EPROTO, "the connection has an open branch");
+    return TXC_RM_OK;
 }

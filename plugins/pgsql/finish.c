@@ -1,124 +1,116 @@
 /*
- * finish.c - the ends of a prepared branch, from any connection.
+ * finish.c - list and finish prepared branches, from any connection.
  *
- * Each runs under a Sync of its own: it may not lie in a transaction block.
- * An error is never an outcome: either the branch is not listed (42704), and
- * evidence has to tell what became of it, or it is tried again.
+ * An error is never an outcome.  A branch is either absent, and then its marker
+ * tells how it has ended; or the agent tries again.
  */
 #include "pg.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 
-static txc_rm_status_t s_refused (const char *verb, const PGresult *result, txc_rm_error_t *error)
+/* --- the list ------------------------------------------------------------------ */
+
+/* PostgreSQL already lists a branch while its PREPARE TRANSACTION waits for a synchronous standby.  The agent
+ * must not vote yes for it, because a failover could lose it.  During this wait, its session has the
+ * transaction id. */
+static const char s_prepared[] =
+    "SELECT gid, greatest(0, extract(epoch FROM clock_timestamp() - prepared) * 1000)::bigint"
+    " FROM pg_catalog.pg_prepared_xacts WHERE database = current_database()"
+    " AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_xid = transaction)";
+
+bool pg_gid_parse (const char *gid, txc_rm_found_t *found)
 {
-    if (pg_has_state (result, "42704"))
-        return pg_fail_result (error, TXC_RM_ABSENT, TXC_ENOTA, result);
-    int code = pg_has_state (result, "42501") ? TXC_EPERM : TXC_ERM;
-    pg_fail_result (error, TXC_RM_RETRY, code, result);
-    if (error && code == TXC_EPERM)
-        snprintf (error->text, sizeof error->text,
-                  "%s PREPARED: the branch belongs to another role (see pg_prepared_xacts): GRANT this role "
-                  "to the agent's role",
-                  verb);
-    return TXC_RM_RETRY;
+    const char *colon = strchr (gid, ':');
+    if (colon == NULL || colon == gid)
+        return false;
+    if (colon - gid > GTRID_MAX || strlen (colon + 1) > BQUAL_MAX)
+        return false;
+    *found = (txc_rm_found_t){.format_id = FORMAT_ID};
+    snprintf (found->gtrid, sizeof found->gtrid, "%.*s", (int) (colon - gid), gid);
+    copy_text (found->bqual, sizeof found->bqual, colon + 1);
+    return true;
 }
 
-static bool s_is_ok (const PGresult *result)
+txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                  txc_rm_error_t *error)
 {
-    return result &&
-           (PQresultStatus (result) == PGRES_COMMAND_OK || PQresultStatus (result) == PGRES_TUPLES_OK);
-}
-
-/* An application's role has prepared it on a connection of its own, and was granted to this one.  The
- * connection never keeps that role: it is of no use any more if it cannot go back.  NULL: nothing was tried.
- */
-static PGresult *s_run_as_owner (txc_rm_conn_t *conn, const char *gid, const char *sql)
-{
-    char set[96] = "";
-    PGresult *owner =
-        pg_run (conn, "SELECT pg_catalog.quote_ident(owner) FROM pg_catalog.pg_prepared_xacts WHERE gid = $1",
-                1, &gid);
-    int size = s_is_ok (owner) && PQntuples (owner) == 1
-                   ? snprintf (set, sizeof set, "SET ROLE %s", PQgetvalue (owner, 0, 0))
-                   : 0;
-    PQclear (owner);
-    if (size <= 0 || size >= (int) sizeof set)
-        return NULL;
-    PGresult *role = pg_run (conn, set, 0, NULL);
-    bool is_owner = s_is_ok (role);
-    PQclear (role);
-    if (!is_owner)
-        return NULL;
-    PGresult *result = pg_run (conn, sql, 0, NULL);
-    PGresult *back = pg_run (conn, "RESET ROLE", 0, NULL);
-    conn->lost = conn->lost || !s_is_ok (back);
-    PQclear (back);
-    return result;
-}
-
-static txc_rm_status_t s_finish (txc_rm_conn_t *conn, const char *verb, const txc_rm_xid_t *xid,
-                                 txc_rm_error_t *error)
-{
-    MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    if (!pg_is_alive (conn))
-        return pg_fail_lost (conn, error);
-    if (conn->phase != PG_IDLE || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
-        return pg_fail (error, TXC_RM_RETRY, TXC_EPROTO, "the connection has an open branch");
-    char gid[PG_GID_SIZE], sql[PG_GID_SIZE + 32];
-    if (!pg_gid (xid, gid))
-        return pg_fail (error, TXC_RM_ABSENT, TXC_EINVAL, "not a valid branch id");
-    snprintf (sql, sizeof sql, "%s PREPARED '%s'", verb, gid);
-    PGresult *result = pg_run (conn, sql, 0, NULL);
-    if (result == NULL)
-        return pg_fail_lost (conn, error);
-    PGresult *again = pg_has_state (result, "42501") ? s_run_as_owner (conn, gid, sql) : NULL;
-    if (again) {
-        PQclear (result);
-        result = again;
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, s_prepared, 0, NULL, &result, error);
+    for (int row = 0; row < PQntuples (result); row++) {
+        txc_rm_found_t branch;
+        if (!pg_gid_parse (PQgetvalue (result, row, 0), &branch))
+            continue;
+        branch.age_ms = pg_get_int8 (result, row, 1);
+        found (arg, &branch);
     }
-    txc_rm_status_t status =
-        PQresultStatus (result) == PGRES_COMMAND_OK ? TXC_RM_OK : s_refused (verb, result, error);
     PQclear (result);
     return status;
 }
 
-txc_rm_status_t pg_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                           txc_rm_error_t *error)
+/* --- commit and rollback ----------------------------------------------------------- */
+
+static txc_rm_status_t s_run (txc_rm_conn_t *conn, const char *gid, bool commit, txc_rm_error_t *error)
 {
-    (void) evidence;
-    if (conn->rm->last_resource)
-        return pg_end_last (conn, xid, true, error);
-    return s_finish (conn, "COMMIT", xid, error);
+    char sql[PG_GID_SIZE + 32];
+    snprintf (sql, sizeof sql, "%s PREPARED '%s'", commit ? "COMMIT" : "ROLLBACK", gid);
+    PGresult *result = pg_run (conn, sql, 0, NULL);
+    txc_rm_status_t status = TXC_RM_OK;
+    if (result == NULL)
+        status = pg_fail_lost (conn, error);
+    else if (pg_has_state (result, "42704"))
+        status = pg_fail_result (error, TXC_RM_ABSENT, TXC_ENOTA, result);
+    else if (!pg_ok (result)) /* for example, another session is preparing or finishing the branch */
+        status = pg_fail_result (error, TXC_RM_RETRY, TXC_ERM, result);
+    PQclear (result);
+    return status;
 }
 
-/* A branch that is not listed any more may have been committed by hand, in the database itself. */
-txc_rm_status_t pg_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                             txc_rm_error_t *error)
+/* Makes the branch's owner the role of the session, if the session may take that role. */
+static const char s_become_owner[] =
+    "SELECT CASE WHEN pg_catalog.pg_has_role(owner, 'MEMBER')"
+    " THEN pg_catalog.set_config('role', owner, false) IS NOT NULL END, owner"
+    " FROM pg_catalog.pg_prepared_xacts WHERE gid = $1 AND database = current_database()";
+
+/* Only its owner or a superuser can finish a prepared transaction: a member of the owner cannot. */
+static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, bool commit,
+                                       txc_rm_error_t *error)
 {
-    if (conn->rm->last_resource)
-        return pg_end_last (conn, xid, false, error);
-    txc_rm_status_t status = s_finish (conn, "ROLLBACK", xid, error);
-    if (status != TXC_RM_ABSENT)
+    PGresult *owner;
+    txc_rm_status_t status = pg_query_rows (conn, s_become_owner, 1, &gid, &owner, error);
+    if (status != TXC_RM_OK)
         return status;
-    txc_rm_status_t proof = pg_evidence (conn, xid, evidence, NULL);
-    if (proof == TXC_RM_LOST)
-        return pg_fail_lost (conn, error);
-    if (proof != TXC_RM_OK)
-        return status;
-    pg_fail (error, TXC_RM_HEURISTIC, TXC_ERM,
-             "the branch was already committed in the database, by hand or by another agent");
-    if (error)
-        error->native = XA_HEURCOM;
-    return TXC_RM_HEURISTIC;
+    if (PQntuples (owner) == 0)
+        status = pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch is not prepared");
+    else if (!pg_is_true (owner, 0))
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                          "role \"%s\" may not finish this branch of another role: run " PG_SQL_SCRIPT
+                          " with -v app=%s",
+                          conn->user, PQgetvalue (owner, 0, 1));
+    else {
+        status = s_run (conn, gid, commit, error);
+        PGresult *reset = pg_run (conn, "RESET ROLE", 0, NULL);
+        conn->lost = !pg_ok (reset); /* nobody may use a session that has kept the role */
+        PQclear (reset);
+    }
+    PQclear (owner);
+    return status;
 }
 
-/* PostgreSQL takes no heuristic decisions: there is nothing to forget. */
-txc_rm_status_t pg_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+txc_rm_status_t pg_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error)
 {
-    (void) xid;
-    (void) error;
-    MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    return TXC_RM_OK;
+    txc_rm_status_t status = pg_require_idle (conn, error);
+    if (status != TXC_RM_OK)
+        return status;
+    char gid[PG_GID_SIZE];
+    if (!pg_gid (xid, gid))
+        return pg_fail (error, TXC_RM_ABSENT, TXC_EINVAL, "not a valid branch id");
+    /* The branches of a last resource are not prepared.  Looking first spares the server's log an error for
+     * each. */
+    if (conn->account == TXC_RM_RECOVERY || conn->rm->last_resource)
+        return s_run_as_owner (conn, gid, commit, error);
+    return s_run (conn, gid, commit, error);
 }

@@ -1,4 +1,4 @@
-# plugins/pgsql: PostgreSQL, through libpq and PostgreSQL's own parser.
+# plugins/pgsql: PostgreSQL, through libpq.
 if HAVE_PGSQL
 plugin_LTLIBRARIES += plugins/pgsql/txc_rm_pgsql.la
 endif
@@ -9,26 +9,24 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/cache.c \
 	plugins/pgsql/check.c \
 	plugins/pgsql/conn.c \
-	plugins/pgsql/evidence.c \
+	plugins/pgsql/fence.c \
 	plugins/pgsql/finish.c \
-	plugins/pgsql/last.c \
 	plugins/pgsql/lock.c \
+	plugins/pgsql/markers.c \
 	plugins/pgsql/pipe.c \
 	plugins/pgsql/prepare.c \
-	plugins/pgsql/recover.c \
 	plugins/pgsql/result.c \
 	plugins/pgsql/session.c \
 	plugins/pgsql/sql.c \
 	plugins/pgsql/switch.c \
-	plugins/pgsql/timeline.c \
 	plugins/pgsql/waits.c \
-	plugins/shared/password.c plugins/shared/password.h
+	plugins/shared/password.c plugins/shared/password.h \
+	plugins/shared/pg_sql.c plugins/shared/pg_sql.h
 plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS)
-# The parser frees its memory when a thread ends, so the object stays loaded (nodelete).  Nothing of it, and of the
-# protobuf-c that it contains, is exported.
+# nodelete: libpq's TLS library leaves destructors in the threads that used it.
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared \
 	-export-symbols-regex '^txc_rm_switch$$' -Wl,-z,nodelete
 if !SANITIZED
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS += -Wl,-z,defs
 endif
-plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/base/libbase.la $(LIBPQ_LIBS) $(PG_QUERY_LIBS)
+plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/base/libbase.la $(LIBPQ_LIBS)

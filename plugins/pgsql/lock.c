@@ -1,13 +1,14 @@
 /*
- * lock.c - one agent a database: an advisory lock, held by a session.
+ * lock.c - the agent's two advisory locks, which one session holds.
  *
- * The machine of an agent may die without a word, and its session live on for
- * hours.  So the agent says something on that session every second, and the
- * server notes when.  A session that says nothing for takeover_ms, by the clock
- * of the agent that waits for the lock, is ended.  Should its agent live after
- * all, it has lost every session by the time the new one looks through the
- * database (fence_all), and gets no new one that does not first ask who holds
- * the lock (holds_lock).
+ * The first lock has a number that follows from the name of the resource manager,
+ * and keeps other agents away.  The second has the agent's random number, which
+ * `ping` and every marker test.  Advisory locks belong to one database.
+ *
+ * The session of an agent can outlive the agent's machine by hours.  So the agent
+ * uses this session every second, and a waiting agent ends a session that has been
+ * silent for takeover_ms.  If the first agent is alive after all, its markers fail
+ * from then on, and so does the `ping` of each new connection.
  */
 #include <config.h>
 
@@ -20,122 +21,120 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* Advisory locks are per database, as the RM is. */
-#define S_KEY "pg_catalog.hashtextextended('txcoord', 0)"
-#define S_HOLDER                                                                                             \
-    " FROM pg_catalog.pg_locks l JOIN pg_catalog.pg_stat_activity a USING (pid)"                             \
-    " WHERE l.locktype = 'advisory' AND l.granted AND l.objsubid = 1"                                        \
-    " AND l.database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())"          \
-    " AND (l.classid::int8 << 32 | l.objid::int8) = " S_KEY
+enum { S_WAIT_MS = 1000, S_PAUSE_MS = 100 };
+
+/* The number of the first lock; $1 is the name of the resource manager. */
+#define S_NUMBER "hashtextextended('txcoord.' || $1, 0)"
 
 /* --- a holder that is silent --------------------------------------------------------- */
 
-/* pid, and when the session was last heard of: one that works is heard of now.  NULL if we may not see it. */
-#define S_LAST_HEARD                                                                                         \
-    "SELECT a.pid, CASE WHEN a.state = 'active' AND a.wait_event IS DISTINCT FROM 'ClientWrite'"             \
-    " THEN clock_timestamp() ELSE a.state_change END" S_HOLDER
+/* The holder's pid, and when the server last heard it.  A session that works, and does not wait for its
+ * agent, counts as heard now. */
+static const char s_last_heard[] =
+    "SELECT pid, CASE WHEN state = 'active' AND wait_event_type IS DISTINCT FROM 'Client'"
+    " THEN clock_timestamp() ELSE state_change END" PG_SQL_HOLDER (S_NUMBER);
 
-/* The holder has said nothing for too long.  Only the agent's own clock counts, between two looks: the
- * server's may have been set meanwhile. */
-static bool s_is_silent (txc_rm_conn_t *conn, char pid[16], char heard[PG_HEARD_SIZE])
+/* True if the holder has been silent for too long.  Only our own clock measures this, between two looks,
+ * because the server's clock may have been set meanwhile. */
+static bool s_is_silent (txc_rm_conn_t *conn, char pid[PG_NUMBER_SIZE])
 {
     txc_rm_t *rm = conn->rm;
-    PGresult *result = pg_run (conn, S_LAST_HEARD, 0, NULL);
-    bool known =
-        PQresultStatus (result) == PGRES_TUPLES_OK && PQntuples (result) == 1 && !PQgetisnull (result, 0, 1);
-    copy_text (pid, 16, known ? PQgetvalue (result, 0, 0) : "");
-    copy_text (heard, PG_HEARD_SIZE, known ? PQgetvalue (result, 0, 1) : "");
-    PQclear (result);
+    const char *params[] = {rm->name};
+    PGresult *result = pg_run (conn, s_last_heard, 1, params);
+    bool known = PQntuples (result) == 1 && !PQgetisnull (result, 0, 1);
+    const char *heard = known ? PQgetvalue (result, 0, 1) : "";
+    copy_text (pid, PG_NUMBER_SIZE, known ? PQgetvalue (result, 0, 0) : "");
     if (!known || strcmp (heard, rm->holder_heard) != 0) {
         copy_text (rm->holder_heard, sizeof rm->holder_heard, heard);
         rm->holder_since_ms = pg_now_ms();
-        return false;
     }
+    PQclear (result);
     return pg_now_ms() - rm->holder_since_ms >= rm->takeover_ms;
 }
 
-/* True if its session is gone: the lock is free. */
-static bool s_end_silent (txc_rm_conn_t *conn, void (*warn) (void *arg, const char *text), void *arg)
+static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, void *arg,
+                                     txc_rm_error_t *error)
 {
-    char pid[16], heard[PG_HEARD_SIZE], text[256];
-    if (!s_is_silent (conn, pid, heard))
-        return false;
-    const char *params[] = {pid, heard};
-    txc_rm_error_t error;
-    if (pg_end_sessions (conn, "pid = $1::int4 AND state_change = $2::timestamptz", 2, params, &error) !=
-        TXC_RM_OK)
-        return false;
+    char pid[PG_NUMBER_SIZE], text[256];
+    if (!s_is_silent (conn, pid))
+        return TXC_RM_OK;
+    const char *params[] = {pid, conn->rm->holder_heard};
+    txc_rm_error_t ended;
+    txc_rm_status_t status =
+        pg_end_sessions (conn, "pid = $1::int4 AND state_change = $2::timestamptz", 2, params, &ended);
+    if (status != TXC_RM_OK)
+        return pg_fail (error, status, ended.code, "cannot end the session of a silent agent: %.200s",
+                        ended.text);
     snprintf (text, sizeof text,
               "took over from another agent, whose session (pid %s) had been silent for %" PRIu64 " s", pid,
               (pg_now_ms() - conn->rm->holder_since_ms) / 1000);
-    if (warn)
+    if (warn && ended.text[0])
         warn (arg, text);
-    return true;
+    return TXC_RM_OK;
 }
 
-/* --- the lock ---------------------------------------------------------------------------- */
+/* --- taking the locks ------------------------------------------------------------------ */
 
-/* One of an agent that has just died goes with its session, so the lock is waited for. */
-static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *instance, txc_rm_error_t *error)
+/* OK, HELD, RETRY, LOST.  The locks of an agent that has just died go with its session, so this tries for a
+ * moment. A wait at the server would write an error into its log each second while a standby agent runs. */
+static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *sql, const char *param, txc_rm_error_t *error)
 {
-    char wait[16];
-    snprintf (wait, sizeof wait, "%" PRIu32, conn->rm->fence_timeout_ms);
-    const char *params[] = {wait};
-    PQclear (pg_run (conn, "SELECT pg_catalog.set_config('lock_timeout', $1, false)", 1, params));
-    PGresult *locked = pg_run (conn, "SELECT pg_catalog.pg_advisory_lock(" S_KEY ")", 0, NULL);
-    PQclear (pg_run (conn, "RESET lock_timeout", 0, NULL));
-    txc_rm_status_t status = TXC_RM_OK;
-    if (conn->lost)
-        status = pg_fail_lost (conn, error);
-    else if (pg_has_state (locked, "55P03"))
-        status =
-            pg_fail (error, TXC_RM_ERROR, TXC_ELOCKED,
-                     "another agent serves this database, so agent %s is refused: stop one of the two agents",
-                     instance);
-    else if (!pg_ok (locked))
-        status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, locked);
-    else
-        conn->holds_lock = true;
-    PQclear (locked);
-    /* Programs that prepare branches by themselves look for this lock: it says which resource manager this
-     * database is. */
-    params[0] = conn->rm->name;
+    uint64_t until_ms = pg_now_ms() + S_WAIT_MS;
+    for (;;) {
+        PGresult *result;
+        txc_rm_status_t status = pg_query_rows (conn, sql, 1, &param, &result, error);
+        bool taken = pg_is_true (result, 0);
+        PQclear (result);
+        if (status != TXC_RM_OK || taken)
+            return status;
+        if (pg_now_ms() >= until_ms)
+            return TXC_RM_HELD;
+        pg_sleep_ms (S_PAUSE_MS);
+    }
+}
+
+txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                         void *arg, txc_rm_error_t *error)
+{
+    char number[PG_NUMBER_SIZE];
+    txc_rm_status_t status = s_end_silent (conn, warn, arg, error);
     if (status == TXC_RM_OK)
-        PQclear (pg_run (
-            conn,
-            "SELECT pg_catalog.pg_try_advisory_lock_shared(pg_catalog.hashtextextended('txcoord.' || $1, 0))",
-            1, params));
-    return status;
+        status = s_take (conn, "SELECT pg_try_advisory_lock(" S_NUMBER ")", conn->rm->name, error);
+    if (status == TXC_RM_OK)
+        status = s_take (conn, "SELECT pg_try_advisory_lock($1)", pg_int8 (lock, number), error);
+    if (status == TXC_RM_HELD)
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ELOCKED,
+            "another agent serves this database; %s can take over when that agent ends or falls silent",
+            instance);
+    if (status != TXC_RM_OK)
+        return status;
+    conn->lock = lock;
+    conn->holds_lock = true;
+    return TXC_RM_OK;
 }
 
-txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance,
-                         void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error)
-{
-    txc_rm_status_t status = s_take (conn, instance, error);
-    if (status == TXC_RM_ERROR && error->code == TXC_ELOCKED && s_end_silent (conn, warn, arg))
-        status = s_take (conn, instance, error);
-    return status;
-}
+/* --- testing the second lock ------------------------------------------------------------- */
 
-txc_rm_status_t pg_holds_lock (txc_rm_conn_t *conn, txc_rm_error_t *error)
+txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    if (!pg_is_alive (conn))
-        return pg_fail_lost (conn, error);
-    const char *params[] = {pg_application()};
-    PGresult *result = pg_run (conn, "SELECT a.application_name = $1" S_HOLDER, 1, params);
-    if (result == NULL)
-        return pg_fail_lost (conn, error);
+    char number[PG_NUMBER_SIZE];
+    const char *params[] = {pg_int8 (lock, number)};
+    PGresult *result = pg_run_in_time (conn, "SELECT " PG_SQL_IS_SERVED ("$1"), 1, params);
+    bool is_holder = conn->holds_lock && conn->lock == lock;
     txc_rm_status_t status = TXC_RM_OK;
-    if (PQresultStatus (result) != PGRES_TUPLES_OK)
-        status = pg_fail_result (error, TXC_RM_RETRY, TXC_ERM, result);
-    else if (PQntuples (result) == 0)
+    if (result == NULL)
+        status = pg_fail_lost (conn, error);
+    else if (!pg_ok (result))
+        status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, result);
+    else if (!is_holder && !pg_is_true (result, 0))
         status =
-            pg_fail (error, TXC_RM_RETRY, TXC_ENOTREADY,
-                     "the session that holds the agent's lock was lost; the agent is opening another one");
-    else if (PQgetvalue (result, 0, 0)[0] != 't')
-        status = pg_fail (error, TXC_RM_ERROR, TXC_ELOCKED,
-                          "another agent has taken over this database; this agent changes nothing there");
+            pg_fail (error, TXC_RM_ERROR, TXC_ELOCKED,
+                     "this agent does not hold its lock on the server that the connection leads to, so it "
+                     "changes nothing there");
+    else if (!conn->holds_lock)
+        conn->lock = lock;
     PQclear (result);
     return status;
 }

@@ -1,30 +1,27 @@
 /*
- * pg.h - the PostgreSQL resource manager: what its files share.
+ * pg.h - the PostgreSQL plugin: declarations that its files share.
  *
- *     switch.c   the ABI's table, configuration
- *     conn.c     connections: connect, greet, ping
- *     aside.c    about a session over another connection: cancel, cut off
- *     pipe.c     commands through libpq's pipeline, errors
- *     sql.c      which SQL a branch may run, by PostgreSQL's own parser
- *     cache.c    verdicts and prepared statements by text
- *     result.c   a statement's result into the agent's sink
- *     branch.c   start and execute
- *     prepare.c  the vote, and the ends of a branch that is not prepared
- *     session.c  the session as new behind each branch
- *     finish.c   the ends of a prepared branch
- *     last.c     a database that takes part as the last resource
- *     lock.c     one agent a database
- *     recover.c  recover, fence
- *     evidence.c identity, and what proves that a branch committed
- *     timeline.c what of an earlier timeline this copy of the data has
- *     waits.c    which sessions wait for locks of which others
- *     check.c    what would lose data later
+ *     switch.c   the table of functions, and the configuration
+ *     conn.c     connect and disconnect
+ *     aside.c    cancel and cut off a session, over another connection
+ *     pipe.c     commands in libpq's pipeline, and their errors
+ *     sql.c      the screen: refuses SQL that would end a branch by mistake
+ *     cache.c    verdicts and prepared statements, by their text
+ *     result.c   passes a statement's result to the agent
+ *     branch.c   start a branch, and execute its statements
+ *     prepare.c  mark and prepare a branch, or end it without preparing
+ *     session.c  resets the session after each branch
+ *     finish.c   list and finish prepared branches
+ *     markers.c  settle, list and sweep markers
+ *     check.c    checks the server and the roles, and identifies the database
+ *     lock.c     the agent's locks
+ *     fence.c    find and end sessions
+ *     waits.c    sessions that wait for locks
  *
- * A connection stays in libpq's pipeline mode.  Everything of a branch's first
- * statement (BEGIN, the branch's mark, the statement, and with the last-
- * statement hint the guard and PREPARE TRANSACTION) leaves in one flush under
- * one Sync: when one command fails the server skips the rest up to the Sync,
- * so that PREPARE runs only behind a guard that held.
+ * A connection stays in libpq's pipeline mode.  A branch's first statement is
+ * sent together with BEGIN, and its last one together with the marker and
+ * PREPARE TRANSACTION, under one Sync.  When a command fails, the server skips
+ * the rest up to the Sync.  So a branch is never prepared without its marker.
  */
 #ifndef PGSQL_PG_H
 #define PGSQL_PG_H
@@ -36,6 +33,7 @@
 #include <libpq-fe.h>
 
 #include "base/bounds.h"
+#include "shared/pg_sql.h"
 #include <txcoord/txc_rm.h>
 
 #define PG_RM_MAGIC   0x74786331u
@@ -44,7 +42,9 @@
 enum {
     PG_GID_SIZE = GTRID_MAX + 1 + BQUAL_MAX + 1, /* gtrid ":" bqual; PostgreSQL takes 199 bytes */
     PG_USER_SIZE = 64,                           /* NAMEDATALEN */
-    PG_XID_SIZE = 24,
+    PG_NUMBER_SIZE = 24,                         /* an int8 as text */
+    PG_AGENT_NAME = 28,                          /* bytes of txc_rm.application */
+    PG_RM_NAME = 16,    /* its first bytes, which all agents of the resource manager share */
     PG_HEARD_SIZE = 48, /* a time stamp as text */
     PG_TAKEOVER_MIN_MS = 3000,
     PG_CLOSING_MAX = 32,
@@ -52,68 +52,56 @@ enum {
     PG_EXPECT_MAX = 2 * PG_CLOSING_MAX + 32
 };
 
-enum { XA_HEURCOM = 7 }; /* X/Open's number: committed by somebody else */
-
 typedef struct pg_cache pg_cache_t;
 typedef struct pg_entry pg_entry_t;
 
 struct txc_rm {
     uint32_t magic;
     char name[RM_NAME_MAX + 1];
+    /* The application_name of all sessions: "txagent/", a digest of name, and a random number. */
+    char application[PG_AGENT_NAME + 1];
     char *conninfo;
-    char *password_file; /* NULL: libpq's own mechanisms */
+    char *database; /* NULL: libpq finds its name */
+    char *recovery_user;
+    char *password_files[TXC_RM_FIRST_KEY]; /* by txc_rm_account_t; NULL: libpq's own mechanisms */
+    const txc_rm_login_t *logins;           /* the roles of keys; borrowed */
+    uint32_t n_logins;
     uint32_t statement_cache;
     uint32_t fence_timeout_ms;
     uint32_t takeover_ms;
-    uint32_t max_branches; /* 0: not told */
-    bool last_resource;    /* branches commit with a marker instead of preparing */
+    uint32_t max_branches; /* 0: not configured */
+    bool markers;
+    bool last_resource; /* branches commit with their marker instead of preparing */
 
-    /* Texts whose result has changed its columns, by their hash: a migration, or a schema for each tenant. No
-     * connection prepares them any more. */
+    /* The hashes of texts whose result has changed its columns, after a migration or with a schema for each
+     * tenant.  No connection prepares these texts any more. */
     _Atomic uint64_t changing[PG_CHANGING_MAX / 64];
 
-    /* Sessions that were ended, and how many of them when a synchronous standby was last seen to have all. */
+    /* How often sessions were ended, and this count when a synchronous standby last had all their changes. */
     _Atomic uint32_t sessions_ended, sessions_awaited;
 
-    /* Of the server: the latest run that a connection has met, and shifted by 32 bits the one before. */
-    _Atomic uint64_t runs;
-    /* Its run, shifted by 40 bits, and the first transaction id that this run gave out; 0: not seen. */
-    _Atomic uint64_t first;
-
-    /* Another agent that holds the lock; only the connection that check runs on uses these. */
-    char holder_heard[PG_HEARD_SIZE]; /* when the server last heard of it, by the server's clock */
-    uint64_t holder_since_ms;         /* since when that has not changed, by ours */
+    /* Another agent that holds the lock.  Only `check` uses these. */
+    char holder_heard[PG_HEARD_SIZE]; /* when the server last heard that agent, by the server's clock */
+    uint64_t holder_since_ms;         /* since when this time has not changed, by our clock */
 };
 
-/* What tells this server, and this session of it, from any other. */
-typedef struct pg_identity {
-    uint64_t system;
-    uint32_t timeline;
-    int pid;
-    int64_t
-        started_us;   /* of the backend, Unix time: a pid may be given again; without a pid: of the server */
-    uint32_t run;     /* with a pid: which run of the server the session belongs to; 0: not known */
-    uint64_t flushed; /* position of the write-ahead log on disk when the branch was prepared; 0: not known */
-} pg_identity_t;
-
-/* Statements of our own, prepared once a connection. */
+/* The plugin's own statements, which are prepared once on each connection. */
 typedef enum pg_own {
-    PG_BEGIN,                    /* + txc_isolation_t */
-    PG_OPEN = PG_BEGIN + 4,      /* + PG_WITH_LOCK_TIMEOUT + PG_WITH_XID */
-    PG_CHECK_LATE = PG_OPEN + 4, /* runs the triggers that were deferred */
-    PG_ASK,                      /* xid or NULL, isolation; fails outside of our branch */
-    PG_GUARD,                    /* xid; likewise */
-    PG_FLUSHED,                  /* position up to which the log is on disk */
-    PG_DURABLE,                  /* the commit is to wait for the disk */
-    PG_RESET,                    /* all settings */
-    PG_CLEAN,                    /* see session.c */
+    PG_BEGIN,               /* + txc_isolation_t */
+    PG_OPEN = PG_BEGIN + 4, /* sets the branch's gid and settings */
+    PG_OPEN_WITH_TIMEOUT,   /* also sets lock_timeout */
+    PG_RUN_DEFERRED,
+    PG_ASK,     /* true if the branch has written; fails if the open transaction is not the branch */
+    PG_MARK,    /* the same, and tests the agent's lock and inserts the marker */
+    PG_NO_MARK, /* the same without the marker */
+    PG_DURABLE, /* makes the commit wait for the disk */
+    PG_RESET,   /* resets all settings */
+    PG_CLEAN,   /* see session.c */
     PG_CLEAN_DOUBTFUL,
     PG_CLEAN_COMMITTED,
-    PG_SEQUENCES, /* currval, lastval */
+    PG_SEQUENCES, /* resets currval and lastval */
     PG_OWNS
 } pg_own_t;
-
-enum { PG_WITH_LOCK_TIMEOUT = 1, PG_WITH_XID = 2 };
 
 typedef enum pg_phase {
     PG_IDLE,    /* no branch, or a prepared one that is no longer this connection's */
@@ -124,27 +112,23 @@ typedef enum pg_phase {
 /* A message whose answer has not been read yet. */
 typedef struct pg_expected {
     uint8_t what;
-    uint8_t own;       /* of a Parse: which statement of ours, */
-    pg_entry_t *entry; /* or, not NULL, which of the cache; borrowed until it is read */
+    uint8_t own;       /* of a Parse: the pg_own_t, unless entry is set */
+    pg_entry_t *entry; /* of a Parse: the cached statement, borrowed until the answer is read */
 } pg_expected_t;
 
 struct txc_rm_conn {
     uint32_t magic;
     txc_rm_t *rm;
     PGconn *pg;
-    int wire; /* of its socket, a descriptor that stays open until disconnect: cut_off uses it from any thread
-               */
-    pg_identity_t identity; /* fixed while connected, likewise */
-    int64_t server_started_us;
-    uint32_t run_before;  /* of the server; 0: no connection has met it */
-    uint64_t first_xid;   /* the next one to be given out at the server's start, if some connection of ours */
-    bool first_is_of_run; /* has come before the next checkpoint; else at the latest one */
-    uint32_t database;    /* its oid */
-    int version;
+    txc_rm_account_t account;
+    int wire; /* a second descriptor of the socket, which stays open until disconnect, for cut_off */
+    /* The session at the server.  Its start tells it from a later session with the same pid. */
+    char pid[PG_NUMBER_SIZE], started_us[PG_NUMBER_SIZE];
     char user[PG_USER_SIZE];
-    bool lost;       /* nothing more can be learnt through it */
-    bool holds_lock; /* the agent's lock: see check */
-    bool pooled;     /* something between us and the server changes backends */
+    bool lost;       /* the connection is unusable */
+    bool pooled;     /* a pooler between the agent and the server changes the sessions */
+    uint64_t lock;   /* the agent's lock, once `ping` or `check` has succeeded; else 0 */
+    bool holds_lock; /* this session holds the agent's lock */
 
     /* the branch */
     pg_phase_t phase;
@@ -152,7 +136,8 @@ struct txc_rm_conn {
     uint32_t lock_timeout_ms;
     bool doomed; /* a result was cut off: may only be rolled back */
     char gid[PG_GID_SIZE];
-    char xid[PG_XID_SIZE]; /* its xid8, "" while none is known */
+    txc_rm_key_t key;
+    bool writes; /* the branch has written, or has begun with a statement that writes */
 
     uint32_t branch; /* a number for it */
     bool doubtful;   /* a text of it is not known to be harmless */
@@ -167,33 +152,32 @@ struct txc_rm_conn {
     /* results to come, oldest first */
     pg_expected_t expect[PG_EXPECT_MAX];
     uint32_t n_expect, expect_head;
-    bool warned;    /* a wait for synchronous replication was given up, since last cleared */
-    bool ended_any; /* it has ended another session */
+    bool warned; /* a wait for synchronous replication was given up, since last cleared */
 };
 
 /* --- conn.c --------------------------------------------------------- */
 
-/* "txagent/<16 digits>", drawn once a process: tells our sessions from those of an earlier agent. */
-const char *pg_application (void);
-
-txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_conn_t **conn, txc_rm_error_t *error);
+txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                            txc_rm_error_t *error);
 void pg_disconnect (txc_rm_conn_t **conn_p);
-txc_rm_status_t pg_ping (txc_rm_conn_t *conn, txc_rm_error_t *error);
-int pg_is_alive (const txc_rm_conn_t *conn);
+bool pg_is_alive (const txc_rm_conn_t *conn);
+/* OK if conn works and has no branch; else LOST or RETRY. */
+txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* If libpq has closed a lost connection the server is to notice, though we still have a descriptor. */
 void pg_let_go (txc_rm_conn_t *conn);
 /* A session with our settings, made by PQconnectdbParams, or begun by PQconnectStartParams.  NULL with error:
  * it was not tried. */
 typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
-PGconn *pg_dial (txc_rm_t *rm, pg_dial_fn *dial, txc_rm_error_t *error);
+PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, pg_dial_fn *dial, txc_rm_error_t *error);
 
 /* --- aside.c -------------------------------------------------------- */
 
 uint64_t pg_now_ms (void);
+void pg_sleep_ms (uint32_t ms);
 /* Waits until the next result can be read without waiting; false: not in time, or the connection is lost. */
 bool pg_answers (PGconn *pg, uint64_t until_ms);
 void pg_cancel (txc_rm_conn_t *conn);
-void pg_cut_off (txc_rm_conn_t *conn, int anyway);
+void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
 
 /* --- pipe.c --------------------------------------------------------- */
 
@@ -212,6 +196,9 @@ void pg_send_sync (txc_rm_conn_t *conn);
 
 /* The result of the oldest command; NULL once the connection is lost.  The caller clears it. */
 PGresult *pg_read (txc_rm_conn_t *conn);
+/* Reads the results of n commands.  Returns the first that has failed, or else the last; NULL if the
+ * connection is lost.  The caller clears it. */
+PGresult *pg_read_all (txc_rm_conn_t *conn, int n);
 /* Reads over the Parse in front of the oldest command.  If it failed its result is returned (the caller
  * clears it), and the command itself, which the server skipped, is read over too. */
 PGresult *pg_read_parse (txc_rm_conn_t *conn);
@@ -222,8 +209,21 @@ bool pg_read_sync (txc_rm_conn_t *conn);
 
 /* One command in a Sync of its own.  NULL if the connection is lost. */
 PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
+/* The same, but the connection counts as lost if the server does not answer within ten seconds. */
+PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
+/* pg_run for a query of the plugin, on a connection without a branch: OK and *result, which the caller
+ * clears; else LOST or RETRY, and *result is NULL. */
+txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params,
+                               PGresult **result, txc_rm_error_t *error);
+
+/* A number of 64 bits as the text of an int8 with the same bits, and back.  pg_int8 returns text. */
+const char *pg_int8 (uint64_t number, char text[PG_NUMBER_SIZE]);
+uint64_t pg_get_int8 (const PGresult *result, int row, int column);
+/* True if this column of the first row is true. */
+bool pg_is_true (const PGresult *result, int column);
 
 bool pg_ok (const PGresult *result);
+pg_sql_failure_t pg_failure (const PGresult *result);
 bool pg_has_state (const PGresult *result, const char *sqlstate);
 /* True if result (may be NULL) means that the connection is gone or going; marks it. */
 bool pg_is_lost (txc_rm_conn_t *conn, const PGresult *result);
@@ -240,12 +240,14 @@ txc_rm_status_t pg_fail (txc_rm_error_t *error, txc_rm_status_t status, int code
     __attribute__ ((format (printf, 4, 5)));
 txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, int code,
                                 const PGresult *result);
+/* For a statement of the plugin itself: TXC_ECONFIG if it has missed an object of roles.sql, else TXC_ERM. */
+txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result);
 txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* --- sql.c ---------------------------------------------------------- */
 
 typedef enum pg_kind {
-    PG_READS, /* surely writes nothing that it shows in its text */
+    PG_READS, /* the text shows no write */
     PG_MAY_WRITE,
     PG_WRITES
 } pg_kind_t;
@@ -254,11 +256,11 @@ enum { PG_PARAMS_MAX = 65535 }; /* of PostgreSQL's Bind message */
 
 typedef struct pg_verdict {
     pg_kind_t kind;
-    const char *refused; /* why it may not run, static; NULL: it may */
-    int params; /* the highest of $1, $2, ...; of a text too long to be scanned the most there can be */
+    const char *refused; /* the reason of a refusal, static; NULL: the statement may run */
+    int params;          /* the highest of $1, $2, ... */
 } pg_verdict_t;
 
-/* Judges a statement (sql ends with NUL).  Any thread; bounded stack whatever the text is. */
+/* Judges a statement (sql ends with NUL).  Any thread may call it.  It needs linear time and no heap. */
 pg_verdict_t pg_judge (const char *sql, size_t size);
 
 /* --- cache.c -------------------------------------------------------- */
@@ -271,7 +273,7 @@ struct pg_entry {
     uint32_t branch; /* the last one that it ran in */
     bool prepared;
     uint64_t types; /* prepared: a digest of its parameters' types */
-    bool harmless;  /* it has left no prepared statement when it was looked for */
+    bool harmless;  /* the text has run without leaving a prepared statement */
 };
 
 pg_cache_t *pg_cache_new (uint32_t limit);
@@ -279,12 +281,15 @@ void pg_cache_destroy (pg_cache_t **self_p);
 /* The entry of a text, judged; it may push out the one used longest ago.  Valid until the next call. dropped:
  * the number of a prepared statement that was pushed out, 0: none. */
 pg_entry_t *pg_cache_find (pg_cache_t *self, const char *sql, size_t size, uint32_t *dropped);
-/* What ran in the branch is harmless. */
+/* Notes that all texts of this branch are harmless. */
 void pg_cache_trust (pg_cache_t *self, uint32_t branch);
 /* The server has forgotten every prepared statement. */
 void pg_cache_unprepare (pg_cache_t *self);
 
 /* --- result.c ------------------------------------------------------- */
+
+/* Returns the type of an array whose elements have the type with this name; 0 if the name is not known. */
+Oid pg_array_type (const char *element, size_t size);
 
 typedef struct pg_streamed {
     bool started; /* the sink was given something */
@@ -301,125 +306,99 @@ txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_st
 txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
                           const txc_rm_branch_options_t *options, txc_rm_error_t *error);
 txc_rm_status_t pg_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                            const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_status_t *prepare_status, txc_rm_error_t *error);
+                            const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                            txc_rm_error_t *error);
 /* gtrid ":" bqual.  False if they are not as the ABI says. */
 bool pg_gid (const txc_rm_xid_t *xid, char gid[PG_GID_SIZE]);
-/* Keeps the xid of a branch from a result's column; a NULL leaves it. */
-void pg_save_xid (txc_rm_conn_t *conn, const PGresult *result, int column);
 
 /* --- prepare.c ------------------------------------------------------ */
 
-txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_error_t *error);
-/* The guard and PREPARE TRANSACTION, into the pipeline; then, with the results of both and of the Sync behind
- * them, the vote: OK, ROLLED_BACK, LOST, or ERROR if an earlier command failed, so that the branch waits for
- * its rollback. */
+txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+txc_rm_status_t pg_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
+                        txc_rm_error_t *error);
+/* Puts PG_ASK into the pipeline. */
+void pg_send_ask (txc_rm_conn_t *conn);
+/* Puts the marker and PREPARE TRANSACTION into the pipeline. */
 void pg_send_prepare (txc_rm_conn_t *conn);
+/* Reads their results and the Sync after them: OK, ROLLED_BACK, LOST; or ERROR if an earlier command has
+ * failed, and the branch waits for its rollback. */
 txc_rm_status_t pg_read_vote (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Rolls back the branch that this connection has just prepared: OK, LOST. */
 txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* Rolls back what is open, if anything is. */
+/* Rolls back the open transaction, if there is one. */
 void pg_roll_back (txc_rm_conn_t *conn);
-/* From the result of PG_ASK: true if the branch needs no PREPARE. */
-bool pg_wrote_nothing (const PGresult *asked);
-txc_rm_status_t pg_commit_one_phase (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-txc_rm_status_t pg_commit_read_only (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-txc_rm_status_t pg_rollback_active (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 
 /* --- session.c ------------------------------------------------------ */
 
-/* Into the pipeline, behind the command that ends a branch or prepares it: what makes the session as new. */
+/* Puts the commands that reset the session into the pipeline, after the one that ends or prepares a branch.
+ */
 void pg_send_clean (txc_rm_conn_t *conn, bool committed);
-/* Position up to which the log was on disk then; 0 if a command in front had failed. */
-uint64_t pg_read_clean (txc_rm_conn_t *conn);
+void pg_read_clean (txc_rm_conn_t *conn);
 
 /* --- finish.c ------------------------------------------------------- */
 
-txc_rm_status_t pg_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                           txc_rm_error_t *error);
-txc_rm_status_t pg_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                             txc_rm_error_t *error);
-txc_rm_status_t pg_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t pg_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
+/* Splits gtrid ":" bqual.  False: the gid has another form. */
+bool pg_gid_parse (const char *gid, txc_rm_found_t *found);
 
-/* --- recover.c ------------------------------------------------------ */
+/* --- markers.c ------------------------------------------------------ */
 
-txc_rm_status_t pg_recover (txc_rm_conn_t *conn, void (*found) (void *arg, const txc_rm_found_t *branch),
-                            void *arg, txc_rm_error_t *error);
-txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
+txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse, txc_rm_error_t *error);
+txc_rm_status_t pg_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
+                                 txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error);
+txc_rm_status_t pg_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
+                          const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
                           txc_rm_error_t *error);
-txc_rm_status_t pg_end_stalled (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
-                                txc_rm_error_t *error);
-txc_rm_status_t pg_fence_all (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* Ends the sessions of pg_stat_activity for which `where` holds, and sees them gone: OK, RETRY, LOST. */
-txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,
-                                 txc_rm_error_t *error);
 
-/* --- lock.c --------------------------------------------------------- */
-
-/* Takes the lock that keeps other agents away, for as long as conn lives: OK, ERROR (TXC_ELOCKED: another
- * agent holds it, and lives), LOST. */
-txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance,
-                         void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error);
-txc_rm_status_t pg_holds_lock (txc_rm_conn_t *conn, txc_rm_error_t *error);
-
-/* --- last.c --------------------------------------------------------- */
-
-/* The marker and COMMIT, into the pipeline. */
-void pg_send_last (txc_rm_conn_t *conn);
-/* From the results of both: the branch has committed. */
-bool pg_is_last_yes (txc_rm_conn_t *conn, PGresult *marked, PGresult *committed);
-txc_rm_status_t pg_refuse (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, char evidence[TXC_RM_EVIDENCE_SIZE],
-                           txc_rm_error_t *error);
-/* Phase 2: commit takes the marker away; a rollback comes too late (HEURISTIC), or finds nothing (ABSENT). */
-txc_rm_status_t pg_end_last (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
-                             txc_rm_error_t *error);
-/* What recover asks for: those that have committed, with the columns that it wants. */
-extern const char pg_last_branches[];
-/* The table of markers is there and may be used; old aborted ones go. */
-txc_rm_status_t pg_check_last (txc_rm_conn_t *conn, txc_rm_error_t *error);
-
-/* --- evidence.c ----------------------------------------------------- */
-
-/* xid8 "/" system identifier "/" timeline "/" pid "/" start of the backend "/" flushed position; xid8 is "-"
- * while none is known.  A prepared branch is no session's any more, since that session serves others by then:
- * pid 0, and the start of the server.  Only of a prepared one the position is known; else it is 0. */
-void pg_evidence_format (const txc_rm_conn_t *conn, bool prepared, char evidence[TXC_RM_EVIDENCE_SIZE]);
-/* The same of a branch that is listed as prepared. */
-void pg_evidence_of_listed (const txc_rm_conn_t *conn, uint64_t xid, uint64_t flushed,
-                            char evidence[TXC_RM_EVIDENCE_SIZE]);
-/* Reads it; *xid is 0 if none is known.  False if it is none of ours. */
-bool pg_evidence_parse (const char *evidence, uint64_t *xid, pg_identity_t *identity);
-txc_rm_status_t pg_evidence (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                             txc_rm_error_t *error);
-txc_rm_status_t pg_identity (txc_rm_conn_t *conn, char identity[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error);
-
-/* --- timeline.c ----------------------------------------------------- */
-
-typedef enum pg_part {
-    PG_HAS,      /* what was done there up to the position is part of this copy */
-    PG_LACKS,    /* it is not */
-    PG_IS_UNSURE /* error says why it cannot be told */
-} pg_part_t;
-
-/* One row with the history of this copy's timeline, which the caller clears; NULL: error says why not. */
-PGresult *pg_timeline_history (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* Whether this copy, by that history, has what was done at `then` up to its flushed position. */
-pg_part_t pg_timeline_has (const txc_rm_conn_t *conn, const char *history, const pg_identity_t *then,
-                           txc_rm_error_t *error);
-txc_rm_status_t pg_position (txc_rm_conn_t *conn, uint64_t *position, txc_rm_error_t *error);
-txc_rm_status_t pg_compare (txc_rm_conn_t *conn, const char *before, uint32_t n, txc_rm_commit_t *commits,
-                            txc_rm_error_t *error);
-
-/* --- waits.c -------------------------------------------------------- */
-
-uint64_t pg_session (const txc_rm_conn_t *conn, const char *evidence);
-txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, int describe, txc_rm_wait_fn *found, void *arg,
-                               txc_rm_error_t *error);
+/* A key as the parameters rm, session, n, token and mode. */
+enum { PG_KEY_PARAMS = 5 };
+typedef struct pg_key_text {
+    char values[PG_KEY_PARAMS][PG_NUMBER_SIZE];
+} pg_key_text_t;
+/* Fills text, and points params to its values. */
+void pg_key_params (const txc_rm_key_t *key, pg_key_text_t *text, const char *params[PG_KEY_PARAMS]);
 
 /* --- check.c -------------------------------------------------------- */
 
-txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance,
-                          void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error);
+txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                          void *arg, txc_rm_error_t *error);
+/* Checks the settings and privileges of a new session with a key's role: OK, ERROR, RETRY, LOST.  warn may be
+ * NULL. */
+txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, void *arg,
+                                   txc_rm_error_t *error);
+txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+
+/* --- lock.c --------------------------------------------------------- */
+
+/* Takes both locks of `check`: OK, ERROR (TXC_ELOCKED: another agent that is alive holds them), RETRY, LOST.
+ */
+txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                         void *arg, txc_rm_error_t *error);
+txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
+
+/* --- fence.c -------------------------------------------------------- */
+
+/* Ends the sessions of pg_stat_activity for which `where` holds, and waits until they are gone: OK, RETRY,
+ * LOST.  With OK, error.text names one of them, or is empty if there was none. */
+txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,
+                                 txc_rm_error_t *error);
+/* Ends the sessions that other agents and earlier runs have for this resource manager. */
+txc_rm_status_t pg_fence_others (txc_rm_conn_t *conn, txc_rm_error_t *error);
+txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
+txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
+                                txc_rm_error_t *error);
+
+/* The condition for the session of a connection, whose pid and started_us are $1 and $2. */
+#define PG_IS_SESSION "pid = $1::int4 AND (extract(epoch FROM backend_start) * 1000000)::int8 = $2::int8"
+
+/* --- waits.c -------------------------------------------------------- */
+
+uint64_t pg_session (const txc_rm_conn_t *conn);
+txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_fn *found, void *arg,
+                               txc_rm_error_t *error);
 
 #endif

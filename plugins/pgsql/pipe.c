@@ -7,8 +7,10 @@
  */
 #include "pg.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -16,56 +18,45 @@
 #include "base/mem.h"
 
 enum { S_PARSE, S_COMMAND, S_SYNC };
+enum { S_ANSWER_MS = 10000 };
 
-/* Names are qualified: a branch may set its search_path.  The guard is a division that fails unless the mark
- * is ours: an error is what makes the server skip the PREPARE TRANSACTION behind it.  The role is part of it
- * because a prepared transaction belongs to the role that prepares it, and nobody else may finish it. */
-#define S_MARK "SELECT pg_catalog.set_config('txcoord.branch', $1, true)"
-#define S_LOCK ", pg_catalog.set_config('lock_timeout', $2, true)"
-#define S_XID  "pg_catalog.pg_current_xact_id()::pg_catalog.text"
-/* Dates and numbers as txc_types.h has them, whatever the role's or the database's settings are.  The order
- * of day and month in what the application writes stays theirs.  And for the server's list of sessions,
- * behind the agent's name: the gtrid without "txc-" and the cluster. */
-#define S_FORMS                                                                                              \
-    ", pg_catalog.set_config('datestyle', 'ISO', true), pg_catalog.set_config('extra_float_digits', '1', "   \
-    "true), pg_catalog.set_config('application_name', pg_catalog.concat(pg_catalog.left("                    \
-    "pg_catalog.current_setting('application_name'), 24), ' ', pg_catalog.substr(pg_catalog.split_part($1, " \
-    "':', 1), 22)), true)"
-#define S_GUARD                                                                                              \
-    "1 OPERATOR(pg_catalog./) CASE WHEN pg_catalog.current_setting('txcoord.branch', true)"                  \
-    " OPERATOR(pg_catalog.=) $1 AND current_user::pg_catalog.text OPERATOR(pg_catalog.=) $2"                 \
-    " THEN 1 ELSE 0 END"
+/* Names are qualified, because a branch may set its search_path.
+ *
+ * Dates and numbers get the forms of txc_types.h, whatever the settings of the role or the database are.  The
+ * order of day and month in input stays theirs.  For operators, the name of the session gets the gtrid
+ * without "txc-" and the cluster. */
+#define S_OPEN                                                                                               \
+    "SELECT pg_catalog.set_config('txcoord.branch', $1, true), pg_catalog.set_config('datestyle', 'ISO', "   \
+    "true),"                                                                                                 \
+    " pg_catalog.set_config('extra_float_digits', '1', true), pg_catalog.set_config('application_name',"     \
+    " pg_catalog.concat($2::pg_catalog.text, ' ', pg_catalog.substr(pg_catalog.split_part($1, ':', 1), "     \
+    "22)), true)"
 
-#define S_FLUSHED "pg_catalog.pg_current_wal_flush_lsn() OPERATOR(pg_catalog.-) '0/0'::pg_catalog.pg_lsn"
+/* The role is a part of the test, because only the role that has prepared a branch can finish it. */
+#define S_GUARDED(value)                                                                                     \
+    "SELECT " PG_SQL_GUARDED (                                                                               \
+        PG_SQL_HAS_GID ("$1") " AND current_user::pg_catalog.text OPERATOR(pg_catalog.=) $2", value)
 
 /* The last column: something is left that only DISCARD ALL takes away.  Cursors WITH HOLD, LISTEN and
  * temporary objects come with a plain COMMIT only.  A temporary schema stays for as long as its session. */
 #define S_CLEAN                                                                                              \
-    "SELECT " S_FLUSHED ","                                                                                  \
-    " pg_catalog.pg_advisory_unlock_all(), pg_catalog.setseed($1),"                                          \
+    "SELECT pg_catalog.pg_advisory_unlock_all(), pg_catalog.setseed($1),"                                    \
     " pg_catalog.current_setting('role') OPERATOR(pg_catalog.<>) 'none'"
 #define S_PREPARED                                                                                           \
     " OR EXISTS (SELECT FROM pg_catalog.pg_prepared_statement() AS p"                                        \
     " WHERE p.from_sql)" /* ours come by the protocol */
 #define S_COMMITTED                                                                                          \
     " OR pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0::pg_catalog.oid"                           \
-    " OR EXISTS (SELECT FROM pg_catalog.pg_cursor())"                                                        \
+    " OR EXISTS (SELECT FROM pg_catalog.pg_cursor() AS c WHERE c.is_holdable)"                               \
     " OR EXISTS (SELECT FROM pg_catalog.pg_listening_channels())"
 
 static const char *const s_own[PG_OWNS] = {
-    [PG_BEGIN] = "BEGIN",
-    [PG_BEGIN + 1] = "BEGIN ISOLATION LEVEL READ COMMITTED",
-    [PG_BEGIN + 2] = "BEGIN ISOLATION LEVEL REPEATABLE READ",
-    [PG_BEGIN + 3] = "BEGIN ISOLATION LEVEL SERIALIZABLE",
-    [PG_OPEN] = S_MARK S_FORMS,
-    [PG_OPEN + PG_WITH_LOCK_TIMEOUT] = S_MARK S_LOCK S_FORMS,
-    [PG_OPEN + PG_WITH_XID] = S_MARK ", " S_XID S_FORMS,
-    [PG_OPEN + PG_WITH_LOCK_TIMEOUT + PG_WITH_XID] = S_MARK S_LOCK ", " S_XID S_FORMS,
-    [PG_ASK] = "SELECT pg_catalog.pg_current_xact_id_if_assigned()::pg_catalog.text,"
-               " pg_catalog.current_setting('transaction_isolation'), " S_GUARD,
-    [PG_GUARD] = "SELECT " S_XID ", " S_GUARD,
-    [PG_FLUSHED] = "SELECT " S_FLUSHED,
-    [PG_CHECK_LATE] = "SET CONSTRAINTS ALL IMMEDIATE",
+    [PG_OPEN] = S_OPEN,
+    [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
+    [PG_RUN_DEFERRED] = PG_SQL_RUN_DEFERRED,
+    [PG_ASK] = S_GUARDED (PG_SQL_WROTE),
+    [PG_MARK] = S_GUARDED (PG_SQL_MARK ("$3", "$4, $5, $6, $7, $8", "$9", "NOT $9")),
+    [PG_NO_MARK] = S_GUARDED (PG_SQL_NO_MARK ("$3")),
     [PG_DURABLE] = "SELECT pg_catalog.set_config('synchronous_commit', 'local', true)"
                    " WHERE pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'off'",
     [PG_RESET] = "RESET ALL",
@@ -97,12 +88,13 @@ void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const
 
 void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params)
 {
-    ASSERT (own < PG_OWNS && s_own[own]);
+    ASSERT (own < PG_OWNS);
+    const char *sql = own < PG_OPEN ? pg_sql_begin_text ((int) (own - PG_BEGIN)) : s_own[own];
     char name[16];
     snprintf (name, sizeof name, "txc_o%u", own);
     if (!conn->lost && !(conn->own_prepared & 1u << own)) {
         pg_expected_t parse = {.what = S_PARSE, .own = (uint8_t) own};
-        s_sent (conn, PQsendPrepare (conn->pg, name, s_own[own], 0, NULL), parse);
+        s_sent (conn, PQsendPrepare (conn->pg, name, sql, 0, NULL), parse);
     }
     if (!conn->lost)
         s_sent (conn, PQsendQueryPrepared (conn->pg, name, n, params, NULL, NULL, 0), s_command);
@@ -160,7 +152,7 @@ static pg_expected_t s_pop (txc_rm_conn_t *conn, uint8_t what)
     return expected;
 }
 
-/* The last result of what is oldest, with the NULL that ends it. */
+/* Reads all results of the oldest message, and returns the last one. */
 static PGresult *s_one (txc_rm_conn_t *conn)
 {
     PGresult *last = NULL, *next;
@@ -218,6 +210,21 @@ PGresult *pg_read (txc_rm_conn_t *conn)
     return result;
 }
 
+PGresult *pg_read_all (txc_rm_conn_t *conn, int n)
+{
+    PGresult *kept = pg_read (conn);
+    while (--n > 0) {
+        conn->warned = false; /* only a warning of the last command counts */
+        PGresult *next = pg_read (conn);
+        if (pg_ok (kept)) {
+            PQclear (kept);
+            kept = next;
+        } else
+            PQclear (next);
+    }
+    return kept;
+}
+
 bool pg_read_sync (txc_rm_conn_t *conn)
 {
     if (conn->lost)
@@ -230,10 +237,9 @@ bool pg_read_sync (txc_rm_conn_t *conn)
     return !conn->lost;
 }
 
-PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
+/* Reads the result of a command that has a Sync of its own. */
+static PGresult *s_read_alone (txc_rm_conn_t *conn)
 {
-    pg_send_sql (conn, sql, n, params);
-    pg_send_sync (conn);
     PGresult *result = pg_read (conn);
     if (!pg_read_sync (conn)) {
         PQclear (result);
@@ -242,7 +248,64 @@ PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const
     return result;
 }
 
+PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
+{
+    pg_send_sql (conn, sql, n, params);
+    pg_send_sync (conn);
+    return s_read_alone (conn);
+}
+
+PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
+{
+    pg_send_sql (conn, sql, n, params);
+    pg_send_sync (conn);
+    if (!conn->lost && !pg_answers (conn->pg, pg_now_ms() + S_ANSWER_MS))
+        conn->lost = true;
+    return s_read_alone (conn);
+}
+
+txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params,
+                               PGresult **result, txc_rm_error_t *error)
+{
+    *result = NULL;
+    txc_rm_status_t status = pg_require_idle (conn, error);
+    if (status != TXC_RM_OK)
+        return status;
+    PGresult *rows = pg_run (conn, sql, n, params);
+    if (rows == NULL)
+        return pg_fail_lost (conn, error);
+    if (!pg_ok (rows)) {
+        status = pg_fail_own (error, TXC_RM_RETRY, rows);
+        PQclear (rows);
+        return status;
+    }
+    *result = rows;
+    return TXC_RM_OK;
+}
+
 /* --- what results mean ------------------------------------------------------ */
+
+const char *pg_int8 (uint64_t number, char text[PG_NUMBER_SIZE])
+{
+    snprintf (text, PG_NUMBER_SIZE, "%" PRId64, (int64_t) number);
+    return text;
+}
+
+uint64_t pg_get_int8 (const PGresult *result, int row, int column)
+{
+    return (uint64_t) strtoll (PQgetvalue (result, row, column), NULL, 10);
+}
+
+bool pg_is_true (const PGresult *result, int column)
+{
+    return PQntuples (result) > 0 && PQgetvalue (result, 0, column)[0] == 't';
+}
+
+pg_sql_failure_t pg_failure (const PGresult *result)
+{
+    return pg_sql_failure (PQresultErrorField (result, PG_DIAG_SQLSTATE),
+                           PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
+}
 
 bool pg_ok (const PGresult *result)
 {
@@ -316,6 +379,14 @@ txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, i
     if (error)
         copy_text (error->sqlstate, sizeof error->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
     return status;
+}
+
+txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result)
+{
+    if (pg_failure (result) != PG_SQL_IS_NOT_SET_UP && !pg_has_state (result, "42501"))
+        return pg_fail_result (error, status, TXC_ERM, result);
+    return pg_fail (error, status, TXC_ECONFIG, "%.150s: run " PG_SQL_SCRIPT " in this database",
+                    PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
 }
 
 txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)

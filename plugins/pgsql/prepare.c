@@ -1,15 +1,14 @@
 /*
- * prepare.c - the vote, and the ends of a branch that is not prepared.
+ * prepare.c - mark and prepare a branch, or end it without preparing.
  *
- * PREPARE TRANSACTION lies: in a failed transaction, or outside of one, it
- * answers OK with the command tag ROLLBACK.  A vote is yes only if the guard
- * held, the result is OK, its tag is exactly "PREPARE TRANSACTION", no wait
- * for a synchronous standby was given up, and the session is idle afterwards.
+ * In a failed transaction, or outside of one, PREPARE TRANSACTION and COMMIT
+ * answer OK with the command tag ROLLBACK.  So they have succeeded only if the
+ * marker's statement has, the tag is their own, and the session is idle.  A vote
+ * is also no if the wait for a synchronous standby was given up.
  */
 #include "pg.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -17,46 +16,43 @@
 #define S_ENDED_BY_ITSELF                                                                                    \
     "a statement of the branch ended the branch or changed its role; what it has committed stays committed"
 
-/* --- the guard ------------------------------------------------------------- */
+/* --- the marker ------------------------------------------------------------- */
 
-/* What stands in front of the command that prepares or commits.  Triggers that were deferred run now, so that
- * nothing of the application's runs behind the guard.  Then its settings go: that command is to wait for the
- * disk and for standbys as the agent's session does by itself. */
-typedef struct s_front {
-    PGresult *late, *guard;
-} s_front_t;
-
-static void s_send_front (txc_rm_conn_t *conn, unsigned guard)
+void pg_send_ask (txc_rm_conn_t *conn)
 {
-    const char *mark[] = {conn->gid, conn->user};
-    pg_send_own (conn, PG_CHECK_LATE, 0, NULL);
-    pg_send_own (conn, guard, 2, mark);
+    const char *params[] = {conn->gid, conn->user};
+    pg_send_own (conn, PG_ASK, 2, params);
+}
+
+/* Sends the commands that come before PREPARE TRANSACTION or COMMIT.  Deferred triggers run first, so that no
+ * code of the application runs after the marker.  The application's settings go last, so that the branch
+ * waits for the disk and for standbys as the work role does.  Unless one_phase, the marker is inserted in any
+ * case. */
+static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
+{
+    enum { LOCK = 2, KEY, ONE_PHASE = KEY + PG_KEY_PARAMS, PARAMS };
+    char lock[PG_NUMBER_SIZE];
+    pg_key_text_t key;
+    const char *params[PARAMS] = {
+        conn->gid, conn->user, [LOCK] = pg_int8 (conn->lock, lock), [ONE_PHASE] = one_phase ? "t" : "f"};
+    pg_key_params (&conn->key, &key, params + KEY);
+    pg_send_own (conn, PG_RUN_DEFERRED, 0, NULL);
+    if (conn->rm->markers)
+        pg_send_own (conn, PG_MARK, PARAMS, params);
+    else
+        pg_send_own (conn, PG_NO_MARK, LOCK + 1, params);
     pg_send_own (conn, PG_RESET, 0, NULL);
 }
 
-static s_front_t s_read_front (txc_rm_conn_t *conn)
-{
-    s_front_t front;
-    front.late = pg_read (conn);
-    front.guard = pg_read (conn);
-    pg_save_xid (conn, front.guard, 0);
-    PQclear (pg_read (conn)); /* if it failed, so did the command */
-    return front;
-}
-
-static void s_clear_front (s_front_t *front)
-{
-    PQclear (front->late);
-    PQclear (front->guard);
-}
+enum { S_MARKER_COMMANDS = 3 };
 
 /* --- the vote ------------------------------------------------------------ */
 
 void pg_send_prepare (txc_rm_conn_t *conn)
 {
-    char sql[PG_GID_SIZE + 32];
-    snprintf (sql, sizeof sql, "PREPARE TRANSACTION '%s'", conn->gid);
-    s_send_front (conn, PG_GUARD);
+    char sql[PG_GID_SIZE + sizeof PG_SQL_PREPARE];
+    snprintf (sql, sizeof sql, PG_SQL_PREPARE, conn->gid);
+    s_send_marker (conn, false);
     pg_send_sql (conn, sql, 0, NULL);
     pg_send_clean (conn, false);
 }
@@ -83,11 +79,11 @@ txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error)
     PQclear (undone);
     if (!conn->lost)
         PQclear (pg_run (conn, "RESET synchronous_commit", 0, NULL));
-    /* Not undone: it is listed, and whoever looks will find it. */
+    /* If the branch is still prepared, the agent's next scan finds it. */
     return ok ? TXC_RM_OK : pg_fail_lost (conn, error);
 }
 
-/* Ends what the refused vote left open: the branch is rolled back then. */
+/* Rolls back a branch that could not be prepared or committed: ROLLED_BACK, LOST. */
 static txc_rm_status_t s_end_refused (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     conn->phase = PG_IDLE;
@@ -95,94 +91,113 @@ static txc_rm_status_t s_end_refused (txc_rm_conn_t *conn, txc_rm_error_t *error
     return conn->lost ? pg_fail_lost (conn, error) : TXC_RM_ROLLED_BACK;
 }
 
-/* Why the guard or the command behind it failed. */
-static void s_explain (txc_rm_conn_t *conn, const s_front_t *front, const PGresult *command,
-                       txc_rm_error_t *error)
+/* The marker also lacks its privilege if the branch has changed its role.  Then roles.sql is not to blame. */
+static bool s_may_mark (txc_rm_conn_t *conn)
 {
-    const PGresult *failed = front->late && !pg_ok (front->late) ? front->late : front->guard;
-    if (failed == front->guard && pg_has_state (failed, "22012"))
-        pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, S_ENDED_BY_ITSELF);
-    else if (!pg_ok (failed)) {
-        pg_is_stale (conn, failed);
-        pg_fail_result (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, failed);
-    } else if (pg_ok (command))
+    PGresult *result = pg_run (conn, "SELECT " PG_SQL_MAY_MARK, 0, NULL);
+    bool may = pg_is_true (result, 0);
+    PQclear (result);
+    return may;
+}
+
+/* Tells why the server has refused a command for a reason that is not the marker's. */
+static void s_explain_other (PGresult *result, txc_rm_error_t *error)
+{
+    if (pg_ok (result)) {
         pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH,
-                 "PostgreSQL rolled the branch back (command tag \"%s\")",
-                 PQcmdStatus ((PGresult *) command));
-    else
-        pg_fail_result (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, command);
-    if (error == NULL)
+                 "PostgreSQL rolled the branch back (command tag \"%s\")", PQcmdStatus (result));
         return;
-    const char *advice = NULL;
-    if (pg_has_state (command, "55000"))
+    }
+    pg_fail_result (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, result);
+    const char *function = PQresultErrorField (result, PG_DIAG_SOURCE_FUNCTION), *advice = NULL;
+    if (!error || !function || strcmp (function, "MarkAsPreparing") != 0)
+        return;
+    if (pg_has_state (result, "55000"))
         advice = "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
                  "PostgreSQL";
-    else if (pg_has_state (command, "53200"))
+    else if (pg_has_state (result, "53200"))
         advice = "too many prepared transactions: raise max_prepared_transactions, and restart PostgreSQL";
     if (advice)
         snprintf (error->text, sizeof error->text, "%s (%.100s)", advice,
-                  PQresultErrorField (command, PG_DIAG_MESSAGE_PRIMARY));
+                  PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
 }
 
-static bool s_is_yes (txc_rm_conn_t *conn, PGresult *guard, PGresult *prepared)
+/* Rolls the branch back after this result, and tells why.  An error without SQLSTATE invites another try. */
+static txc_rm_status_t s_refuse (txc_rm_conn_t *conn, PGresult *result, txc_rm_error_t *error)
 {
-    return pg_ok (guard) && PQresultStatus (prepared) == PGRES_COMMAND_OK &&
-           strcmp (PQcmdStatus (prepared), "PREPARE TRANSACTION") == 0 &&
+    pg_is_stale (conn, result);
+    txc_rm_status_t status = s_end_refused (conn, error);
+    if (status != TXC_RM_ROLLED_BACK)
+        return status;
+    switch (pg_failure (result)) {
+    case PG_SQL_IS_NOT_BRANCH:
+        return pg_fail (error, status, TXC_EBRANCH, S_ENDED_BY_ITSELF);
+    case PG_SQL_IS_NOT_SERVED:
+        return pg_fail (error, status, TXC_EBRANCH, "%s", PG_SQL_NOT_SERVED_TEXT);
+    case PG_SQL_IS_REFUSED:
+        return pg_fail (error, status, TXC_EBRANCH, "%s", PG_SQL_REFUSED_TEXT);
+    case PG_SQL_IS_NOT_SET_UP:
+        if (pg_has_state (result, "42501") && s_may_mark (conn))
+            return pg_fail (error, status, TXC_EBRANCH, S_ENDED_BY_ITSELF);
+        return pg_fail_own (error, status, result);
+    default:
+        s_explain_other (result, error);
+        return status;
+    }
+}
+
+static bool s_has_ended (const txc_rm_conn_t *conn, PGresult *result, const char *tag)
+{
+    return pg_ok (result) && strcmp (PQcmdStatus (result), tag) == 0 &&
            PQtransactionStatus (conn->pg) == PQTRANS_IDLE;
+}
+
+/* Judges the result of PREPARE TRANSACTION or COMMIT, after reading up to the Sync: OK, ROLLED_BACK, LOST;
+ * ERROR if a command before the marker has failed. */
+static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, int commands, const char *tag, txc_rm_error_t *error)
+{
+    PGresult *result = pg_read_all (conn, commands);
+    pg_read_clean (conn);
+    txc_rm_status_t status = TXC_RM_OK;
+    if (!pg_read_sync (conn))
+        status = pg_fail_lost (conn, error);
+    else if (PQresultStatus (result) == PGRES_PIPELINE_ABORTED)
+        status = TXC_RM_ERROR;
+    else if (s_has_ended (conn, result, tag))
+        conn->phase = PG_IDLE;
+    else
+        status = s_refuse (conn, result, error);
+    PQclear (result);
+    return status;
 }
 
 txc_rm_status_t pg_read_vote (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    s_front_t front = s_read_front (conn);
-    conn->warned = false;
-    PGresult *prepared = pg_read (conn);
-    conn->identity.flushed = pg_read_clean (conn);
-    txc_rm_status_t vote;
-    if (!pg_read_sync (conn))
-        vote = pg_fail_lost (conn, error);
-    else if (PQresultStatus (front.late) == PGRES_PIPELINE_ABORTED)
-        vote = TXC_RM_ERROR;
-    else if (!s_is_yes (conn, front.guard, prepared)) {
-        s_explain (conn, &front, prepared, error);
-        vote = s_end_refused (conn, error);
-    } else {
-        conn->phase = PG_IDLE;
-        vote = TXC_RM_OK;
-        if (conn->warned && (vote = pg_undo_prepared (conn, error)) == TXC_RM_OK)
-            vote = pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH,
-                            "the synchronous standby did not confirm the branch, which a failover could "
-                            "lose: the branch is rolled back");
-    }
-    s_clear_front (&front);
-    PQclear (prepared);
-    return vote;
+    txc_rm_status_t vote = s_read_end (conn, S_MARKER_COMMANDS + 1, "PREPARE TRANSACTION", error);
+    if (vote != TXC_RM_OK || !conn->warned)
+        return vote;
+    if (pg_undo_prepared (conn, error) != TXC_RM_OK)
+        return TXC_RM_LOST;
+    return pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH,
+                    "the synchronous standby did not confirm the branch, which a failover could lose: the "
+                    "branch is rolled back");
 }
 
-bool pg_wrote_nothing (const PGresult *asked)
-{
-    /* A serializable branch is prepared in any case: its conflicts show there, and not behind the decision.
-     */
-    return PQresultStatus (asked) == PGRES_TUPLES_OK && PQgetisnull (asked, 0, 0) &&
-           strcmp (PQgetvalue (asked, 0, 1), "serializable") != 0;
-}
-
-/* A branch of which no xid is known: READ_ONLY, OK (it is to be prepared), ROLLED_BACK, LOST. */
+/* Asks whether the branch has written: OK (it has), READ_ONLY, ROLLED_BACK, LOST.  A SERIALIZABLE branch that
+ * has only read needs no PREPARE either: PostgreSQL refuses such a transaction when it reads, never at its
+ * commit. */
 static txc_rm_status_t s_ask (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    const char *mark[] = {conn->gid, conn->user};
-    pg_send_own (conn, PG_ASK, 2, mark);
+    pg_send_ask (conn);
     pg_send_sync (conn);
     PGresult *asked = pg_read (conn);
-    txc_rm_status_t status = TXC_RM_OK;
+    txc_rm_status_t status;
     if (!pg_read_sync (conn))
         status = pg_fail_lost (conn, error);
-    else if (pg_wrote_nothing (asked))
-        status = TXC_RM_READ_ONLY;
-    else if (!pg_ok (asked)) {
-        s_explain (conn, &(s_front_t){.guard = asked}, NULL, error);
-        status = s_end_refused (conn, error);
-    }
-    pg_save_xid (conn, asked, 0);
+    else if (!pg_ok (asked))
+        status = s_refuse (conn, asked, error);
+    else
+        status = pg_is_true (asked, 0) ? TXC_RM_OK : TXC_RM_READ_ONLY;
     PQclear (asked);
     return status;
 }
@@ -203,123 +218,74 @@ static txc_rm_status_t s_precheck (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return s_end_refused (conn, error);
 }
 
-/* The vote of a last resource: it commits.  A standby that was not waited for changes nothing any more. */
-static txc_rm_status_t s_commit_last (txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* Marks and commits the branch, in one phase or as the last resource.  If the wait for a synchronous standby
+ * is given up, the branch has committed all the same. */
+static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool one_phase, txc_rm_error_t *error)
 {
-    s_send_front (conn, PG_GUARD);
+    s_send_marker (conn, one_phase);
     pg_send_own (conn, PG_DURABLE, 0, NULL);
-    pg_send_last (conn);
+    pg_send_sql (conn, "COMMIT", 0, NULL);
     pg_send_clean (conn, true);
     pg_send_sync (conn);
-    s_front_t front = s_read_front (conn);
-    PQclear (pg_read (conn)); /* if it failed, so did the marker */
-    PGresult *marked = pg_read (conn), *committed = pg_read (conn);
-    txc_rm_status_t vote = TXC_RM_OK;
-    pg_read_clean (conn);
-    if (!pg_read_sync (conn))
-        vote = pg_fail_lost (conn, error);
-    else if (!pg_ok (front.guard) || !pg_is_last_yes (conn, marked, committed)) {
-        s_explain (conn, &front, pg_ok (marked) ? committed : marked, error);
-        vote = s_end_refused (conn, error);
-    } else
-        conn->phase = PG_IDLE;
-    s_clear_front (&front);
-    PQclear (marked);
-    PQclear (committed);
-    return vote;
+    return s_read_end (conn, S_MARKER_COMMANDS + 2, "COMMIT", error);
 }
 
-txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, char evidence[TXC_RM_EVIDENCE_SIZE],
-                            txc_rm_error_t *error)
+txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    (void) xid; /* that of start */
+    (void) xid; /* the connection has it from `start` */
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    pg_evidence_format (conn, false, evidence);
     txc_rm_status_t status = s_precheck (conn, error);
     if (status != TXC_RM_OK)
         return status;
     if (conn->phase == PG_STARTED)
         return TXC_RM_READ_ONLY;
-    if (conn->xid[0] == '\0' && (status = s_ask (conn, error)) != TXC_RM_OK)
+    if (!conn->writes && (status = s_ask (conn, error)) != TXC_RM_OK)
         return status;
     if (conn->rm->last_resource)
-        status = s_commit_last (conn, error);
-    else {
-        pg_send_prepare (conn);
-        pg_send_sync (conn);
-        status = pg_read_vote (conn, error);
-    }
-    pg_evidence_format (conn, status == TXC_RM_OK, evidence);
-    return status;
+        return s_commit (conn, false, error);
+    pg_send_prepare (conn);
+    pg_send_sync (conn);
+    return pg_read_vote (conn, error);
 }
 
 /* --- ends without PREPARE ------------------------------------------------ */
 
-txc_rm_status_t pg_commit_one_phase (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+static txc_rm_status_t s_commit_one_phase (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    (void) xid;
-    MAGIC_CHECK (conn, PG_CONN_MAGIC);
     txc_rm_status_t status = s_precheck (conn, error);
     if (status != TXC_RM_OK)
         return status;
-    if (conn->phase == PG_STARTED) {
-        conn->phase = PG_IDLE;
-        return TXC_RM_OK;
-    }
-    s_send_front (conn, PG_ASK);
-    pg_send_own (conn, PG_DURABLE, 0, NULL);
+    if (conn->phase == PG_ACTIVE)
+        return s_commit (conn, true, error);
+    conn->phase = PG_IDLE;
+    return TXC_RM_OK;
+}
+
+static void s_commit_read_only (txc_rm_conn_t *conn)
+{
     pg_send_sql (conn, "COMMIT", 0, NULL);
+    pg_send_own (conn, PG_RESET, 0, NULL);
     pg_send_clean (conn, true);
     pg_send_sync (conn);
-    s_front_t front = s_read_front (conn);
-    PQclear (pg_read (conn)); /* if it failed, so did the commit */
-    PGresult *committed = pg_read (conn);
+    PQclear (pg_read_all (conn, 2));
     pg_read_clean (conn);
-    if (!pg_read_sync (conn))
-        status = pg_fail_lost (conn, error);
-    else if (!pg_ok (front.guard) || !pg_ok (committed) || strcmp (PQcmdStatus (committed), "COMMIT") != 0) {
-        s_explain (conn, &front, committed, error);
-        status = s_end_refused (conn, error);
-    } else
-        conn->phase = PG_IDLE;
-    s_clear_front (&front);
-    PQclear (committed);
-    return status;
+    pg_read_sync (conn);
 }
 
-static txc_rm_status_t s_ended (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    conn->phase = PG_IDLE;
-    return conn->lost || PQtransactionStatus (conn->pg) != PQTRANS_IDLE ? pg_fail_lost (conn, error)
-                                                                        : TXC_RM_OK;
-}
-
-txc_rm_status_t pg_commit_read_only (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+txc_rm_status_t pg_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how, txc_rm_error_t *error)
 {
     (void) xid;
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    if (how == TXC_RM_END_ONE_PHASE)
+        return s_commit_one_phase (conn, error);
     if (!pg_is_alive (conn))
         return pg_fail_lost (conn, error);
-    if (conn->phase == PG_ACTIVE) {
-        pg_send_sql (conn, "COMMIT", 0, NULL);
-        pg_send_own (conn, PG_RESET, 0, NULL);
-        pg_send_clean (conn, true);
-        pg_send_sync (conn);
-        PQclear (pg_read (conn));
-        PQclear (pg_read (conn));
-        pg_read_clean (conn);
-        pg_read_sync (conn);
-    }
-    return s_ended (conn, error);
-}
-
-txc_rm_status_t pg_rollback_active (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    (void) xid;
-    MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    if (!pg_is_alive (conn))
-        return pg_fail_lost (conn, error);
-    if (conn->phase == PG_ACTIVE)
+    if (conn->phase == PG_ACTIVE && how == TXC_RM_END_READ_ONLY)
+        s_commit_read_only (conn);
+    else if (conn->phase == PG_ACTIVE)
         pg_roll_back (conn);
-    return s_ended (conn, error);
+    conn->phase = PG_IDLE;
+    if (conn->lost || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
+        return pg_fail_lost (conn, error);
+    return TXC_RM_OK;
 }

@@ -18,7 +18,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/random.h>
 
 #include "base/check.h"
@@ -55,18 +54,15 @@ void pg_send_clean (txc_rm_conn_t *conn, bool committed)
     pg_send_own (conn, PG_SEQUENCES, 0, NULL);
 }
 
-uint64_t pg_read_clean (txc_rm_conn_t *conn)
+void pg_read_clean (txc_rm_conn_t *conn)
 {
     PGresult *cleaned = pg_read (conn), *sequences = pg_read (conn);
-    uint64_t flushed = 0;
     if (PQresultStatus (cleaned) == PGRES_TUPLES_OK) {
-        flushed = strtoull (PQgetvalue (cleaned, 0, 0), NULL, 10);
-        conn->dirty |= PQgetvalue (cleaned, 0, 3)[0] != 'f' || !pg_ok (sequences);
+        conn->dirty |= PQgetvalue (cleaned, 0, 2)[0] != 'f' || !pg_ok (sequences);
         if (conn->doubtful && !conn->dirty)
             pg_cache_trust (conn->cache, conn->branch);
     } else if (PQresultStatus (cleaned) != PGRES_PIPELINE_ABORTED)
         conn->dirty = true;
     PQclear (cleaned);
     PQclear (sequences);
-    return flushed;
 }

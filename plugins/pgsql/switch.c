@@ -3,18 +3,24 @@
  */
 #include "pg.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "base/check.h"
+#include "base/id.h"
 #include "base/mem.h"
 
 static const char *const s_keys[] = {
-    "conninfo",         /* libpq's connection string or URI, without a password */
-    "password_file",    /* a file with the password in its first line, readable by its owner only */
-    "statement_cache",  /* texts kept for each connection [256], 0: none */
-    "fence_timeout_ms", /* how long to wait until a session that is to end is gone [5000] */
-    "takeover_ms",      /* another agent whose session is silent for so long is dead [30000] */
+    "conninfo",               /* libpq's connection string or URI, without a password */
+    "password_file",          /* a file with the password in its first line, readable by its owner only */
+    "recovery_user",          /* the recovery role [the work role's name + _recovery] */
+    "recovery_password_file", /* the file with that role's password */
+    "statement_cache",        /* texts kept for each connection [256], 0: none */
+    "fence_timeout_ms",       /* how long to wait until a session that is to end is gone [5000] */
+    "takeover_ms",            /* another agent whose session is silent for so long is dead [8000] */
     NULL,
 };
 
@@ -49,7 +55,7 @@ static bool s_check_conninfo (const char *conninfo, txc_rm_error_t *error)
     bool password = false;
     for (const PQconninfoOption *at = options; at && at->keyword; at++)
         password |= strcmp (at->keyword, "password") == 0 && at->val != NULL;
-    /* What libpq says of a bad string may repeat a part of it. */
+    /* libpq's message can quote a part of the string. */
     if (options == NULL)
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "conninfo is not a valid connection string of libpq: %.*s",
                  problem ? (int) strcspn (problem, "\n") : 0, problem ? problem : "");
@@ -62,37 +68,64 @@ static bool s_check_conninfo (const char *conninfo, txc_rm_error_t *error)
     return ok;
 }
 
-static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm_p,
-                               txc_rm_error_t *error)
+/* Returns a copy of the value that conninfo or libpq's environment gives this keyword, or NULL. */
+static char *s_option (const char *conninfo, const char *keyword)
 {
-    *rm_p = NULL;
-    txc_rm_t rm = {.magic = PG_RM_MAGIC};
-    if (!PQisthreadsafe())
-        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "this libpq is not thread-safe");
-    if (!s_check_conninfo (config (arg, "conninfo"), error) ||
-        !s_number (config, arg, "statement_cache", 256, 100000, &rm.statement_cache, error) ||
-        !s_number (config, arg, "fence_timeout_ms", 5000, 600000, &rm.fence_timeout_ms, error) ||
-        !s_number (config, arg, "takeover_ms", 30000, 86400000, &rm.takeover_ms, error) ||
-        /* the agent's own keys: compared with max_prepared_transactions */
-        !s_number (config, arg, "connections", 0, UINT32_MAX, &rm.max_branches, error) ||
-        !s_number (config, arg, "max_branches", rm.max_branches, UINT32_MAX, &rm.max_branches, error))
-        return TXC_RM_ERROR;
-    const char *last = config (arg, "last_resource"); /* the agent's own key, a checked one */
-    rm.last_resource = last && strcmp (last, "1") == 0;
-    if (rm.fence_timeout_ms == 0)
-        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "fence_timeout_ms must be at least 1");
-    if (rm.takeover_ms < PG_TAKEOVER_MIN_MS)
-        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "takeover_ms = %u: must be at least %d, because a running agent contacts the "
-                        "database every second",
-                        rm.takeover_ms, PG_TAKEOVER_MIN_MS);
-    copy_text (rm.name, sizeof rm.name, name);
-    rm.conninfo = mem_strdup (config (arg, "conninfo"));
-    const char *password_file = config (arg, "password_file");
-    rm.password_file = password_file ? mem_strdup (password_file) : NULL;
-    *rm_p = mem_alloc (sizeof **rm_p);
-    **rm_p = rm;
-    return TXC_RM_OK;
+    PQconninfoOption *lists[] = {PQconninfoParse (conninfo, NULL), PQconndefaults()};
+    char *value = NULL;
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
+        for (const PQconninfoOption *at = lists[i]; !value && at && at->keyword; at++)
+            if (strcmp (at->keyword, keyword) == 0 && at->val && at->val[0])
+                value = mem_strdup (at->val);
+        PQconninfoFree (lists[i]);
+    }
+    return value;
+}
+
+static char *s_copy (const char *text)
+{
+    return text ? mem_strdup (text) : NULL;
+}
+
+/* Finds the name of the recovery role.  Without dbname, libpq takes the role's name for the database; then
+ * both roles must use the name of the work role.  libpq does not tell what the file of a service contains. */
+static bool s_configure_roles (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
+{
+    char *user = s_option (rm->conninfo, "user"), *database = s_option (rm->conninfo, "dbname"),
+         *service = s_option (rm->conninfo, "service");
+    rm->recovery_user = s_copy (config (arg, "recovery_user"));
+    if (!rm->recovery_user && user && !service) {
+        char name[PG_USER_SIZE];
+        snprintf (name, sizeof name, "%s_recovery", user);
+        rm->recovery_user = mem_strdup (name);
+    }
+    if (!database && !service)
+        rm->database = s_copy (user);
+    rm->password_files[TXC_RM_WORK] = s_copy (config (arg, "password_file"));
+    rm->password_files[TXC_RM_RECOVERY] = s_copy (config (arg, "recovery_password_file"));
+    free (user);
+    free (database);
+    free (service);
+    if (!rm->recovery_user)
+        pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                 "recovery_user is missing: it has no default if conninfo names a service, or no user");
+    return rm->recovery_user != NULL;
+}
+
+static void s_draw_application (txc_rm_t *rm)
+{
+    uint64_t number;
+    if (getrandom (&number, sizeof number, 0) != (ssize_t) sizeof number)
+        NEVER();
+    uint32_t digest = (uint32_t) mix64 (digest64 (0, rm->name, strlen (rm->name)));
+    snprintf (rm->application, sizeof rm->application, "txagent/%08" PRIx32 "%012" PRIx64, digest,
+              number >> 16);
+}
+
+static bool s_is (txc_rm_config_fn *config, void *arg, const char *key, const char *value)
+{
+    const char *text = config (arg, key);
+    return text && strcmp (text, value) == 0;
 }
 
 static void s_close (txc_rm_t **rm_p)
@@ -103,49 +136,117 @@ static void s_close (txc_rm_t **rm_p)
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     MAGIC_CLEAR (rm, PG_RM_MAGIC);
     free (rm->conninfo);
-    free (rm->password_file);
+    free (rm->database);
+    free (rm->recovery_user);
+    free (rm->password_files[TXC_RM_WORK]);
+    free (rm->password_files[TXC_RM_RECOVERY]);
     free (rm);
     *rm_p = NULL;
 }
 
+static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm_p,
+                               txc_rm_error_t *error)
+{
+    *rm_p = NULL;
+    txc_rm_t rm = {.magic = PG_RM_MAGIC};
+    if (!PQisthreadsafe())
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "this libpq is not thread-safe");
+    if (!s_check_conninfo (config (arg, "conninfo"), error) ||
+        !s_number (config, arg, "statement_cache", 256, 100000, &rm.statement_cache, error) ||
+        !s_number (config, arg, "fence_timeout_ms", 5000, 600000, &rm.fence_timeout_ms, error) ||
+        !s_number (config, arg, "takeover_ms", 8000, 86400000, &rm.takeover_ms, error) ||
+        /* the agent's own keys: compared with max_prepared_transactions */
+        !s_number (config, arg, "connections", 0, UINT32_MAX, &rm.max_branches, error) ||
+        !s_number (config, arg, "max_branches", rm.max_branches, UINT32_MAX, &rm.max_branches, error))
+        return TXC_RM_ERROR;
+    rm.last_resource = s_is (config, arg, "last_resource", "1");
+    rm.markers = !s_is (config, arg, "markers", "0");
+    if (rm.last_resource && !rm.markers)
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "last_resource = 1 needs markers = 1: only its marker shows that a branch has committed");
+    if (rm.fence_timeout_ms == 0)
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "fence_timeout_ms must be at least 1");
+    if (rm.takeover_ms < PG_TAKEOVER_MIN_MS)
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "takeover_ms = %u: must be at least %d, because a running agent contacts the "
+                        "database every second",
+                        rm.takeover_ms, PG_TAKEOVER_MIN_MS);
+    copy_text (rm.name, sizeof rm.name, name);
+    rm.conninfo = mem_strdup (config (arg, "conninfo"));
+    s_draw_application (&rm);
+    *rm_p = mem_alloc (sizeof **rm_p);
+    **rm_p = rm;
+    if (s_configure_roles (*rm_p, config, arg, error))
+        return TXC_RM_OK;
+    s_close (rm_p);
+    return TXC_RM_ERROR;
+}
+
+static txc_rm_status_t s_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_login_t *logins,
+                                     txc_rm_error_t *error)
+{
+    MAGIC_CHECK (rm, PG_RM_MAGIC);
+    for (uint32_t i = 0; i < n; i++)
+        if (strcmp (logins[i].user, rm->recovery_user) == 0)
+            return pg_fail (
+                error, TXC_RM_ERROR, TXC_ECONFIG,
+                "the user of the key %s is the recovery account: create another one with " PG_SQL_SCRIPT
+                " and -v account=ROLE",
+                logins[i].key);
+    rm->logins = logins;
+    rm->n_logins = n;
+    return TXC_RM_OK;
+}
+
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)
 {
-    static const txc_rm_switch_t table = {
-        .abi = TXC_RM_ABI,
-        .name = "pgsql",
-        .needs_journal = 0,
-        .detaches = 1,
-        .keys = s_keys,
+    static const txc_rm_connection_t connection = {
         .open = s_open,
         .close = s_close,
+        .set_logins = s_set_logins,
         .connect = pg_connect,
         .disconnect = pg_disconnect,
+        .is_alive = pg_is_alive,
         .ping = pg_ping,
         .cancel = pg_cancel,
         .cut_off = pg_cut_off,
+        .fence = pg_fence,
         .check = pg_check,
-        .holds_lock = pg_holds_lock,
-        .identity = pg_identity,
+        .identify = pg_identify,
+    };
+    static const txc_rm_branch_t branch = {
         .start = pg_start,
         .execute = pg_execute,
         .prepare = pg_prepare,
-        .commit_one_phase = pg_commit_one_phase,
-        .commit_read_only = pg_commit_read_only,
-        .rollback_active = pg_rollback_active,
-        .commit = pg_commit,
-        .rollback = pg_rollback,
-        .forget = pg_forget,
-        .recover = pg_recover,
-        .fence = pg_fence,
-        .fence_all = pg_fence_all,
-        .evidence = pg_evidence,
-        .refuse = pg_refuse,
-        .is_alive = pg_is_alive,
-        .position = pg_position,
-        .compare = pg_compare,
+        .end = pg_end,
+    };
+    static const txc_rm_recovery_t recovery = {
+        .list_prepared = pg_list_prepared,
+        .finish = pg_finish,
+    };
+    static const txc_rm_markers_t markers = {
+        .settle = pg_settle,
+        .list_markers = pg_list_markers,
+        .sweep = pg_sweep,
+    };
+    static const txc_rm_sessions_t sessions = {
         .session = pg_session,
+        .list_sessions = pg_list_sessions,
         .lock_waits = pg_lock_waits,
-        .end_stalled = pg_end_stalled,
+        .end_session = pg_end_session,
+    };
+    static const txc_rm_switch_t table = {
+        .abi = TXC_RM_ABI,
+        .name = "pgsql",
+        .keys = s_keys,
+        .detaches = true,
+        .can_be_last = true,
+        .connection = &connection,
+        .branch = &branch,
+        .recovery = &recovery,
+        .markers = &markers,
+        .sessions = &sessions,
     };
     return &table;
 }

@@ -43,7 +43,7 @@ static void *s_run (void *arg)
     int opened = self->rm->xa->xa_open_entry (info, self->rm->rmid, TMNOFLAGS);
     pthread_mutex_lock (&self->mutex);
     self->opened = opened;
-    self->call = NULL; /* the one that waits for xa_open */
+    self->call = NULL; /* xa_conn_new waits for this */
     pthread_cond_broadcast (&self->changed);
     while (!self->stopping) {
         xa_call_t *call = self->call;
@@ -64,7 +64,7 @@ static void *s_run (void *arg)
     return NULL;
 }
 
-/* With the mutex: waits until the thread has made the call. */
+/* Waits until the thread has made the call.  The caller has the mutex. */
 static void s_await (txc_rm_conn_t *self)
 {
     while (self->call)

@@ -1,11 +1,11 @@
 /*
- * xa_rm.h - a vendor's XA switch as a resource manager of an agent: what the plugin's files share.
+ * xa_rm.h - what the files of the XA plugin share.
  *
- * The agent's side alone: recover, commit, rollback, forget.  Work is done in
- * the application's process, where the switch is loaded a second time.
+ * The agent only recovers, commits, rolls back and forgets.  The work of a branch
+ * is done in the application's process, which loads the switch a second time.
  *
- * Switches bind what they do to the calling thread, and agents move
- * connections between threads: so every connection has a thread of its own,
+ * A switch binds its state to the calling thread, but the agent can move a
+ * connection between threads.  So every connection has a thread of its own,
  * which opens the switch and makes all its calls.
  */
 #ifndef XA_XA_RM_H
@@ -21,7 +21,7 @@
 
 struct txc_rm {
     unsigned magic;
-    int rmid; /* of every call; another for each resource manager of the process */
+    int rmid; /* unique among the resource managers of this process */
     char *name;
     void *library;
     const struct xa_switch_t *xa;
@@ -32,21 +32,21 @@ struct txc_rm {
 typedef struct xa_call {
     xa_function_t function;
     XID xid;
-    XID *found; /* recover: room */
+    XID *found; /* recover: room for n_found XIDs */
     long n_found, flags;
-    int rc; /* what it gave */
+    int rc; /* the return code */
 } xa_call_t;
 
 struct txc_rm_conn {
     unsigned magic;
     txc_rm_t *rm;
-    bool alive; /* no XAER_RMFAIL yet */
+    bool alive; /* no call has returned XAER_RMFAIL */
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t changed;
-    xa_call_t *call; /* to be made; NULL: none, or done */
+    xa_call_t *call; /* the call that the thread must make; NULL when it is done */
     bool stopping;
-    int opened; /* what xa_open gave */
+    int opened; /* the return code of xa_open */
 };
 
 /* Starts the connection's thread and opens the switch in it.  NULL: no thread, or no memory. */
@@ -55,7 +55,7 @@ txc_rm_conn_t *xa_conn_new (txc_rm_t *rm);
 /* Closes the switch and ends the thread. */
 void xa_conn_destroy (txc_rm_conn_t **self_p);
 
-/* Has the call made; its rc is what the switch gave. */
+/* Lets the connection's thread make the call, and waits until call->rc is set. */
 void xa_conn_call (txc_rm_conn_t *self, xa_call_t *call);
 
 #endif

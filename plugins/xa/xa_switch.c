@@ -1,4 +1,4 @@
-/* xa_switch.c - a vendor's XA switch behind the plugin ABI: the agent's side. */
+/* xa_switch.c - the agent's plugin for a vendor's XA switch. */
 #include "config.h"
 
 #include <ctype.h>
@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/id.h"
 #include "base/mem.h"
 #include "xa_rm.h"
 
@@ -20,8 +21,8 @@ enum { RECOVER_AT_ONCE = 64 };
 static const char *const s_keys[] = {
     "switch",     /* the shared object */
     "symbol",     /* the name of its struct xa_switch_t */
-    "open_info",  /* of xa_open, as its vendor wants it; not for passwords that others must not see */
-    "close_info", /* of xa_close */
+    "open_info",  /* the argument of xa_open, in the vendor's format */
+    "close_info", /* the argument of xa_close */
     NULL,
 };
 
@@ -68,7 +69,7 @@ static txc_rm_status_t s_load (txc_rm_t *rm, const char *path, const char *symbo
     if (!path || !symbol)
         return s_fail (error, TXC_RM_ERROR, TXC_ECONFIG, 0,
                        "switch or symbol is missing: the shared object, and the name of its xa_switch_t");
-    /* Lazily: it may need ax_reg, which is the application's side. */
+    /* Symbols are bound lazily, because the switch may refer to ax_reg, which only the application has. */
     rm->library = dlopen (path, RTLD_LAZY | RTLD_LOCAL);
     if (!rm->library)
         return s_fail (error, TXC_RM_ERROR, TXC_ECONFIG, 0, "cannot load the switch: %.200s", dlerror());
@@ -108,8 +109,10 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
 
 /* --- connections -------------------------------------------------------------------------- */
 
-static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_conn_t **conn, txc_rm_error_t *error)
+static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                                  txc_rm_error_t *error)
 {
+    (void) account; /* open_info names the only account */
     MAGIC_CHECK (rm, RM_MAGIC);
     *conn = xa_conn_new (rm);
     if (!*conn)
@@ -122,7 +125,7 @@ static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_conn_t **conn, txc_rm_err
                    xa_code_name (rc), rc);
 }
 
-/* Makes a call and says what it means. */
+/* Makes a call, and translates its return code. */
 static txc_rm_status_t s_call (txc_rm_conn_t *conn, xa_call_t *call, txc_rm_error_t *error)
 {
     if (!conn->alive)
@@ -140,8 +143,10 @@ static txc_rm_status_t s_call (txc_rm_conn_t *conn, xa_call_t *call, txc_rm_erro
                    xa_function_name (call->function), conn->rm->xa->name, xa_code_name (call->rc), call->rc);
 }
 
-static txc_rm_status_t s_ping (txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* XA has no locks, so this only tests the connection. */
+static txc_rm_status_t s_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
+    (void) lock;
     XID room = {0};
     xa_call_t call = {
         .function = XA_FN_RECOVER, .found = &room, .n_found = 1, .flags = TMSTARTRSCAN | TMENDRSCAN};
@@ -150,30 +155,29 @@ static txc_rm_status_t s_ping (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
 static void s_cancel (txc_rm_conn_t *conn)
 {
-    (void) conn; /* XA has nothing for it */
+    (void) conn; /* XA cannot cancel a call */
 }
 
-static int s_is_alive (const txc_rm_conn_t *conn)
+static bool s_is_alive (const txc_rm_conn_t *conn)
 {
     return conn->alive;
 }
 
-static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance,
-                                void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error)
+static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock,
+                                txc_rm_warn_fn *warn, void *arg, txc_rm_error_t *error)
 {
-    (void) instance;
-    warn (
-        arg,
-        "with an XA switch, the agent cannot notice a second agent for this resource manager: run only one");
-    return s_ping (conn, error);
+    (void) instance, (void) warn, (void) arg;
+    return s_ping (conn, lock, error);
 }
 
-static txc_rm_status_t s_identity (txc_rm_conn_t *conn, char identity[TXC_RM_EVIDENCE_SIZE],
-                                   txc_rm_error_t *error)
+/* XA cannot tell one database from another, so the name of the switch must do.  open_info is left out,
+ * because it changes with a password or a host. */
+static txc_rm_status_t s_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     (void) error;
-    /* XA does not tell one copy of the data from another. */
-    snprintf (identity, TXC_RM_EVIDENCE_SIZE, "xa:%.31s", conn->rm->xa->name);
+    const char *name = conn->rm->xa->name;
+    *identity = (txc_rm_identity_t){.database = digest64 (0, name, strnlen (name, RMNAMESZ)) | 1,
+                                    .ends_sessions = true};
     return TXC_RM_OK;
 }
 
@@ -193,8 +197,8 @@ static bool s_xid (const txc_rm_xid_t *from, XID *to)
     return true;
 }
 
-static txc_rm_status_t s_finish (txc_rm_conn_t *conn, xa_function_t function, const txc_rm_xid_t *xid,
-                                 txc_rm_error_t *error)
+static txc_rm_status_t s_call_for (txc_rm_conn_t *conn, xa_function_t function, const txc_rm_xid_t *xid,
+                                   txc_rm_error_t *error)
 {
     xa_call_t call = {.function = function};
     if (!s_xid (xid, &call.xid))
@@ -202,26 +206,18 @@ static txc_rm_status_t s_finish (txc_rm_conn_t *conn, xa_function_t function, co
     return s_call (conn, &call, error);
 }
 
-static txc_rm_status_t s_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
+static txc_rm_status_t s_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
                                  txc_rm_error_t *error)
 {
-    (void) evidence;
-    return s_finish (conn, XA_FN_COMMIT, xid, error);
-}
-
-static txc_rm_status_t s_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                   txc_rm_error_t *error)
-{
-    (void) evidence;
-    return s_finish (conn, XA_FN_ROLLBACK, xid, error);
+    return s_call_for (conn, commit ? XA_FN_COMMIT : XA_FN_ROLLBACK, xid, error);
 }
 
 static txc_rm_status_t s_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    return s_finish (conn, XA_FN_FORGET, xid, error);
+    return s_call_for (conn, XA_FN_FORGET, xid, error);
 }
 
-/* One id of a scan, if it could be ours: printable.  Of others nobody asks. */
+/* Converts an XID of a scan.  Returns false if it is not printable, because then txcoord has not made it. */
 static bool s_found (const XID *xid, txc_rm_found_t *found)
 {
     long size = xid->gtrid_length + xid->bqual_length;
@@ -244,8 +240,8 @@ static bool s_is_same (const XID *a, const XID *b)
            a->bqual_length == b->bqual_length && memcmp (a->data, b->data, sizeof a->data) == 0;
 }
 
-/* What a switch must not do in a scan, and would be an endless one, or an agent's end, if it were believed.
- */
+/* Returns what is wrong with the switch's answer, or NULL.  These faults would make the scan endless, or
+ * crash the agent. */
 static const char *s_scan_fault (const xa_call_t *call, const XID *first)
 {
     if (call->rc > call->n_found)
@@ -255,8 +251,8 @@ static const char *s_scan_fault (const xa_call_t *call, const XID *first)
     return NULL;
 }
 
-static txc_rm_status_t s_recover (txc_rm_conn_t *conn, void (*found) (void *, const txc_rm_found_t *),
-                                  void *arg, txc_rm_error_t *error)
+static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                        txc_rm_error_t *error)
 {
     XID room[RECOVER_AT_ONCE], first = {0};
     xa_call_t call = {
@@ -277,14 +273,14 @@ static txc_rm_status_t s_recover (txc_rm_conn_t *conn, void (*found) (void *, co
             if (s_found (&room[i], &one))
                 found (arg, &one);
         call.flags = TMNOFLAGS;
-    } while (call.rc == RECOVER_AT_ONCE); /* fewer than there was room for: that was all */
+    } while (call.rc == RECOVER_AT_ONCE); /* a shorter answer is the last one */
     call.n_found = 0;
     call.flags = TMENDRSCAN;
-    s_call (conn, &call, NULL); /* frees the scan; whatever it says, all was told */
+    s_call (conn, &call, NULL); /* ends the scan; the list is complete even if this fails */
     return TXC_RM_OK;
 }
 
-/* --- what is the application's side, and what XA has nothing for --------------------------------- */
+/* --- open branches, which only an application can have ------------------------------------------- */
 
 static txc_rm_status_t s_no_work (txc_rm_error_t *error)
 {
@@ -303,91 +299,50 @@ static txc_rm_status_t s_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 }
 
 static txc_rm_status_t s_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                                  const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                                  txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+                                  const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                                  txc_rm_error_t *error)
 {
-    (void) conn;
-    (void) statement;
-    (void) sink;
-    (void) evidence;
-    (void) prepare_status;
+    (void) conn, (void) statement, (void) sink, (void) prepare_status;
     return s_no_work (error);
 }
 
-static txc_rm_status_t s_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                                  char evidence[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error)
+static txc_rm_status_t s_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    (void) conn;
-    (void) xid;
-    (void) evidence;
+    (void) conn, (void) xid;
     s_no_work (error);
-    return TXC_RM_ROLLED_BACK; /* no branch was begun */
+    return TXC_RM_ROLLED_BACK; /* no branch has begun */
 }
 
-static txc_rm_status_t s_commit_one_phase (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                                           txc_rm_error_t *error)
+static txc_rm_status_t s_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
+                              txc_rm_error_t *error)
 {
-    return s_prepare (conn, xid, NULL, error);
+    return how == TXC_RM_END_ONE_PHASE ? s_prepare (conn, xid, error) : TXC_RM_OK;
 }
 
-static txc_rm_status_t s_end_active (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    (void) conn;
-    (void) xid;
-    (void) error;
-    return TXC_RM_OK; /* there is none */
-}
+/* XA names no sessions, so there is no `fence`.  A later scan finds a prepare that has arrived late. */
+static const txc_rm_connection_t s_connection = {.open = s_open,
+                                                 .close = s_close,
+                                                 .connect = s_connect,
+                                                 .disconnect = xa_conn_destroy,
+                                                 .is_alive = s_is_alive,
+                                                 .ping = s_ping,
+                                                 .cancel = s_cancel,
+                                                 .check = s_check,
+                                                 .identify = s_identify};
 
-/* XA names no sessions.  A prepare that comes late is found by the scan, and rolled back by what was decided.
- */
-static txc_rm_status_t s_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
-                                txc_rm_error_t *error)
-{
-    (void) dead;
-    (void) evidence;
-    return s_ping (conn, error);
-}
+static const txc_rm_branch_t s_branch = {
+    .start = s_start, .execute = s_execute, .prepare = s_prepare, .end = s_end};
 
-static txc_rm_status_t s_evidence (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                   txc_rm_error_t *error)
-{
-    (void) conn;
-    (void) xid;
-    (void) evidence;
-    (void) error;
-    return TXC_RM_UNKNOWN;
-}
+static const txc_rm_recovery_t s_recovery = {
+    .list_prepared = s_list_prepared, .finish = s_finish, .forget = s_forget};
 
-static const txc_rm_switch_t s_switch = {
-    .abi = TXC_RM_ABI,
-    .name = "xa",
-    .needs_journal = 1,
-    .forgets = 1,
-    .detaches = 1,
-    .keys = s_keys,
-    .open = s_open,
-    .close = s_close,
-    .connect = s_connect,
-    .disconnect = xa_conn_destroy,
-    .ping = s_ping,
-    .cancel = s_cancel,
-    .check = s_check,
-    .identity = s_identity,
-    .start = s_start,
-    .execute = s_execute,
-    .prepare = s_prepare,
-    .commit_one_phase = s_commit_one_phase,
-    .commit_read_only = s_end_active,
-    .rollback_active = s_end_active,
-    .commit = s_commit,
-    .rollback = s_rollback,
-    .forget = s_forget,
-    .recover = s_recover,
-    .fence = s_fence,
-    .fence_all = s_ping,
-    .evidence = s_evidence,
-    .is_alive = s_is_alive,
-};
+static const txc_rm_switch_t s_switch = {.abi = TXC_RM_ABI,
+                                         .name = "xa",
+                                         .keys = s_keys,
+                                         .detaches = true,
+                                         .connection = &s_connection,
+                                         .branch = &s_branch,
+                                         .recovery = &s_recovery};
 
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)
 {

@@ -29,16 +29,18 @@ END//
 
 DELIMITER ;
 
+-- The performance schema shows a wrong XID after a branch has called the procedure that inserts its marker. The marker
+-- names the session instead: read the column holder of txcoord_branch, at the isolation level READ UNCOMMITTED.
 CREATE OR REPLACE VIEW in_doubt_attached AS
-SELECT e.XID_FORMAT_ID AS format_id, e.XID_GTRID AS gtrid, e.XID_BQUAL AS bqual, t.PROCESSLIST_ID AS session,
-       t.PROCESSLIST_USER AS user, t.PROCESSLIST_HOST AS host, e.TIMER_WAIT DIV 1000000000000 AS age_s
+SELECT t.PROCESSLIST_ID AS session, t.PROCESSLIST_USER AS user, t.PROCESSLIST_HOST AS host,
+       e.TIMER_WAIT DIV 1000000000000 AS age_s
 FROM performance_schema.events_transactions_current e JOIN performance_schema.threads t ON t.THREAD_ID = e.THREAD_ID
 WHERE e.XA_STATE = 'PREPARED';
 
 -- Session 0: the branch is prepared or is being rolled back, and its session has ended, or the server was restarted.
 CREATE OR REPLACE VIEW in_doubt_detached AS
-SELECT trx_id, trx_started AS started, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS age_s, trx_rows_locked AS rows_locked,
-       trx_rows_modified AS rows_modified
+SELECT trx_id, trx_started AS started, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS age_s,
+       trx_rows_locked AS rows_locked, trx_rows_modified AS rows_modified
 FROM information_schema.INNODB_TRX
 WHERE trx_mysql_thread_id = 0 AND trx_id <> 0;
 

@@ -1,33 +1,221 @@
--- roles.sql - the agent's account in MySQL 8.0.30 and later, with as few privileges as possible.
+-- roles.sql - prepares a database in MySQL 8.0.30 and later for txcoord.
 --
--- Adapt the account, the database (bank) and the authentication, then run it as an administrator: mysql < roles.sql
+-- Run it as an administrator on the primary, in each database that is a resource manager. Run it again after you
+-- have created a table, a view or a routine: it grants each of them by name.
 --
--- Only one agent may use this account. When an agent starts, it ends all sessions of its account, so that no session of
--- an earlier run still works on a branch. An agent can use it for several databases of this server.
+--     mysql bank < roles.sql
+--     mysql --init-command="SET @app = 'shop@localhost'" bank < roles.sql
+--
+-- It creates the agent's two accounts, and the tables and procedures of the commit markers. Replicas get them through
+-- the binary log. These variables are optional; write a host with wildcards as in "txagent@'10.0.%'":
+--
+--     @work       the account that runs the statements of applications (default: txagent@localhost)
+--     @recovery   the account that reads and deletes markers (default: the name of @work with _recovery at its end)
+--     @account    the account of one key ("accounts" in txagent.cfg), which the script then sets up instead of @work.
+--                 Run the script once without it first, and give @work and @recovery the same values each time.
+--     @app        the accounts of applications that enlist their own connections, separated by commas
 --
 -- In MySQL, every account that knows the name of a prepared branch can commit it or roll it back. So give accounts on
 -- this server only to people whom you trust.
 
-CREATE ROLE IF NOT EXISTS txcoord_agent;
+SET @work = COALESCE(@work, 'txagent@localhost');
+SET @recovery = COALESCE(@recovery, CONCAT(REPLACE(SUBSTRING_INDEX(@work, '@', 1), '''', ''), '_recovery@',
+                                           SUBSTRING_INDEX(@work, '@', -1)));
+SET @runner = COALESCE(@account, @work);
 
--- What applications can do in branches. Remove what yours do not need.
-GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON bank.* TO txcoord_agent;
+-- --- tables ----------------------------------------------------------------------------------------------------------
 
--- Necessary: with this privilege the agent finds the prepared branches after a crash.
-GRANT XA_RECOVER_ADMIN ON *.* TO txcoord_agent;
+-- The tables are in the application's database, so that every dump and every replica of it has the markers that belong
+-- to its data. Only the agent's recovery account may change them. So grant no other account the whole database.
 
--- With these privileges the agent sees who waits for whose locks, and whether the server is a replica. Without them,
--- deadlocks between transactions that wait for each other in two databases last until their time-out.
--- With PROCESS the agent also spares the idle sessions of an application whose lease has ended.
-GRANT PROCESS ON *.* TO txcoord_agent;
-GRANT SELECT ON performance_schema.* TO txcoord_agent;
+-- The markers. holder is the session that has inserted the marker, and stamp tells in which run of which server.
+CREATE TABLE IF NOT EXISTS txcoord_branch (
+    rm      BIGINT NOT NULL,
+    session BIGINT NOT NULL,
+    n       BIGINT NOT NULL,
+    token   BIGINT NOT NULL,
+    mode    CHAR(1) NOT NULL,
+    state   VARCHAR(9) NOT NULL, -- committed, one-phase, refused, lost, unsure
+    holder  BIGINT UNSIGNED NOT NULL DEFAULT 0,
+    stamp   BIGINT UNSIGNED NOT NULL DEFAULT 0,
+    proof   BIGINT UNSIGNED, -- shows that the agent has inserted the marker; NULL: the branch is enlisted
+    PRIMARY KEY (rm, session, n, token)
+) ENGINE = InnoDB CHARACTER SET ascii;
 
--- Necessary only if applications enlist their own connections. If such an application stops, the agent must be able to
--- end its session before it finishes the branch.
--- GRANT CONNECTION_ADMIN ON *.* TO txcoord_agent;
+-- This row must stay. In an empty table, MariaDB can lock the whole table for one INSERT. The row also has the secret
+-- from which the agent computes the proofs.
+SET @secret = HEX(RANDOM_BYTES(16));
+INSERT IGNORE INTO txcoord_branch
+VALUES (0, 0, 0, 0, '', 'permanent', 0, CONV(LEFT(@secret, 16), 16, 10), CONV(RIGHT(@secret, 16), 16, 10));
 
--- The server prints the password. Write it into a file that only the agent's user can read, and set password_file in
--- txagent.cfg.
-CREATE USER IF NOT EXISTS 'txagent'@'localhost' IDENTIFIED BY RANDOM PASSWORD;
-GRANT txcoord_agent TO 'txagent'@'localhost';
-SET DEFAULT ROLE txcoord_agent TO 'txagent'@'localhost';
+-- How far the agent has checked and deleted the markers.
+CREATE TABLE IF NOT EXISTS txcoord_swept (
+    rm      BIGINT NOT NULL PRIMARY KEY,
+    round   BIGINT NOT NULL,
+    replica BIGINT NOT NULL,
+    slot    BIGINT NOT NULL,
+    gap     BOOL NOT NULL
+) ENGINE = InnoDB;
+
+-- A random number that identifies this database, its replicas and its backups. The number is drawn into a variable,
+-- because a replica could compute another one from the statement.
+CREATE TABLE IF NOT EXISTS txcoord_database (
+    one BOOL NOT NULL PRIMARY KEY,
+    id  BIGINT NOT NULL
+) ENGINE = InnoDB;
+SET @id = 1 + CAST(CONV(LEFT(SHA2(CONCAT(UUID(), RAND()), 256), 15), 16, 10) AS SIGNED);
+INSERT IGNORE INTO txcoord_database VALUES (TRUE, @id);
+
+-- --- procedures ------------------------------------------------------------------------------------------------------
+
+-- They run with the privileges of the administrator who has created them. A dump has them only with --routines: after
+-- you load a dump into a new server, or drop that administrator's account, run this script again.
+
+DELIMITER //
+
+-- Fails unless the agent with this lock serves this database on this server.
+CREATE PROCEDURE IF NOT EXISTS txcoord_check (database_id BIGINT, agent BIGINT)
+READS SQL DATA SQL SECURITY DEFINER
+BEGIN
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.', CRC32(DATABASE()))) IS NULL THEN
+        IF NOT EXISTS (SELECT 1 FROM txcoord_database WHERE id = database_id) THEN
+            SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31002,
+                MESSAGE_TEXT = 'txcoord: this is not the database of the resource manager';
+        END IF;
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001,
+            MESSAGE_TEXT = 'txcoord: the agent does not serve this database on this server now';
+    END IF;
+END//
+
+-- Inserts the marker of the caller's branch, for an application that enlists its connections.
+CREATE PROCEDURE IF NOT EXISTS txcoord_mark (database_id BIGINT, agent BIGINT,
+    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, letter CHAR(1), one_phase BOOL)
+MODIFIES SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DECLARE this_run BIGINT UNSIGNED DEFAULT UUID_SHORT();
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.', CRC32(DATABASE()))) IS NULL THEN
+        CALL txcoord_check (database_id, agent);
+    END IF;
+    -- A replica would stop when the agent deletes a marker that the replica never got.
+    IF @@log_bin AND NOT @@sql_log_bin THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31003,
+            MESSAGE_TEXT = 'txcoord: a branch must not run with sql_log_bin = 0';
+    END IF;
+    INSERT INTO txcoord_branch VALUES (rm_id, session_id, number, token_id, letter,
+                                       IF(one_phase, 'one-phase', 'committed'), CONNECTION_ID(), this_run, NULL);
+END//
+
+-- The same for a branch that the agent runs. Clients' SQL can call this procedure, but cannot compute a valid proof.
+CREATE PROCEDURE IF NOT EXISTS txcoord_agent_mark (database_id BIGINT, agent BIGINT,
+    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, letter CHAR(1), one_phase BOOL,
+    agents_proof BIGINT UNSIGNED)
+MODIFIES SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DECLARE this_run BIGINT UNSIGNED DEFAULT UUID_SHORT();
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.', CRC32(DATABASE()))) IS NULL THEN
+        CALL txcoord_check (database_id, agent);
+    END IF;
+    -- A replica would stop when the agent deletes a marker that the replica never got.
+    IF @@log_bin AND NOT @@sql_log_bin THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31003,
+            MESSAGE_TEXT = 'txcoord: a branch must not run with sql_log_bin = 0';
+    END IF;
+    INSERT INTO txcoord_branch VALUES (rm_id, session_id, number, token_id, letter,
+                                       IF(one_phase, 'one-phase', 'committed'), CONNECTION_ID(), this_run,
+                                       COALESCE(agents_proof, 0));
+END//
+
+-- Changes the marker of the caller's open branch, because the branch will commit in one phase.
+CREATE PROCEDURE IF NOT EXISTS txcoord_one_phase (database_id BIGINT, agent BIGINT,
+    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT)
+MODIFIES SQL DATA SQL SECURITY DEFINER
+BEGIN
+    CALL txcoord_check (database_id, agent);
+    UPDATE txcoord_branch SET state = 'one-phase'
+    WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'
+      AND holder = CONNECTION_ID();
+    IF ROW_COUNT() <> 1 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,
+            MESSAGE_TEXT = 'txcoord: the open transaction does not have the marker of this branch';
+    END IF;
+END//
+
+DELIMITER ;
+
+-- --- accounts --------------------------------------------------------------------------------------------------------
+
+-- The server prints the password of each new account. Write each into a file that only the agent's user can read, and
+-- name these files in txagent.cfg (password_file, recovery_password_file).
+SET @sql = CONCAT('CREATE USER IF NOT EXISTS ', @runner, ' IDENTIFIED BY RANDOM PASSWORD');
+PREPARE s FROM @sql; EXECUTE s;
+-- A run for one key creates no recovery account, which would not be the agent's. If there is none, SHOW GRANTS fails.
+SET @sql = IF(@account IS NULL, CONCAT('CREATE USER IF NOT EXISTS ', @recovery, ' IDENTIFIED BY RANDOM PASSWORD'),
+              CONCAT('SHOW GRANTS FOR ', @recovery));
+PREPARE s FROM @sql; EXECUTE s;
+
+-- What applications can do in the agent's branches: use each table, view and routine, except those of txcoord, and call
+-- txcoord_agent_mark. Each run grants all of them again. To keep an account out of a table, revoke it after each run.
+DROP PROCEDURE IF EXISTS txcoord_grant;
+DELIMITER //
+CREATE PROCEDURE txcoord_grant () SQL SECURITY INVOKER
+BEGIN
+    DECLARE one TEXT CHARACTER SET utf8mb4;
+    DECLARE objects CURSOR FOR
+        SELECT CONCAT('SELECT, INSERT, UPDATE, DELETE ON `', REPLACE(TABLE_NAME, '`', '``'), '`') AS privilege
+        FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE <> 'TEMPORARY'
+            AND TABLE_NAME NOT IN ('txcoord_branch', 'txcoord_swept', 'txcoord_database')
+        UNION ALL
+        SELECT CONCAT('EXECUTE ON ', ROUTINE_TYPE, ' `', REPLACE(ROUTINE_NAME, '`', '``'), '`')
+        FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = DATABASE()
+            AND ROUTINE_NAME NOT IN ('txcoord_check', 'txcoord_mark', 'txcoord_one_phase', 'txcoord_grant');
+    DECLARE EXIT HANDLER FOR NOT FOUND BEGIN END;
+    OPEN objects;
+    LOOP
+        FETCH objects INTO one;
+        SET @sql = CONCAT('GRANT ', one, ' TO ', @runner);
+        PREPARE s FROM @sql; EXECUTE s;
+    END LOOP;
+END//
+DELIMITER ;
+CALL txcoord_grant ();
+DROP PROCEDURE txcoord_grant;
+
+-- A privilege on the whole database (*) would include the tables of the markers, so the script revokes all but one. The
+-- first GRANT is there because REVOKE fails if there is nothing to revoke. Open sessions keep the revoked privileges.
+SET @sql = CONCAT('GRANT CREATE TEMPORARY TABLES ON * TO ', @runner);
+PREPARE s FROM @sql; EXECUTE s;
+SET @sql = CONCAT('REVOKE ALL PRIVILEGES ON * FROM ', @runner);
+PREPARE s FROM @sql; EXECUTE s;
+SET @sql = CONCAT('GRANT CREATE TEMPORARY TABLES ON * TO ', @runner);
+PREPARE s FROM @sql; EXECUTE s;
+
+-- With this privilege the agent sees whether a branch has left user variables in its session.
+SET @sql = CONCAT('GRANT SELECT ON performance_schema.user_variables_by_thread TO ', @runner);
+PREPARE s FROM @sql; EXECUTE s;
+
+-- With this privilege the agent finds the prepared branches.
+SET @sql = CONCAT('GRANT XA_RECOVER_ADMIN ON *.* TO ', @runner, ', ', @recovery);
+PREPARE s FROM @sql; EXECUTE s;
+
+SET @sql = CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON txcoord_branch TO ', @recovery);
+PREPARE s FROM @sql; EXECUTE s;
+SET @sql = CONCAT('GRANT SELECT, INSERT, UPDATE ON txcoord_swept TO ', @recovery);
+PREPARE s FROM @sql; EXECUTE s;
+SET @sql = CONCAT('GRANT SELECT ON txcoord_database TO ', @recovery);
+PREPARE s FROM @sql; EXECUTE s;
+
+-- With PROCESS the agent sees the sessions of applications, and who waits for whose locks. Without it, deadlocks
+-- between transactions that wait for each other in two databases last until their time-out.
+SET @sql = CONCAT('GRANT PROCESS ON *.* TO ', @recovery);
+PREPARE s FROM @sql; EXECUTE s;
+SET @sql = CONCAT('GRANT SELECT ON performance_schema.* TO ', @recovery);
+PREPARE s FROM @sql; EXECUTE s;
+
+SET @sql = IF(@app IS NULL, 'DO 0', CONCAT('GRANT EXECUTE ON PROCEDURE txcoord_mark TO ', @app));
+PREPARE s FROM @sql; EXECUTE s;
+SET @sql = IF(@app IS NULL, 'DO 0', CONCAT('GRANT EXECUTE ON PROCEDURE txcoord_one_phase TO ', @app));
+PREPARE s FROM @sql; EXECUTE s;
+
+-- The agent must end the session of an application that has stopped, or of a key, before it can end the branch.
+SET @sql = IF(COALESCE(@app, @account) IS NULL, 'DO 0', CONCAT('GRANT CONNECTION_ADMIN ON *.* TO ', @recovery));
+PREPARE s FROM @sql; EXECUTE s;

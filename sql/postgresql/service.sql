@@ -3,11 +3,11 @@
 --     psql -d payments -f service.sql
 --
 -- It must be in the database in which the service does its work.
-CREATE TABLE IF NOT EXISTS txcoord_branch (
+CREATE TABLE IF NOT EXISTS txcoord_service (
     branch  text PRIMARY KEY,
     state   text NOT NULL CHECK (state IN ('new', 'tried', 'confirmed', 'cancelled')), -- 'new' is never committed
     request text, -- the try: confirm and cancel come without it
     answer  text, -- what a repeated try gets
     changed timestamptz NOT NULL DEFAULT now()
 );
-CREATE INDEX IF NOT EXISTS txcoord_branch_state ON txcoord_branch (state, changed);
+CREATE INDEX IF NOT EXISTS txcoord_service_state ON txcoord_service (state, changed);

@@ -5,27 +5,31 @@
 #define BASE_BOUNDS_H
 
 enum {
-    GTRID_MAX = 64,       /* bytes of a gtrid's text, X/Open's MAXGTRIDSIZE */
-    BQUAL_MAX = 64,       /* bytes of a bqual's text */
-    RM_NAME_MAX = 31,     /* [a-z0-9_-]+ ; with '.' and the token it fits a bqual */
-    AGENT_NAME_MAX = 31,  /* likewise */
-    CLIENT_NAME_MAX = 63, /* bytes of an application's name for operators */
-    ENDPOINT_MAX = 127,   /* bytes of a ZeroMQ endpoint */
-    BRANCHES_MAX = 32,    /* branches of one transaction */
-    RMS_MAX = 64,         /* resource managers of one agent */
-    AGENTS_MAX = 256,     /* agents of one cluster */
-    REPLICAS_MAX = 7,     /* members of a group: 5, and two on their way in or out */
-    EVIDENCE_MAX = 95,    /* bytes of a vote's evidence, printable */
-    TEXT_MAX = 255,       /* bytes of an error's text on its way between processes */
+    GTRID_MAX = 64,        /* bytes of a gtrid's text, X/Open's MAXGTRIDSIZE */
+    BQUAL_MAX = 64,        /* bytes of a bqual's text */
+    RM_NAME_MAX = 31,      /* [a-z0-9_-]+ ; with '.' and the token it fits a bqual */
+    AGENT_NAME_MAX = 31,   /* likewise */
+    CLIENT_NAME_MAX = 63,  /* bytes of an application's name for operators */
+    ENDPOINT_MAX = 127,    /* bytes of a ZeroMQ endpoint */
+    BRANCHES_MAX = 32,     /* branches of one transaction */
+    RMS_MAX = 64,          /* resource managers of one agent */
+    AGENTS_MAX = 256,      /* agents of one cluster */
+    REPLICAS_MAX = 7,      /* members of a group: 5, and two on their way in or out */
+    LABEL_MAX = 95,        /* bytes of an application's name for a transaction */
+    TRACEPARENT_SIZE = 55, /* bytes of a traceparent of W3C Trace Context */
+    TEXT_MAX = 255,        /* bytes of an error's text on its way between processes */
     SQLSTATE_MAX = 5,
     LOCK_WAITS_MAX = 1024,              /* that an agent reports at once */
     WINDOW = 65536,                     /* transactions of a session beyond its low-water mark */
     SESSIONS_NAMED = 4096,              /* sessions that one heartbeat of an agent asks about */
+    SWEEP_MAX = 1000,                   /* markers that one sweep deletes */
+    MARKERS_MAX = 200000,               /* markers that one scan of a database reads */
     NODE_NAME_MAX = 127,                /* bytes of the name of a node or a lock */
     NODE_DATA_MAX = 4096,               /* bytes of a node's data */
     NAME_ITEMS_MAX = 8192,              /* bytes of the guards and nodes of one transaction */
     NAMES_WINDOW = 4096,                /* changes of names that a session has beyond its mark */
     RECORD_MAX = 8256 + NAME_ITEMS_MAX, /* bytes of one encoded log record */
+    PEER_FRAME_MAX = 6 << 20,           /* bytes of a frame to a daemon: MARKERS_MAX markers fit into it */
     FRAME_MAX = 64 << 20,               /* bytes of one wire frame */
     SNAPSHOT_MAX = 1 << 30,             /* bytes of the state that a replica takes from another one */
     STATEMENT_MAX = 1 << 20             /* bytes of a statement with its parameters */

@@ -7,6 +7,7 @@
 #include "base/check.h"
 
 static const char s_prefix[] = "txc-";
+static const char s_trace_prefix[] = "trace=";
 
 enum { RECORDED = MODE_PAXOS + 1 - MODE_2PC }; /* added to the letter of the mode */
 
@@ -48,10 +49,29 @@ unsigned mode_of_name (const char *name)
     return 0;
 }
 
+char gtrid_letter (const gtrid_t *gtrid)
+{
+    return (char) (gtrid->mode + (gtrid->recorded ? RECORDED : 0));
+}
+
+bool gtrid_set_letter (gtrid_t *gtrid, char letter)
+{
+    if (letter < MODE_2PC || letter > MODE_PAXOS + RECORDED)
+        return false;
+    gtrid->recorded = letter > MODE_PAXOS;
+    gtrid->mode = (uint8_t) (letter - (gtrid->recorded ? RECORDED : 0));
+    return true;
+}
+
+uint64_t rm_key (uint64_t cluster, const char *rm)
+{
+    return mix64 (digest64 (mix64 (cluster), rm, strlen (rm)));
+}
+
 char *gtrid_format (const gtrid_t *gtrid, char *text)
 {
     snprintf (text, GTRID_MAX + 1, "%s%016" PRIx64 ".%" PRIx64 ".%" PRIx64 "%c", s_prefix, gtrid->cluster,
-              gtrid->session, gtrid->n, gtrid->mode + (gtrid->recorded ? RECORDED : 0));
+              gtrid->session, gtrid->n, gtrid_letter (gtrid));
     return text;
 }
 
@@ -130,6 +150,39 @@ bool name_is_valid (const char *name)
     size_t size = strlen (name);
     return size >= 1 && size <= RM_NAME_MAX &&
            strspn (name, "abcdefghijklmnopqrstuvwxyz0123456789_-") == size;
+}
+
+bool traceparent_is_valid (const char *text)
+{
+    static const char zeros[] = "00000000000000000000000000000000";
+    for (int i = 0; i < TRACEPARENT_SIZE; i++) {
+        bool dash = i == 2 || i == 35 || i == 52;
+        if (dash ? text[i] != '-' : !text[i] || !strchr ("0123456789abcdef", text[i]))
+            return false;
+    }
+    return !text[TRACEPARENT_SIZE] && strncmp (text, "00-", 3) == 0 && strncmp (text + 3, zeros, 32) != 0 &&
+           strncmp (text + 36, zeros, 16) != 0;
+}
+
+void label_format (const char *name, const char *traceparent, char label[LABEL_MAX + 1])
+{
+    if (!name)
+        name = "";
+    if (traceparent)
+        snprintf (label, LABEL_MAX + 1, "%s%s%s%s", name, *name ? " " : "", s_trace_prefix, traceparent);
+    else
+        snprintf (label, LABEL_MAX + 1, "%s", name);
+}
+
+void label_traceparent (const char *label, char traceparent[TRACEPARENT_SIZE + 1])
+{
+    size_t size = label ? strlen (label) : 0, prefix_size = sizeof s_trace_prefix - 1;
+    traceparent[0] = '\0';
+    if (size < prefix_size + TRACEPARENT_SIZE)
+        return;
+    const char *text = label + size - TRACEPARENT_SIZE;
+    if (memcmp (text - prefix_size, s_trace_prefix, prefix_size) == 0 && traceparent_is_valid (text))
+        memcpy (traceparent, text, TRACEPARENT_SIZE + 1);
 }
 
 int epoch_compare (epoch_t a, epoch_t b)

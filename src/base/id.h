@@ -55,6 +55,15 @@ const char *mode_name (unsigned mode);
 /* The mode of that name; 0: there is none. */
 unsigned mode_of_name (const char *name);
 
+/* The last letter of the gtrid's text, which tells its mode and whether it is recorded. */
+char gtrid_letter (const gtrid_t *gtrid);
+
+/* Sets mode and recorded from such a letter.  False: no gtrid ends with this letter. */
+bool gtrid_set_letter (gtrid_t *gtrid, char letter);
+
+/* The number under which a database keeps the markers of this resource manager of this cluster. */
+uint64_t rm_key (uint64_t cluster, const char *rm);
+
 /* Prints a gtrid; text has room for GTRID_MAX + 1 bytes.  Returns text. */
 char *gtrid_format (const gtrid_t *gtrid, char *text);
 
@@ -69,6 +78,16 @@ bool bqual_parse (const char *text, size_t size, char *rm, uint64_t *token);
 
 /* True for 1 to RM_NAME_MAX of [a-z0-9_-]. */
 bool name_is_valid (const char *name);
+
+/* True for version 00 of https://www.w3.org/TR/trace-context: "00-", trace, "-", parent, "-", flags, in
+ * lower-case hexadecimal digits.  Neither trace nor parent may be zero. */
+bool traceparent_is_valid (const char *text);
+
+/* Prints a transaction's label: its name, then "trace=" and its traceparent.  Either may be NULL. */
+void label_format (const char *name, const char *traceparent, char label[LABEL_MAX + 1]);
+
+/* Copies the valid traceparent with which a label ends, or else "".  label may be NULL. */
+void label_traceparent (const char *label, char traceparent[TRACEPARENT_SIZE + 1]);
 
 /* -1, 0, 1: by round, then by replica. */
 int epoch_compare (epoch_t a, epoch_t b);

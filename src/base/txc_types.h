@@ -18,7 +18,8 @@ typedef enum txc_type {
     TXC_TIME,     /* for example 23:59:59.999999; in MariaDB also a duration, from -838 to 838 hours */
     TXC_DATETIME, /* for example 2026-12-31 23:59:59.999999, optionally with an offset from UTC: +01:00 */
     TXC_JSON,     /* for example {"a": 1} */
-    TXC_TYPE_LAST = TXC_JSON
+    TXC_ARRAY,    /* only for PostgreSQL: the type of the elements, a space, and the array: int4 {1,2} */
+    TXC_TYPE_LAST = TXC_ARRAY
 } txc_type_t;
 
 #endif

@@ -6,9 +6,9 @@
  * entries).  A program writes one version and reads every one up to another,
  * which may be the next already.  What a version adds comes in two steps:
  *
- *   release 1   writes 1, reads 1
- *   release 2   writes 1, reads up to 2
- *   release 3   writes 2, reads up to 2
+ *   release A   writes 2, reads 2
+ *   release B   writes 2, reads up to 3
+ *   release C   writes 3, reads up to 3
  *
  * so that any release works beside the one before it and the one after it, in
  * the same group too, and may be taken back by one.  (The first release that
@@ -20,16 +20,19 @@
 
 /* Tests build a release that is not there yet. */
 #ifndef VERSION_WRITES
-#define VERSION_WRITES 1
+#define VERSION_WRITES 2
 #endif
 #ifndef VERSION_READS
-#define VERSION_READS 1
+#define VERSION_READS 2
 #endif
+
+/* Version 1 (txcoord 0.2) had no commit markers.  Its messages and records cannot be converted. */
+#define VERSION_OLDEST 2
 
 _Static_assert(VERSION_WRITES <= VERSION_READS && VERSION_READS < 128,
                "a program reads what it writes; a frame's version is one byte");
 
 /* True if this program can read it. */
-#define VERSION_IS_READ(version) ((version) >= 1 && (version) <= VERSION_READS)
+#define VERSION_IS_READ(version) ((version) >= VERSION_OLDEST && (version) <= VERSION_READS)
 
 #endif

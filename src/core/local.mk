@@ -6,7 +6,7 @@ noinst_LTLIBRARIES += src/core/common/libcommon.la
 common_sources = \
 	src/core/common/hlc.c src/core/common/hlc.h src/core/common/journal.h src/core/common/leader.c \
 	src/core/common/leader.h src/core/common/message.c src/core/common/message.h \
-	src/core/common/name_items.c src/core/common/name_items.h \
+	src/core/common/markers.c src/core/common/markers.h src/core/common/name_items.c src/core/common/name_items.h \
 	src/core/common/numbers.c src/core/common/numbers.h src/core/common/quorum.c src/core/common/quorum.h \
 	src/core/common/record.c src/core/common/record.h src/core/common/transitions.c src/core/common/transitions.h \
 	src/core/common/update.c src/core/common/update.h src/core/common/work.h
@@ -33,9 +33,10 @@ src_core_names_libnames_la_SOURCES = $(names_sources)
 noinst_LTLIBRARIES += src/core/coordinator/libcoordinator.la
 coordinator_sources = \
 	src/core/coordinator/agents.c src/core/coordinator/commit.c src/core/coordinator/deadlock.c \
-	src/core/coordinator/heuristic.c \
+	src/core/coordinator/databases.c src/core/coordinator/directory.c src/core/coordinator/heuristic.c \
 	src/core/coordinator/history.c src/core/coordinator/history.h src/core/coordinator/inquiry.c \
-	src/core/coordinator/last.c src/core/coordinator/names.c \
+	src/core/coordinator/last.c src/core/coordinator/names.c src/core/coordinator/owner.c \
+	src/core/coordinator/registry_history.c src/core/coordinator/sweep.c src/core/coordinator/verdict.c \
 	src/core/coordinator/paxos_commit.c src/core/coordinator/private.h \
 	src/core/coordinator/read.c src/core/coordinator/registry.c src/core/coordinator/registry.h \
 	src/core/coordinator/registry_intent.c src/core/coordinator/registry_member.c \
@@ -44,26 +45,25 @@ coordinator_sources = \
 	src/core/coordinator/transaction.h src/core/coordinator/two_phase.c src/core/coordinator/view.c
 src_core_coordinator_libcoordinator_la_SOURCES = $(coordinator_sources)
 
-# branches, votes, evidence, journal
+# the agent's six machines
 noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
-	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/answer.c src/core/agent/branch.c \
-	src/core/agent/calls.c src/core/agent/copy.c src/core/agent/exec.c src/core/agent/inquiry.c \
-	src/core/agent/journal.c src/core/agent/last.c src/core/agent/leader.c src/core/agent/lock_waits.c \
-	src/core/agent/member.c \
-	src/core/agent/member.h src/core/agent/one_phase.c src/core/agent/owner.c src/core/agent/registration.c \
-	src/core/agent/paxos_commit.c \
-	src/core/agent/phase2.c src/core/agent/private.h src/core/agent/proof.c src/core/agent/scan.c src/core/agent/service.c \
-	src/core/agent/sessions.c src/core/agent/terminate.c src/core/agent/three_phase.c src/core/agent/two_phase.c \
-	src/core/agent/view.c src/core/agent/vote.c
+	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/settings.h src/core/agent/context.c \
+	src/core/agent/context.h src/core/agent/database.c src/core/agent/database.h src/core/agent/leader.c \
+	src/core/agent/leader.h src/core/agent/open.c src/core/agent/open.h src/core/agent/resolve.c \
+	src/core/agent/resolve.h src/core/agent/sessions.c src/core/agent/sessions.h src/core/agent/view.h \
+	src/core/agent/statements.c src/core/agent/statements.h \
+	src/core/agent/three_phase/member.c src/core/agent/three_phase/member.h src/core/agent/three_phase/peers.c \
+	src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c src/core/agent/three_phase/terminate.h \
+	src/core/agent/three_phase/three_phase.c src/core/agent/three_phase/three_phase.h
 src_core_agent_libagent_la_SOURCES = $(agent_sources)
 
 # the application's session and its transactions
 noinst_LTLIBRARIES += src/core/client/libclient.la
 client_sources = \
 	src/core/client/cache.c src/core/client/names.c src/core/client/names.h \
-	src/core/client/commit.c src/core/client/join.c src/core/client/owner.c src/core/client/registration.c \
-	src/core/client/private.h \
+	src/core/client/commit.c src/core/client/join.c src/core/client/owner.c src/core/client/owner.h \
+	src/core/client/private.h src/core/client/query.c \
 	src/core/client/session.c src/core/client/session.h src/core/client/transaction.c
 src_core_client_libclient_la_SOURCES = $(client_sources)
 

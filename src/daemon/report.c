@@ -94,7 +94,7 @@ static size_t s_prefix (char *line, size_t size, report_level_t level)
 static void s_write (report_level_t level, const gtrid_t *gtrid, const char *format, va_list args)
 {
     int saved = errno; /* a report must not change what its caller is about to look at */
-    char line[LINE_SIZE], suffix[sizeof " gtrid= ()" + GTRID_MAX + EVIDENCE_MAX + 1], text[GTRID_MAX + 1];
+    char line[LINE_SIZE], suffix[sizeof " gtrid= ()" + GTRID_MAX + LABEL_MAX + 1], text[GTRID_MAX + 1];
     int suffix_size = 0;
     if (gtrid && !gtrid_is_none (gtrid)) {
         const char *label = s_label && pthread_equal (pthread_self(), s_label_thread) ? s_label (gtrid) : "";

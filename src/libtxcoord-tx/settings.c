@@ -142,10 +142,10 @@ static int s_rms (xo_config_t *self, errinfo_t *error)
             return rc;
         s_fill (rm, self->file, self);
     }
-    if (self->n_rms > 0 && self->mode == TXC_MODE_3PC)
+    if (self->n_rms > 0 && self->mode != TXC_MODE_2PC)
         return error_set (error, TXC_ECONFIG,
-                          "mode = 3pc: remove the section rm, because only agents can end such transactions, "
-                          "not the program's own connections");
+                          "set mode = 2pc, or remove the section rm: only two-phase commit can use the "
+                          "program's own connections");
     return TXC_OK;
 }
 

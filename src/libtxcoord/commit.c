@@ -86,15 +86,20 @@ int txc_tx_set_commit_return (txc_tx_t *self, txc_commit_return_t commit_return)
     return TXC_OK;
 }
 
-int txc_tx_commit_within (txc_tx_t *self, uint32_t wait_ms)
+int txc_tx_commit_until (txc_tx_t *self, const char *rm, uint32_t wait_ms)
 {
     int rc = tx_enter (self);
     if (rc == TXC_OK) {
         tx_settle (self); /* a statement that failed shows in the outcome */
-        session_event_t event = {.op = OP_COMMIT, .flags = s_flags (self), .timeout_ms = wait_ms};
+        session_event_t event = {.op = OP_COMMIT, .rm = rm, .flags = s_flags (self), .timeout_ms = wait_ms};
         rc = s_ended (self, tx_run_end (self, &event));
     }
     return rc;
+}
+
+int txc_tx_commit_within (txc_tx_t *self, uint32_t wait_ms)
+{
+    return txc_tx_commit_until (self, NULL, wait_ms);
 }
 
 int txc_tx_commit (txc_tx_t *self)

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/transaction.h"
+#include "shared/my_sql.h"
 
 /* --- running scripts ------------------------------------------------------------ */
 
@@ -16,7 +17,7 @@ static void s_send (enlisted_t *self)
         self->driver.send (self->arg, self->sql);
 }
 
-/* The reply of what was sent, and the next statement. */
+/* Reads the reply to the last statement, and sends the next one. */
 static void s_receive (enlisted_t *self)
 {
     txc_sql_reply_t reply = {.lost = 1}; /* a driver that says nothing has not succeeded */
@@ -29,9 +30,9 @@ static void s_receive (enlisted_t *self)
         s_send (self);
 }
 
-static void s_run (enlisted_t *self, uint8_t op)
+static void s_run_begin (enlisted_t *self)
 {
-    script_begin (self, op, false);
+    script_begin (self, SCRIPT_BEGIN, false);
     if (!self->over)
         s_send (self);
     while (!self->over)
@@ -55,27 +56,26 @@ static void s_free (enlisted_t *self)
     free (self);
 }
 
-static char *s_hex (char *to, const char *text)
+/* Takes the facts that the session has about a branch whose ENLIST has completed. */
+static void s_describe (txc_tx_t *tx, enlisted_t *self)
 {
-    static const char digits[] = "0123456789abcdef";
-    to = stpcpy (to, "X'");
-    for (; *text; text++) {
-        *to++ = digits[(unsigned char) *text >> 4];
-        *to++ = digits[*text & 15];
-    }
-    return stpcpy (to, "'");
-}
-
-/* The branch's name, as PostgreSQL and as MariaDB spell it. */
-static void s_name (enlisted_t *self, const char *gtrid, uint64_t token)
-{
+    const session_t *session = loop_lock (&tx->engine->loop);
+    session_enlistment_t facts = session_enlistment (session, tx->handle, self->rm);
+    gtrid_t gtrid = session_gtrid (session, tx->handle);
+    loop_unlock (&tx->engine->loop);
+    self->key = (txc_rm_key_t){.rm = rm_key (gtrid.cluster, self->rm),
+                               .session = gtrid.session,
+                               .n = gtrid.n,
+                               .token = facts.token,
+                               .mode = gtrid_letter (&gtrid)};
+    self->lock = facts.lock;
+    self->database = facts.database;
+    self->markers = facts.markers;
+    self->left_ms = facts.left_ms;
     char bqual[BQUAL_MAX + 1];
-    bqual_format (self->rm, token, bqual);
-    snprintf (self->gid, sizeof self->gid, "%s:%s", gtrid, bqual);
-    char *end = s_hex (self->name, gtrid);
-    *end++ = ',';
-    end = s_hex (end, bqual);
-    sprintf (end, ",%d", FORMAT_ID);
+    bqual_format (self->rm, facts.token, bqual);
+    snprintf (self->gid, sizeof self->gid, "%s:%s", tx->gtrid, bqual);
+    my_sql_xid (FORMAT_ID, tx->gtrid, bqual, self->name);
 }
 
 static int s_report (txc_tx_t *tx, enlisted_t *self)
@@ -87,74 +87,68 @@ static int s_report (txc_tx_t *tx, enlisted_t *self)
     return rc;
 }
 
-/* Tells the agent of the branch, unless the connection is registered there.  known: the agent has accepted
- * this connection before, and is not waited for. */
-static int s_tell_agent (txc_tx_t *tx, enlisted_t *self, bool known)
+/* Begins the branch.  If the agent has taken a new lock since the last directory, waits for the next
+ * directory, and tries again. */
+static int s_begin (txc_tx_t *tx, enlisted_t *self)
 {
-    bool own = self->driver.dialect != TXC_DIALECT_POSTGRESQL || self->session.own;
-    session_event_t event = {.op = OP_ENLIST,
-                             .rm = self->rm,
-                             .flags = (known ? FLAG_KNOWN : 0u) | (own ? FLAG_REGISTER : 0u),
-                             .evidence = self->done.evidence,
-                             .identity = self->session.identity};
+    session_event_t event = {.op = OP_ENLIST, .rm = self->rm};
     int rc = tx_run (tx, &event, NULL);
     if (rc != TXC_OK)
         return rc;
-    const session_t *session = loop_lock (&tx->engine->loop);
-    uint64_t token = session_token (session, tx->handle, self->rm);
-    self->left_ms = session_left_ms (session, tx->handle);
-    loop_unlock (&tx->engine->loop);
-    s_name (self, tx->gtrid, token);
-    return TXC_OK;
-}
-
-static int s_enlist (txc_tx_t *tx, enlisted_t *self)
-{
-    bool known = greeting_recall (self);
-    if (!known) {
-        s_run (self, SCRIPT_GREET);
-        if (self->done.status != WORK_OK) {
-            tx->error = self->done.error;
-            return tx->error.code;
-        }
-    }
-    int rc = s_tell_agent (tx, self, known);
-    if (rc != TXC_OK) {
-        if (self->begun)
-            s_run (self, WORK_ROLLBACK);
-        return rc;
-    }
-    if (!known)
-        greeting_save (self);
-    s_run (self, SCRIPT_BEGIN);
-    if (self->done.status == WORK_OK)
-        return TXC_OK;
-    tx->error = self->done.error;
-    /* The agent knows a branch that is not there: it is rolled back, and so is the transaction. */
-    self->done.op = WORK_ROLLBACK;
-    self->done.status = self->done.status == WORK_LOST ? WORK_LOST : WORK_OK;
+    if (self->driver.dialect == TXC_DIALECT_POSTGRESQL)
+        greeting_recall (self);
+    do {
+        s_describe (tx, self);
+        s_run_begin (self);
+        if (self->done.status == WORK_OK)
+            return TXC_OK;
+        tx->error = self->done.error;
+        event.lock = self->lock;
+    } while (tx->error.code == TXC_ENOTREADY && tx_run (tx, &event, NULL) == TXC_OK);
+    /* A part of the work is missing, so the transaction can only be rolled back.  If the session itself has
+     * given the branch up, it ignores this report. */
+    self->done.error = tx->error;
     s_report (tx, self);
     return tx->error.code;
+}
+
+static bool s_is_complete (const txc_enlist_driver_t *driver)
+{
+    switch (driver->dialect) {
+    case TXC_DIALECT_POSTGRESQL:
+    case TXC_DIALECT_MARIADB:
+        return driver->run || (driver->send && driver->receive);
+    case TXC_DIALECT_CALLS:
+    case TXC_DIALECT_ELSEWHERE:
+        return driver->call != NULL;
+    }
+    return false;
+}
+
+static int s_check_arguments (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver)
+{
+    if (!rm || !name_is_valid (rm))
+        return tx_fail (tx, TXC_EINVAL,
+                        "the name of a resource manager must be 1 to 31 characters of [a-z0-9_-]");
+    if (s_find (tx, rm))
+        return tx_fail (
+            tx, TXC_EPROTO,
+            "a connection is already enlisted for this resource manager: run the statements on it");
+    if (!driver)
+        return tx_fail (
+            tx, TXC_EINVAL,
+            "the connection cannot be enlisted: it is missing, non-blocking, or in pipeline mode");
+    if (!s_is_complete (driver))
+        return tx_fail (tx, TXC_EINVAL,
+                        "the driver must have a dialect, and one of: run; send and receive; call");
+    return TXC_OK;
 }
 
 int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver, void *arg)
 {
     int rc = tx_enter (tx);
-    if (rc == TXC_OK && (!rm || !name_is_valid (rm)))
-        rc = tx_fail (tx, TXC_EINVAL,
-                      "the name of a resource manager must be 1 to 31 characters of [a-z0-9_-]");
-    if (rc == TXC_OK && s_find (tx, rm)) /* nothing is said on the connection, which may be that one's */
-        rc = tx_fail (tx, TXC_EPROTO,
-                      "a connection is already enlisted for this resource manager: run the statements on it");
-    bool whole = driver && (driver->run || (driver->send && driver->receive)) &&
-                 (driver->dialect == TXC_DIALECT_POSTGRESQL || driver->dialect == TXC_DIALECT_MARIADB);
-    whole = whole || (driver && driver->dialect == TXC_DIALECT_CALLS && driver->call);
-    if (rc == TXC_OK && !driver)
-        rc = tx_fail (tx, TXC_EINVAL,
-                      "the connection cannot be enlisted: it is missing, non-blocking, or in pipeline mode");
-    if (rc == TXC_OK && !whole)
-        rc = tx_fail (tx, TXC_EINVAL,
-                      "the driver must have a dialect, and one of: run; send and receive; call");
+    if (rc == TXC_OK && s_check_arguments (tx, rm, driver) != TXC_OK)
+        rc = tx_refuse (tx);
     if (rc != TXC_OK) {
         if (driver && driver->release)
             driver->release (arg);
@@ -165,7 +159,7 @@ int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *d
     self->driver = *driver;
     self->arg = arg;
     self->isolation = tx->isolation;
-    rc = s_enlist (tx, self);
+    rc = s_begin (tx, self);
     if (rc != TXC_OK) {
         s_free (self);
         return rc;
@@ -181,15 +175,17 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm)
     if (rc != TXC_OK)
         return rc;
     enlisted_t *self = rm ? s_find (tx, rm) : NULL;
-    if (!self)
-        return tx_fail (tx, TXC_ENORM, "no connection is enlisted for that resource manager");
+    if (!self) {
+        tx_fail (tx, TXC_ENORM, "no connection is enlisted for that resource manager");
+        return tx_refuse (tx);
+    }
     self->failed = true;
     return TXC_OK;
 }
 
-/* --- what the session asks for ------------------------------------------------------- */
+/* --- the session's requests ---------------------------------------------------------- */
 
-/* All of them go on at the same time: each has one statement at its server.  MariaDB's answers are read
+/* Runs the scripts at the same time, each with one statement at its server.  MariaDB's answers are read
  * first: its XA PREPARE follows XA END, and would otherwise wait for PostgreSQL's forced write. */
 static void s_run_all (enlisted_t *const *all, uint32_t n)
 {
@@ -217,6 +213,7 @@ void enlist_work (txc_tx_t *tx)
     for (uint32_t i = 0; i < n; i++) {
         all[i] = s_find (tx, work[i].rm);
         ASSERT (all[i] != NULL);
+        all[i]->lock = work[i].lock;
         script_begin (all[i], work[i].op, work[i].prepared);
         if (!all[i]->over)
             s_send (all[i]);

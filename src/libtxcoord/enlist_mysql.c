@@ -6,7 +6,7 @@
 
 #include <txcoord/txc_mysql.h>
 
-/* The client library's own errors, not the server's: it has no answer. */
+/* True for an error of the client library itself, which means that the server has not answered. */
 static bool s_is_client_s (unsigned number)
 {
     return (number >= 2000 && number <= 2999) || (number >= 5000 && number <= 5999);
@@ -58,36 +58,9 @@ static int s_failed (void *arg)
     return (int) mysql_errno (arg);
 }
 
-static long long s_affected (void *arg)
-{
-    my_ulonglong rows = mysql_affected_rows (arg);
-    return mysql_field_count (arg) != 0 || rows == (my_ulonglong) -1 ? -1 : (long long) rows;
-}
-
-/* Servers count sessions from 1 again when they are started anew; what a server drew for this one's handshake
- * tells them apart.  0 where the library does not show it: not known. */
-static unsigned long long s_session (void *arg)
-{
-#ifdef MARIADB_BASE_VERSION
-    const MYSQL *conn = arg;
-    unsigned long long number = 14695981039346656037u; /* FNV-1a */
-    for (size_t i = 0; i < sizeof conn->scramble_buff; i++)
-        number = (number ^ (unsigned char) conn->scramble_buff[i]) * 1099511628211u;
-    number = (number ^ mysql_thread_id (arg)) * 1099511628211u;
-    return number ? number : 1;
-#else
-    (void) arg;
-    return 0;
-#endif
-}
-
 int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn)
 {
-    static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_MARIADB,
-                                               .send = s_send,
-                                               .receive = s_receive,
-                                               .failed = s_failed,
-                                               .affected = s_affected,
-                                               .session = s_session};
+    static const txc_enlist_driver_t driver = {
+        .dialect = TXC_DIALECT_MARIADB, .send = s_send, .receive = s_receive, .failed = s_failed};
     return txc_tx_enlist_cb (tx, rm, conn ? &driver : NULL, conn);
 }

@@ -89,7 +89,7 @@ __attribute__ ((visibility ("default"))) int ax_unreg (int rmid, long flags)
         return TMER_INVAL;
     int *outside = s_registered_outside (rmid);
     if (!outside)
-        return TMER_PROTO; /* what registered for a branch is ended with it */
+        return TMER_PROTO; /* a registration for a branch ends with this branch */
     *outside = s_outside.rmids[--s_outside.n];
     return TM_OK;
 }
@@ -107,7 +107,7 @@ static void s_xid (const txc_branch_name_t *name, XID *xid)
     memcpy (xid->data + gtrid, name->bqual, bqual);
 }
 
-/* What the switch gave, and what that means; *rc takes the code. */
+/* Returns the meaning of the switch's return code rc.  Keeps the first error's text in `error`. */
 static txc_rm_status_t s_means (const xa_branch_t *self, xa_function_t function, int rc, int *heuristic,
                                 char *error)
 {
@@ -126,7 +126,7 @@ static txc_rm_status_t s_end (xa_branch_t *self, long flags, char *error)
     return s_means (self, XA_FN_END, self->xa->xa_end_entry (&self->xid, self->rmid, flags), &unused, error);
 }
 
-/* Nothing is left of it, for sure; or the agent has to look. */
+/* Rolls the branch back.  NEVER: it is certainly gone.  UNKNOWN: the agent must look. */
 static txc_driver_called_t s_undo (xa_branch_t *self, char *error)
 {
     int heuristic;
@@ -191,7 +191,8 @@ static txc_driver_called_t s_begin (xa_branch_t *self, const txc_branch_name_t *
 static txc_driver_called_t s_prepare (xa_branch_t *self, char *error)
 {
     int unused;
-    if (self->registers && !self->registered) { /* it never came to it */
+    if (self->registers &&
+        !self->registered) { /* the resource manager has not registered, so it has no work */
         s_forget (self);
         return TXC_CALLED_READ_ONLY;
     }
@@ -219,11 +220,11 @@ static txc_driver_called_t s_one_phase (xa_branch_t *self, char *error)
         return TXC_CALLED_DONE;
     }
     txc_driver_called_t closed = s_close (self, error);
-    if (closed != TXC_CALLED_DONE) /* it was never asked to commit */
+    if (closed != TXC_CALLED_DONE) /* xa_commit was not called */
         return closed == TXC_CALLED_UNKNOWN ? TXC_CALLED_REFUSED : closed;
     int rc = self->xa->xa_commit_entry (&self->xid, self->rmid, TMONEPHASE);
     txc_rm_status_t status = s_means (self, XA_FN_COMMIT_ONE_PHASE, rc, &heuristic, error);
-    if (status == TXC_RM_HEURISTIC) { /* nobody but this call is told of it */
+    if (status == TXC_RM_HEURISTIC) { /* no scan will list this heuristic end */
         self->xa->xa_forget_entry (&self->xid, self->rmid, TMNOFLAGS);
         return heuristic == XA_HEURCOM   ? TXC_CALLED_DONE
                : heuristic == XA_HEURRB  ? TXC_CALLED_NEVER
@@ -246,14 +247,13 @@ static txc_driver_called_t s_finish (xa_branch_t *self, bool commit, char *error
         return TXC_CALLED_DONE;
     case TXC_RM_ABSENT:
         return TXC_CALLED_ABSENT;
-    case TXC_RM_LOST: /* it may have been done */
+    case TXC_RM_LOST: /* the branch may have ended */
         return TXC_CALLED_UNKNOWN;
     case TXC_RM_HEURISTIC:
         if (commit && heuristic == XA_HEURRB)
             return TXC_CALLED_NEVER;
         /* fall through */
-    default: /* the agent repeats it, and reports what it finds: a heuristic is listed until it is forgotten
-              */
+    default: /* the agent repeats the call, and reports a heuristic end */
         return TXC_CALLED_REFUSED;
     }
 }
@@ -308,8 +308,7 @@ void xa_branch_release (void *arg)
     bool own = pthread_equal (self->thread, pthread_self());
     if (own)
         s_forget (self);
-    if (own ||
-        !self->listed) /* else its thread still finds it, and may yet be asked by the resource manager */
+    if (own || !self->listed) /* otherwise the resource manager can still call ax_reg for this branch */
         free (self);
 }
 

@@ -66,11 +66,14 @@ static int s_prepare (txc_tx_t *self, const char *rm, const char *sql, int n_par
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (!rm || !name_is_valid (rm))
-        return tx_fail (self, TXC_EINVAL,
-                        "the name of a resource manager must be 1 to 31 characters of [a-z0-9_-]");
+    if (!rm || !name_is_valid (rm)) {
+        tx_fail (self, TXC_EINVAL, "the name of a resource manager must be 1 to 31 characters of [a-z0-9_-]");
+        return tx_refuse (self);
+    }
     *event = (session_event_t){.op = OP_EXEC, .tx = self->handle, .rm = rm, .flags = last ? FLAG_LAST : 0};
-    return s_pack (self, sql, n_params, params, &event->body);
+    if (s_pack (self, sql, n_params, params, &event->body) != TXC_OK)
+        return tx_refuse (self);
+    return TXC_OK;
 }
 
 static int s_exec (txc_tx_t *self, const char *rm, const char *sql, int n_params, const txc_param_t *params,
@@ -87,9 +90,13 @@ static int s_exec (txc_tx_t *self, const char *rm, const char *sql, int n_params
     loop_run (&self->engine->loop, &event, &call, NULL);
     blob_destroy (&event.body);
     rc = tx_take (self, &call);
-    if (rc == TXC_OK && result && (rc = result_new (call_take_body (&call), result)) != TXC_OK)
+    if (rc == TXC_OK && result && (rc = result_new (call_take_body (&call), result)) != TXC_OK) {
         tx_fail (self, rc, "the statement ran, but its result cannot be read");
+        tx_refuse (self);
+    }
     call_fini (&call);
+    if (rc != TXC_OK)
+        tx_refuse (self);
     return rc;
 }
 
@@ -135,6 +142,8 @@ int tx_settle (txc_tx_t *self)
         call_destroy (&call);
     }
     self->error = error;
+    if (first != TXC_OK)
+        tx_refuse (self);
     return first;
 }
 
@@ -158,10 +167,11 @@ static int s_savepoint (txc_tx_t *self, const char *rm, const char *verb, const 
 {
     if (!s_is_savepoint_name (name)) {
         int rc = tx_enter (self);
-        return rc == TXC_OK ? tx_fail (self, TXC_EINVAL,
-                                       "the name of a savepoint must have the form [A-Za-z_][A-Za-z0-9_]*, "
-                                       "with at most 63 bytes")
-                            : rc;
+        if (rc != TXC_OK)
+            return rc;
+        tx_fail (self, TXC_EINVAL,
+                 "the name of a savepoint must have the form [A-Za-z_][A-Za-z0-9_]*, with at most 63 bytes");
+        return tx_refuse (self);
     }
     char sql[sizeof "ROLLBACK TO SAVEPOINT " + SAVEPOINT_NAME_MAX];
     snprintf (sql, sizeof sql, "%s %s", verb, name);

@@ -1,9 +1,10 @@
 /*
- * Greetings: what the library asks a session before it begins a branch there.
+ * Greetings: the facts that the library asks a PostgreSQL session before it begins
+ * a branch there.
  *
- * Who the session is does not change while it lives.  Whose role the agent has
- * may, so that a greeting is good for a while only.  Each thread has its own few:
- * a connection is mostly used by one thread, and there is nothing to lock.
+ * Privileges can change while a session lives, so a greeting is kept only for a
+ * short time.  Each thread has its own cache, which needs no lock: most
+ * connections are used by one thread.
  */
 #include "config.h"
 
@@ -21,18 +22,15 @@ typedef struct s_greeting {
     uint64_t until_ms;
     char rm[RM_NAME_MAX + 1];
     greeted_t greeted;
-    char evidence[EVIDENCE_MAX + 1];
 } s_greeting_t;
 
 static _Thread_local s_greeting_t s_greetings[GREETINGS];
 static _Thread_local unsigned s_next;
 
-/* 0: there is nothing to keep.  In PostgreSQL a branch begins in one text with what looks for an open
- * transaction only where several statements can be sent in one. */
+/* Returns the driver's number for the session, or 0 if the driver cannot tell it. */
 static unsigned long long s_session (const enlisted_t *self)
 {
-    bool fits = self->driver.dialect != TXC_DIALECT_POSTGRESQL || self->driver.several;
-    return fits && self->driver.session ? self->driver.session (self->arg) : 0;
+    return self->driver.session ? self->driver.session (self->arg) : 0;
 }
 
 static s_greeting_t *s_find (const enlisted_t *self)
@@ -53,7 +51,6 @@ bool greeting_recall (enlisted_t *self)
     if (!one)
         return false;
     self->session = one->greeted;
-    copy_text (self->done.evidence, sizeof self->done.evidence, one->evidence);
     return true;
 }
 
@@ -67,13 +64,14 @@ void greeting_note_prepared (const enlisted_t *self, bool wrote)
 void greeting_save (const enlisted_t *self)
 {
     unsigned long long session = s_session (self);
-    if (!session || (self->driver.dialect == TXC_DIALECT_POSTGRESQL && !self->session.own))
+    if (!session)
         return;
-    s_greeting_t *one = &s_greetings[s_next++ % GREETINGS];
+    s_greeting_t *one = s_find (self);
+    if (!one)
+        one = &s_greetings[s_next++ % GREETINGS];
     one->arg = self->arg;
     one->session = session;
     one->until_ms = pump_now_ms() + GOOD_FOR_MS;
     copy_text (one->rm, sizeof one->rm, self->rm);
     one->greeted = self->session;
-    copy_text (one->evidence, sizeof one->evidence, self->done.evidence);
 }

@@ -101,17 +101,15 @@ uint64_t link_next_ms (const link_t *self)
     return net_next_ms (self->net);
 }
 
-/* From whichever replica it comes: core knows what it is worth.  An agent does not speak for the coordinator.
- */
+/* Accepts the coordinator's messages from every replica, but never from an agent.  Both send BRANCH_ENDED. */
 static void s_visit (void *arg, const msg_t *received)
 {
     link_t *self = arg;
     msg_t message = *received;
-    bool of_agent =
-        message.type == MSG_EXEC_REPLY || message.type == MSG_BRANCH_ENDED || message.type == MSG_OWNER_WORK;
+    bool of_agent = message.type == MSG_EXEC_REPLY || message.type == MSG_BRANCH_ENDED;
     message.route = s_agent_number (self, received->route);
     bool of_coordinator = calls_endpoint (&self->coordinators, received->route) != NULL;
-    if (message.route ? of_agent : of_coordinator && !of_agent)
+    if (message.route ? of_agent : of_coordinator && message.type != MSG_EXEC_REPLY)
         self->visit (self->visit_arg, &message);
 }
 
@@ -146,6 +144,21 @@ const char *link_trouble (const link_t *self)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
     return net_trouble (self->net);
+}
+
+const char *link_refusal (const link_t *self, const char *leader)
+{
+    MAGIC_CHECK (self, LINK_MAGIC);
+    for (int i = 0; i < self->n_agents; i++)
+        if (net_is_refused (self->net, self->agents[i].route))
+            return net_trouble_of (self->net, self->agents[i].route);
+    for (uint32_t i = 0; i < self->coordinators.n; i++) {
+        uint64_t route = self->coordinators.items[i].route;
+        bool is_asked = !leader || strcmp (self->coordinators.items[i].endpoint, leader) == 0;
+        if (is_asked && net_is_refused (self->net, route))
+            return net_trouble_of (self->net, route);
+    }
+    return NULL;
 }
 
 /* --- life -------------------------------------------------------------------------- */

@@ -54,4 +54,8 @@ unsigned link_version (const link_t *self);
 /* Why connections with keys fail, or "". */
 const char *link_trouble (const link_t *self);
 
+/* Returns the explanation if an agent, or the replica at the endpoint `leader`, does not have this process's
+ * key in its keyring; otherwise NULL.  leader NULL: any replica. */
+const char *link_refusal (const link_t *self, const char *leader);
+
 #endif

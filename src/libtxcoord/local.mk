@@ -18,9 +18,11 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/pump.c src/libtxcoord/pump.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
 	src/libtxcoord/script.c src/libtxcoord/script_call.c src/libtxcoord/script_my.c src/libtxcoord/script_pg.c \
+	plugins/shared/my_sql.c plugins/shared/my_sql.h plugins/shared/pg_sql.c plugins/shared/pg_sql.h \
 	src/libtxcoord/ticket.c src/libtxcoord/ticket.h \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/share.c
+src_libtxcoord_libclient_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la
 
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord.la

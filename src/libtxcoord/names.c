@@ -293,15 +293,14 @@ void txc_client_interrupt (txc_client_t *client, pthread_t thread)
 
 /* --- in a transaction ------------------------------------------------------------------ */
 
-/* A wrong argument goes to the session, too: the transaction must not commit without this item. */
 static int s_add (txc_tx_t *tx, name_item_t item, const char *name, unsigned others)
 {
     int rc = tx_enter (tx);
     if (rc != TXC_OK)
         return rc;
-    errinfo_t error;
-    rc = s_item (&item, name, item.data, item.size, others, &error);
-    session_event_t event = {.op = OP_TX_ITEM, .item = rc == TXC_OK ? &item : NULL, .error = &error};
+    if (s_item (&item, name, item.data, item.size, others, &tx->error) != TXC_OK)
+        return tx_refuse (tx);
+    session_event_t event = {.op = OP_TX_ITEM, .item = &item};
     return tx_run (tx, &event, NULL);
 }
 

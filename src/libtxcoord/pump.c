@@ -32,15 +32,33 @@ void pump_fini (pump_t *self)
     link_destroy (&self->link);
 }
 
-/* Core sees only that a peer is silent.  A refused key can be the reason. */
-static void s_explain_silence (const pump_t *self, errinfo_t *error)
+/* Returns why a peer refuses this process's key, or NULL. */
+static const char *s_refusal (const pump_t *self)
 {
-    const char *trouble = link_trouble (self->link);
-    if (!*trouble || (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT))
+    /* Without a session, no replica has served this process, so the refusal of any replica counts. */
+    session_status_t status;
+    session_status (self->session, &status);
+    return link_refusal (self->link, status.open ? session_leader (self->session) : NULL);
+}
+
+/* Core sees only that a peer is silent.  The keys can be the reason. */
+static void s_explain_silence (const pump_t *self, call_t *call)
+{
+    errinfo_t *error = &call->error;
+    if (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT)
+        return;
+    const char *refusal = s_refusal (self), *trouble = refusal ? refusal : link_trouble (self->link);
+    if (!*trouble)
         return;
     char text[2 * sizeof error->text + 2];
     snprintf (text, sizeof text, "%s; %s", trouble, error->text);
     copy_text (error->text, sizeof error->text, text);
+
+    /* A time-out is retryable, but another try with a refused key would fail in the same way. */
+    if (refusal && error->code == TXC_ETIMEDOUT)
+        error->code = TXC_EPERM;
+    if (refusal && call->code == TXC_ETIMEDOUT)
+        call->code = TXC_EPERM;
 }
 
 /* The call takes what its completion holds.  Core's operation number is the call's address. */
@@ -51,7 +69,7 @@ static void s_complete (pump_t *self, completion_t *completion)
     call->done = true;
     call->code = completion->code;
     call->error = completion->error;
-    s_explain_silence (self, &call->error);
+    s_explain_silence (self, call);
     call->number = completion->number;
     call->body = completion->body;
     completion->body = NULL;

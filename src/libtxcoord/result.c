@@ -70,6 +70,12 @@ int64_t txc_result_affected (const txc_result_t *self)
     return rows ? rows_affected (rows) : -1;
 }
 
+uint64_t txc_result_insert_id (const txc_result_t *self)
+{
+    const rows_t *rows = s_rows (self);
+    return rows ? rows_insert_id (rows) : 0;
+}
+
 const char *txc_result_name (const txc_result_t *self, int column)
 {
     const rows_t *rows = s_rows (self);
@@ -115,6 +121,13 @@ const char *txc_result_value (const txc_result_t *self, int row, int column, siz
     if (!rows && size)
         *size = 0;
     return rows ? rows_value (rows, row, column, size) : NULL;
+}
+
+const char *txc_result_values (const txc_result_t *self, const uint32_t **ends)
+{
+    const rows_t *rows = s_rows (self);
+    *ends = NULL;
+    return rows ? rows_values (rows, ends) : NULL;
 }
 
 int txc_result_is_null (const txc_result_t *self, int row, int column)

@@ -51,7 +51,7 @@ void script_fail (enlisted_t *self, int code, const txc_sql_reply_t *reply, cons
 
 static void s_dialect (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    if (self->driver.dialect == TXC_DIALECT_CALLS)
+    if (self->driver.dialect == TXC_DIALECT_CALLS || self->driver.dialect == TXC_DIALECT_ELSEWHERE)
         script_call (self);
     else if (self->driver.dialect == TXC_DIALECT_POSTGRESQL)
         script_pg (self, reply);
@@ -71,7 +71,7 @@ void script_begin (enlisted_t *self, uint8_t op, bool prepared)
 
 static bool s_is_enlisting (const enlisted_t *self)
 {
-    return self->op == SCRIPT_GREET || self->op == SCRIPT_BEGIN;
+    return self->op == SCRIPT_BEGIN;
 }
 
 static void s_lose (enlisted_t *self, const txc_sql_reply_t *reply)
@@ -85,8 +85,8 @@ static void s_lose (enlisted_t *self, const txc_sql_reply_t *reply)
     script_end (self, WORK_LOST);
 }
 
-/* The client library of MariaDB and MySQL has sent nothing (CR_COMMANDS_OUT_OF_SYNC).  What is open on the
- * connection cannot be ended there. */
+/* The client library of MariaDB and MySQL has sent nothing (CR_COMMANDS_OUT_OF_SYNC).  So the branch
+ * cannot be ended on this connection. */
 static bool s_is_unread (const enlisted_t *self, const txc_sql_reply_t *reply)
 {
     return self->driver.dialect == TXC_DIALECT_MARIADB && reply->native == 2014;

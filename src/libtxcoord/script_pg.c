@@ -1,630 +1,573 @@
 /*
- * PostgreSQL.  PREPARE TRANSACTION in a failed transaction, or outside of one,
- * answers OK with the tag ROLLBACK; only its own tag is a yes.  And only the
- * transaction that the library began carries the mark, whatever the
- * application's SQL did meanwhile.
+ * script_pg.c - the scripts of an enlisted PostgreSQL connection.
+ *
+ * A script is a sequence of steps.  Each step has a list of statements, which a
+ * driver with `several` gets as one text, and any other driver one by one.  The
+ * step's handler sees the reply of the first statement that has failed, or else of
+ * the last one.
+ *
+ * Behind a pooler, each transaction can have another session.  So a script relies
+ * on its session only within the branch's transaction.
+ *
+ * The application's own SQL can end the branch.  The statement that marks notices
+ * this.  The setting txcoord.committed then tells how: the branch sets it to its
+ * gid, and only a commit or a prepare makes this value stay in the session.
  */
 #include "config.h"
 
-#include <limits.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/enlisted.h"
+#include "shared/pg_sql.h"
 
-enum { TRIES = 3, LATE_MS = 10000 };
+/* If the application stops and no agent ends its session, the server does, this long after the time-out. */
+enum { LATE_MS = 10000 };
 
-/* A step is the statement whose reply comes next; 0: none was sent yet. */
-enum {
-    /* to greet, and to begin */
-    STEP_GREETING = 1,
-    STEP_BEGIN,
-    STEP_SESSION,
-    STEP_MARK,
-    STEP_BEGIN_AND_MARK,
-    STEP_GIVE_UP, /* ROLLBACK */
-    /* to end what is open */
-    STEP_GUARD,
-    STEP_CONSTRAINTS,
-    STEP_LOCAL_ROLE,
+typedef enum step {
+    STEP_CHECK = 1,   /* is the connection idle, and can the agent finish its branches? */
+    STEP_CHECK_IDLE,  /* only the first question */
+    STEP_BEGIN,       /* begins the branch, and tests the agent's lock */
+    STEP_BEGIN_AGAIN, /* the same, after giving txcoord.committed a value */
+    STEP_GIVE_UP,     /* ends a transaction that could not become the branch */
+    STEP_IDENTIFY,    /* asks for the database's identity, if the agent's lock is not held */
+    STEP_END_AND_IDENTIFY,
+    STEP_MARK, /* marks the branch if it has written */
     STEP_PREPARE,
-    STEP_GUARD_AND_PREPARE,
+    STEP_MARK_AND_PREPARE,
     STEP_UNDO_PREPARE,
     STEP_COMMIT,
-    STEP_ROLLBACK,
-    STEP_LOOK, /* whether the application has committed it */
-    /* to end what is prepared */
-    STEP_TAKE_ROLE,
-    STEP_FINISH,
-    STEP_OWN_ROLE,
-    STEP_RESET_ROLE
-};
+    STEP_MARK_AND_COMMIT,
+    STEP_END_READ_ONLY,
+    STEP_ROLL_BACK, /* also looks whether the application has committed the branch */
+    STEP_FINISH
+} step_t;
+
+/* --- the statements of each step ----------------------------------------------------------------- */
+
+#define COMMITTED "pg_catalog.current_setting('txcoord.committed', true)"
+
+/* Only the first statement of a transaction has the transaction's time. */
+#define IS_FIRST "pg_catalog.now() = pg_catalog.statement_timestamp()"
+
+/* txcoord.committed needs a value before the branch.  Without one, a rollback looks like a commit followed by
+ * RESET ALL. */
+#define CHECK_IDLE                                                                                           \
+    IS_FIRST ", pg_catalog.set_config('txcoord.committed', coalesce(nullif(" COMMITTED ", ''), '-'), false)"
+
+enum { CHECK_AGENT, CHECK_IS_MEMBER, CHECK_IS_SUPERUSER, CHECK_MAY_MARK, CHECK_LOGIN, CHECK_IS_IDLE };
+enum { BEGIN_BEFORE, BEGIN_WAS_IDLE, BEGIN_IS_SERVED, BEGIN_TIME, BEGIN_ROLE, BEGIN_PID, BEGIN_VALUES };
+enum { LOOK_COMMITTED, LOOK_PID, LOOK_PREPARED, LOOK_VALUES };
+
+static void s_add_begin (const enlisted_t *self, const pg_sql_branch_t *branch, pg_sql_t *sql)
+{
+    char columns[PG_SQL_STATEMENT_SIZE];
+    snprintf (columns, sizeof columns,
+              COMMITTED ", " IS_FIRST ", " PG_SQL_IS_SERVED (
+                  "'%" PRId64 "'") ", " PG_SQL_BEGAN ", current_user, pg_catalog.pg_backend_pid(),"
+                                   " pg_catalog.set_config('txcoord.committed', '%s', false)",
+              (int64_t) self->lock, self->gid);
+    pg_sql_begin_and_ask (sql, branch, self->isolation, self->left_ms + LATE_MS, columns);
+}
+
+/* If the setting has stayed, a transaction that was prepared since the branch began, with a gid that is not
+ * one of txcoord's, may be the branch. */
+static void s_add_look (const enlisted_t *self, pg_sql_t *sql)
+{
+    pg_sql_add (sql,
+                "SELECT " COMMITTED ", pg_catalog.pg_backend_pid(), CASE " COMMITTED " WHEN '%s' THEN"
+                " (SELECT min(gid) FROM pg_catalog.pg_prepared_xacts WHERE database = current_database()"
+                " AND extract(epoch FROM prepared) >= %s AND gid !~ '[.][0-9a-f]{16}$') END",
+                self->gid, self->pg.began);
+}
+
+static void s_list (const enlisted_t *self, step_t step, pg_sql_t *sql)
+{
+    const pg_sql_branch_t branch = {.gid = self->gid,
+                                    .key = self->key,
+                                    .lock = self->lock,
+                                    .markers = self->markers,
+                                    .began = self->pg.began,
+                                    .owner = self->pg.role};
+    sql->n = 0;
+    switch (step) {
+    case STEP_CHECK:
+        pg_sql_ask_rights (sql, &branch, ", session_user, " CHECK_IDLE);
+        break;
+    case STEP_CHECK_IDLE:
+        pg_sql_add (sql, "SELECT " CHECK_IDLE);
+        break;
+    case STEP_BEGIN_AGAIN:
+        pg_sql_add (sql, "ROLLBACK; BEGIN; SET txcoord.committed = '-'; COMMIT");
+        s_add_begin (self, &branch, sql);
+        break;
+    case STEP_BEGIN:
+        s_add_begin (self, &branch, sql);
+        break;
+    case STEP_GIVE_UP:
+        pg_sql_add (sql, "ROLLBACK");
+        break;
+    case STEP_END_AND_IDENTIFY:
+    case STEP_IDENTIFY:
+        if (step == STEP_END_AND_IDENTIFY)
+            pg_sql_add (sql, "ROLLBACK");
+        pg_sql_add (sql, self->markers ? PG_SQL_DATABASE : PG_SQL_DATABASE_DIGEST);
+        break;
+    case STEP_MARK:
+        pg_sql_mark (sql, &branch, self->op == WORK_PREPARE ? PG_SQL_IF_WRITTEN : PG_SQL_ONE_PHASE);
+        break;
+    case STEP_MARK_AND_PREPARE:
+        pg_sql_mark (sql, &branch, PG_SQL_ALWAYS);
+        pg_sql_prepare (sql, self->gid);
+        break;
+    case STEP_PREPARE:
+        pg_sql_prepare (sql, self->gid);
+        break;
+    case STEP_MARK_AND_COMMIT:
+        pg_sql_mark (sql, &branch, PG_SQL_ONE_PHASE);
+        pg_sql_add (sql, "COMMIT");
+        break;
+    case STEP_COMMIT:
+    case STEP_END_READ_ONLY:
+        pg_sql_add (sql, "COMMIT");
+        break;
+    case STEP_ROLL_BACK:
+        pg_sql_add (sql, "ROLLBACK");
+        s_add_look (self, sql);
+        break;
+    case STEP_UNDO_PREPARE:
+    case STEP_FINISH:
+        pg_sql_add (sql, "%s PREPARED '%s'", self->op == WORK_COMMIT ? "COMMIT" : "ROLLBACK", self->gid);
+        break;
+    }
+}
+
+/* Sends the step's statements from this one on: all together, or only this one. */
+static void s_send_from (enlisted_t *self, step_t step, int first)
+{
+    pg_sql_t sql;
+    s_list (self, step, &sql);
+    int end = self->driver.several ? sql.n : first + 1;
+    size_t size = 0;
+    for (int i = first; i < end; i++) {
+        size += (size_t) snprintf (self->sql + size, sizeof self->sql - size, "%s%s", i > first ? "; " : "",
+                                   sql.statements[i]);
+        ASSERT (size < sizeof self->sql);
+    }
+    self->step = (int) step;
+    self->pg.next = end < sql.n ? end : 0;
+}
+
+static void s_send (enlisted_t *self, step_t step)
+{
+    s_send_from (self, step, 0);
+}
 
 static bool s_ok (const txc_sql_reply_t *reply)
 {
     return reply->sqlstate[0] == '\0' && !reply->native;
 }
 
-/* xid8 "/" system identifier "/" timeline "/" pid "/" start of the session "/" run of the server, as the
- * agent's plugin reads it.  A prepared branch is no session's any more: 0 "/" start of the server "/"
- * position of the log, which is not asked for: that would cost a round trip. */
-static void s_evidence (enlisted_t *self, bool prepared)
+static bool s_is_true (const txc_sql_reply_t *reply, int value)
 {
-    snprintf (self->done.evidence, sizeof self->done.evidence, "%.20s/%.31s/%.40s",
-              self->xid[0] ? self->xid : "-", self->session.where,
-              prepared ? self->session.detached : self->session.id);
+    return value < reply->n_values && reply->values[value][0] == 't';
 }
 
-/* --- greeting, beginning ----------------------------------------------------------- */
+/* --- beginning ----------------------------------------------------------------------------------- */
 
-/*
- * Asked before the branch begins: which database this is, and whether its agent could finish what this role
- * prepares, and end a session of it that stops: that one belongs to who has logged in, whatever its user is
- * now (SET SESSION AUTHORIZATION).  A transaction's first statement sees the time of its beginning.
- */
-#define GREETING                                                                                             \
-    "SELECT (SELECT system_identifier FROM pg_control_system()) || '/' || timeline,"                         \
-    " (SELECT oid FROM pg_database WHERE datname = current_database()),"                                     \
-    " now() = statement_timestamp(), current_user, agent.usename,"                                           \
-    " agent.usename = current_user OR pg_has_role(agent.usename, current_user, 'MEMBER'),"                   \
-    " pg_has_role(current_user, agent.usename, 'MEMBER'),"                                                   \
-    " CASE WHEN (SELECT rolsuper FROM pg_roles WHERE rolname = agent.usename) THEN 't'"                      \
-    " WHEN (SELECT rolsuper FROM pg_roles WHERE oid = login) THEN 'superuser'"                               \
-    " WHEN pg_has_role(agent.usename, login, 'USAGE') THEN 't'"                                              \
-    " WHEN pg_has_role(agent.usename, 'pg_signal_backend', 'USAGE')"                                         \
-    " AND pg_has_role(agent.usename, 'pg_read_all_stats', 'USAGE') THEN 't' END"                             \
-    " FROM (SELECT ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::int"        \
-    " AS timeline, (SELECT usesysid FROM pg_stat_get_activity(pg_backend_pid())) AS login) AS log LEFT "     \
-    "JOIN (SELECT usename FROM pg_stat_activity"                                                             \
-    " WHERE datname = current_database() AND application_name LIKE 'txagent/%'"                              \
-    " ORDER BY usename = current_user DESC LIMIT 1) AS agent ON true"                                        \
-    " WHERE pg_catalog.set_config('txcoord.committed',"                                                      \
-    " coalesce(nullif(pg_catalog.current_setting('txcoord.committed', true), ''), '-'), false) <> ''"
-
-/* Asked inside of the branch: behind a pooler only a transaction knows which session is its own. */
-#define SESSION                                                                                              \
-    "SELECT pg_backend_pid(), (SELECT (extract(epoch FROM backend_start) * 1000000)::int8"                   \
-    " FROM pg_stat_activity WHERE pid = pg_backend_pid()), started, 1 + (started + pid) % 16000057,"         \
-    " current_setting('idle_in_transaction_session_timeout') FROM"                                           \
-    " (SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::int8 AS started,"                  \
-    " coalesce(min(pid), 0) AS pid FROM pg_stat_activity WHERE datid IS NULL AND usesysid IS NULL) AS run"
-
-static const char *const s_begin[] = {"BEGIN", "BEGIN ISOLATION LEVEL READ COMMITTED",
-                                      "BEGIN ISOLATION LEVEL REPEATABLE READ",
-                                      "BEGIN ISOLATION LEVEL SERIALIZABLE"};
-
-/* A role that can be named without a thought about quotes. */
-static bool s_is_plain (const char *role)
+static void s_start (enlisted_t *self)
 {
-    return !strpbrk (role, "\"'\\");
+    if (!self->session.checked)
+        s_send (self, STEP_CHECK);
+    else /* only a text that begins with BEGIN can tell by itself that it has begun the transaction */
+        s_send (self, self->driver.several ? STEP_BEGIN : STEP_CHECK_IDLE);
 }
 
-/* The agent must be able to finish what this session prepares, and to end the session.  False: refused. */
-static bool s_is_served (enlisted_t *self, const txc_sql_reply_t *reply)
+/* Ends the script if the connection was in a transaction before this reply's statement.  That transaction is
+ * the application's, so it is not rolled back. */
+static bool s_refuse_busy (enlisted_t *self, const txc_sql_reply_t *reply, int was_idle)
 {
-    const char *agent = reply->values[4];
-    bool finishes = reply->values[5][0] == 't', lends = reply->values[6][0] == 't';
-    char text[256];
-    if (!agent[0]) {
-        script_fail (self, TXC_ERMFAIL, NULL,
-                     "no agent is connected to this database, so nobody could finish the branch: this is not "
-                     "the resource manager's database, or its agent is not connected now");
-        return false;
-    }
-    if (!finishes && !(lends && s_is_plain (agent))) {
-        snprintf (text, sizeof text,
-                  "the agent's role \"%.60s\" cannot finish branches of this connection's role: GRANT the "
-                  "connection's role to \"%.60s\", or the other way round",
-                  agent, agent);
-        script_fail (self, TXC_EPERM, NULL, text);
-        return false;
-    }
-    if (reply->values[7][0] == 's') {
+    bool busy = s_ok (reply) ? !s_is_true (reply, was_idle) : strncmp (reply->sqlstate, "25", 2) == 0;
+    if (busy)
+        script_fail (self, TXC_EPROTO, NULL, ENLISTED_IS_BUSY);
+    return busy;
+}
+
+/* Ends the script if the agent could not finish this session's branches, or end the session. */
+static bool s_refuse_role (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (s_is_true (reply, CHECK_IS_SUPERUSER)) {
         script_fail (
             self, TXC_EPERM, NULL,
             "the agent could not end this session if the application stopped, because a superuser has "
             "opened it: connect as a role without SUPERUSER (SET SESSION AUTHORIZATION is not enough)");
-        return false;
+        return true;
     }
-    if (reply->values[7][0] != 't') {
-        snprintf (text, sizeof text,
-                  "the agent could not end this session if the application stopped: GRANT pg_signal_backend, "
-                  "pg_read_all_stats TO \"%.60s\"",
-                  agent);
-        script_fail (self, TXC_EPERM, NULL, text);
+    const char *problem = NULL;
+    if (!s_is_true (reply, CHECK_IS_MEMBER))
+        problem = "the agent cannot finish the branches of this connection's role";
+    else if (self->markers && !s_is_true (reply, CHECK_MAY_MARK))
+        problem = "this connection's role may not call txcoord.mark";
+    if (!problem)
         return false;
-    }
-    copy_text (self->session.role, sizeof self->session.role, finishes ? "" : agent);
+    char text[TEXT_MAX + 1];
+    snprintf (text, sizeof text, "%s: run " PG_SQL_SCRIPT " with -v app=%.63s -v recovery=%.63s", problem,
+              reply->values[CHECK_LOGIN], reply->values[CHECK_AGENT]);
+    script_fail (self, TXC_ECONFIG, NULL, text);
     return true;
 }
 
-static void s_greeted (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_checked (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    bool busy = s_ok (reply) ? reply->n_values > 2 && reply->values[2][0] != 't'
-                             : strncmp (reply->sqlstate, "25", 2) == 0; /* invalid transaction state */
-    if (busy) {
-        script_fail (self, TXC_EPROTO, NULL, ENLISTED_IS_BUSY);
+    if (s_refuse_busy (self, reply, self->step == STEP_CHECK ? CHECK_IS_IDLE : 0))
         return;
-    }
-    if (!s_ok (reply) || reply->n_values < 8) {
+    if (!s_ok (reply)) {
         script_fail (self, TXC_ERM, reply, NULL);
         return;
     }
-    if (!s_is_served (self, reply))
-        return;
-    copy_text (self->session.where, sizeof self->session.where, reply->values[0]);
-    copy_text (self->session.user, sizeof self->session.user, reply->values[3]);
-    snprintf (self->session.identity, sizeof self->session.identity, "%s/%.10s", self->session.where,
-              reply->values[1]);
-    if (self->driver.several)
-        script_sql (self, STEP_SESSION, "%s; %s", s_begin[self->isolation], SESSION);
-    else
-        script_sql (self, STEP_BEGIN, "%s", s_begin[self->isolation]);
-}
-
-/* A pooler tells its clients numbers of its own. */
-static bool s_is_own (const enlisted_t *self, const char *pid)
-{
-    unsigned long long session = self->driver.session ? self->driver.session (self->arg) : 0;
-    return session && session >> 32 == strtoull (pid, NULL, 10);
-}
-
-static void s_found_session (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    snprintf (self->session.detached, sizeof self->session.detached, "0/%.18s/0", reply->values[2]);
-    snprintf (self->session.id, sizeof self->session.id, "%.11s/%.18s/%.8s", reply->values[0],
-              reply->values[1], reply->values[3]);
-    self->session.own = s_is_own (self, reply->values[0]);
-    self->session.may_idle = strcmp (reply->values[4], "0") == 0;
-    self->begun = true;
-    s_evidence (self, false);
-    script_end (self, WORK_OK);
-}
-
-static void s_greet (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    if (self->step == 0)
-        script_sql (self, STEP_GREETING, "%s", GREETING);
-    else if (self->step == STEP_GREETING)
-        s_greeted (self, reply);
-    else if (self->step == STEP_GIVE_UP)
-        script_end (self, WORK_ERROR);
-    else if (!s_ok (reply) || (self->step == STEP_SESSION && reply->n_values < 5)) {
-        /* the connection is in no transaction afterwards, as it was before */
-        script_blame (self, TXC_ERM, reply, NULL);
-        script_sql (self, STEP_GIVE_UP, "ROLLBACK");
-    } else if (self->step == STEP_BEGIN)
-        script_sql (self, STEP_SESSION, "%s", SESSION);
-    else
-        s_found_session (self, reply);
-}
-
-/* When the transaction began.  No other one of the session did so at the same time. */
-#define BEGAN "extract(epoch FROM pg_catalog.now())"
-
-/* In front of another BEGIN: the session has been reset (RESET ALL), or is another one of a pooler's. */
-#define SESSION_MARK                                                                                         \
-    "ROLLBACK; BEGIN; SELECT pg_catalog.set_config('txcoord.committed', '-', false); COMMIT; "
-
-/* If the application stops, and no agent is there to end its session, the server does so when the
- * transaction's time is over, and agents have had theirs.  An idle limit of the application's own stays as it
- * is. */
-static void s_idle_limit (const enlisted_t *self, char *text, size_t size)
-{
-    int limit_ms = self->left_ms < INT_MAX - LATE_MS ? (int) self->left_ms + LATE_MS : INT_MAX;
-    text[0] = '\0';
-    if (self->session.may_idle)
-        snprintf (text, size,
-                  self->driver.several
-                      ? "; SET LOCAL idle_in_transaction_session_timeout = %d"
-                      : ", pg_catalog.set_config('idle_in_transaction_session_timeout', '%d', true)",
-                  limit_ms);
-}
-
-/* begin: in the same text, so that the transaction's time is the statement's. */
-static void s_mark (enlisted_t *self, const char *begin)
-{
-    char marks[2 * sizeof self->gid + 128], idle_limit[96];
-    /* SET costs the server half of what a function does, which it must plan. */
-    snprintf (marks, sizeof marks,
-              self->driver.several ? "; SET LOCAL txcoord.branch = '%s'; SET txcoord.committed = '%s'"
-                                   : ", pg_catalog.set_config('txcoord.branch', '%s', true),"
-                                     " pg_catalog.set_config('txcoord.committed', '%s', false)",
-              self->gid, self->gid);
-    s_idle_limit (self, idle_limit, sizeof idle_limit);
-    script_sql (self, begin[0] ? STEP_BEGIN_AND_MARK : STEP_MARK,
-                "%s%sSELECT pg_catalog.current_setting('txcoord.committed', true),"
-                " now() = statement_timestamp(), " BEGAN "%s%s",
-                begin, begin[0] ? "; " : "", marks, idle_limit);
-}
-
-static void s_start (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    if (self->step == 0)
-        s_mark (self, self->begun ? "" : s_begin[self->isolation]);
-    else if (self->step == STEP_GIVE_UP)
-        script_end (self, WORK_ERROR);
-    else if (!s_ok (reply)) { /* the connection is in no transaction afterwards, as it was before */
-        script_blame (self, TXC_ERM, reply, NULL);
-        script_sql (self, STEP_GIVE_UP, "ROLLBACK");
-    } else if (self->step == STEP_BEGIN_AND_MARK && (reply->n_values < 2 || reply->values[1][0] != 't')) {
-        script_fail (self, TXC_EPROTO, NULL, ENLISTED_IS_BUSY);
-    } else {
-        copy_text (self->before, sizeof self->before, reply->n_values > 0 ? reply->values[0] : "");
-        copy_text (self->began, sizeof self->began, reply->n_values > 2 ? reply->values[2] : "0");
-        if (self->before[0] || !self->driver.several || self->tries++ > 0) {
-            script_end (self, WORK_OK);
+    if (self->step == STEP_CHECK) {
+        if (!reply->values[CHECK_AGENT][0]) {
+            s_send (self, STEP_IDENTIFY);
             return;
         }
-        char begin[256];
-        snprintf (begin, sizeof begin, SESSION_MARK "%s", s_begin[self->isolation]);
-        s_mark (self, begin);
+        if (s_refuse_role (self, reply))
+            return;
+        self->session.checked = true;
+        greeting_save (self);
     }
+    s_send (self, STEP_BEGIN);
 }
 
-/* --- the guard ------------------------------------------------------------------------ */
-
-static void s_ask_guard (enlisted_t *self)
+static bool s_is_number (const char *text)
 {
-    script_sql (self, STEP_GUARD,
-                "SELECT pg_catalog.current_setting('txcoord.branch', true),"
-                " pg_catalog.pg_current_xact_id_if_assigned()::text,"
-                " pg_catalog.current_setting('transaction_isolation'), current_user, " BEGAN);
+    return text[0] && text[strspn (text, "0123456789.")] == '\0';
 }
 
-/* Rolls back whatever is open.  A session's setting goes with a transaction that is rolled back, and stays
- * when it is committed, or prepared: so it shows whether the application's own SQL has ended the branch so.
- * What was prepared since, and not by this library, may be the branch. */
-static void s_roll_back (enlisted_t *self)
+static void s_begun (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    char look[800];
-    snprintf (look, sizeof look,
-              "SELECT pg_catalog.current_setting('txcoord.committed', true), pg_catalog.pg_backend_pid(),"
-              " CASE pg_catalog.current_setting('txcoord.committed', true) WHEN '%s' THEN"
-              " (SELECT min(gid) FROM pg_catalog.pg_prepared_xacts WHERE database = current_database()"
-              " AND extract(epoch FROM prepared) >= %s AND gid !~ '[.][0-9a-f]{16}$') END",
-              self->gid, self->began[0] ? self->began : "0");
-    if (self->step == STEP_ROLLBACK)
-        script_sql (self, STEP_LOOK, "%s", look);
-    else if (self->driver.several)
-        script_sql (self, STEP_LOOK, "ROLLBACK; %s", look);
+    /* STEP_CHECK_IDLE has asked for a driver that sends BEGIN alone. */
+    if (self->driver.several && s_refuse_busy (self, reply, BEGIN_WAS_IDLE))
+        return;
+    if (!s_ok (reply) || reply->n_values < BEGIN_VALUES || !s_is_number (reply->values[BEGIN_TIME])) {
+        script_blame (self, TXC_ERM, reply, NULL);
+        s_send (self, STEP_GIVE_UP);
+        return;
+    }
+    if (!s_is_true (reply, BEGIN_IS_SERVED)) {
+        s_send (self, STEP_END_AND_IDENTIFY);
+        return;
+    }
+    pg_enlisted_t *pg = &self->pg;
+    copy_text (pg->before, sizeof pg->before, reply->values[BEGIN_BEFORE]);
+    copy_text (pg->began, sizeof pg->began, reply->values[BEGIN_TIME]);
+    copy_text (pg->role, sizeof pg->role, reply->values[BEGIN_ROLE]);
+    pg->pid = strtoull (reply->values[BEGIN_PID], NULL, 10);
+    /* The session has been reset since its check, or a pooler has chosen another one. */
+    bool is_new = !pg->before[0] && self->step == STEP_BEGIN;
+    if (is_new && self->driver.several)
+        s_send (self, STEP_BEGIN_AGAIN);
     else
-        script_sql (self, STEP_ROLLBACK, "ROLLBACK");
+        script_end (self, WORK_OK);
 }
 
-/* Whether what the application's own SQL ended was rolled back for sure.  The session's setting is as it was
- * then, and not as in a session that was reset; or the connection has another session, and its old one ended
- * with the branch open.  (Behind a pooler the branch may have been in any session.) */
-static bool s_is_undone (const enlisted_t *self, const txc_sql_reply_t *reply)
+/* The agent's database has txcoord.identity if it has markers.  So a database without this table is another
+ * one. */
+static bool s_is_other_database (const enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    size_t size = strlen (reply->values[1]);
-    if (strncmp (self->session.id, reply->values[1], size) != 0 || self->session.id[size] != '/')
-        return s_is_own (self, reply->values[1]);
-    return self->before[0] && strcmp (reply->values[0], self->before) == 0;
+    if (!s_ok (reply))
+        return strcmp (reply->sqlstate, "42P01") == 0 || strcmp (reply->sqlstate, "3F000") == 0;
+    return (uint64_t) strtoll (reply->values[0], NULL, 10) != self->database;
 }
 
-/* Else whatever is open there holds its locks: its agent ends the session. */
-static void s_rolled_back (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_identified (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    char text[TEXT_MAX + 1];
-    bool looked = self->step == STEP_LOOK, ok = s_ok (reply) && (!looked || reply->n_values >= 2);
-    /* ROLLBACK warns where it finds no transaction, as behind a PREPARE that failed. */
-    self->gone = self->gone || (reply->warned && !self->found);
-    if (!ok) { /* after a rollback of its own nothing is open */
-        script_end (self, looked && !self->driver.several ? WORK_ROLLED_BACK : WORK_LOST);
-        return;
-    }
-    if (!looked) {
-        s_roll_back (self);
-        return;
-    }
-    bool kept = strcmp (reply->values[0], self->gid) == 0;
-    if (kept && reply->n_values > 2 && reply->values[2][0]) {
-        self->done.heur = HEUR_HAZARD;
-        snprintf (
-            text, sizeof text,
-            "the application's own SQL prepared the enlisted branch (PREPARE TRANSACTION), or committed it, "
-            "and everything else is rolled back: run ROLLBACK PREPARED '%.60s' to undo this part, too",
-            reply->values[2]);
-    } else if (kept) {
-        self->done.heur = HEUR_MIXED;
-        copy_text (text, sizeof text,
-                   "the application's own SQL committed the enlisted branch (COMMIT, ...): this part stays "
-                   "committed, and everything else is rolled back");
-    } else if (self->gone && !s_is_undone (self, reply)) {
-        self->done.heur = HEUR_HAZARD;
-        copy_text (
-            text, sizeof text,
-            "the application's own SQL ended the enlisted branch, and then its session was reset or used "
-            "by others, so that nothing shows how: if it was a COMMIT, this part stays committed");
-    } else {
-        script_end (self, WORK_ROLLED_BACK);
-        return;
-    }
-    self->done.error.code = TXC_OK; /* whatever else was wrong is of less weight */
+    if (s_is_other_database (self, reply))
+        script_fail (
+            self, TXC_EINVAL, NULL,
+            "the connection leads to another database than the one that the resource manager's agent "
+            "serves: connect to the database in the agent's conninfo");
+    else if (pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_NOT_SET_UP)
+        script_fail (self, TXC_ECONFIG, NULL,
+                     "this connection's role may not read txcoord.identity: run " PG_SQL_SCRIPT
+                     " in this database");
+    else
+        script_fail (
+            self, TXC_ENOTREADY, NULL,
+            "the agent does not serve this server now: it is connecting again, or this connection leads to "
+            "a replica, a copy or a former primary");
+}
+
+/* --- rolling back a branch that is not prepared -------------------------------------------------- */
+
+/* True if the branch, which is no longer open, was certainly rolled back.  Either the session still has the
+ * value from before the branch; or the driver has connected again, so that the old session has ended with the
+ * branch open.  A pooler gives its clients pids of its own, and its sessions do not end with the connection.
+ */
+static bool s_was_rolled_back (const enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    uint64_t pid = strtoull (reply->values[LOOK_PID], NULL, 10);
+    if (pid != self->pg.pid)
+        return self->driver.session && self->driver.session (self->arg) >> 32 == pid;
+    return self->pg.before[0] && strcmp (reply->values[LOOK_COMMITTED], self->pg.before) == 0;
+}
+
+/* This error replaces an earlier one, because it tells that a part of the transaction may stay. */
+static void s_end_torn (enlisted_t *self, heur_t heur, const char *text)
+{
+    self->done.heur = (uint8_t) heur;
+    self->done.error.code = TXC_OK;
     script_blame (self, TXC_EREFUSED, NULL, text);
     script_end (self, WORK_HEURISTIC);
 }
 
-/* The branch cannot be prepared. */
-static void s_refuse (enlisted_t *self, const txc_sql_reply_t *reply, const char *text)
+static void s_rolled_back (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    script_blame (self, TXC_EBRANCH, reply, text);
-    s_roll_back (self);
-}
-
-static void s_unguarded (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    /* The server no longer tells the statement's own reason. */
-    if (strcmp (reply->sqlstate, "25P02") == 0)
-        script_blame (self, TXC_ERM, reply, "a statement of the enlisted branch had failed");
-    s_refuse (self, reply, NULL);
-}
-
-/* What is open on the connection is not the branch. */
-static void s_miss (enlisted_t *self)
-{
-    self->gone = true;
-    script_blame (self, TXC_EREFUSED, NULL,
-                  "the application's own SQL ended the enlisted branch (ROLLBACK, ...): what it has changed "
-                  "on the connection since then stays");
-    s_refuse (self, NULL, NULL);
-}
-
-/* RESET ALL takes the mark away, and leaves the transaction. */
-static bool s_is_branch (const enlisted_t *self, const char *mark, const char *began)
-{
-    return strcmp (mark, self->gid) == 0 || (!mark[0] && strcmp (began, self->began) == 0);
-}
-
-/* True: the branch is the one that was begun, and good. */
-static bool s_guarded (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    if (!s_ok (reply)) {
-        s_unguarded (self, reply);
-        return false;
+    if (!s_ok (reply) ||
+        reply->n_values < LOOK_VALUES) { /* the agent ends the session if it still has the branch */
+        script_end (self, WORK_LOST);
+        return;
     }
-    if (reply->n_values < 5 || !s_is_branch (self, reply->values[0], reply->values[4])) {
-        s_miss (self);
-        return false;
+    bool has_stayed = strcmp (reply->values[LOOK_COMMITTED], self->gid) == 0;
+    if (has_stayed && reply->values[LOOK_PREPARED][0]) {
+        char text[TEXT_MAX + 1];
+        snprintf (
+            text, sizeof text,
+            "the application's own SQL prepared the enlisted branch (PREPARE TRANSACTION), or committed it, "
+            "and everything else is rolled back: run ROLLBACK PREPARED '%.60s' to undo this part, too",
+            reply->values[LOOK_PREPARED]);
+        s_end_torn (self, HEUR_HAZARD, text);
+    } else if (has_stayed)
+        s_end_torn (self, HEUR_MIXED,
+                    "the application's own SQL committed the enlisted branch (COMMIT, ...): this part stays "
+                    "committed, and everything else is rolled back");
+    else if (self->gone && !s_was_rolled_back (self, reply))
+        s_end_torn (
+            self, HEUR_HAZARD,
+            "the application's own SQL ended the enlisted branch, and then its session was reset or used "
+            "by others, so that nothing shows how: if it was a COMMIT, this part stays committed");
+    else
+        script_end (self, WORK_ROLLED_BACK);
+}
+
+/* The marker, PREPARE TRANSACTION or COMMIT has failed.  Without a SQLSTATE, TXC_EBRANCH invites another try.
+ */
+static void s_refuse (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    switch (pg_sql_failure (reply->sqlstate, reply->text)) {
+    case PG_SQL_IS_NOT_BRANCH:
+        self->gone = true;
+        script_blame (
+            self, TXC_EREFUSED, NULL,
+            "the application's own SQL ended the enlisted branch (ROLLBACK, ...): what it has changed on "
+            "the connection since then stays");
+        break;
+    case PG_SQL_IS_NOT_SERVED:
+        script_blame (self, TXC_EBRANCH, NULL, PG_SQL_NOT_SERVED_TEXT);
+        break;
+    case PG_SQL_IS_REFUSED:
+        script_blame (self, TXC_EBRANCH, NULL, PG_SQL_REFUSED_TEXT);
+        break;
+    case PG_SQL_IS_NOT_SET_UP:
+        script_blame (self, TXC_ECONFIG, NULL,
+                      "the branch cannot insert its marker: run " PG_SQL_SCRIPT
+                      " in this database, with -v app= and the role of this connection");
+        break;
+    default:
+        if (s_ok (reply))
+            script_blame (self, TXC_EBRANCH, NULL, "PostgreSQL has rolled the enlisted branch back");
+        else if (strcmp (reply->sqlstate, "25P02") == 0) /* the server no longer tells the first error */
+            script_blame (self, TXC_ERM, reply, "a statement of the enlisted branch had failed");
+        else
+            script_blame (self, TXC_EBRANCH, reply, NULL);
+    }
+    self->doubtful = false;
+    s_send (self, STEP_ROLL_BACK);
+}
+
+/* --- prepare, and commit in one phase ------------------------------------------------------------ */
+
+/* After this step, a lost connection leaves the outcome open. */
+static void s_send_commit (enlisted_t *self, step_t step)
+{
+    self->doubtful = true;
+    self->done.marked = self->markers;
+    self->done.lock = self->lock;
+    s_send (self, step);
+}
+
+/* One round trip is enough in two cases.  If the connection's last branch has written, this one probably has,
+ * too, and at worst is prepared in vain.  And with markers, the agent can tell later how a lost COMMIT has
+ * ended. */
+static void s_conclude (enlisted_t *self)
+{
+    bool joins = self->driver.several;
+    if (self->failed) {
+        script_blame (self, TXC_ERM, NULL,
+                      "the application said that a statement of the enlisted branch failed");
+        s_send (self, STEP_ROLL_BACK);
+    } else if (self->op == WORK_PREPARE)
+        s_send (self, joins && self->session.writes ? STEP_MARK_AND_PREPARE : STEP_MARK);
+    else if (joins && self->markers)
+        s_send_commit (self, STEP_MARK_AND_COMMIT);
+    else
+        s_send (self, STEP_MARK);
+}
+
+static void s_marked (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (!s_ok (reply) || reply->n_values == 0) {
+        s_refuse (self, reply);
+        return;
     }
     self->found = true;
-    copy_text (self->xid, sizeof self->xid, reply->values[1]);
-    s_evidence (self, false);
-    if (!self->failed)
-        return true;
-    script_blame (self, TXC_ERM, NULL, "the application said that a statement of the enlisted branch failed");
-    s_refuse (self, NULL, NULL);
-    return false;
+    if (self->op == WORK_COMMIT_ONE_PHASE) {
+        s_send_commit (self, STEP_COMMIT);
+        return;
+    }
+    bool wrote = s_is_true (reply, 0);
+    greeting_note_prepared (self, wrote);
+    if (wrote)
+        s_send (self, STEP_PREPARE);
+    else
+        script_end (self, WORK_READ_ONLY);
 }
 
-/* --- prepare ----------------------------------------------------------------------------- */
-
-/* The application may work as another role by now (SET ROLE), whose branches the agent could not finish: they
- * are to belong to whom it was found that it can.  False: that cannot be had. */
-static bool s_settle_owner (enlisted_t *self, const char *user)
+/* In a failed transaction, PREPARE TRANSACTION and COMMIT answer OK with the tag ROLLBACK. */
+static bool s_has_tag (const txc_sql_reply_t *reply, const char *tag)
 {
-    if (self->session.role[0] || strcmp (user, self->session.user) == 0)
-        return true;
-    if (s_is_plain (self->session.user))
-        copy_text (self->session.role, sizeof self->session.role, self->session.user);
-    return self->session.role[0];
+    return s_ok (reply) && strcmp (reply->tag, tag) == 0;
 }
 
-static void s_send_prepare (enlisted_t *self)
+static void s_prepared (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    script_sql (self, STEP_PREPARE, "PREPARE TRANSACTION '%s'", self->gid);
-}
-
-static void s_answered (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    if (!s_ok (reply))
-        s_refuse (self, reply, NULL);
-    else if (strcmp (reply->tag, "PREPARE TRANSACTION") != 0)
-        s_refuse (self, NULL, "PostgreSQL rolled the enlisted branch back instead of preparing it");
+    if (!s_has_tag (reply, "PREPARE TRANSACTION"))
+        s_refuse (self, reply);
     else if (reply->warned) {
         script_blame (self, TXC_EBRANCH, NULL,
                       "the synchronous standby did not confirm the branch, which a failover could lose");
-        script_sql (self, STEP_UNDO_PREPARE, "ROLLBACK PREPARED '%s'", self->gid);
+        s_send (self, STEP_UNDO_PREPARE);
     } else {
-        s_evidence (self, true);
+        self->done.marked = self->markers;
+        self->done.lock = self->lock;
         script_end (self, WORK_OK);
     }
 }
 
-/* Where the last branch on the connection wrote, this one will have written, too: the guard and PREPARE go
- * together.  The division fails if this is not the branch, and then nothing is prepared.  One that only read
- * is prepared in vain.  It is prepared as the role that the agent can finish for, whatever the application's
- * SQL has made of the role meanwhile. */
-static bool s_can_prepare_at_once (const enlisted_t *self)
+static void s_marked_and_prepared (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    return self->session.writes && self->driver.several && !self->failed && s_is_plain (self->session.user);
-}
-
-static void s_prepare_at_once (enlisted_t *self)
-{
-    const greeted_t *session = &self->session;
-    script_sql (self, STEP_GUARD_AND_PREPARE,
-                "SELECT pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(),"
-                " current_user, 1 / CASE pg_catalog.current_setting('txcoord.branch', true)"
-                " WHEN '%s' THEN 1 WHEN '' THEN (%s = " BEGAN ")::int ELSE 0 END;"
-                " SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL ROLE \"%s\"; PREPARE TRANSACTION '%s'",
-                self->gid, self->began, session->role[0] ? session->role : session->user, self->gid);
-}
-
-static void s_prepared_at_once (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    if (reply->n_values == 0 && strcmp (reply->sqlstate, "22012") == 0) {
-        s_miss (self);
+    /* A READ ONLY transaction cannot insert a marker.  It has failed now, but had nothing to commit. */
+    if (pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_READ_ONLY) {
+        greeting_note_prepared (self, false);
+        script_end (self, WORK_READ_ONLY);
         return;
     }
-    if (reply->n_values == 0 && !s_ok (reply)) {
-        s_unguarded (self, reply);
-        return;
-    }
-    self->found = true;
-    copy_text (self->xid, sizeof self->xid, reply->values[1]);
-    if (!self->session.role[0] && strcmp (reply->values[2], self->session.user) != 0)
-        copy_text (self->session.role, sizeof self->session.role, self->session.user);
-    greeting_note_prepared (self, reply->values[0][0]);
-    s_answered (self, reply);
+    self->found = reply->n_values > 0;
+    if (self->found)
+        greeting_note_prepared (self, s_is_true (reply, 0));
+    s_prepared (self, reply);
 }
 
-static void s_prepare (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_committed (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    switch (self->step) {
-    case 0:
-        if (s_can_prepare_at_once (self))
-            s_prepare_at_once (self);
-        else
-            s_ask_guard (self);
+    self->found |= reply->n_values > 0;
+    if (s_has_tag (reply, "COMMIT"))
+        script_end (self, WORK_OK);
+    else
+        s_refuse (self, reply);
+}
+
+/* --- finishing a prepared branch ----------------------------------------------------------------- */
+
+/* After any other result than OK, the agent finishes the branch, or tells from its marker how it has ended.
+ * This includes a session that has set another role than the branch's owner since the branch began. */
+static void s_finished (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (s_ok (reply))
+        script_end (self, WORK_OK);
+    else if (strcmp (reply->sqlstate, "42704") == 0)
+        script_end (self, WORK_ABSENT);
+    else {
+        script_blame (self, TXC_ERM, reply, NULL);
+        script_end (self, WORK_LOST);
+    }
+}
+
+/* --- the scripts --------------------------------------------------------------------------------- */
+
+static void s_first_step (enlisted_t *self)
+{
+    if (self->op == SCRIPT_BEGIN)
+        s_start (self);
+    else if (self->op == WORK_PREPARE || self->op == WORK_COMMIT_ONE_PHASE)
+        s_conclude (self);
+    else if (self->prepared)
+        s_send (self, STEP_FINISH);
+    else
+        s_send (self, self->op == WORK_COMMIT ? STEP_END_READ_ONLY : STEP_ROLL_BACK);
+}
+
+static void s_handle (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    switch ((step_t) self->step) {
+    case STEP_CHECK:
+    case STEP_CHECK_IDLE:
+        s_checked (self, reply);
         break;
-    case STEP_GUARD_AND_PREPARE:
-        s_prepared_at_once (self, reply);
+    case STEP_BEGIN:
+    case STEP_BEGIN_AGAIN:
+        s_begun (self, reply);
         break;
-    case STEP_GUARD:
-        if (!s_guarded (self, reply))
-            break;
-        greeting_note_prepared (self, self->xid[0]);
-        if (!self->xid[0] && strcmp (reply->values[2], "serializable") != 0)
-            script_end (self, WORK_READ_ONLY);
-        else if (!s_settle_owner (self, reply->values[3]))
-            s_refuse (
-                self, NULL,
-                "the application has changed the role (SET ROLE), so the agent could not finish the branch");
-        else if (self->session.role[0] && self->driver.several)
-            script_sql (self, STEP_PREPARE,
-                        "SET CONSTRAINTS ALL IMMEDIATE; SET LOCAL ROLE \"%s\"; PREPARE TRANSACTION '%s'",
-                        self->session.role, self->gid);
-        else if (self->session.role[0])
-            /* Deferred triggers run as the application's role, not as the agent's. */
-            script_sql (self, STEP_CONSTRAINTS, "SET CONSTRAINTS ALL IMMEDIATE");
-        else
-            s_send_prepare (self);
+    case STEP_GIVE_UP:
+        script_end (self, WORK_ERROR);
         break;
-    case STEP_CONSTRAINTS:
-        if (s_ok (reply))
-            script_sql (self, STEP_LOCAL_ROLE, "SET LOCAL ROLE \"%s\"", self->session.role);
-        else
-            s_refuse (self, reply, NULL);
+    case STEP_IDENTIFY:
+    case STEP_END_AND_IDENTIFY:
+        s_identified (self, reply);
         break;
-    case STEP_LOCAL_ROLE:
-        if (s_ok (reply))
-            s_send_prepare (self);
-        else
-            s_refuse (self, reply, NULL);
+    case STEP_MARK:
+        s_marked (self, reply);
         break;
     case STEP_PREPARE:
-        s_answered (self, reply);
+        s_prepared (self, reply);
         break;
-    case STEP_UNDO_PREPARE: /* if it was not undone, the branch is listed, and whoever looks finds it */
+    case STEP_MARK_AND_PREPARE:
+        s_marked_and_prepared (self, reply);
+        break;
+    case STEP_UNDO_PREPARE:
         script_end (self, s_ok (reply) ? WORK_ROLLED_BACK : WORK_LOST);
         break;
-    default:
-        s_rolled_back (self, reply);
-    }
-}
-
-/* --- ends ----------------------------------------------------------------------------------- */
-
-static void s_one_phase (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    if (self->step == 0)
-        s_ask_guard (self);
-    else if (self->step == STEP_GUARD) {
-        self->doubtful = s_guarded (self, reply);
-        if (self->doubtful)
-            script_sql (self, STEP_COMMIT, "COMMIT");
-    } else if (self->step == STEP_COMMIT && s_ok (reply) && strcmp (reply->tag, "COMMIT") == 0)
-        script_end (self, WORK_OK);
-    else if (self->step == STEP_COMMIT) {
-        self->doubtful = false;
-        s_refuse (self, s_ok (reply) ? NULL : reply,
-                  s_ok (reply) ? "PostgreSQL rolled the enlisted branch back instead of committing it"
-                               : NULL);
-    } else
-        s_rolled_back (self, reply);
-}
-
-/* Only its owner ends a prepared branch; then the session is whose it was.  Neither can be in one transaction
- * with it, so that these are statements of their own.  A role that was the transaction's alone (SET LOCAL)
- * went when it was prepared: whose the session is is known only now. */
-static void s_take_role (enlisted_t *self)
-{
-    script_sql (self, STEP_TAKE_ROLE,
-                "SELECT pg_catalog.quote_ident(pg_catalog.current_setting('role')),"
-                " pg_catalog.set_config('role', '%s', false)",
-                self->session.role);
-}
-
-static void s_finished (enlisted_t *self, work_status_t status)
-{
-    self->finished = (uint8_t) status;
-    if (self->session.role[0] && self->own_role[0])
-        script_sql (self, STEP_OWN_ROLE, "SET ROLE %s", self->own_role);
-    else
-        script_end (self, status);
-}
-
-static void s_end_prepared (enlisted_t *self, const char *verb, const txc_sql_reply_t *reply)
-{
-    if (reply && self->step == STEP_TAKE_ROLE)
-        copy_text (self->own_role, sizeof self->own_role,
-                   s_ok (reply) && reply->n_values > 0 ? reply->values[0] : "");
-    if (self->step == STEP_OWN_ROLE && !s_ok (reply)) /* taken from it meanwhile */
-        script_sql (self, STEP_RESET_ROLE, "RESET ROLE");
-    else if (self->step == STEP_OWN_ROLE || self->step == STEP_RESET_ROLE)
-        script_end (self, (work_status_t) self->finished);
-    else if (!reply && self->session.role[0] && !self->session.own)
-        script_end (self, WORK_LOST); /* a pooler's would keep the role: its agent finishes it */
-    else if (!reply && self->session.role[0])
-        s_take_role (self);
-    else if (self->step == STEP_FINISH && s_ok (reply))
-        s_finished (self, WORK_OK);
-    else if (self->step == STEP_FINISH && strcmp (reply->sqlstate, "42704") == 0)
-        s_finished (self, WORK_ABSENT);
-    else if (self->tries++ < TRIES)
-        script_sql (self, STEP_FINISH, "%s PREPARED '%s'", verb, self->gid);
-    else { /* its agent goes on trying */
-        script_blame (self, TXC_ERM, reply, NULL);
-        s_finished (self, WORK_LOST);
-    }
-}
-
-static void s_end_open (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    bool commit = self->op == WORK_COMMIT; /* of what it has only read */
-    if (reply && commit)
+    case STEP_COMMIT:
+    case STEP_MARK_AND_COMMIT:
+        s_committed (self, reply);
+        break;
+    case STEP_END_READ_ONLY:
         script_end (self, s_ok (reply) ? WORK_OK : WORK_LOST);
-    else if (reply)
+        break;
+    case STEP_ROLL_BACK:
         s_rolled_back (self, reply);
-    else if (commit)
-        script_sql (self, STEP_COMMIT, "COMMIT");
-    else
-        s_roll_back (self);
+        break;
+    case STEP_FINISH:
+        s_finished (self, reply);
+        break;
+    }
 }
 
 void script_pg (enlisted_t *self, const txc_sql_reply_t *reply)
 {
-    switch (self->op) {
-    case SCRIPT_GREET:
-        s_greet (self, reply);
-        break;
-    case SCRIPT_BEGIN:
-        s_start (self, reply);
-        break;
-    case WORK_PREPARE:
-        s_prepare (self, reply);
-        break;
-    case WORK_COMMIT_ONE_PHASE:
-        s_one_phase (self, reply);
-        break;
-    default:
-        if (self->prepared)
-            s_end_prepared (self, self->op == WORK_COMMIT ? "COMMIT" : "ROLLBACK", reply);
-        else
-            s_end_open (self, reply);
+    if (!reply) {
+        s_first_step (self);
+        return;
     }
+    /* ROLLBACK warns if it finds no transaction.  That is expected only after our own failed PREPARE or
+     * COMMIT. */
+    if (self->step == STEP_ROLL_BACK && reply->warned && !self->found)
+        self->gone = true;
+    if (s_ok (reply) && self->pg.next)
+        s_send_from (self, (step_t) self->step, self->pg.next);
+    else
+        s_handle (self, reply);
 }

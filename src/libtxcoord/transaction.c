@@ -32,7 +32,7 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle)
     return self;
 }
 
-enum { NAME_MAX_SIZE = 32, TRACE_SIZE = 55 };
+enum { NAME_MAX_SIZE = 32 };
 
 static bool s_is_name (const char *text)
 {
@@ -40,28 +40,6 @@ static bool s_is_name (const char *text)
     while (text[size] >= ' ' && text[size] <= '~')
         size++;
     return !text[size] && size <= NAME_MAX_SIZE;
-}
-
-/* Version 00 of https://www.w3.org/TR/trace-context: "00-", trace, "-", parent, "-", flags, in lower-case
- * hexadecimal digits; neither trace nor parent may be zero. */
-static bool s_is_traceparent (const char *text)
-{
-    static const char zeros[] = "00000000000000000000000000000000";
-    for (int i = 0; i < TRACE_SIZE; i++) {
-        bool dash = i == 2 || i == 35 || i == 52;
-        if (dash ? text[i] != '-' : !text[i] || !strchr ("0123456789abcdef", text[i]))
-            return false;
-    }
-    return !text[TRACE_SIZE] && strncmp (text, "00-", 3) == 0 && strncmp (text + 3, zeros, 32) != 0 &&
-           strncmp (text + 36, zeros, 16) != 0;
-}
-
-/* The name, and the trace behind "trace=". */
-static void s_label (const txc_tx_options_t *options, char label[EVIDENCE_MAX + 1])
-{
-    const char *name = options->name ? options->name : "", *trace = options->traceparent;
-    snprintf (label, EVIDENCE_MAX + 1, "%s%s%s%s", name, *name && trace ? " " : "", trace ? "trace=" : "",
-              trace ? trace : "");
 }
 
 static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *error)
@@ -73,7 +51,7 @@ static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *err
     else if (options->name && !s_is_name (options->name))
         error_set (error, TXC_EINVAL, "name must have at most %d characters, all of them printable ASCII",
                    NAME_MAX_SIZE);
-    else if (options->traceparent && !s_is_traceparent (options->traceparent))
+    else if (options->traceparent && !traceparent_is_valid (options->traceparent))
         error_set (
             error, TXC_EINVAL,
             "traceparent must have the form 00-TRACE-PARENT-FLAGS of W3C Trace Context, in lower case");
@@ -87,8 +65,8 @@ static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *err
 
 static txc_tx_t *s_begin (txc_client_t *client, const txc_tx_options_t *options, errinfo_t *error)
 {
-    char label[EVIDENCE_MAX + 1];
-    s_label (options, label);
+    char label[LABEL_MAX + 1];
+    label_format (options->name, options->traceparent, label);
     session_event_t event = {.op = OP_BEGIN,
                              .label = label,
                              .isolation = (uint8_t) options->isolation,
@@ -261,6 +239,27 @@ int tx_run_end (txc_tx_t *self, session_event_t *event)
     while ((rc = tx_run (self, event, NULL)) == SESSION_WORK)
         enlist_work (self);
     return rc;
+}
+
+int tx_refuse (txc_tx_t *self)
+{
+    errinfo_t reason = self->error;
+    session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
+    tx_run (self, &event, NULL);
+    self->error = reason;
+    return reason.code;
+}
+
+int txc_tx_set_rollback_only (txc_tx_t *self, const char *reason)
+{
+    int rc = tx_enter (self);
+    if (rc != TXC_OK)
+        return rc;
+    errinfo_t error; /* TXC_EPROTO is not retryable, because the program would decide the same again */
+    error_set (&error, TXC_EPROTO, "%s",
+               reason ? reason : "the program has set the transaction to rollback-only");
+    session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &error};
+    return tx_run (self, &event, NULL);
 }
 
 int txc_tx_cancel (txc_tx_t *self)

@@ -46,6 +46,10 @@ int tx_enter (txc_tx_t *self);
 /* Sets the last error and returns its code. */
 int tx_fail (txc_tx_t *self, int code, const char *text);
 
+/* Makes the last error the reason why the transaction can only be rolled back, and returns its code.  A
+ * program that overlooks a refused call must not commit the rest of its work. */
+int tx_refuse (txc_tx_t *self);
+
 /* Takes the result of a call of this transaction as its last error; returns its code. */
 int tx_take (txc_tx_t *self, const call_t *call);
 

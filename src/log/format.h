@@ -1,5 +1,5 @@
 /*
- * format.h - the format of the log on disk, version 1 (base/version.h).
+ * format.h - the format of the log on disk, version 2 (base/version.h).
  *
  * A log is a folder with segment files NNN.seg of a fixed size.  They are
  * filled with zeros before they are used, and used again later.  So a forced

@@ -15,7 +15,8 @@
 #include "core/common/name_items.h"
 #include "net/endpoint.h"
 
-enum { FILE_MAX = 4 << 20, KEY_BYTES = 32, DEFAULT_QUOTA = 1000 };
+enum { FILE_MAX = 4 << 20, KEY_BYTES = 32 };
+enum { DEFAULT_QUOTA = 1000, DEFAULT_CONNECTIONS = 1000, DEFAULT_TIMEOUT_S = 3600 };
 
 #define SPACES " \t\r"
 
@@ -99,6 +100,13 @@ static bool s_has (const char *list, const char *item)
     return false;
 }
 
+uint64_t principal_id (role_t role, const char *name)
+{
+    char padded[AGENT_NAME_MAX + 1] = {0};
+    copy_text (padded, sizeof padded, name);
+    return digest64 ((uint64_t) role, padded, sizeof padded) | 1;
+}
+
 bool principal_has_rm (const principal_t *self, const char *rm)
 {
     return s_has (self->rms, rm);
@@ -130,12 +138,13 @@ static bool s_is_endpoint (const char *text)
     return endpoint_parse (text, false, NULL, NULL) == TXC_OK;
 }
 
-static bool s_is_quota (const char *text)
+static bool s_is_count (const char *text)
 {
     return *text != '0' && strlen (text) <= 9 && *text && !text[strspn (text, "0123456789")];
 }
 
-enum { RM, AT, NAMES, READ, QUOTA, ATTRIBUTES };
+/* QUOTA and those after it are numbers, and the others are lists. */
+enum { RM, AT, NAMES, READ, QUOTA, CONNECTIONS, BRANCHES, TIMEOUT, ATTRIBUTES };
 
 /* What can follow the name. */
 static const struct {
@@ -152,8 +161,14 @@ static const struct {
                "write names=/PREFIX,... once, for a client or an operator"},
     [READ] = {"read=", ROLE_CLIENT, ROLE_OPERATOR, node_name_is_valid,
               "write read=/PREFIX,... once, for a client or an operator"},
-    [QUOTA] = {"quota=", ROLE_CLIENT, ROLE_OPERATOR, s_is_quota,
+    [QUOTA] = {"quota=", ROLE_CLIENT, ROLE_OPERATOR, s_is_count,
                "write quota=NUMBER once, from 1, for a client or an operator"},
+    [CONNECTIONS] = {"connections=", ROLE_REPLICA, ROLE_MONITOR, s_is_count,
+                     "write connections=NUMBER once, from 1"},
+    [BRANCHES] = {"branches=", ROLE_CLIENT, ROLE_OPERATOR, s_is_count,
+                  "write branches=NUMBER once, from 1, for a client or an operator"},
+    [TIMEOUT] = {"timeout=", ROLE_CLIENT, ROLE_OPERATOR, s_is_count,
+                 "write timeout=SECONDS once, from 1 and without a unit, for a client or an operator"},
 };
 
 /* Notes one word behind the name.  NULL, or what is wrong. */
@@ -163,14 +178,20 @@ static const char *s_parse_attribute (const char *word, role_t role, const char 
     while (i < ATTRIBUTES && strncmp (word, s_attributes[i].key, strlen (s_attributes[i].key)) != 0)
         i++;
     if (i == ATTRIBUTES)
-        return "only rm=, at=, names=, read= and quota= can follow the name";
+        return "only rm=, at=, names=, read=, quota=, connections=, branches= and timeout= can follow the "
+               "name";
     bool valid = !*values[i] && role >= s_attributes[i].first && role <= s_attributes[i].last;
     values[i] = word + strlen (s_attributes[i].key);
     char *copy = mem_strdup (values[i]), *rest = copy;
-    for (char *item; valid && (item = strsep (&rest, i == QUOTA ? "" : ",")) != NULL;)
+    for (char *item; valid && (item = strsep (&rest, i >= QUOTA ? "" : ",")) != NULL;)
         valid = s_attributes[i].is_valid (item);
     free (copy);
     return valid ? NULL : s_attributes[i].usage;
+}
+
+static uint32_t s_count_or (const char *text, uint32_t otherwise)
+{
+    return *text ? (uint32_t) strtoul (text, NULL, 10) : otherwise;
 }
 
 /* Reads a line.  NULL, or what is wrong. */
@@ -187,7 +208,7 @@ static const char *s_parse (char *line, principal_t *owner)
     if (!name_is_valid (name))
         return "a name must have 1 to 31 characters of a-z, 0-9, '_' and '-'";
     copy_text (owner->name, sizeof owner->name, name);
-    const char *values[ATTRIBUTES] = {"", "", "", "", ""}, *wrong;
+    const char *values[ATTRIBUTES] = {"", "", "", "", "", "", "", ""}, *wrong;
     for (char *word; (word = strtok_r (NULL, SPACES, &save)) != NULL;)
         if ((wrong = s_parse_attribute (word, owner->role, values)) != NULL)
             return wrong;
@@ -195,8 +216,13 @@ static const char *s_parse (char *line, principal_t *owner)
     owner->endpoints = mem_strdup (values[AT]);
     owner->names = mem_strdup (values[NAMES]);
     owner->readable = mem_strdup (values[READ]);
-    owner->quota = *values[QUOTA] ? (uint32_t) strtoul (values[QUOTA], NULL, 10) : DEFAULT_QUOTA;
-    owner->id = digest64 ((uint64_t) owner->role, owner->name, sizeof owner->name) | 1;
+    owner->max_connections = s_count_or (values[CONNECTIONS], DEFAULT_CONNECTIONS);
+    uint32_t timeout_s = s_count_or (values[TIMEOUT], DEFAULT_TIMEOUT_S);
+    owner->grant = (key_grant_t){.key = digest64 (0, owner->key, KEY_TEXT) | 1,
+                                 .quota = s_count_or (values[QUOTA], DEFAULT_QUOTA),
+                                 .branches = s_count_or (values[BRANCHES], 0),
+                                 .timeout_ms = timeout_s < UINT32_MAX / 1000 ? 1000 * timeout_s : UINT32_MAX};
+    owner->id = principal_id (owner->role, owner->name);
     return NULL;
 }
 
@@ -273,6 +299,11 @@ const principal_t *keyring_find (const keyring_t *self, const char *key)
         if (strcmp (self->owners[i].key, key) == 0)
             return &self->owners[i];
     return NULL;
+}
+
+const principal_t *keyring_nth (const keyring_t *self, size_t i)
+{
+    return i < self->n ? &self->owners[i] : NULL;
 }
 
 bool keyring_has_all (const keyring_t *self, const keyring_t *old)

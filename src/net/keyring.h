@@ -6,6 +6,7 @@
  *     KEY replica 2 at=tcp://10.0.0.2:7400
  *     KEY agent agent1 rm=bank_pg at=tcp://10.0.0.4:7410,tcp://db1:7410
  *     KEY client shop rm=bank_pg,bank_my names=/shop/ read=/settings/ quota=100
+ *     KEY client batch rm=bank_pg connections=10 branches=4 timeout=600
  *     KEY operator anna rm=bank_pg
  *     KEY monitor prometheus
  *
@@ -39,7 +40,8 @@ typedef struct principal {
     char *endpoints; /* likewise: where a replica or an agent is reached */
     char *names;     /* prefixes of the nodes and locks that it may use, separated by commas */
     char *readable;  /* likewise, of more nodes that it may read */
-    uint32_t quota;  /* how many nodes and locks it may have */
+    uint32_t max_connections; /* to one daemon, for all keys of this owner together */
+    key_grant_t grant;
 } principal_t;
 
 typedef struct keyring keyring_t;
@@ -57,12 +59,18 @@ uint64_t keyring_digest (const keyring_t *self);
 /* Returns the owner of a key, or NULL.  Valid as long as the keyring. */
 const principal_t *keyring_find (const keyring_t *self, const char *key);
 
+/* Returns the owner of the i-th key, or NULL after the last one. */
+const principal_t *keyring_nth (const keyring_t *self, size_t i);
+
 /* True if every key of `old` still has the same owner here. */
 bool keyring_has_all (const keyring_t *self, const keyring_t *old);
 
 /* Returns one of the owners whose line names this endpoint, NULL if there is none.  turn: 0, 1, ...: goes
  * round among them, from the last line to the first. */
 const principal_t *keyring_at (const keyring_t *self, const char *endpoint, unsigned turn);
+
+/* Returns principal_t.id for this role and name. */
+uint64_t principal_id (role_t role, const char *name);
 
 /* True if the owner's line names this resource manager. */
 bool principal_has_rm (const principal_t *self, const char *rm);

@@ -5,7 +5,7 @@ src_net_libnet_la_SOURCES = \
 	src/net/endpoint.c src/net/endpoint.h \
 	src/net/keyring.c src/net/keyring.h \
 	src/net/net.c src/net/net.h \
-	src/net/net_impl.h src/net/net_keys.c \
+	src/net/net_impl.h src/net/net_keys.c src/net/net_peers.c \
 	src/net/outbox.c src/net/outbox.h \
 	src/net/roles.c src/net/roles.h \
 	src/net/routes.c src/net/routes.h \

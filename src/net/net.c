@@ -3,7 +3,10 @@
 #include "net/net_impl.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -15,9 +18,9 @@
 #include "net/roles.h"
 
 enum {
-    WAIT_MS = 20,              /* how long messages that may wait wait for others */
-    REPORTS_IN_WINDOW = 5,     /* messages about bad peers ... */
-    REPORT_WINDOW_SECONDS = 10 /* ... in this time */
+    WAIT_MS = 20,            /* the longest delay of a message that may wait for others */
+    REPORTS_IN_WINDOW = 5,   /* messages about bad peers ... */
+    REPORT_WINDOW_MS = 10000 /* ... in this time */
 };
 
 /* creating and destroying */
@@ -104,15 +107,37 @@ uint64_t net_now_ms (void)
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
-void net_report (net_t *self, const char *text)
+/* --- reports ---------------------------------------------------------------- */
+
+/* Begins a new window if the present one is over, and says how many reports that one has left out. */
+static void s_renew_window (net_t *self)
 {
-    time_t now = (time_t) (net_now_ms() / 1000);
-    if (now - self->report_window >= REPORT_WINDOW_SECONDS) {
-        self->report_window = now;
-        self->reports = 0;
+    uint64_t now_ms = net_now_ms();
+    if (now_ms < self->report_window_ms + REPORT_WINDOW_MS)
+        return;
+    if (self->reports > REPORTS_IN_WINDOW) {
+        char line[80];
+        snprintf (line, sizeof line, "%u more refusals or errors of peers were not reported",
+                  self->reports - REPORTS_IN_WINDOW);
+        self->config.report (self->config.arg, line);
     }
-    if (self->config.report && ++self->reports <= REPORTS_IN_WINDOW)
-        self->config.report (self->config.arg, text);
+    self->report_window_ms = now_ms;
+    self->reports = 0;
+}
+
+void net_report (net_t *self, const char *format, ...)
+{
+    if (!self->config.report)
+        return;
+    s_renew_window (self);
+    if (++self->reports > REPORTS_IN_WINDOW)
+        return;
+    char line[2 * TEXT_MAX];
+    va_list args;
+    va_start (args, format);
+    vsnprintf (line, sizeof line, format, args);
+    va_end (args);
+    self->config.report (self->config.arg, line);
 }
 
 /* --- endpoints -------------------------------------------------------------- */
@@ -163,10 +188,18 @@ int net_bind (net_t *self, const char *endpoint, bool insecure, errinfo_t *error
     rc = endpoint_check_free (&parsed, error);
     if (rc)
         return rc;
-    if (!self->listener)
+    if (!self->listener) {
+        net_draw_ids (self);
         self->listener = socket_new (self->context, ZMQ_ROUTER, &self->config, error);
+    }
     if (!self->listener)
         return TXC_EIO;
+
+    /* libzmq 4.3.4 aborts if a peer fills its queue, sends PINGs, and resets the connection.  Without a
+     * limit, a hostile peer must exhaust the memory instead, which takes a hundred times as long, and is
+     * logged. */
+    if (self->secure)
+        socket_set_int (self->listener, ZMQ_RCVHWM, 0);
     rc = net_listen (self, endpoint, &parsed, error);
     if (rc)
         return rc;
@@ -242,7 +275,7 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
     }
     route_t *route = routes_call (&self->routes, socket);
     route->call = call;
-    net_set_sender (self, route, owner);
+    net_set_key (route, owner);
     self->calls = mem_realloc (self->calls, (self->n_calls + 1) * sizeof *self->calls);
     self->calls[self->n_calls++] = route;
     return route->number;
@@ -273,7 +306,7 @@ static void s_give_frame_back (net_t *self, route_t *route)
         frame_destroy (&frame);
 }
 
-static void s_forget (net_t *self, route_t *route)
+void net_forget (net_t *self, route_t *route)
 {
     if (route->frame) {
         self->counters.dropped += frame_count (route->frame);
@@ -292,27 +325,9 @@ void net_disconnect (net_t *self, uint64_t number)
         self->calls[i] = self->calls[--self->n_calls];
         s_close_call (self, route);
         free (route->call);
-        s_forget (self, route);
+        net_forget (self, route);
         return;
     }
-}
-
-/* Returns the route of the peer with this identity. */
-static route_t *s_peer (net_t *self, zmq_msg_t *identity)
-{
-    const void *data = zmq_msg_data (identity);
-    size_t size = zmq_msg_size (identity);
-    route_t *route = routes_find_peer (&self->routes, data, size);
-    if (route) {
-        routes_touch (&self->routes, route);
-        return route;
-    }
-    route_t *victim = routes_victim (&self->routes);
-    if (victim) {
-        self->counters.evicted++;
-        s_forget (self, victim);
-    }
-    return routes_add_peer (&self->routes, data, size);
 }
 
 /* --- sending --------------------------------------------------------------- */
@@ -339,6 +354,25 @@ static bool s_send_frame (net_t *self, route_t *route)
     return gone;
 }
 
+static void s_begin_frame (net_t *self, route_t *route)
+{
+    if (route->frame)
+        return;
+    route->frame = self->n_spare ? self->spare[--self->n_spare] : frame_new();
+    route->may_wait = true;
+    route->due_ms = 0;
+    list_append (&self->pending, &route->pending);
+}
+
+bool net_probe (net_t *self, route_t *route)
+{
+    s_begin_frame (self, route);
+    bool is_gone = s_send_frame (self, route);
+    if (is_gone)
+        net_forget (self, route);
+    return !is_gone;
+}
+
 int net_send (net_t *self, uint64_t number, const msg_t *message)
 {
     MAGIC_CHECK (self, MAGIC);
@@ -352,12 +386,7 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
         return TXC_OK;
     }
     for (int attempt = 0;; attempt++) {
-        if (!route->frame) {
-            route->frame = self->n_spare ? self->spare[--self->n_spare] : frame_new();
-            route->may_wait = true;
-            route->due_ms = 0;
-            list_append (&self->pending, &route->pending);
-        }
+        s_begin_frame (self, route);
         route->may_wait = route->may_wait && message->may_wait;
         int rc = frame_add (route->frame, message);
         if (rc == TXC_OK)
@@ -372,7 +401,7 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
             return rc;
         }
         if (s_send_frame (self, route)) {
-            s_forget (self, route);
+            net_forget (self, route);
             self->counters.dropped++;
             return TXC_ECONN;
         }
@@ -392,13 +421,15 @@ void net_flush_due (net_t *self, uint64_t now_ms)
     MAGIC_CHECK (self, MAGIC);
     if (self->secure)
         net_look_at_calls (self);
+    if (self->reports > REPORTS_IN_WINDOW)
+        s_renew_window (self);
     LIST_EACH (&self->pending, node)
     {
         route_t *route = CONTAINER (node, route_t, pending);
         if (route->may_wait && !route->due_ms)
             route->due_ms = now_ms + WAIT_MS;
         if ((!route->may_wait || route->due_ms <= now_ms) && s_send_frame (self, route))
-            s_forget (self, route);
+            net_forget (self, route);
     }
 }
 
@@ -419,28 +450,24 @@ uint64_t net_next_ms (const net_t *self)
 
 static void s_malformed (net_t *self, uint64_t route, size_t size, const char *why)
 {
+    const principal_t *sender = net_owner (self, self->sender);
     self->counters.malformed++;
-    errinfo_t line;
-    error_set (&line, TXC_EPROTO, "peer %llu: ignored a frame of %zu bytes: %s (%llu so far)",
-               (unsigned long long) route, size, why, (unsigned long long) self->counters.malformed);
-    net_report (self, line.text);
+    net_report (self, "peer %" PRIu64 "%s%s: ignored a frame of %zu bytes: %s (%" PRIu64 " so far)", route,
+                sender ? ", " : "", sender ? sender->name : "", size, why, self->counters.malformed);
 }
 
 typedef struct s_visit {
     net_t *net;
     uint64_t route, peer;
-    bool keyed; /* the peer has a key */
     net_visit_fn *visit;
     void *arg;
 } s_visit_t;
 
 static void s_report_refusal (net_t *self, const principal_t *sender, const msg_t *message, const char *why)
 {
-    errinfo_t error;
     self->counters.refused++;
-    error_set (&error, TXC_EPERM, "refused %s of %s %s: %s", msg_name ((msg_type_t) message->type),
-               role_name (sender->role), sender->name, why);
-    net_report (self, error.text);
+    net_report (self, "refused %s of %s %s: %s", msg_name ((msg_type_t) message->type),
+                role_name (sender->role), sender->name, why);
 }
 
 /* Reports a message that its sender may not send, and answers it if an answer is expected. */
@@ -457,9 +484,10 @@ static void s_refuse (net_t *self, uint64_t route, const principal_t *sender, co
 static void s_visit_message (void *arg, const msg_t *message)
 {
     s_visit_t *self = arg;
-    /* Looked up again: a visit can read the keyring again, or forget the route. */
-    const principal_t *sender = self->keyed ? net_sender (self->net, self->route) : NULL;
-    if (self->keyed && !sender)
+    /* The key is looked up for each message, because a visit can read the keyring again. */
+    const char *key = self->net->sender;
+    const principal_t *sender = *key ? net_owner (self->net, key) : NULL;
+    if (*key && !sender)
         return;
     const char *why = sender ? role_refuses (sender, self->net->secure->role, message) : NULL;
     if (why) {
@@ -470,7 +498,7 @@ static void s_visit_message (void *arg, const msg_t *message)
     routed.route = self->route;
     routed.peer = self->peer;
     routed.sender = sender ? sender->id : 0;
-    routed.quota = sender ? sender->quota : 0;
+    routed.grant = sender ? sender->grant : (key_grant_t){0};
     routed.denied = sender && role_denies_names (sender, message);
     if (routed.denied)
         s_report_refusal (self->net, sender, message,
@@ -488,14 +516,11 @@ static bool s_skip_rest (socket_t *socket, zmq_msg_t *part)
     return any;
 }
 
-static void s_take_frame (net_t *self, route_t *peer, zmq_msg_t *part, net_visit_fn *visit, void *arg)
+static void s_take_frame (net_t *self, uint64_t route, zmq_msg_t *part, net_visit_fn *visit, void *arg)
 {
-    uint64_t route = peer->number; /* it may be gone after a visit */
     self->counters.frames_in++;
     self->counters.bytes_in += zmq_msg_size (part);
-    if (!net_is_known (self, peer, part))
-        return;
-    s_visit_t context = {self, route, socket_peer (part), peer->sender != NULL, visit, arg};
+    s_visit_t context = {self, route, socket_peer (part), visit, arg};
     int rc =
         frame_reader_read (self->reader, zmq_msg_data (part), zmq_msg_size (part), s_visit_message, &context);
     if (rc)
@@ -509,21 +534,22 @@ static bool s_receive_one (net_t *self, route_t *call, net_visit_fn *visit, void
     socket_t *socket = call ? call->socket : self->listener;
     if (!socket || !socket->alert)
         return false;
-    zmq_msg_t part;
+    zmq_msg_t id, part;
+    zmq_msg_init (&id);
     zmq_msg_init (&part);
-    bool any = socket_receive (socket, &part);
-    if (any) {
-        route_t *route = call ? call : s_peer (self, &part);
-        bool whole = call || (zmq_msg_more (&part) && socket_receive (socket, &part));
-        if (!call && self->config.heard)
-            self->config.heard (zmq_msg_get (&part, ZMQ_SRCFD));
-        if (whole && !zmq_msg_more (&part))
-            s_take_frame (self, route, &part, visit, arg);
-        else {
-            s_skip_rest (socket, &part);
-            s_malformed (self, route->number, zmq_msg_size (&part), "it has several parts");
+    bool any = socket_receive (socket, call ? &part : &id);
+    if (any && (call || (zmq_msg_more (&id) && socket_receive (socket, &part)))) {
+        route_t *route = call ? call : net_peer (self, &id, &part);
+        bool has_more = s_skip_rest (socket, &part);
+        if (route) {
+            memcpy (self->sender, route->key, sizeof self->sender);
+            if (has_more)
+                s_malformed (self, route->number, zmq_msg_size (&part), "it has several parts");
+            else
+                s_take_frame (self, route->number, &part, visit, arg);
         }
     }
+    zmq_msg_close (&id);
     zmq_msg_close (&part);
     return any;
 }

@@ -30,13 +30,11 @@ typedef struct net_config {
     uint32_t max_routes;
     /* the largest incoming frame in bytes; a peer that sends more is disconnected [FRAME_MAX] */
     uint32_t max_frame;
-    uint32_t queue;     /* how many frames may wait for each peer, and from each peer [256] */
+    uint32_t queue;     /* how many frames may wait for each peer, and from it if no keys are used [256] */
     uint32_t linger_ms; /* how long net_destroy waits until flushed messages are sent [0: not at all] */
     /* Reports errors of peers, one line each, at a limited rate.  May be NULL. */
     void (*report) (void *arg, const char *text);
     void *arg;
-    /* Is told the descriptor of each message's connection, of those that were accepted.  May be NULL. */
-    void (*heard) (int fd);
 } net_config_t;
 
 /* config may be NULL.  Returns NULL if ZeroMQ cannot create a context (too many open files). */
@@ -63,9 +61,19 @@ const principal_t *net_owner (const net_t *self, const char *key);
  * net_receive.  TXC_OK (also without keys), TXC_ECONFIG, or an error of net_bind. */
 int net_reload_keyring (net_t *self, errinfo_t *error);
 
-/* Returns the owner of the key of the peer on this route.  NULL: the peer needed none (ipc, or no keys are
- * used).  Valid until the keyring is read again. */
-const principal_t *net_sender (const net_t *self, uint64_t route);
+/* Returns the owner of the key with which the present message came.  Must be called inside of net_receive's
+ * visit.  NULL: the peer needed none (ipc, or no keys are used).  Valid until the keyring is read again. */
+const principal_t *net_sender (const net_t *self);
+
+/* True if the keyring has a line with this name. */
+bool net_knows_name (const net_t *self, const char *name);
+
+/* True if the keyring has the key with this digest (key_grant_t.key), and grants it the resource manager. */
+bool net_grants (const net_t *self, uint64_t key, const char *rm);
+
+/* Writes the names of the keys that are connected, each with its number of connections, as far as they fit.
+ */
+void net_list_peers (net_t *self, char *text, size_t size);
 
 /* Returns the keyring's digest, 0 without keys.  *key, if not NULL: this process's public key, or NULL. */
 uint64_t net_keyring (const net_t *self, const char **key);
@@ -74,6 +82,8 @@ uint64_t net_keyring (const net_t *self, const char **key);
 const char *net_trouble (const net_t *self);
 /* The same for the connection with this route. */
 const char *net_trouble_of (const net_t *self, uint64_t route);
+/* True if the route's last handshake failed because the peer's keyring lacks this process's key. */
+bool net_is_refused (const net_t *self, uint64_t route);
 
 /* Changes when the descriptors change without net_bind, net_connect or net_disconnect: a connection with keys
  * was made anew. */

@@ -1,11 +1,9 @@
 /*
- * net_impl.h - what net.c (frames and sockets) and net_keys.c (connections
- * with keys) share.
+ * net_impl.h - what net.c (frames and sockets), net_keys.c (the keyring, and
+ * outgoing connections with keys) and net_peers.c (incoming connections) share.
  */
 #ifndef NET_NET_IMPL_H
 #define NET_NET_IMPL_H
-
-#include <time.h>
 
 #include "net/endpoint.h"
 #include "net/net.h"
@@ -29,6 +27,7 @@ typedef struct call {
     uint32_t pause_ms;
     bool accepted;              /* its last handshake succeeded */
     uint64_t look_ms;           /* when the monitor is read next */
+    bool refused;               /* its last handshake failed, because the peer does not know this key */
     char trouble[TEXT_MAX + 1]; /* why its last handshake failed; "": it did not */
 } call_t;
 
@@ -49,9 +48,11 @@ struct net {
     frame_reader_t *reader;
     struct pollfd *fds; /* for net_poll */
     size_t max_fds;
-    time_t report_window;
-    unsigned reports;
-    secure_t *secure; /* NULL: without keys */
+    uint64_t report_window_ms;           /* when the present window began */
+    unsigned reports;                    /* in this window, also those that were left out */
+    uint8_t id_prefix[ZAP_ID_BYTES / 2]; /* of the routing ids that this process gives out; a secret */
+    char sender[KEY_TEXT + 1];           /* the key of the frame that is being read; "": it needed none */
+    secure_t *secure;                    /* NULL: without keys */
     unsigned version;
     char trouble[TEXT_MAX + 1];
 };
@@ -61,7 +62,14 @@ struct net {
 uint64_t net_now_ms (void);
 
 /* Reports an error of a peer, at a limited rate. */
-void net_report (net_t *self, const char *text);
+void net_report (net_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
+/* Drops the route, and the messages that wait for it. */
+void net_forget (net_t *self, route_t *route);
+
+/* Sends a frame to the peer, if need be an empty one.  False: the peer is gone, and its route is forgotten.
+ */
+bool net_probe (net_t *self, route_t *route);
 
 /* Listens on an endpoint, which was checked.  Returns as net_bind. */
 int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, errinfo_t *error);
@@ -78,17 +86,24 @@ void net_free_keys (net_t *self);
 /* Returns the owner of the key that this endpoint is expected to have; NULL with error set. */
 const principal_t *net_expect (net_t *self, const char *endpoint, unsigned turn, errinfo_t *error);
 
-/* owner: of the key with which the peer came, in the present keyring.  NULL: it needed none. */
-void net_set_sender (const net_t *self, route_t *route, const principal_t *owner);
-
-/* True if the peer's key is still in the keyring, or if it needed none.  part: a message of the peer. */
-bool net_is_known (net_t *self, route_t *route, zmq_msg_t *part);
-
-/* Decides who may connect. */
-void net_answer_handshakes (net_t *self);
+/* owner NULL: the peer needs no key. */
+void net_set_key (route_t *route, const principal_t *owner);
 
 /* Looks after the connections with keys: ZeroMQ gives up one that was refused, and tries for ever with a key
  * that is wrong. */
 void net_look_at_calls (net_t *self);
+
+/* --- net_peers.c */
+
+/* Makes the routing ids of a new listening socket unpredictable.  Must be called just before it is created.
+ */
+void net_draw_ids (net_t *self);
+
+/* Decides who may connect. */
+void net_answer_handshakes (net_t *self);
+
+/* Returns the route for the answers to a message of the listening socket.  id and part are the message's
+ * first two parts.  NULL: the message is ignored, which has been reported. */
+route_t *net_peer (net_t *self, zmq_msg_t *id, const zmq_msg_t *part);
 
 #endif

@@ -23,17 +23,13 @@ enum {
 static void s_set_trouble (net_t *self, const char *text)
 {
     copy_text (self->trouble, sizeof self->trouble, text);
-    net_report (self, text);
+    net_report (self, "%s", text);
 }
 
-/* Stands for a sender whose key was revoked. */
-static char s_nothing[1];
-static const principal_t s_nobody = {.rms = s_nothing, .endpoints = s_nothing};
-
-void net_set_sender (const net_t *self, route_t *route, const principal_t *owner)
+void net_set_key (route_t *route, const principal_t *owner)
 {
-    route->sender = owner;
-    route->keyring = self->secure ? self->secure->version : 0;
+    copy_text (route->key, sizeof route->key, owner ? owner->key : "");
+    route->owner = owner ? owner->id : 0;
 }
 
 const principal_t *net_expect (net_t *self, const char *endpoint, unsigned turn, errinfo_t *error)
@@ -58,35 +54,6 @@ void net_free_keys (net_t *self)
     free (self->secure);
 }
 
-bool net_is_known (net_t *self, route_t *route, zmq_msg_t *part)
-{
-    if (!self->secure || route->keyring == self->secure->version)
-        return route->sender != &s_nobody;
-    const char *key = route->socket ? NULL : zmq_msg_gets (part, "User-Id");
-    key = key && *key ? key : NULL;
-    const principal_t *owner = key ? keyring_find (self->secure->keyring, key) : NULL;
-    if (key && !owner) {
-        net_report (self, "ignored a message: its sender's key is no longer in the keyring");
-        return false;
-    }
-    net_set_sender (self, route, owner);
-    return true;
-}
-
-static void s_refused (void *arg, const char *address, const char *key)
-{
-    errinfo_t line;
-    error_set (&line, TXC_EPROTO, "refused a connection from %s: the key %s is not in the keyring", address,
-               key);
-    net_report (arg, line.text);
-}
-
-void net_answer_handshakes (net_t *self)
-{
-    if (self->secure)
-        secure_answer (self->secure, s_refused, self);
-}
-
 static void s_know_role (secure_t *secure)
 {
     const principal_t *owner = keyring_find (secure->keyring, secure->pair.public_key);
@@ -103,8 +70,8 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
     if (!owners)
         return TXC_ECONFIG;
     self->secure = mem_calloc (1, sizeof *self->secure);
-    *self->secure = (secure_t){
-        .pair = pair, .file = mem_strdup (keyring), .keyring = owners, .version = 1, .follow = follow};
+    *self->secure =
+        (secure_t){.pair = pair, .file = mem_strdup (keyring), .keyring = owners, .follow = follow};
     s_know_role (self->secure);
     return TXC_OK;
 }
@@ -146,7 +113,8 @@ static void s_call_again (net_t *self, route_t *route)
     secure_unwatch (old, monitor);
     socket_destroy (&old, 0);
     route->socket = socket;
-    net_set_sender (self, route, owner ? owner : &s_nobody);
+    if (owner) /* otherwise the socket leads nowhere */
+        net_set_key (route, owner);
     self->version++;
 }
 
@@ -160,17 +128,23 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
     errinfo_t error;
     for (handshake_t result; (result = secure_handshake (call->monitor)) != HANDSHAKE_NONE;) {
         call->accepted = result == HANDSHAKE_DONE;
+        call->refused = result == HANDSHAKE_REFUSED;
         if (call->accepted) {
             call->due_ms = 0;
             call->pause_ms = CALL_PAUSE_MS;
             self->trouble[0] = call->trouble[0] = '\0';
             continue;
         }
-        error_set (&error, TXC_ECONN,
-                   result == HANDSHAKE_REFUSED
-                       ? "%.127s refuses the key %s: its keyring does not have it"
-                       : "%.127s does not have the key that the keyring names, or has insecure = 1",
-                   call->endpoint, self->secure->pair.public_key);
+        if (result == HANDSHAKE_FAILED)
+            error_set (&error, TXC_ECONN,
+                       "%.127s does not have the key that the keyring names, or has insecure = 1",
+                       call->endpoint);
+        else
+            error_set (&error, TXC_ECONN, "%.127s refuses the key %s: %s", call->endpoint,
+                       self->secure->pair.public_key,
+                       result == HANDSHAKE_REFUSED
+                           ? "its keyring does not have it"
+                           : "it has too many connections (connections= in the keyring)");
         s_set_trouble (self, error.text);
         copy_text (call->trouble, sizeof call->trouble, error.text);
         if (call->due_ms)
@@ -222,27 +196,44 @@ int net_reload_keyring (net_t *self, errinfo_t *error)
     if (!fresh)
         return TXC_ECONFIG;
     secure->keyring = fresh;
-    secure->version++;
     s_know_role (secure);
     for (size_t i = 0; i < self->n_calls; i++) {
         call_t *call = self->calls[i]->call;
-        if (!call)
-            continue;
-        const principal_t *owner = keyring_find (fresh, self->calls[i]->sender->key);
-        if (!owner && self->calls[i]->sender != &s_nobody)
+        const char *key = self->calls[i]->key;
+        if (call && keyring_find (old, key) && !keyring_find (fresh, key))
             call->due_ms = 1; /* now; but not while messages are received */
-        net_set_sender (self, self->calls[i], owner ? owner : &s_nobody);
     }
     bool revoked = !keyring_has_all (fresh, old);
     keyring_destroy (&old);
     return revoked ? s_cut (self, error) : TXC_OK;
 }
 
-const principal_t *net_sender (const net_t *self, uint64_t number)
+const principal_t *net_sender (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
-    const route_t *route = routes_find (&self->routes, number);
-    return route ? route->sender : NULL;
+    const principal_t *owner = self->sender[0] ? net_owner (self, self->sender) : NULL;
+    INVARIANT (owner || !self->sender[0]); /* NULL would give the sender every right */
+    return owner;
+}
+
+bool net_knows_name (const net_t *self, const char *name)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const principal_t *owner;
+    for (size_t i = 0; self->secure && (owner = keyring_nth (self->secure->keyring, i)) != NULL; i++)
+        if (strcmp (owner->name, name) == 0)
+            return true;
+    return false;
+}
+
+bool net_grants (const net_t *self, uint64_t key, const char *rm)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const principal_t *owner;
+    for (size_t i = 0; self->secure && (owner = keyring_nth (self->secure->keyring, i)) != NULL; i++)
+        if (owner->grant.key == key)
+            return principal_has_rm (owner, rm);
+    return false;
 }
 
 uint64_t net_keyring (const net_t *self, const char **key)
@@ -265,6 +256,14 @@ const char *net_trouble_of (const net_t *self, uint64_t number)
     const route_t *route = routes_find (&self->routes, number);
     const call_t *call = route ? route->call : NULL;
     return call ? call->trouble : "";
+}
+
+bool net_is_refused (const net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    const call_t *call = route ? route->call : NULL;
+    return call && call->refused;
 }
 
 unsigned net_version (const net_t *self)

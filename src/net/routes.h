@@ -15,6 +15,7 @@
 
 #include "base/hash.h"
 #include "base/list.h"
+#include "net/keyring.h"
 #include "net/outbox.h"
 
 enum { IDENTITY_MAX = 255 }; /* the limit of ZeroMQ */
@@ -24,11 +25,12 @@ typedef struct route {
     list_t used;    /* peers of the listening socket: in the list of peers, the most recent one last */
     list_t pending; /* in the owner's list of routes with a frame to send */
     uint64_t number;
-    void *socket;                   /* its own socket, a socket_t of the owner; NULL: the listening socket */
-    void *frame;                    /* belongs to the owner */
-    void *call;                     /* likewise: of a connection with keys */
-    const struct principal *sender; /* whose key the peer has; NULL: it needs none */
-    unsigned keyring;               /* the version of the keyring that says so */
+    void *socket;           /* its own socket, a socket_t of the owner; NULL: the listening socket */
+    void *frame;            /* belongs to the owner */
+    void *call;             /* likewise: of a connection with keys */
+    char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
+    uint64_t owner;         /* principal_t.id of this key, for counting connections; 0: none */
+    uint64_t seen_ms;       /* when the connection was last known to be open */
     outbox_t *outbox;
     bool may_wait;   /* so do all messages in the frame, */
     uint64_t due_ms; /* until this time; 0: not set yet */

@@ -5,11 +5,10 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "base/check.h"
 
-enum { KEY_BYTES = 32, ID_BYTES = 17, ADDRESS_MAX = 63 };
+enum { KEY_BYTES = 32, ADDRESS_MAX = 63 };
 
 #ifndef ZMQ_ZAP_ENFORCE_DOMAIN
 #define ZMQ_ZAP_ENFORCE_DOMAIN 93 /* some builds of libzmq have it, but not their header */
@@ -82,7 +81,11 @@ handshake_t secure_handshake (void *monitor)
     if (!monitor || zmq_recv (monitor, head, sizeof head, ZMQ_DONTWAIT) < 0)
         return HANDSHAKE_NONE;
     zmq_recv (monitor, endpoint, sizeof endpoint, ZMQ_DONTWAIT);
+    uint32_t value;
     memcpy (&event, head, sizeof event);
+    memcpy (&value, head + sizeof event, sizeof value);
+    if (event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH && value == ZAP_TOO_MANY)
+        return HANDSHAKE_TOO_MANY;
     return event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED     ? HANDSHAKE_DONE
            : event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? HANDSHAKE_REFUSED
                                                       : HANDSHAKE_FAILED;
@@ -126,38 +129,42 @@ static bool s_receive (socket_t *zap, s_request_t *request)
     return true;
 }
 
-/* Writes the peer's new routing id as a property.  libzmq 4.3.4 aborts when an id that it generates is one
- * that another peer has chosen; so here no peer chooses, and nobody can guess another one's id. */
-static size_t s_identity (uint8_t property[])
+/* key and id are "" and NULL unless a peer with a key is accepted. */
+static void s_reply (socket_t *zap, const s_request_t *request, zap_status_t status, const char *key,
+                     const uint8_t *id)
 {
-    static const char head[] = "\x08Identity\0\0\0\x11\x01";
-    size_t size = sizeof head - 1; /* the name, the size of the id, and the id's first byte */
-    memcpy (property, head, size);
-    ssize_t got = getrandom (property + size, ID_BYTES - 1, 0);
-    ASSERT (got == ID_BYTES - 1);
-    return size + ID_BYTES - 1;
+    /* A property is the size of its name, the name, the size of its value in four bytes, and the value. */
+    enum { HEAD_BYTES = 13 };
+    uint8_t property[HEAD_BYTES + ZAP_ID_BYTES] = "\x08Identity";
+    property[HEAD_BYTES - 1] = ZAP_ID_BYTES;
+    if (id)
+        memcpy (property + HEAD_BYTES, id, ZAP_ID_BYTES);
+    char code[16];
+    snprintf (code, sizeof code, "%d", (int) status);
+    socket_send (zap, "1.0", 3, true);
+    socket_send (zap, request->id, strlen (request->id), true);
+    socket_send (zap, code, strlen (code), true);
+    socket_send (zap, "", 0, true);
+    socket_send (zap, key, strlen (key), true);
+    socket_send (zap, property, id ? sizeof property : 0, false);
 }
 
-void secure_answer (secure_t *self, void (*refused) (void *arg, const char *address, const char *key),
-                    void *arg)
+void secure_answer (secure_t *self, secure_admit_fn *admit, void *arg)
 {
     s_request_t request;
     while (self->zap && self->zap->alert && s_receive (self->zap, &request)) {
+        /* A socket that has ever had a domain also asks about its ipc endpoints.  The mechanism is that of
+         * the endpoint, which no peer can change. */
+        if (strcmp (request.mechanism, "NULL") == 0) {
+            s_reply (self->zap, &request, ZAP_ACCEPTED, "", NULL);
+            continue;
+        }
         char key[KEY_TEXT + 1] = "";
-        uint8_t property[64];
-        bool curve = strcmp (request.mechanism, "CURVE") == 0 && request.key_size == KEY_BYTES;
-        if (curve)
+        uint8_t id[ZAP_ID_BYTES];
+        if (request.key_size == KEY_BYTES)
             zmq_z85_encode (key, request.key, KEY_BYTES);
-        /* A socket that has ever had a domain asks for ipc too. */
-        bool known =
-            curve ? keyring_find (self->keyring, key) != NULL : strcmp (request.mechanism, "NULL") == 0;
-        if (!known)
-            refused (arg, request.address, key);
-        socket_send (self->zap, "1.0", 3, true);
-        socket_send (self->zap, request.id, strlen (request.id), true);
-        socket_send (self->zap, known ? "200" : "400", 3, true);
-        socket_send (self->zap, "", 0, true);
-        socket_send (self->zap, key, known ? strlen (key) : 0, true);
-        socket_send (self->zap, property, known ? s_identity (property) : 0, false);
+        zap_status_t status = admit (arg, request.address, key, id);
+        bool is_accepted = status == ZAP_ACCEPTED;
+        s_reply (self->zap, &request, status, is_accepted ? key : "", is_accepted ? id : NULL);
     }
 }

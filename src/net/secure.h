@@ -14,7 +14,6 @@ typedef struct secure {
     key_pair_t pair;    /* this process's own */
     char *file;         /* of the keyring */
     keyring_t *keyring; /* never NULL */
-    unsigned version;   /* changes with the keyring */
     role_t role;        /* of this process, by the keyring */
     bool follow;        /* the file is read again when a connection fails */
     socket_t *zap;      /* NULL before the first listener */
@@ -32,14 +31,28 @@ void *secure_connect (const secure_t *self, void *context, socket_t *socket, con
 
 void secure_unwatch (socket_t *socket, void *monitor);
 
-typedef enum handshake { HANDSHAKE_NONE, HANDSHAKE_DONE, HANDSHAKE_FAILED, HANDSHAKE_REFUSED } handshake_t;
+/* After REFUSED and TOO_MANY, ZeroMQ does not try again. */
+typedef enum handshake {
+    HANDSHAKE_NONE,
+    HANDSHAKE_DONE,
+    HANDSHAKE_FAILED,  /* the peer has another key, or none */
+    HANDSHAKE_REFUSED, /* the peer does not accept this process's key */
+    HANDSHAKE_TOO_MANY /* the peer has as many connections of this key as it allows */
+} handshake_t;
 
-/* Returns the next result of a handshake, HANDSHAKE_NONE if there is none.  REFUSED: the peer does not accept
- * this process's key, and ZeroMQ does not try again.  FAILED: the peer has another key, or none. */
+/* Returns the next result of a handshake, HANDSHAKE_NONE if there is none. */
 handshake_t secure_handshake (void *monitor);
 
-/* Answers the handshakes that wait.  refused is called for each one with a key that is not in the keyring. */
-void secure_answer (secure_t *self, void (*refused) (void *arg, const char *address, const char *key),
-                    void *arg);
+/* ZAP's code for a temporary error, 300, would not reach the peer. */
+typedef enum zap_status { ZAP_ACCEPTED = 200, ZAP_UNKNOWN = 400, ZAP_TOO_MANY = 500 } zap_status_t;
+
+enum { ZAP_ID_BYTES = 24 };
+
+/* Decides whether the peer with this key may connect.  If so, it writes the connection's routing id. */
+typedef zap_status_t (secure_admit_fn) (void *arg, const char *address, const char *key,
+                                        uint8_t id[ZAP_ID_BYTES]);
+
+/* Answers the handshakes that wait. */
+void secure_answer (secure_t *self, secure_admit_fn *admit, void *arg);
 
 #endif

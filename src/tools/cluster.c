@@ -3,6 +3,7 @@
 
 #include "tools/cluster.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 
@@ -34,46 +35,11 @@ bool cluster_wait (const cluster_t *self, uint64_t since_ms)
     return true;
 }
 
-/* --- asking ------------------------------------------------------------------- */
-
-/* One has yet to look through its database: what it lists may be of a copy that is gone. */
-static bool s_is_any_looking (const json_t *answers)
-{
-    size_t i, index;
-    json_t *answer, *rm;
-    json_array_foreach (answers, i, answer)
-    {
-        json_array_foreach (tool_admin_list (answer, "unserved"), index, rm)
-        {
-            if (tool_admin_bool (rm, "looking"))
-                return true;
-        }
-    }
-    return false;
-}
-
-/* The agents' answers, which are the caller's.  look: they first search their databases for prepared
- * branches. */
-static json_t *s_ask (const cluster_t *self, const json_t *agents, bool look)
-{
-    uint64_t since_ms = clock_ms();
-    while (true) {
-        json_t *request = json_pack ("{s:s}", "command", "branches");
-        if (look)
-            json_object_set_new (request, "within_ms", json_integer ((json_int_t) (clock_ms() - since_ms)));
-        json_t *answers = tool_admin_ask_all (agents, request, cluster_others_ms (self));
-        json_decref (request);
-        if (!look || !s_is_any_looking (answers) || !cluster_wait (self, since_ms))
-            return answers;
-        json_decref (answers);
-    }
-}
-
 /* --- choosing ----------------------------------------------------------------- */
 
 static bool s_is_active (const json_t *branch)
 {
-    return strcmp (tool_admin_text (branch, "state"), "active") == 0;
+    return strcmp (tool_admin_text (branch, "phase"), "active") == 0;
 }
 
 typedef struct s_wanted {
@@ -82,88 +48,214 @@ typedef struct s_wanted {
     uint32_t older_ms; /* in doubt */
 } s_wanted_t;
 
-/* refuses: its agent refuses the coordinator's log, so that only an operator ends what is prepared. */
-static bool s_is_wanted (const json_t *branch, const s_wanted_t *wanted, bool refuses)
+static bool s_is_of_transaction (const json_t *branch, const s_wanted_t *wanted)
 {
-    if (wanted->gtrid && strcmp (tool_admin_text (branch, "gtrid"), wanted->gtrid) != 0)
+    return !wanted->gtrid || strcmp (tool_admin_text (branch, "gtrid"), wanted->gtrid) == 0;
+}
+
+/* known: the leader's answer to "agents". */
+static bool s_is_wanted (const json_t *branch, const s_wanted_t *wanted, const json_t *known)
+{
+    if (!s_is_of_transaction (branch, wanted))
         return false;
     if (wanted->which != CLUSTER_IN_DOUBT)
         return wanted->which == CLUSTER_EVERY || s_is_active (branch);
-    return tool_admin_bool (branch, "quarantined") ||
-           (!s_is_active (branch) && (refuses || tool_admin_int (branch, "waits_ms") >= wanted->older_ms));
+    if (tool_admin_bool (branch, "quarantined"))
+        return true;
+    if (s_is_active (branch))
+        return false;
+    /* While the log is rejected, a prepared branch waits for an operator, however young it is. */
+    const json_t *rm = cluster_find_rm (known, tool_admin_text (branch, "rm"));
+    return cluster_has_standing (rm, "rejected") || tool_admin_int (branch, "waits_ms") >= wanted->older_ms;
 }
 
-/* What ends it by hand; nothing for one that ends as soon as its database answers. */
+static json_t *s_command (const json_t *branch, const char *endpoint, const char *verdicts)
+{
+    return json_sprintf ("txctl --agent %s --rm %s --token %s resolve %s %s", endpoint,
+                         tool_admin_text (branch, "rm"), tool_admin_text (branch, "token"),
+                         tool_admin_text (branch, "gtrid"), verdicts);
+}
+
+/* A branch that is being prepared or ended gets no command, because it waits only for its database. */
 static void s_add_command (json_t *branch, const char *endpoint)
 {
-    const char *state = tool_admin_text (branch, "state");
-    bool voted = strcmp (state, "prepared") == 0 || strcmp (state, "read-only") == 0;
-    if (!voted && !s_is_active (branch))
-        return;
-    json_object_set_new (branch, "command",
-                         json_sprintf ("txctl --agent %s --rm %s --token %s resolve %s %s", endpoint,
-                                       tool_admin_text (branch, "rm"), tool_admin_text (branch, "token"),
-                                       tool_admin_text (branch, "gtrid"),
-                                       voted ? "commit|rollback" : "rollback"));
+    const char *phase = tool_admin_text (branch, "phase");
+    if (strcmp (phase, "in-doubt") == 0 || strcmp (phase, "read-only") == 0)
+        json_object_set_new (branch, "command", s_command (branch, endpoint, "commit|rollback"));
+    else if (s_is_active (branch))
+        json_object_set_new (branch, "command", s_command (branch, endpoint, "rollback"));
 }
 
-/* Adds what is wanted of an agent's answer to branches. */
-static void s_choose (const json_t *agent, const json_t *answer, const s_wanted_t *wanted, json_t *branches)
+static void s_set_agent (json_t *object, const json_t *agent)
 {
-    const char *endpoint = tool_admin_text (agent, "endpoint");
-    bool refuses = tool_admin_bool (answer, "latched");
+    json_object_set (object, "agent", json_object_get (agent, "agent"));
+    json_object_set (object, "endpoint", json_object_get (agent, "endpoint"));
+}
+
+/* --- collecting the agents' answers -------------------------------------------- */
+
+typedef struct s_found {
+    const s_wanted_t *wanted;
+    const json_t *known; /* the leader's answer to "agents" */
+    json_t *branches, *foreign, *rejected, *unserved, *silent;
+} s_found_t;
+
+static void s_add_branches (s_found_t *self, const json_t *agent, const json_t *answer)
+{
     size_t index;
     json_t *branch;
     json_array_foreach (tool_admin_list (answer, "branches"), index, branch)
     {
-        if (!s_is_wanted (branch, wanted, refuses))
+        if (!s_is_wanted (branch, self->wanted, self->known))
             continue;
-        json_object_set (branch, "agent", json_object_get (agent, "agent"));
-        json_object_set (branch, "endpoint", json_object_get (agent, "endpoint"));
-        s_add_command (branch, endpoint);
-        json_array_append (branches, branch);
+        s_set_agent (branch, agent);
+        s_add_command (branch, tool_admin_text (agent, "endpoint"));
+        json_array_append (self->branches, branch);
     }
 }
 
-/* Resource managers that an agent does not reach: they may have more in doubt than it knows. */
-static void s_add_unserved (const json_t *answer, const char *agent, json_t *unserved)
+/* MariaDB lists the prepared branches of the whole server, so several agents can report the same one. */
+static void s_add_foreign (s_found_t *self, const json_t *agent, const json_t *answer, json_t *seen)
+{
+    size_t index;
+    json_t *branch;
+    json_array_foreach (tool_admin_list (answer, "foreign"), index, branch)
+    {
+        char key[GTRID_MAX + RM_NAME_MAX + 32];
+        snprintf (key, sizeof key, "%s %s %s", tool_admin_text (branch, "gtrid"),
+                  tool_admin_text (branch, "rm"), tool_admin_text (branch, "token"));
+        if (!s_is_of_transaction (branch, self->wanted) || json_object_get (seen, key))
+            continue;
+        json_object_set_new (seen, key, json_true());
+        s_set_agent (branch, agent);
+        json_object_set_new (branch, "command",
+                             s_command (branch, tool_admin_text (agent, "endpoint"), "commit|rollback"));
+        json_array_append (self->foreign, branch);
+    }
+}
+
+/* A database that its agent does not reach may have more branches in doubt than the agent knows.  A standby
+ * agent is left out, because the agent that the leader has chosen answers for the database. */
+static void s_add_unserved (s_found_t *self, const json_t *agent, const json_t *answer)
 {
     size_t index;
     json_t *rm;
     json_array_foreach (tool_admin_list (answer, "unserved"), index, rm)
     {
-        json_object_set_new (rm, "agent", json_string (agent));
-        json_array_append (unserved, rm);
+        const char *chosen =
+            tool_admin_text (cluster_find_rm (self->known, tool_admin_text (rm, "rm")), "agent");
+        if (*chosen && strcmp (chosen, tool_admin_text (agent, "agent")) != 0)
+            continue;
+        s_set_agent (rm, agent);
+        json_array_append (self->unserved, rm);
     }
+}
+
+static void s_add_answers (s_found_t *self, const json_t *agents, const json_t *answers)
+{
+    json_t *seen = json_object(), *answer;
+    size_t index;
+    json_array_foreach (answers, index, answer)
+    {
+        json_t *agent = json_array_get (agents, index);
+        if (json_is_null (answer) && cluster_agent_serves (self->known, tool_admin_text (agent, "agent")))
+            json_array_append (self->silent, agent);
+        s_add_branches (self, agent, answer);
+        s_add_unserved (self, agent, answer);
+        if (self->wanted->which != CLUSTER_OPEN)
+            s_add_foreign (self, agent, answer, seen);
+    }
+    json_decref (seen);
+}
+
+/* --- the leader's judgement of its log ------------------------------------------ */
+
+static bool s_is_listed (const json_t *list, const char *key, const json_t *rm)
+{
+    size_t index;
+    json_t *element;
+    json_array_foreach (list, index, element)
+    {
+        if (json_equal (json_object_get (element, key), json_object_get (rm, key)))
+            return true;
+    }
+    return false;
+}
+
+/* A database that is still being checked can yet reject the log.  It is listed, unless it is listed already
+ * for another reason. */
+static void s_add_standings (s_found_t *self)
+{
+    size_t index;
+    json_t *rm;
+    json_array_foreach (tool_admin_list (self->known, "rms"), index, rm)
+    {
+        if (cluster_has_standing (rm, "rejected"))
+            json_array_append (self->rejected, rm);
+        if (!cluster_has_standing (rm, "checking"))
+            continue;
+        if (s_is_listed (self->unserved, "rm", rm) || s_is_listed (self->silent, "agent", rm))
+            continue;
+        json_t *entry =
+            json_pack ("{s:s, s:s, s:b}", "rm", tool_admin_text (rm, "rm"), "error",
+                       "its markers are not compared with the coordinator's log yet", "looking", 1);
+        s_set_agent (entry, rm);
+        json_array_append_new (self->unserved, entry);
+    }
+}
+
+/* --- asking --------------------------------------------------------------------- */
+
+/* Asks the leader and then the agents, once.  The agents search their databases, unless they have done so
+ * after the time since_ms.  With 0, they answer with what they know. */
+static int s_collect (const cluster_t *self, const s_wanted_t *wanted, uint64_t since_ms, json_t *answer,
+                      errinfo_t *error)
+{
+    json_t *known = cluster_ask (self, "agents", NULL, error);
+    if (!known)
+        return error->code;
+    json_t *request = json_pack ("{s:s}", "command", "branches");
+    if (since_ms != 0)
+        json_object_set_new (request, "within_ms", json_integer ((json_int_t) (clock_ms() - since_ms)));
+    const json_t *agents = tool_admin_list (known, "agents");
+    json_t *answers = tool_admin_ask_all (agents, request, cluster_others_ms (self));
+    s_found_t found = {wanted, known, json_array(), json_array(), json_array(), json_array(), json_array()};
+    s_add_answers (&found, agents, answers);
+    s_add_standings (&found);
+    json_object_set_new (answer, "branches", found.branches);
+    json_object_set_new (answer, "foreign", found.foreign);
+    json_object_set_new (answer, "rejected", found.rejected);
+    json_object_set_new (answer, "unserved", found.unserved);
+    json_object_set_new (answer, "silent", found.silent);
+    json_decref (answers);
+    json_decref (request);
+    json_decref (known);
+    return TXC_OK;
+}
+
+/* True if a database is still being searched or checked, so that the answer may be out of date. */
+static bool s_is_any_looking (const json_t *answer)
+{
+    size_t index;
+    json_t *rm;
+    json_array_foreach (tool_admin_list (answer, "unserved"), index, rm)
+    {
+        if (tool_admin_bool (rm, "looking"))
+            return true;
+    }
+    return false;
 }
 
 int cluster_add_branches (const cluster_t *self, cluster_which_t which, const char *gtrid, uint32_t older_ms,
                           json_t *answer, errinfo_t *error)
 {
     const s_wanted_t wanted = {which, gtrid, older_ms};
-    json_t *known = cluster_ask (self, "agents", NULL, error);
-    if (!known)
-        return error->code;
-    json_t *branches = json_array(), *silent = json_array(), *unserved = json_array(),
-           *refusing = json_array();
-    const json_t *agents = tool_admin_list (known, "agents");
-    json_t *answers = s_ask (self, agents, self->look_ms && which != CLUSTER_OPEN), *one;
-    size_t index;
-    json_array_foreach (answers, index, one)
-    {
-        json_t *agent = json_array_get (agents, index);
-        s_choose (agent, one, &wanted, branches);
-        s_add_unserved (one, tool_admin_text (agent, "agent"), unserved);
-        if (json_is_null (one))
-            json_array_append (silent, agent);
-        else if (tool_admin_bool (one, "latched"))
-            json_array_append (refusing, agent);
-    }
-    json_decref (answers);
-    json_object_set_new (answer, "branches", branches);
-    json_object_set_new (answer, "silent", silent);
-    json_object_set_new (answer, "unserved", unserved);
-    json_object_set_new (answer, "refusing", refusing);
-    json_decref (known);
-    return TXC_OK;
+    if (self->look_ms == 0 || which == CLUSTER_OPEN)
+        return s_collect (self, &wanted, 0, answer, error);
+    uint64_t since_ms = clock_ms();
+    int rc;
+    do
+        rc = s_collect (self, &wanted, since_ms, answer, error);
+    while (rc == TXC_OK && s_is_any_looking (answer) && cluster_wait (self, since_ms));
+    return rc;
 }

@@ -35,10 +35,14 @@ typedef enum cluster_which {
     CLUSTER_EVERY
 } cluster_which_t;
 
-/* Adds what the agents know: "branches", each with the "command" that ends it by hand, "silent": the agents
- * that did not answer, "refusing": those that refuse the coordinator's log, and "unserved": resource managers
- * that their agent does not reach.  gtrid: only branches of this transaction; NULL: of all.  older_ms: of
- * those in doubt, what has waited for less is no news. */
+/* Adds these lists:
+ *   "branches"   the agents' branches, each with the "command" that ends it by hand
+ *   "foreign"    the prepared branches of other clusters, each with such a "command"
+ *   "rejected"   the resource managers that show commits which the coordinator's log lacks
+ *   "unserved"   the resource managers that could not be searched, or are not compared with the log yet
+ *   "silent"     the agents that did not answer, except standby agents
+ * gtrid selects the branches of one transaction; NULL selects all.  With CLUSTER_IN_DOUBT, a branch of this
+ * cluster is left out if it has waited for less than older_ms, unless it waits for an operator. */
 int cluster_add_branches (const cluster_t *self, cluster_which_t which, const char *gtrid, uint32_t older_ms,
                           json_t *answer, errinfo_t *error);
 
@@ -56,7 +60,16 @@ int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error);
  * the leader knows from its answer. */
 void cluster_add_replicas (const cluster_t *self, json_t *status);
 
-/* Says of each resource manager in "rms" in a word or a sentence how it is: "state". */
+/* Returns the element of "rms" with this name, or NULL. */
+const json_t *cluster_find_rm (const json_t *answer, const char *rm);
+
+/* True if "rms" names this agent as the one that serves a resource manager. */
+bool cluster_agent_serves (const json_t *answer, const char *agent);
+
+/* True if the element of "rms" has this standing: "standby", "checking", "accepted" or "rejected". */
+bool cluster_has_standing (const json_t *rm, const char *standing);
+
+/* Adds "state" to each resource manager in "rms": a word or a sentence for operators. */
 void cluster_explain_rms (const json_t *answer);
 
 #endif

@@ -4,6 +4,7 @@
 #include "tools/cluster.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/duration.h"
@@ -23,26 +24,65 @@ static const char *s_since (long long ms, char *text, size_t size)
     return text;
 }
 
-/* What an operator wants to know of a resource manager, in a word or a sentence. */
-static void s_set_state (json_t *rm)
+const json_t *cluster_find_rm (const json_t *answer, const char *rm)
 {
-    char since[96] = "";
-    const char *error = tool_admin_text (rm, "error");
+    size_t index;
+    json_t *one;
+    json_array_foreach (tool_admin_list (answer, "rms"), index, one)
+    {
+        if (strcmp (tool_admin_text (one, "rm"), rm) == 0)
+            return one;
+    }
+    return NULL;
+}
+
+bool cluster_agent_serves (const json_t *answer, const char *agent)
+{
+    size_t index;
+    json_t *rm;
+    json_array_foreach (tool_admin_list (answer, "rms"), index, rm)
+    {
+        if (strcmp (tool_admin_text (rm, "agent"), agent) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool cluster_has_standing (const json_t *rm, const char *standing)
+{
+    return strcmp (tool_admin_text (rm, "standing"), standing) == 0;
+}
+
+/* The leader says "error".  An agent says "trouble", or else only "last_error". */
+static const char *s_error (const json_t *rm)
+{
+    if (*tool_admin_text (rm, "error"))
+        return tool_admin_text (rm, "error");
+    if (*tool_admin_text (rm, "trouble"))
+        return tool_admin_text (rm, "trouble");
+    return tool_admin_bool (rm, "up") ? "" : tool_admin_text (rm, "last_error");
+}
+
+static json_t *s_state (const json_t *rm)
+{
+    char since[96];
+    const char *error = s_error (rm);
     long long silent_ms = tool_admin_int (rm, "silent_ms"), error_ms = tool_admin_int (rm, "error_ms");
     bool up = tool_admin_bool (rm, "up");
-    json_t *state;
-    if (!up && !*error) /* an agent's own answer */
-        error = tool_admin_text (rm, "last_error");
     if (silent_ms)
-        state = json_sprintf ("agent unreachable for %s", s_since (silent_ms, since, sizeof since));
-    else if (*error && error_ms)
-        state = json_sprintf ("%s for %s: %s", up ? "up, but a branch cannot end" : "down",
-                              s_since (error_ms, since, sizeof since), error);
-    else if (*error)
-        state = json_sprintf ("down: %s", error);
-    else
-        state = json_string (up ? "up" : "not served yet");
-    json_object_set_new (rm, "state", state);
+        return json_sprintf ("agent unreachable for %s", s_since (silent_ms, since, sizeof since));
+    if (cluster_has_standing (rm, "rejected"))
+        return json_sprintf ("log rejected%s%s", *error ? ": " : "", error);
+    const char *word = up ? "up, but with an error" : "down";
+    if (*error && error_ms)
+        return json_sprintf ("%s for %s: %s", word, s_since (error_ms, since, sizeof since), error);
+    if (*error)
+        return json_sprintf ("%s: %s", word, error);
+    if (cluster_has_standing (rm, "checking"))
+        return json_string ("comparing its markers with the log");
+    if (cluster_has_standing (rm, "standby"))
+        return json_string ("standby");
+    return json_string (up ? "up" : "not served yet");
 }
 
 void cluster_explain_rms (const json_t *answer)
@@ -51,7 +91,7 @@ void cluster_explain_rms (const json_t *answer)
     json_t *rm;
     json_array_foreach (tool_admin_list (answer, "rms"), index, rm)
     {
-        s_set_state (rm);
+        json_object_set_new (rm, "state", s_state (rm));
     }
 }
 

@@ -31,6 +31,12 @@ static void s_set_text (json_t *line, const char *key, const char *text)
         json_object_set_new (line, key, json_string (text));
 }
 
+static void s_set_flag (json_t *line, const char *key, bool flag)
+{
+    if (flag)
+        json_object_set_new (line, key, json_true());
+}
+
 static void s_set_epoch (json_t *line, const char *key, epoch_t epoch)
 {
     if (epoch.round != 0 || epoch.replica != 0)
@@ -76,7 +82,7 @@ static void s_set_branches (json_t *line, const branch_ref_t *branches, uint32_t
         json_t *branch = json_object();
         s_set_text (branch, "rm", branches[i].rm);
         s_set_hex (branch, "token", branches[i].token);
-        s_set_text (branch, "evidence", branches[i].evidence);
+        s_set_flag (branch, "marked", branches[i].marked);
         json_array_append_new (list, branch);
     }
     json_object_set_new (line, "branches", list);
@@ -132,25 +138,66 @@ static void s_set_items (json_t *line, const rec_t *record)
     json_object_set_new (line, "items", list);
 }
 
-/* disk: it says whose disk this is. */
-static void s_set_record (json_t *line, const rec_t *record, bool disk)
+/* Sets the fields of the record's own struct. */
+static void s_set_own (json_t *line, const rec_t *record)
+{
+    switch (record->type) {
+    case REC_FORMAT:
+        s_set_hex (line, "cluster", record->format.cluster);
+        break;
+    case REC_MEMBERS:
+        s_set_hex (line, "disk", record->disk.number);
+        s_set_number (line, "replica", record->disk.replica);
+        break;
+    case REC_SESSION_OPEN:
+        s_set_hex (line, "nonce", record->session_open.nonce);
+        s_set_hex (line, "owner", record->session_open.owner);
+        break;
+    case REC_MARK:
+        s_set_number (line, "low", record->mark.low);
+        s_set_number (line, "unsure", record->mark.unsure);
+        break;
+    case REC_END:
+        s_set_number (line, "marked", record->end.marked);
+        break;
+    case REC_HEURISTIC:
+        s_set_text (line, "heur", heur_name (record->heuristic.heur));
+        s_set_number (line, "unseen", record->heuristic.unseen);
+        s_set_text (line, "text", record->heuristic.text);
+        break;
+    case REC_ELECTED:
+    case REC_PRE_DECIDED:
+        s_set_number (line, "number", record->member.number);
+        s_set_text (line, "vote", record->member.vote ? vote_name (record->member.vote) : "");
+        break;
+    case REC_SWEPT:
+        s_set_number (line, "swept_slot", record->swept.slot);
+        break;
+    case REC_AGENT:
+        s_set_text (line, "agent", record->agent.name);
+        s_set_hex (line, "database", record->agent.database);
+        break;
+    case REC_NAMES:
+        s_set_number (line, "request", record->names.number);
+        s_set_number (line, "low", record->names.low);
+        s_set_number (line, "lease_ms", record->names.lease_ms);
+        break;
+    default:
+        break;
+    }
+}
+
+static void s_set_record (json_t *line, const rec_t *record)
 {
     s_set_text (line, "type", rec_name (record->type));
     s_set_epoch (line, "origin", record->epoch);
     s_set_stamp (line, record->clock);
     s_set_time (line, record->time_ms);
-    s_set_hex (line, "cluster", record->cluster);
-    s_set_hex (line, disk ? "disk" : "nonce", record->nonce);
-    s_set_number (line, disk ? "replica" : "count", record->count);
     s_set_gtrid (line, &record->gtrid);
     s_set_number (line, "session", record->session);
-    s_set_number (line, "request", record->type == REC_NAMES ? record->number : 0);
-    s_set_number (line, "low", record->low);
     s_set_text (line, "rm", record->rm);
     s_set_hex (line, "token", record->token);
-    s_set_text (line, "agent", record->agent);
-    s_set_text (line, "heur", record->heur ? heur_name (record->heur) : "");
-    s_set_text (line, "text", record->text);
+    s_set_own (line, record);
     s_set_branches (line, record->branches, record->n_branches);
     s_set_members (line, record->members, record->n_members);
     s_set_items (line, record);
@@ -172,7 +219,7 @@ json_t *tool_dump_record (const void *bytes, size_t size)
     s_set_text (line, "form", entry_form_name (entry.form));
     if (!entry.size)
         return line;
-    s_set_record (line, &record, entry.form == ENTRY_DISK);
+    s_set_record (line, &record);
     if (record.type == REC_COMMIT &&
         record.n_items) /* only a replay tells whether it was applied as an Abort */
         s_set_text (line, "type", "COMMIT_IF");
@@ -183,8 +230,28 @@ json_t *tool_dump_value (uint64_t slot, const rec_t *record)
 {
     json_t *line = json_object();
     s_set_number (line, "slot", slot);
-    s_set_record (line, record, false);
+    s_set_record (line, record);
     return line;
+}
+
+/* --- an agent's journal --------------------------------------------------------------------- */
+
+static const char *s_direction (vote_t vote)
+{
+    return vote == VOTE_YES ? "commit" : vote == VOTE_NO ? "rollback" : "";
+}
+
+static void s_set_member (json_t *line, const jrec_t *entry)
+{
+    s_set_number (line, "answers", entry->member.answers);
+    s_set_epoch (line, "epoch", entry->member.epoch);
+    s_set_number (line, "elected", entry->member.elected);
+    s_set_number (line, "attempt", entry->member.attempt);
+    s_set_text (line, "towards", s_direction (entry->member.vote));
+    s_set_text (line, "final", s_direction (entry->member.final));
+    s_set_flag (line, "read_only", entry->member.read_only);
+    s_set_flag (line, "refused", entry->member.refused);
+    s_set_branches (line, entry->member.branches, entry->member.n_branches);
 }
 
 json_t *tool_dump_journal (const void *bytes, size_t size)
@@ -194,14 +261,23 @@ json_t *tool_dump_journal (const void *bytes, size_t size)
         return NULL;
     json_t *line = json_object();
     s_set_text (line, "type", journal_name (entry.kind));
-    s_set_hex (line, "cluster", entry.cluster);
-    s_set_epoch (line, "epoch", entry.epoch);
     s_set_gtrid (line, &entry.gtrid);
     s_set_text (line, "rm", entry.rm);
     s_set_hex (line, "token", entry.token);
-    s_set_number (line, "slot", entry.slot);
-    s_set_text (line, "code", entry.code != TXC_OK ? txc_code_name (entry.code) : "");
-    s_set_text (line, "heur", entry.heur ? heur_name (entry.heur) : "");
-    s_set_text (line, "text", entry.text);
+    switch (entry.kind) {
+    case JOURNAL_BIRTH:
+        s_set_hex (line, "number", entry.birth.number);
+        s_set_number (line, "answers", entry.birth.answers);
+        break;
+    case JOURNAL_MEMBER:
+        s_set_member (line, &entry);
+        break;
+    case JOURNAL_HEURISTIC:
+        s_set_text (line, "verdict", entry.heuristic.commit ? "commit" : "rollback");
+        s_set_text (line, "heur", entry.heuristic.heur ? heur_name (entry.heuristic.heur) : "");
+        break;
+    default:
+        break;
+    }
     return line;
 }

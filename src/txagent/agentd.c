@@ -11,9 +11,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "listen/connections.h"
 #include "daemon/notify.h"
 #include "listen/own_key.h"
+#include "listen/resources.h"
 #include "daemon/report.h"
 #include "daemon/system.h"
 #include "net/endpoint.h"
@@ -22,15 +22,17 @@
 #define AGENTD_MAGIC 0x61676e74u
 
 enum {
-    EXIT_CONFIG = 78,        /* EX_CONFIG of sysexits.h */
-    JOIN_MS = 5000,          /* how long workers may take to end */
-    LINGER_MS = 500,         /* and the last messages to leave */
-    PEERS_MAX = 4096,        /* connected at the same time */
-    OWN_FILES = 128,         /* of the journal, connections to replicas and other agents */
-    PEER_FRAME_MAX = 2 << 20 /* bytes: a statement, or a batch of messages, with what lies around them */
+    EXIT_CONFIG = 78, /* EX_CONFIG of sysexits.h */
+    JOIN_MS = 5000,   /* how long the workers may take to end */
+    LINGER_MS = 500,  /* how long the last messages may take to leave */
+    PEERS_MAX = 4096, /* that can get answers at the same time */
+    OWN_FILES = 128   /* descriptors for the journal, and for connections to replicas and other agents */
 };
 
 #define DEFAULT_BIND "ipc:///run/txagent/socket"
+
+/* The agent's key lies beside its journal.  An agent without a journal keeps it in the same default place. */
+#define DEFAULT_JOURNAL "/var/lib/txagent/journal"
 
 /* --- setting up ------------------------------------------------------------------------ */
 
@@ -40,7 +42,7 @@ static void s_report_net (void *arg, const char *text)
     report_line (REPORT_WARNING, NULL, "%s", text);
 }
 
-/* How many descriptors the agent can need for everything but its peers. */
+/* Returns how many descriptors the agent can need for everything but its peers. */
 static uint32_t s_own_files (const agentd_t *self)
 {
     uint32_t files = OWN_FILES;
@@ -49,7 +51,7 @@ static uint32_t s_own_files (const agentd_t *self)
     return files;
 }
 
-/* Where clients reach the agent: what the configuration says, or its first endpoint if that names a host. */
+/* Returns the configured endpoint at which clients reach the agent. */
 static const char *s_endpoint (const config_t *config)
 {
     const char *advertised = config_string (config, "agent/advertise");
@@ -76,7 +78,8 @@ int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, er
         return TXC_OK;
     for (size_t i = 0, size = 0; (rm = config_child (config, "rm", i)) != NULL && size < sizeof rms; i++)
         size += (size_t) snprintf (rms + size, sizeof rms - size, "%s%.31s", i ? "," : "", rm);
-    own_key_t key = {.folder = config_string (config, "journal/folder"),
+    const char *journal = config_string (config, "journal/folder");
+    own_key_t key = {.folder = journal ? journal : DEFAULT_JOURNAL,
                      .file = config_string (config, "agent/key"),
                      .keyring = config_string (config, "agent/keyring"),
                      .insecure = config_bool (config, "agent/insecure"),
@@ -97,18 +100,31 @@ static int s_bind (agentd_t *self, const char *endpoint, errinfo_t *error)
                                  config_string (self->config, "agent/socket_group"), error);
 }
 
+/* If such a name is misspelt, the key that was meant runs its SQL with the work account. */
+static void s_warn_of_unknown_accounts (const agentd_t *self)
+{
+    for (uint32_t rm = 0; rm < self->served.n; rm++) {
+        const target_t *target = &self->served.items[rm].target;
+        for (uint32_t i = 0; i < target->n_logins; i++)
+            if (target->logins[i].key && !net_knows_name (self->net, target->logins[i].key))
+                report_line (
+                    REPORT_WARNING, NULL,
+                    "rm/%s/accounts/%s: the keyring has no key with this name, so nobody uses this account",
+                    target->name, target->logins[i].key);
+    }
+}
+
 static int s_listen (agentd_t *self, errinfo_t *error)
 {
-    net_config_t config = {.report = s_report_net,
-                           .heard = connections_heard,
-                           .max_routes = PEERS_MAX,
-                           .max_frame = PEER_FRAME_MAX,
-                           .linger_ms = LINGER_MS};
-    connections_limit (PEERS_MAX, s_own_files (self));
+    net_config_t config = {
+        .report = s_report_net, .max_routes = PEERS_MAX, .max_frame = PEER_FRAME_MAX, .linger_ms = LINGER_MS};
+    resources_raise_limit (PEERS_MAX + s_own_files (self));
     self->net = net_new (&config);
     if (!self->net)
         return error_set (error, TXC_EIO, "cannot create a ZeroMQ context: raise the limit of open files");
     int rc = agentd_use_keys (self->config, self->net, OWN_KEY_SERVE, error);
+    if (rc == TXC_OK)
+        s_warn_of_unknown_accounts (self);
     const char *endpoint = config_nth (self->config, "agent/listen", 0);
     if (rc == TXC_OK && !endpoint)
         return s_bind (self, DEFAULT_BIND, error);
@@ -117,7 +133,7 @@ static int s_listen (agentd_t *self, errinfo_t *error)
     return rc;
 }
 
-/* The same, once the agent listens: then the port is known. */
+/* Returns the endpoint at which clients reach the agent.  Its port is known only after the agent listens. */
 static const char *s_advertised (const agentd_t *self)
 {
     const char *endpoint = config_string (self->config, "agent/advertise");
@@ -163,41 +179,49 @@ static void s_coordinators (const agentd_t *self, agent_config_t *config)
         copy_text (config->coordinators[config->n_coordinators++], ENDPOINT_MAX + 1, endpoint);
 }
 
+static agent_rm_t s_describe (const served_t *served)
+{
+    const txc_rm_switch_t *plugin = served->target.plugin;
+    agent_rm_t rm = {.markers = served->target.markers != NULL,
+                     .sessions = plugin->sessions != NULL,
+                     .detaches = plugin->detaches,
+                     .last_resource = served->target.last_resource,
+                     .service = plugin->is_service,
+                     .waits_ms = plugin->sessions ? plugin->sessions->lock_waits_ms : 0,
+                     .max_branches = served->max_branches};
+    copy_text (rm.name, sizeof rm.name, served->target.name);
+    return rm;
+}
+
 static void s_make_agent (agentd_t *self)
 {
     agent_config_t config = {.incarnation = random64(),
                              .seed = random64(),
-                             .codec = &journal_codec,
+                             .codec = self->journal ? &journal_codec : NULL,
                              .n_rms = self->served.n,
                              .hello_ms = (uint32_t) config_int (self->config, "agent/heartbeat"),
                              .inquiry_ms = (uint32_t) config_int (self->config, "agent/inquiry"),
                              .terminate_ms = (uint32_t) config_int (self->config, "agent/terminate"),
+                             .sweep_ms = (uint32_t) config_int (self->config, "agent/sweep"),
                              .scan_ms = (uint32_t) config_int (self->config, "agent/scan"),
                              .timeout_ms = (uint32_t) config_int (self->config, "agent/branch_timeout"),
                              .max_ended = (uint32_t) config_int (self->config, "agent/max_ended")};
     copy_text (config.name, sizeof config.name, self->name);
-    copy_text (config.endpoint, sizeof config.endpoint, s_advertised (self));
+    copy_text (config.endpoint, sizeof config.endpoint, self->endpoint);
     s_coordinators (self, &config);
-    for (uint32_t i = 0; i < self->served.n; i++) {
-        const served_t *rm = &self->served.items[i];
-        copy_text (config.rms[i].name, sizeof config.rms[i].name, rm->target.name);
-        config.rms[i].journal_committing = rm->module.plugin->needs_journal != 0;
-        config.rms[i].tells_waits = rm->module.plugin->lock_waits && rm->module.plugin->session;
-        config.rms[i].waits_ms = rm->module.plugin->lock_waits_ms;
-        config.rms[i].detaches = rm->module.plugin->detaches != 0;
-        config.rms[i].forgets = rm->module.plugin->forgets != 0;
-        config.rms[i].service = rm->module.plugin->is_service != 0;
-        config.rms[i].last_resource = rm->last_resource;
-        config.rms[i].max_branches = rm->max_branches;
-    }
+    for (uint32_t i = 0; i < self->served.n; i++)
+        config.rms[i] = s_describe (&self->served.items[i]);
     self->agent = agent_new (&config);
 }
 
 static int s_open_journal (agentd_t *self, errinfo_t *error)
 {
+    const char *folder = config_string (self->config, "journal/folder");
+    if (!folder)
+        return TXC_OK;
     log_options_t options = {.segment_size = (uint64_t) config_int (self->config, "journal/segment_size"),
                              .max_segments = (uint32_t) config_int (self->config, "journal/max_segments")};
-    self->journal = jfile_open (config_string (self->config, "journal/folder"), &options, error);
+    self->journal = jfile_open (folder, &options, error);
     return self->journal ? TXC_OK : error->code;
 }
 
@@ -210,6 +234,7 @@ static int s_start_pools (agentd_t *self, errinfo_t *error)
     for (uint32_t i = 0; i < self->served.n; i++) {
         served_t *rm = &self->served.items[i];
         rm->pool = pool_new (&rm->target, &self->queue);
+        watch_init (&rm->watch, rm->target.name, self->endpoint);
     }
     return TXC_OK;
 }
@@ -227,12 +252,14 @@ agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, erri
     agentd_init_turns (self);
     update_init (&self->update);
     self->update.refused = report_refused;
-    int rc = s_open_journal (self, error); /* first: its lock keeps a second agent away */
+    int rc = s_open_journal (self, error); /* first, because its lock stops a second start */
     rc = rc ? rc : s_listen (self, error);
     if (rc == TXC_OK) {
+        copy_text (self->endpoint, sizeof self->endpoint, s_advertised (self));
         s_make_agent (self);
-        rc = jfile_replay (self->journal, self->agent, error);
     }
+    if (rc == TXC_OK && self->journal)
+        rc = jfile_replay (self->journal, self->agent, error);
     rc = rc ? rc : s_start_pools (self, error);
     if (rc != TXC_OK)
         agentd_destroy (&self);
@@ -258,7 +285,7 @@ bool agentd_destroy (agentd_t **self_p)
     if (self->net)
         net_destroy (&self->net);
     if (!clean)
-        return false; /* threads still use the rest */
+        return false; /* a thread still uses the remaining objects */
     if (self->queue.fd >= 0)
         done_queue_fini (&self->queue);
     free (self->peers.items);
@@ -289,6 +316,33 @@ static void s_set_level (agentd_t *self)
         report_set_level (level);
 }
 
+typedef struct s_revoked {
+    const net_t *net;
+    buffer_t ids; /* branch_id_t */
+} s_revoked_t;
+
+static bool s_note_revoked (void *arg, const branch_view_t *view)
+{
+    s_revoked_t *revoked = arg;
+    if (view->key && !net_grants (revoked->net, view->key, view->rm))
+        buffer_add (&revoked->ids, &view->id, sizeof view->id);
+    return true;
+}
+
+/* Rolls back the open branches of the keys that the keyring no longer grants their resource managers. */
+static void s_revoke (agentd_t *self)
+{
+    s_revoked_t revoked = {.net = self->net};
+    agent_each (self->agent, s_note_revoked, &revoked);
+    const branch_id_t *ids = (const branch_id_t *) (void *) revoked.ids.bytes;
+    size_t count = revoked.ids.size / sizeof *ids;
+    for (size_t i = 0; i < count; i++)
+        agentd_step (self, &(agent_event_t){.type = AGENT_REVOKED, .id = ids[i]});
+    if (count > 0)
+        report_line (REPORT_NOTICE, NULL, "rolling back %zu open branches of revoked keys", count);
+    free (revoked.ids.bytes);
+}
+
 static void s_reload (agentd_t *self)
 {
     errinfo_t error;
@@ -302,11 +356,14 @@ static void s_reload (agentd_t *self)
     else if (net_keyring (self->net, NULL))
         report_line (REPORT_NOTICE, NULL, "the keyring was read again: its digest is %016" PRIx64,
                      net_keyring (self->net, NULL));
+    s_revoke (self);
+    s_warn_of_unknown_accounts (self);
     self->name = config_string (self->config, "agent/name");
     notify ("READY=1");
 }
 
-/* The first time: no new branches, end those that run.  The second time: enough. */
+/* After the first signal, the agent refuses new branches and waits for the open ones.  The second one ends
+ * it. */
 static void s_drain (agentd_t *self)
 {
     if (self->drain_until_ms) {
@@ -330,7 +387,7 @@ static void s_signals (agentd_t *self)
     }
 }
 
-/* Ended: nothing runs, or the time for it passed. */
+/* True if the agent is stopping, and nothing runs any more or the time is up. */
 static bool s_is_drained (agentd_t *self)
 {
     if (!self->drain_until_ms)
@@ -364,11 +421,12 @@ static void s_ticks (agentd_t *self)
     if (agent_next_ms (self->agent) <= self->now_ms) {
         agent_event_t event = {.type = AGENT_TICK};
         agentd_step (self, &event);
-        agentd_close_others (self); /* every heartbeat is a tick */
+        agentd_close_others (self); /* often enough, because every heartbeat is a tick */
     }
     for (uint32_t i = 0; i < self->served.n; i++)
         pool_tick (self->served.items[i].pool, self->now_ms);
     memory_give_back (self->now_ms);
+    resources_watch (self->net, self->now_ms);
     if (self->watchdog_ms && self->watchdog_due_ms <= self->now_ms) {
         self->watchdog_due_ms = self->now_ms + self->watchdog_ms;
         notify ("WATCHDOG=1");
@@ -378,7 +436,7 @@ static void s_ticks (agentd_t *self)
 static void s_round (agentd_t *self)
 {
     enum { SIGNALS, JOURNAL, FDS };
-    int fds[FDS] = {self->signals, jfile_fd (self->journal)};
+    int fds[FDS] = {self->signals, self->journal ? jfile_fd (self->journal) : -1};
     bool readable[FDS];
     agentd_poll (self, fds, readable, FDS);
     if (readable[SIGNALS])
@@ -386,8 +444,9 @@ static void s_round (agentd_t *self)
     if (readable[JOURNAL])
         s_durable (self);
     agentd_turn (self);
-    s_ticks (self); /* behind what has come: it may be what was waited for */
-    jfile_tidy (self->journal, self->agent, &self->update);
+    s_ticks (self); /* after the turn, because an awaited answer may just have come */
+    if (self->journal)
+        jfile_tidy (self->journal, self->agent, &self->update);
     agentd_turn (self);
 }
 

@@ -11,13 +11,11 @@
 
 #include "base/duration.h"
 #include "base/mem.h"
-#include "core/common/hlc.h"
 #include "daemon/report.h"
 #include "daemon/system.h"
 #include "net/roles.h"
 
-/* As many branches are listed at most, and so long is a command: what an answer may hold, and what reading
- * takes, is bounded. */
+/* These limits bound the size of an answer, and the time to read a request. */
 enum { LISTED_MAX = 20000, REQUEST_MAX = 4096 };
 
 static json_t *s_no (int code, const char *text)
@@ -32,8 +30,8 @@ static json_t *s_hex (uint64_t number)
     return json_string (text);
 }
 
-/* A database's text: JSON takes UTF-8 only, and this may be in any encoding, or cut within a character. */
-static json_t *s_foreign (const char *text)
+/* JSON allows only UTF-8, but a database's text can have any encoding, or be cut within a character. */
+static json_t *s_any_text (const char *text)
 {
     json_t *string = json_string (text);
     if (string)
@@ -52,38 +50,92 @@ static const char *s_text (const json_t *request, const char *key)
     return text ? text : "";
 }
 
+static json_t *s_gtrid (const gtrid_t *gtrid)
+{
+    char text[GTRID_MAX + 1];
+    return json_string (gtrid_is_none (gtrid) ? "" : gtrid_format (gtrid, text));
+}
+
+static void s_reply (agentd_t *self, uint64_t route, json_t *answer)
+{
+    char *text = json_dumps (answer, JSON_COMPACT);
+    json_decref (answer);
+    msg_t reply = {.type = MSG_ADMIN_REPLY};
+    reply.body = text ? blob_new (text, strlen (text)) : NULL;
+    free (text);
+    if (reply.body)
+        net_send (self->net, route, &reply);
+    blob_destroy (&reply.body);
+}
+
+/* A command that is being answered. */
+typedef struct request {
+    const json_t *json;
+    uint64_t route;
+} request_t;
+
 /* --- status ------------------------------------------------------------------------ */
+
+static const char *const s_standings[] = {[STANDING_STANDBY] = "standby",
+                                          [STANDING_CHECKING] = "checking",
+                                          [STANDING_ACCEPTED] = "accepted",
+                                          [STANDING_REJECTED] = "rejected"};
+
+/* Returns what "status" and "lost" both say about a database. */
+static json_t *s_database (const served_t *rm, const database_view_t *view)
+{
+    return json_pack ("{s:s, s:b, s:b, s:s, s:o, s:b, s:I, s:I, s:I, s:I}", "rm", rm->target.name, "markers",
+                      rm->target.markers != NULL, "attached", view->attached, "standing",
+                      s_standings[view->standing], "trouble", s_any_text (view->trouble), "gap",
+                      view->cursor.gap, "swept_slot", (json_int_t) view->cursor.slot, "n_lost",
+                      (json_int_t) watch_count (view->lost, MARKER_LOST), "n_unsure",
+                      (json_int_t) watch_count (view->lost, MARKER_UNSURE), "n_unlogged",
+                      (json_int_t) markers_count (view->unlogged));
+}
+
+/* Adds the members of `more` to the object, and releases `more`.  Returns the object. */
+static json_t *s_merge (json_t *object, json_t *more)
+{
+    json_object_update (object, more);
+    json_decref (more);
+    return object;
+}
 
 static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation)
 {
     const served_t *rm = &self->served.items[index];
     pool_status_t pool;
+    database_view_t view;
     pool_status (rm->pool, &pool);
-    return json_pack ("{s:s, s:s, s:s, s:o, s:b, s:i, s:i, s:i, s:i, s:i, s:o}", "rm", rm->target.name,
-                      "plugin", rm->module.plugin->name, "agent", self->name, "incarnation",
-                      s_hex (incarnation), "up", agent_rm_is_up (self->agent, index), "connections",
-                      (int) pool.connections, "pinned", (int) pool.pinned, "waiting", (int) pool.waiting,
-                      "lost", (int) pool.lost, "max_branches", (int) rm->max_branches, "last_error",
-                      s_foreign (pool.last_error[0] ? pool.last_error : self->last_errors[index]));
+    agent_database (self->agent, index, &view);
+    return s_merge (
+        s_database (rm, &view),
+        json_pack ("{s:s, s:s, s:o, s:b, s:i, s:i, s:i, s:i, s:i, s:i, s:o}", "plugin",
+                   rm->module.plugin->name, "agent", self->name, "incarnation", s_hex (incarnation), "up",
+                   agent_rm_is_up (self->agent, index), "connections", (int) pool.connections, "pinned",
+                   (int) pool.pinned, "waiting", (int) pool.waiting, "lost", (int) pool.lost, "max_branches",
+                   (int) rm->max_branches, "foreign", (int) ARRAY_COUNT (listed_t, rm->watch.foreign),
+                   "last_error", s_any_text (pool.last_error)));
 }
 
 static json_t *s_counters (agentd_t *self, const agent_status_t *status)
 {
     net_counters_t net;
-    log_stats_t journal;
+    log_stats_t journal = {0};
     net_counters (self->net, &net);
-    jfile_stats (self->journal, &journal);
-    return json_pack (
-        "{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "commits",
-        (json_int_t) status->commits, "rollbacks", (json_int_t) status->rollbacks, "inquiries",
-        (json_int_t) status->inquiries, "heuristics", (json_int_t) status->heuristics, "terminations",
-        (json_int_t) status->terminations, "told_by_peers", (json_int_t) status->told_by_peers, "refused",
-        (json_int_t) (status->dropped + self->misplaced + net.refused), "messages_in",
-        (json_int_t) net.messages_in, "messages_out", (json_int_t) net.messages_out, "malformed",
-        (json_int_t) net.malformed, "dropped", (json_int_t) net.dropped, "peers", (json_int_t) net.routes,
-        "journal_entries", (json_int_t) journal.entries, "journal_forced", (json_int_t) journal.forced,
-        "journal_segments", (json_int_t) journal.segments, "active", (json_int_t) status->active, "prepared",
-        (json_int_t) status->prepared);
+    if (self->journal)
+        jfile_stats (self->journal, &journal);
+    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
+                      "commits", (json_int_t) status->commits, "rollbacks", (json_int_t) status->rollbacks,
+                      "inquiries", (json_int_t) status->inquiries, "heuristics",
+                      (json_int_t) status->heuristics, "terminations", (json_int_t) status->terminations,
+                      "refused", (json_int_t) (status->dropped + self->misplaced + net.refused),
+                      "messages_in", (json_int_t) net.messages_in, "messages_out",
+                      (json_int_t) net.messages_out, "malformed", (json_int_t) net.malformed, "dropped",
+                      (json_int_t) net.dropped, "peers", (json_int_t) net.routes, "journal_entries",
+                      (json_int_t) journal.entries, "journal_forced", (json_int_t) journal.forced,
+                      "journal_segments", (json_int_t) journal.segments, "active",
+                      (json_int_t) status->active, "prepared", (json_int_t) status->prepared);
 }
 
 static json_t *s_keyring (const agentd_t *self)
@@ -94,7 +146,7 @@ static json_t *s_keyring (const agentd_t *self)
                                                                                : "none: ipc only");
 }
 
-static json_t *s_status (agentd_t *self, const json_t *request)
+static json_t *s_status (agentd_t *self, const request_t *request)
 {
     (void) request;
     agent_status_t status;
@@ -107,201 +159,267 @@ static json_t *s_status (agentd_t *self, const json_t *request)
         "ok", 1, "role", "txagent", "name", self->name, "version", PACKAGE_VERSION, "pid", (int) getpid(),
         "incarnation", s_hex (status.incarnation), "cluster", s_hex (status.cluster), "coordinator",
         agent_leader (self->agent), "epoch", "round", (json_int_t) status.epoch.round, "replica",
-        (int) status.epoch.replica, "registered", status.registered, "latched", status.latched, "draining",
-        status.draining, "quarantined", (int) status.quarantined, "ended", (int) status.ended, "rms", rms,
-        "keyring", s_keyring (self), "counters", s_counters (self, &status));
+        (int) status.epoch.replica, "registered", status.registered, "journal", self->journal != NULL,
+        "draining", status.draining, "quarantined", (int) status.quarantined, "ended", (int) status.ended,
+        "rms", rms, "keyring", s_keyring (self), "counters", s_counters (self, &status));
 }
 
 /* --- branches ----------------------------------------------------------------------- */
 
-static bool s_is_live (const branch_view_t *view)
-{
-    return view->waits[0] != '\0';
-}
+static const char *const s_phases[] = {[BRANCH_ACTIVE] = "active",
+                                       [BRANCH_PREPARING] = "preparing",
+                                       [BRANCH_READ_ONLY] = "read-only",
+                                       [BRANCH_IN_DOUBT] = "in-doubt",
+                                       [BRANCH_ENDING] = "ending"};
 
-/* What it waits for; of one that is being ended also why that fails, and for how long. */
+/* Returns what the branch waits for.  If its end fails, the text also says why, and for how long. */
 static json_t *s_waits (const branch_view_t *view)
 {
     char text[TEXT_MAX + 1], since[DURATION_SIZE];
-    if (!view->obstacle[0] || strcmp (view->waits, "the resource manager") != 0)
+    if (!view->obstacle[0] || view->phase != BRANCH_ENDING)
         return json_string (view->waits);
-    snprintf (text, sizeof text, "the resource manager, for %s: %s", duration_format (view->waits_ms, since),
+    snprintf (text, sizeof text, "%s, for %s: %s", view->waits, duration_format (view->waits_ms, since),
               view->obstacle);
-    return s_foreign (text);
+    return s_any_text (text);
 }
 
-typedef struct listed {
+/* Returns the server's number for the session that has the branch, or 0. */
+static uint64_t s_session_of (const agentd_t *self, const branch_view_t *view)
+{
+    const served_t *rm = &self->served.items[view->id.rm];
+    return view->pinned ? pool_session_of (rm->pool, view->number) : watch_session_of (&rm->watch, &view->id);
+}
+
+typedef struct listing {
     const agentd_t *agentd;
     json_t *list;
-} listed_t;
+} listing_t;
 
 static bool s_list (void *arg, const branch_view_t *view)
 {
-    const listed_t *listed = arg;
-    json_t *list = listed->list;
-    char gtrid[GTRID_MAX + 1];
-    if (s_is_live (view))
-        json_array_append_new (
-            list, json_pack ("{s:s, s:I, s:s, s:s, s:o, s:s, s:o, s:o, s:I, s:I, s:I, s:i, s:s, s:b, s:b}",
-                             "gtrid", gtrid_format (&view->gtrid, gtrid), "session",
-                             (json_int_t) agentd_session_of (listed->agentd, view), "label", view->label,
-                             "rm", view->rm, "token", s_hex (view->token), "state", view->state, "waits",
-                             s_waits (view), "error", s_foreign (view->obstacle), "error_ms",
-                             (json_int_t) (view->obstacle[0] ? view->waits_ms : 0), "age_ms",
-                             (json_int_t) view->age_ms, "waits_ms", (json_int_t) view->waits_ms, "statements",
-                             (int) view->statements, "vote", vote_name ((vote_t) view->vote), "quarantined",
-                             view->quarantined, "owner", view->owner));
-    return json_array_size (list) < LISTED_MAX;
+    const listing_t *listing = arg;
+    json_array_append_new (
+        listing->list,
+        json_pack ("{s:o, s:I, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:I, s:I, s:I, s:i, s:s, s:b, s:b}",
+                   "gtrid", s_gtrid (&view->id.gtrid), "session",
+                   (json_int_t) s_session_of (listing->agentd, view), "label", s_any_text (view->label), "rm",
+                   view->rm, "token", s_hex (view->id.token), "state", view->state, "phase",
+                   s_phases[view->phase], "waits", s_waits (view), "error", s_any_text (view->obstacle),
+                   "error_ms", (json_int_t) (view->obstacle[0] ? view->waits_ms : 0), "age_ms",
+                   (json_int_t) view->age_ms, "waits_ms", (json_int_t) view->waits_ms, "statements",
+                   (int) view->statements, "vote", vote_name ((vote_t) view->vote), "quarantined",
+                   view->quarantined, "enlisted", view->number == 0));
+    return json_array_size (listing->list) < LISTED_MAX;
 }
 
-static const char *s_last_error (const agentd_t *self, uint32_t index, const pool_status_t *pool)
+/* True if data of this age is older than the request's within_ms allows. */
+static bool s_is_too_old (const request_t *request, uint64_t age_ms)
 {
-    return pool->last_error[0] ? pool->last_error : self->last_errors[index];
+    const json_t *within = json_object_get (request->json, "within_ms");
+    return within && age_ms > (uint64_t) json_integer_value (within);
 }
 
-/* The request may say within which time the data are to have been looked through; if they were not, that
- * begins now, and the answer is false. */
-static bool s_is_looked (agentd_t *self, const json_t *request, uint32_t index)
+static void s_look (agentd_t *self)
 {
-    const json_t *within = json_object_get (request, "within_ms");
-    return !within || agent_rm_looked (self->agent, index) <= (uint64_t) json_integer_value (within);
+    agentd_step (self, &(agent_event_t){.type = AGENT_LOOK});
 }
 
-static void s_look (agentd_t *self, const json_t *request)
-{
-    bool all = true;
-    for (uint32_t i = 0; i < self->served.n; i++)
-        all = all && s_is_looked (self, request, i);
-    if (!all)
-        agentd_step (self, &(agent_event_t){.type = AGENT_LOOK});
-}
-
-/* Resource managers that may have prepared branches of which nothing is known. */
-static json_t *s_unserved (agentd_t *self, const json_t *request)
+/* Lists the resource managers that may have prepared branches which the agent does not know.  Starts a scan
+ * if the last one is too old for the request. */
+static json_t *s_unserved (agentd_t *self, const request_t *request)
 {
     json_t *list = json_array();
+    bool must_look = false;
     for (uint32_t i = 0; i < self->served.n; i++) {
-        pool_status_t pool;
-        pool_status (self->served.items[i].pool, &pool);
-        bool up = agent_rm_is_up (self->agent, i), looked = s_is_looked (self, request, i);
-        if (!up || !looked)
-            json_array_append_new (
-                list, json_pack ("{s:s, s:o, s:b}", "rm", self->served.items[i].target.name, "error",
-                                 s_foreign (up ? "the agent is searching it for prepared branches"
-                                               : s_last_error (self, i, &pool)),
-                                 "looking", up));
+        const served_t *rm = &self->served.items[i];
+        database_view_t view;
+        agent_database (self->agent, i, &view);
+        bool is_old = s_is_too_old (request, view.scanned_ms);
+        must_look |= is_old && view.attached;
+        if (view.attached && !is_old)
+            continue;
+        const char *error =
+            view.attached ? "the agent is searching it for prepared branches" : rm->watch.scan_error;
+        json_array_append_new (list, json_pack ("{s:s, s:o, s:b, s:b}", "rm", rm->target.name, "error",
+                                                s_any_text (error), "looking", view.attached, "standby",
+                                                rm->watch.is_locked_out));
+    }
+    if (must_look)
+        s_look (self);
+    return list;
+}
+
+static json_t *s_foreign (const agentd_t *self)
+{
+    char command[WATCH_COMMAND_SIZE];
+    json_t *list = json_array();
+    for (uint32_t i = 0; i < self->served.n; i++) {
+        const watch_t *watch = &self->served.items[i].watch;
+        const listed_t *branches = ARRAY_OF (listed_t, watch->foreign);
+        for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, watch->foreign) && k < LISTED_MAX; k++)
+            json_array_append_new (list,
+                                   json_pack ("{s:o, s:s, s:o, s:s, s:I, s:o}", "gtrid",
+                                              s_gtrid (&branches[k].found.gtrid), "rm", branches[k].rm,
+                                              "token", s_hex (branches[k].found.token), "database", watch->rm,
+                                              "age_ms", (json_int_t) branches[k].found.age_ms, "command",
+                                              s_any_text (watch_command (watch, &branches[k], command))));
     }
     return list;
 }
 
-static json_t *s_branches (agentd_t *self, const json_t *request)
+static json_t *s_branches (agentd_t *self, const request_t *request)
 {
-    json_t *list = json_array();
-    s_look (self, request);
-    agent_each (self->agent, s_list, &(listed_t){self, list});
+    json_t *list = json_array(), *unserved = s_unserved (self, request);
+    agent_each (self->agent, s_list, &(listing_t){self, list});
     bool all = json_array_size (list) < LISTED_MAX;
-    return json_pack ("{s:b, s:o, s:b, s:b, s:o}", "ok", 1, "branches", list, "complete", all, "latched",
-                      agent_is_latched (self->agent), "unserved", s_unserved (self, request));
+    return json_pack ("{s:b, s:o, s:b, s:o, s:o}", "ok", 1, "branches", list, "complete", all, "unserved",
+                      unserved, "foreign", s_foreign (self));
 }
 
-/* --- who waits for whom ------------------------------------------------------------------- */
+/* --- waits for locks ------------------------------------------------------------------------ */
 
-static json_t *s_gtrid_of (const agentd_t *self, uint64_t branch)
+static void s_add_waits (json_t *list, const char *rm, const described_t *seen)
 {
-    gtrid_t gtrid;
-    char text[GTRID_MAX + 1];
-    return json_string (
-        branch && agent_branch_gtrid (self->agent, branch, &gtrid) ? gtrid_format (&gtrid, text) : "");
+    for (uint32_t i = 0; i < seen->n; i++)
+        json_array_append_new (list, json_pack ("{s:s, s:I, s:o, s:o, s:o, s:o}", "rm", rm, "waits_ms",
+                                                (json_int_t) seen->texts[i].waits_ms, "waiter",
+                                                s_gtrid (&seen->waits[i].waiter.id.gtrid), "waiter_is",
+                                                s_any_text (seen->texts[i].waiter_is), "blocker",
+                                                s_gtrid (&seen->waits[i].blocker.id.gtrid), "blocker_is",
+                                                s_any_text (seen->texts[i].blocker_is)));
 }
 
-/* The answer may be that of an earlier request: then the next one is on its way. */
-static json_t *s_lock_waits (agentd_t *self, const json_t *request)
+/* Answers with the waits that were read last.  If they are too old, the database is asked again, and
+ * "looking" tells the caller to repeat the request. */
+static json_t *s_lock_waits (agentd_t *self, const request_t *request)
 {
-    uint64_t within_ms = (uint64_t) json_integer_value (json_object_get (request, "within_ms"));
+    uint64_t within_ms = (uint64_t) json_integer_value (json_object_get (request->json, "within_ms"));
     json_t *list = json_array(), *unable = json_array();
     bool looking = false;
     for (uint32_t i = 0; i < self->served.n; i++) {
         const served_t *rm = &self->served.items[i];
-        uint32_t n;
-        uint64_t seen_ms;
-        const char *error;
-        const seen_wait_t *waits = pool_waits (rm->pool, &n, &seen_ms, &error);
-        bool old = rm->target.plugin->lock_waits && (seen_ms == 0 || clock_ms() - seen_ms > within_ms);
-        if (old)
+        if (rm->watch.is_locked_out || rm->target.plugin->is_service)
+            continue;
+        described_t seen = pool_waits (rm->pool);
+        bool is_old =
+            rm->target.plugin->sessions && (seen.seen_ms == 0 || clock_ms() - seen.seen_ms > within_ms);
+        if (is_old)
             pool_describe_waits (rm->pool);
-        else if (*error && !rm->target.plugin->is_service)
+        else if (*seen.error)
             json_array_append_new (
-                unable, json_pack ("{s:s, s:o}", "rm", rm->target.name, "error", s_foreign (error)));
-        looking |= old;
-        for (uint32_t w = 0; w < n; w++)
-            json_array_append_new (list,
-                                   json_pack ("{s:s, s:I, s:o, s:o, s:o, s:o}", "rm", rm->target.name,
-                                              "waits_ms", (json_int_t) waits[w].waits_ms, "waiter",
-                                              s_gtrid_of (self, agentd_branch_of (self, i, waits[w].waiter)),
-                                              "waiter_is", s_foreign (waits[w].waiter_is), "blocker",
-                                              s_gtrid_of (self, agentd_branch_of (self, i, waits[w].blocker)),
-                                              "blocker_is", s_foreign (waits[w].blocker_is)));
+                unable, json_pack ("{s:s, s:o}", "rm", rm->target.name, "error", s_any_text (seen.error)));
+        looking |= is_old;
+        s_add_waits (list, rm->target.name, &seen);
     }
     return json_pack ("{s:b, s:b, s:o, s:o}", "ok", 1, "looking", looking, "waits", list, "unable", unable);
 }
 
 /* --- commits that a database lacks --------------------------------------------------------- */
 
-static json_t *s_lost (agentd_t *self, const json_t *request)
+#define NOT_SERVED "this agent does not serve that resource manager"
+
+/* Returns the index of the request's resource manager, or served.n if there is none. */
+static uint32_t s_requested_rm (const agentd_t *self, const request_t *request)
 {
-    const char *rm = s_text (request, "rm");
-    uint32_t index = 0, n;
-    while (index < self->served.n && strcmp (self->served.items[index].target.name, rm) != 0)
+    uint32_t index = 0;
+    while (index < self->served.n &&
+           strcmp (self->served.items[index].target.name, s_text (request->json, "rm")) != 0)
         index++;
-    if (index == self->served.n)
-        return s_no (TXC_EINVAL, "this agent does not serve that resource manager");
-    if (strcmp (s_text (request, "command"), "repaired") == 0) {
-        report_line (REPORT_WARNING, NULL,
-                     "operator %.64s has repaired what was lost in %s: the list begins anew",
-                     s_text (request, "operator"), rm);
-        agent_event_t event = {.type = AGENT_REPAIRED};
-        copy_text (event.rm, sizeof event.rm, rm);
-        agentd_step (self, &event);
-    }
-    s_look (self, request);
-    lost_count_t count;
-    const lost_t *lost = agent_lost (self->agent, index, &n, &count);
+    return index;
+}
+
+static json_t *s_markers (const blob_t *markers, uint64_t cluster)
+{
     json_t *list = json_array();
-    for (uint32_t i = 0; i < n; i++) {
-        char gtrid[GTRID_MAX + 1];
-        if (lost[i].rm == index)
-            json_array_append_new (
-                list, json_pack ("{s:s, s:o, s:I, s:b}", "gtrid", gtrid_format (&lost[i].gtrid, gtrid),
-                                 "token", s_hex (lost[i].token), "committed_ms",
-                                 (json_int_t) hlc_ms (lost[i].stamp), "unsure", lost[i].unsure));
+    for (size_t i = 0; i < markers_count (markers) && i < LOST_LISTED_MAX; i++) {
+        marker_t marker = markers_at (markers, i);
+        gtrid_t gtrid = marker_gtrid (&marker, cluster);
+        json_array_append_new (list,
+                               json_pack ("{s:o, s:o, s:b}", "gtrid", s_gtrid (&gtrid), "token",
+                                          s_hex (marker.token), "unsure", marker.kind == MARKER_UNSURE));
     }
-    bool looking = !agent_rm_is_up (self->agent, index) || !s_is_looked (self, request, index);
-    return json_pack ("{s:b, s:s, s:o, s:b, s:b, s:i, s:i, s:i}", "ok", 1, "rm", rm, "lost", list, "looking",
-                      looking, "untold", count.untold, "n_lost", (int) count.lost, "n_unsure",
-                      (int) count.unsure, "n_compared", (int) count.compared);
+    return list;
+}
+
+static json_t *s_lost (agentd_t *self, const request_t *request)
+{
+    uint32_t index = s_requested_rm (self, request);
+    if (index == self->served.n)
+        return s_no (TXC_EINVAL, NOT_SERVED);
+    const served_t *rm = &self->served.items[index];
+    agent_status_t status;
+    database_view_t view;
+    agent_status (self->agent, &status);
+    agent_database (self->agent, index, &view);
+    bool is_served = view.attached && view.standing != STANDING_STANDBY;
+    bool is_old = view.swept_ms == UINT64_MAX || s_is_too_old (request, view.swept_ms);
+    /* No list will come while another agent has the database, or while the log lacks its cursor. */
+    bool is_hopeless =
+        rm->watch.is_locked_out || (view.standing == STANDING_REJECTED && view.swept_ms == UINT64_MAX);
+    bool looking = rm->target.markers && is_old && !is_hopeless;
+    json_t *answer = s_merge (s_database (rm, &view),
+                              json_pack ("{s:b, s:b, s:b, s:b, s:o, s:o}", "ok", 1, "served", is_served,
+                                         "looking", looking, "truncated", view.truncated, "lost",
+                                         s_markers (view.lost, status.cluster), "unlogged",
+                                         s_markers (view.unlogged, status.cluster)));
+    if (looking && is_served)
+        s_look (self);
+    return answer;
+}
+
+static json_t *s_repaired (agentd_t *self, const request_t *request)
+{
+    uint32_t index = s_requested_rm (self, request);
+    if (index == self->served.n)
+        return s_no (TXC_EINVAL, NOT_SERVED);
+    int rc = agentd_step (self, &(agent_event_t){.type = AGENT_REPAIRED, .id.rm = (uint8_t) index});
+    if (rc == TXC_EPROTO)
+        return s_no (rc,
+                     "older branches in this database are still in doubt: end them first (txctl in-doubt)");
+    if (rc != TXC_OK)
+        return s_no (rc, "this agent does not serve the database now; txctl status tells why");
+    report_line (REPORT_WARNING, NULL,
+                 "operator %.64s has repaired what was lost in %s: the list begins anew",
+                 s_text (request->json, "operator"), self->served.items[index].target.name);
+    return s_lost (self, request);
 }
 
 /* --- what operators decide -------------------------------------------------------------- */
 
 enum { RESOLVED_MAX = RMS_MAX };
 
-/* What a request names, and the branches that it is about. */
+/* The branches that a "resolve" request names. */
 typedef struct wanted {
     gtrid_t gtrid;
     uint64_t token; /* 0: any */
     const char *rm; /* "": any */
     bool commit;
     uint32_t n;
-    branch_view_t branches[RESOLVED_MAX];
+    struct {
+        branch_id_t id;
+        uint8_t phase;
+        bool has_obstacle;
+    } branches[RESOLVED_MAX]; /* copies, because a view is not valid after a step of the core */
 } wanted_t;
+
+static bool s_is_wanted (const wanted_t *wanted, const gtrid_t *gtrid, const char *rm, uint64_t token)
+{
+    if (wanted->token && token != wanted->token)
+        return false;
+    if (*wanted->rm && strcmp (rm, wanted->rm) != 0)
+        return false;
+    return gtrid_equal (gtrid, &wanted->gtrid);
+}
 
 static bool s_match (void *arg, const branch_view_t *view)
 {
     wanted_t *wanted = arg;
-    if (gtrid_equal (&view->gtrid, &wanted->gtrid) && (!wanted->token || view->token == wanted->token) &&
-        (!*wanted->rm || strcmp (view->rm, wanted->rm) == 0))
-        wanted->branches[wanted->n++] = *view;
-    return wanted->n < RESOLVED_MAX;
+    if (!s_is_wanted (wanted, &view->id.gtrid, view->rm, view->id.token))
+        return true;
+    wanted->branches[wanted->n].id = view->id;
+    wanted->branches[wanted->n].phase = view->phase;
+    wanted->branches[wanted->n].has_obstacle = view->obstacle[0] != '\0';
+    return ++wanted->n < RESOLVED_MAX;
 }
 
 static bool s_read_token (const char *text, uint64_t *token)
@@ -318,9 +436,11 @@ static const char *s_read_wanted (const json_t *request, wanted_t *wanted)
     const char *token = s_text (request, "token");
     wanted->rm = s_text (request, "rm");
     wanted->commit = strcmp (verdict, "commit") == 0;
-    if (!gtrid_parse (gtrid, strlen (gtrid), &wanted->gtrid) ||
-        (*wanted->rm && !name_is_valid (wanted->rm)) || (*token && !s_read_token (token, &wanted->token)) ||
-        (!wanted->commit && strcmp (verdict, "rollback") != 0))
+    bool has_verdict = wanted->commit || strcmp (verdict, "rollback") == 0;
+    bool is_rm_valid = !*wanted->rm || name_is_valid (wanted->rm);
+    bool is_token_valid = !*token || s_read_token (token, &wanted->token);
+    if (!gtrid_parse (gtrid, strlen (gtrid), &wanted->gtrid) || !has_verdict || !is_rm_valid ||
+        !is_token_valid)
         return "resolve needs gtrid and verdict (commit or rollback); for a single branch also rm and token "
                "(hexadecimal)";
     if (wanted->commit && (!*wanted->rm || !wanted->token))
@@ -328,121 +448,155 @@ static const char *s_read_wanted (const json_t *request, wanted_t *wanted)
     return NULL;
 }
 
-/* Why a branch that is neither open nor in doubt is not ended by hand, and what else can be done. */
-static const char *s_explain (const branch_view_t *view)
+/* Returns why the i-th branch cannot be ended by hand, and what else can be done.  NULL: it can be ended. */
+static const char *s_why_not (const wanted_t *wanted, uint32_t i)
 {
-    if (strcmp (view->state, "preparing") == 0 || strcmp (view->state, "looking") == 0)
+    switch (wanted->branches[i].phase) {
+    case BRANCH_ACTIVE:
+        return wanted->commit ? "is not in doubt: it has not voted, so it can only be rolled back" : NULL;
+    case BRANCH_PREPARING:
         return "is being prepared: to roll the transaction back, run txctl resolve GTRID rollback without "
                "--agent";
-    return view->obstacle[0]
-               ? "is decided, and ends as soon as its database allows it (see \"branches\"): to end the "
-                 "transaction without this database, run txctl resolve GTRID commit|rollback without --agent"
-               : "is not in doubt: it is decided, and just ending";
-}
-
-/* Ends one branch, if it can be ended by hand; *text: what was done, or why nothing. */
-static bool s_resolve_one (agentd_t *self, const wanted_t *wanted, const branch_view_t *view,
-                           const char **text)
-{
-    bool active = strcmp (view->state, "active") == 0, read_only = strcmp (view->state, "read-only") == 0;
-    if (!s_is_live (view))
-        *text = "is not in doubt: it has already ended";
-    else if (active && wanted->commit)
-        *text = "is not in doubt: it has not voted, so it can only be rolled back";
-    else if (!active && !read_only && strcmp (view->state, "prepared") != 0)
-        *text = s_explain (view);
-    else {
-        *text = active           ? "is rolled back: it had not voted, so its transaction can no longer commit"
-                : read_only      ? "is ended: it had changed nothing"
-                : wanted->commit ? "is committed by hand; the agent reports this to the coordinator"
-                                 : "is rolled back by hand; the agent reports this to the coordinator";
-        agent_event_t event = {.type = AGENT_OPERATOR,
-                               .vote = wanted->commit ? VOTE_YES : VOTE_NO,
-                               .gtrid = view->gtrid,
-                               .token = view->token};
-        copy_text (event.rm, sizeof event.rm, view->rm);
-        agentd_step (self, &event);
-        return true;
+    case BRANCH_ENDING:
+        return wanted->branches[i].has_obstacle
+                   ? "is decided, and ends as soon as its database allows it (see \"branches\"): to end the "
+                     "transaction without this database, run txctl resolve GTRID commit|rollback without "
+                     "--agent"
+                   : "is not in doubt: it is decided, and just ending";
+    default:
+        return NULL;
     }
-    return false;
 }
 
-static json_t *s_resolve (agentd_t *self, const json_t *request)
+/* Ends the i-th branch, if that is possible.  *text says what was done, or why nothing was done. */
+static bool s_resolve_one (agentd_t *self, const wanted_t *wanted, uint32_t i, const char **text)
+{
+    agent_event_t event = {
+        .type = AGENT_OPERATOR, .vote = wanted->commit ? VOTE_YES : VOTE_NO, .id = wanted->branches[i].id};
+    if ((*text = s_why_not (wanted, i)) != NULL)
+        return false;
+    if (agentd_step (self, &event) != TXC_OK) {
+        *text = "cannot be ended by hand at this agent now; \"branches\" tells what it waits for";
+        return false;
+    }
+    if (wanted->branches[i].phase == BRANCH_ACTIVE)
+        *text = "is rolled back: it had not voted, so its transaction can no longer commit";
+    else if (wanted->branches[i].phase == BRANCH_READ_ONLY)
+        *text = "is ended: it had changed nothing";
+    else
+        *text = wanted->commit ? "is committed by hand; the agent reports this to the coordinator"
+                               : "is rolled back by hand; the agent reports this to the coordinator";
+    return true;
+}
+
+static void s_tell_resolve (const request_t *request, const wanted_t *wanted)
+{
+    report_line (REPORT_WARNING, &wanted->gtrid, "operator %.64s ends branches by hand: %s",
+                 s_text (request->json, "operator"), s_text (request->json, "verdict"));
+}
+
+/* The core knows nothing of the branches of other clusters, so the pool ends them.  Returns NULL if it has
+ * begun to do so; then agentd_foreign_finished answers. */
+static json_t *s_resolve_foreign (agentd_t *self, const request_t *request, const wanted_t *wanted)
+{
+    for (uint32_t i = 0; i < self->served.n; i++) {
+        const served_t *rm = &self->served.items[i];
+        const listed_t *branches = ARRAY_OF (listed_t, rm->watch.foreign);
+        for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, rm->watch.foreign); k++) {
+            if (!s_is_wanted (wanted, &branches[k].found.gtrid, branches[k].rm, branches[k].found.token))
+                continue;
+            if (!*wanted->rm || !wanted->token)
+                return s_no (TXC_EINVAL, "to end a branch of another cluster, name it by rm and token");
+            s_tell_resolve (request, wanted);
+            pool_finish_foreign (rm->pool, &branches[k], wanted->commit, request->route);
+            return NULL;
+        }
+    }
+    return s_no (TXC_ENOTA, "this agent has no such branch; \"branches\" lists its branches");
+}
+
+void agentd_foreign_finished (agentd_t *self, const item_t *item)
+{
+    char text[RM_NAME_MAX + TEXT_MAX + 80];
+    bool is_ended = item->done.status == WORK_OK;
+    const char *verdict = item->work.op == WORK_COMMIT ? "committed" : "rolled back";
+    if (is_ended)
+        snprintf (text, sizeof text, "%s %016" PRIx64 " of another cluster is %s by hand", item->foreign_rm,
+                  item->work.id.token, verdict);
+    else
+        snprintf (text, sizeof text, "%s %016" PRIx64 " of another cluster %s %s: %s", item->foreign_rm,
+                  item->work.id.token, item->done.status == WORK_LOST ? "may not be" : "was not", verdict,
+                  item->done.error.text);
+    report_line (REPORT_WARNING, &item->work.id.gtrid, "%s", text);
+    s_reply (self, item->route,
+             is_ended ? json_pack ("{s:b, s:s}", "ok", 1, "text", text)
+                      : json_pack ("{s:b, s:i, s:o}", "ok", 0, "code", item->done.error.code, "error",
+                                   s_any_text (text)));
+    s_look (self); /* the next scan removes the branch from the list */
+}
+
+static json_t *s_resolve (agentd_t *self, const request_t *request)
 {
     wanted_t wanted = {.n = 0};
-    const char *wrong = s_read_wanted (request, &wanted);
+    const char *wrong = s_read_wanted (request->json, &wanted);
     if (wrong)
         return s_no (TXC_EINVAL, wrong);
     agent_each (self->agent, s_match, &wanted);
     if (!wanted.n)
-        return s_no (TXC_ENOTA, "this agent has no such branch; \"branches\" lists its branches");
-    report_line (REPORT_WARNING, &wanted.gtrid, "operator %.64s ends branches by hand: %s",
-                 s_text (request, "operator"), s_text (request, "verdict"));
+        return s_resolve_foreign (self, request, &wanted);
+    s_tell_resolve (request, &wanted);
     char text[RESOLVED_MAX * 256] = "";
     size_t size = 0;
     bool done = false;
     for (uint32_t i = 0; i < wanted.n && size < sizeof text; i++) {
-        const branch_view_t *view = &wanted.branches[i];
+        const branch_id_t *id = &wanted.branches[i].id;
         const char *what;
-        done |= s_resolve_one (self, &wanted, view, &what);
+        done |= s_resolve_one (self, &wanted, i, &what);
         size += (size_t) snprintf (text + size, sizeof text - size, "%s%s %016" PRIx64 " %s", i ? "\n" : "",
-                                   view->rm, view->token, what);
+                                   self->served.items[id->rm].target.name, id->token, what);
     }
     return done ? json_pack ("{s:b, s:s}", "ok", 1, "text", text) : s_no (TXC_EPROTO, text);
 }
 
-static json_t *s_accept_log (agentd_t *self, const json_t *request)
-{
-    report_line (REPORT_WARNING, NULL,
-                 "operator %.64s accepts the coordinator's log and all databases in their present state",
-                 s_text (request, "operator"));
-    agent_event_t event = {.type = AGENT_ACCEPT_LOG};
-    agentd_step (self, &event);
-    return json_pack ("{s:b}", "ok", 1);
-}
-
 /* --- dispatch ------------------------------------------------------------------------------ */
 
+/* A command returns its answer, or NULL if the answer is sent later. */
 static const struct {
     const char *name;
-    json_t *(*answer) (agentd_t *self, const json_t *request);
-} s_commands[] = {
-    {"status", s_status}, {"branches", s_branches}, {"resolve", s_resolve},      {"lost", s_lost},
-    {"repaired", s_lost}, {"waits", s_lock_waits},  {"accept-log", s_accept_log}};
+    json_t *(*answer) (agentd_t *self, const request_t *request);
+} s_commands[] = {{"status", s_status}, {"branches", s_branches}, {"resolve", s_resolve},
+                  {"lost", s_lost},     {"repaired", s_repaired}, {"waits", s_lock_waits}};
 
-static json_t *s_answer (agentd_t *self, const msg_t *message)
+static json_t *s_answer (agentd_t *self, const request_t *request)
 {
     char audit[TEXT_MAX + 1];
-    size_t size = blob_size (message->body);
-    if (size > REQUEST_MAX)
-        return s_no (TXC_ELIMIT, "the command is longer than 4096 bytes");
-    json_t *request =
-        json_loadb ((const char *) blob_data (message->body), size, JSON_REJECT_DUPLICATES, NULL);
-    const char *command = s_text (request, "command");
-    const char *refused = role_refuses_command (net_sender (self->net, message->route), command, audit);
-    json_t *answer = refused ? s_no (TXC_EPERM, refused) : NULL;
+    const char *command = s_text (request->json, "command");
+    const char *refused = role_refuses_command (net_sender (self->net), command, audit);
+    if (refused) {
+        static report_limit_t refusals;
+        report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);
+        return s_no (TXC_EPERM, refused);
+    }
     if (*audit)
         report_line (REPORT_NOTICE, NULL, "%s", audit);
-    for (size_t i = 0; !refused && i < sizeof s_commands / sizeof *s_commands; i++)
+    for (size_t i = 0; i < sizeof s_commands / sizeof *s_commands; i++)
         if (strcmp (s_commands[i].name, command) == 0)
-            answer = s_commands[i].answer (self, request);
-    if (!answer)
-        answer = s_no (TXC_EINVAL, "the commands are status, branches, waits, lost, resolve, accept-log");
-    json_decref (request);
-    return answer;
+            return s_commands[i].answer (self, request);
+    return s_no (TXC_EINVAL, "the commands of an agent are status, branches, waits, lost, repaired, resolve");
 }
 
 void agentd_admin (agentd_t *self, const msg_t *message)
 {
+    size_t size = blob_size (message->body);
     if (!message->body)
         return;
-    json_t *answer = s_answer (self, message);
-    char *text = json_dumps (answer, JSON_COMPACT);
-    json_decref (answer);
-    msg_t reply = {.type = MSG_ADMIN_REPLY};
-    reply.body = text ? blob_new (text, strlen (text)) : NULL;
-    free (text);
-    if (reply.body)
-        net_send (self->net, message->route, &reply);
-    blob_destroy (&reply.body);
+    if (size > REQUEST_MAX) {
+        s_reply (self, message->route, s_no (TXC_ELIMIT, "the command is longer than 4096 bytes"));
+        return;
+    }
+    json_t *json = json_loadb ((const char *) blob_data (message->body), size, JSON_REJECT_DUPLICATES, NULL);
+    json_t *answer = s_answer (self, &(request_t){json, message->route});
+    json_decref (json);
+    if (answer)
+        s_reply (self, message->route, answer);
 }

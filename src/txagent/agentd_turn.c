@@ -1,9 +1,9 @@
 /*
- * Who works with the agent: the loop, or a worker that has finished an item.
+ * agentd_turn.c - one turn of the thread that has the agent's mutex.
  *
- * One at a time, under the lock, which the loop gives up only to wait.  A worker that finds it free takes the
- * queue in itself, so that no thread has to be woken for an item that is done; one that finds it taken leaves
- * its item to the loop.  Workers never wait for the lock.
+ * The loop releases the mutex only while it polls.  A worker that has finished an item and finds the mutex
+ * free takes a turn itself, so that no thread must be woken.  If the mutex is taken, the worker leaves its
+ * item to the loop.  A worker never waits for the mutex.
  */
 #include "config.h"
 
@@ -19,9 +19,9 @@
 
 enum {
     FRAMES_A_TURN = 256,
-    TURNS_MAX = 4, /* a worker's own next item may wait meanwhile */
+    TURNS_MAX = 4, /* few, because a worker's own next item may be waiting */
     POLL_MS = 60000,
-    SILENCE_MS = 10000 /* of the coordinator, until it is reported */
+    SILENCE_MS = 10000 /* a coordinator that is silent for this time is reported */
 };
 
 void agentd_init_turns (agentd_t *self)
@@ -39,92 +39,45 @@ void agentd_fini_turns (agentd_t *self)
 
 /* --- a turn ----------------------------------------------------------------------------------------- */
 
-/* What an RM's scan told about the RM itself. */
-static void s_scanned (agentd_t *self, const work_done_t *done)
+/* With strict = 1, the agent ends if only an operator can make a database usable at the start.  A database
+ * that is down is no such reason, nor is the lock of another agent. */
+static void s_be_strict (agentd_t *self, const served_t *rm, const work_done_t *done)
 {
-    char *last = self->last_errors[done->rm];
-    bool good = done->status == WORK_OK;
-    copy_text (last, TEXT_MAX + 1, good ? "" : done->error.text);
-    bool refused = done->status == WORK_ERROR || (!good && done->error.code == TXC_ECONFIG);
-    if (refused && done->op == WORK_RECOVER && config_bool (self->config, "agent/strict")) {
-        report_line (REPORT_ERROR, NULL,
-                     "resource manager %s is refused, and the agent ends because of strict = 1: %s",
-                     self->served.items[done->rm].target.name, last);
-        self->stop = self->refused = true;
-    }
+    if (self->refused || rm->watch.was_attached || !config_bool (self->config, "agent/strict"))
+        return;
+    if (done->status == WORK_OK || done->error.code != TXC_ECONFIG)
+        return;
+    report_line (REPORT_ERROR, NULL,
+                 "resource manager %s is refused, and the agent ends because of strict = 1: %s",
+                 rm->target.name, done->error.text);
+    self->stop = self->refused = true;
 }
 
-/* Another copy of its data has taken the place of the one before. */
-static void s_compared (const agentd_t *self, const work_done_t *done)
+static void s_tell_core (agentd_t *self, item_t *item)
 {
-    const char *name = self->served.items[done->rm].target.name;
-    lost_count_t count;
-    uint32_t n;
-    agent_lost (self->agent, done->rm, &n, &count);
-    if (done->status == WORK_LOST || done->status == WORK_RETRY)
-        return; /* tried again */
-    /* A plugin takes each comparison under the same identity for that of a restored state. */
-    const char *which = count.repeated ? "the agent has compared this copy once more" : done->error.text;
-    if (done->status != WORK_OK)
-        report_line (
-            REPORT_WARNING, NULL,
-            "resource manager %s is another copy of its data, and may lack committed transactions: %s", name,
-            done->error.text);
-    else if (count.untold)
-        report_line (REPORT_WARNING, NULL,
-                     "resource manager %s is another copy of its data: %s; it may lack committed "
-                     "transactions, but this agent remembers none to compare with",
-                     name, which);
-    else if (count.latest == 0)
-        report_line (
-            REPORT_NOTICE, NULL,
-            "resource manager %s is another copy of its data: %s; no %scommit is lost among the last %u",
-            name, which, count.lost + count.unsure > 0 ? "further " : "", count.compared);
-    else
-        report_line (REPORT_ERROR, NULL,
-                     "resource manager %s is another copy of its data: %s; it lacks, or may lack, %u "
-                     "committed transactions; run txctl lost %s",
-                     name, which, count.latest, name);
+    served_t *rm = &self->served.items[item->done.id.rm];
+    uint8_t op = item->done.op;
+    if (op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP)
+        watch_result (&rm->watch, item);
+    if (op == WORK_RECOVER)
+        s_be_strict (self, rm, &item->done);
+    agentd_step (self, &(agent_event_t){.type = AGENT_WORK_DONE, .done = &item->done});
 }
 
 static void s_results (agentd_t *self)
 {
     for (item_t *item = done_queue_take (&self->queue), *next; item; item = next) {
         next = item->next;
-        if (pool_finished (item->pool, item)) {
-            if (item->done.op == WORK_RECOVER || item->done.op == WORK_SCAN)
-                s_scanned (self, &item->done);
-            if (item->done.op == WORK_LOCK_WAITS)
-                agentd_name_waits (self, &item->done);
-            agent_event_t event = {.type = AGENT_WORK_DONE, .done = &item->done};
-            agentd_step (self, &event);
-            if (item->done.op == WORK_COMPARE)
-                s_compared (self, &item->done);
-            if (item->done.op == WORK_EVIDENCE && item->done.error.code == TXC_HAZARD &&
-                !item->work.one_phase)
-                report_line (
-                    REPORT_ERROR, &item->work.gtrid,
-                    "resource manager %s: the decision was commit, but the branch may not be committed: %s",
-                    self->served.items[item->done.rm].target.name, item->done.error.text);
-        }
+        bool is_awaited = pool_finished (item->pool, item);
+        if (is_awaited && item->purpose == ITEM_FOREIGN)
+            agentd_foreign_finished (self, item);
+        else if (is_awaited)
+            s_tell_core (self, item);
         item_destroy (&item);
     }
 }
 
-/* Only an operator ends this. */
-static void s_tell_latch (const agentd_t *self)
-{
-    if (self->latched)
-        report_line (REPORT_ERROR, NULL,
-                     "the agent refuses the coordinator's log: it is older than what the agent has seen, for "
-                     "example after a restore from a backup. Compare the databases, resolve the branches in "
-                     "doubt, then run: txctl --agent %s accept-log",
-                     net_endpoint (self->net, 0));
-    else
-        report_line (REPORT_NOTICE, NULL, "the agent accepts the coordinator's log");
-}
-
-/* A wrong address looks like a coordinator that is down. */
+/* The warning names the address, because a wrong address looks like a coordinator that is down. */
 static void s_tell_silence (agentd_t *self)
 {
     bool silent = agent_silent_ms (self->agent) >= SILENCE_MS;
@@ -143,40 +96,38 @@ static void s_tell_silence (agentd_t *self)
                  config_nth (self->config, "agent/coordinator", 1) ? ", ..." : "");
 }
 
-static void s_tell_manager (agentd_t *self)
+/* Tells the log and the service manager what has changed in this turn. */
+static void s_tell_changes (agentd_t *self)
 {
     s_tell_silence (self);
-    bool latched = agent_is_latched (self->agent);
     uint32_t up = 0;
-    for (uint32_t i = 0; i < self->served.n; i++)
+    for (uint32_t i = 0; i < self->served.n; i++) {
+        database_view_t view;
+        agent_database (self->agent, i, &view);
+        watch_view (&self->served.items[i].watch, &view);
         up += agent_rm_is_up (self->agent, i);
-    if (up == self->n_up && latched == self->latched)
-        return;
-    if (latched != self->latched) {
-        self->latched = latched;
-        s_tell_latch (self);
     }
+    if (up == self->n_up)
+        return;
     self->n_up = up;
     report_line (REPORT_INFO, NULL, "serving %u of %u resource managers", up, self->served.n);
-    notify ("STATUS=%sserving %u of %u resource managers",
-            latched ? "refusing the coordinator's log (see accept-log in txctl(8)); " : "", up,
-            self->served.n);
+    notify ("STATUS=serving %u of %u resource managers", up, self->served.n);
 }
 
-/* Lets everything leave and takes in what there is, until nothing comes any more: behind the last sending
- * comes receiving, else the poll may miss what is there already (net/net.h).  True if it was given up
- * before that. */
+/* Sends and receives until nothing more comes.  The last action must be to receive, or poll can miss a
+ * message that is already there (net/net.h).  Returns true if the turn has ended early. */
 static bool s_turn (agentd_t *self)
 {
     bool any = true;
     for (int i = 0; any && i < TURNS_MAX; i++) {
         s_results (self);
-        jfile_flush (self->journal);
+        if (self->journal)
+            jfile_flush (self->journal);
         net_flush_due (self->net, self->now_ms);
         crash_sent();
         any = net_receive (self->net, agentd_received, self, FRAMES_A_TURN) > 0;
     }
-    s_tell_manager (self);
+    s_tell_changes (self);
     return any;
 }
 
@@ -188,7 +139,7 @@ static void s_sooner (uint64_t *next, uint64_t due)
         *next = due;
 }
 
-/* When the loop has to look at the clock again. */
+/* Returns the time of the next timer. */
 static uint64_t s_next_ms (const agentd_t *self)
 {
     uint64_t next = agent_next_ms (self->agent);
@@ -215,8 +166,7 @@ void agentd_turn (agentd_t *self)
     self->unfinished = s_turn (self);
 }
 
-/* Room for so many descriptors: the agent calls as many peers as there are participants of what it is in
- * doubt about. */
+/* Returns an array for n descriptors.  Their number grows with the connections to other agents. */
 static struct pollfd *s_polled (agentd_t *self, size_t n)
 {
     if (n > self->polled_room) {
@@ -237,7 +187,7 @@ void agentd_poll (agentd_t *self, const int *fds, bool *readable, size_t n)
     self->poll_version = agentd_calls_version (self);
     int timeout_ms = s_timeout_ms (self);
     pthread_mutex_unlock (&self->lock);
-    bool failed = poll (polled, (nfds_t) n_all, timeout_ms) < 0; /* a signal: nothing is ready */
+    bool failed = poll (polled, (nfds_t) n_all, timeout_ms) < 0; /* a signal has interrupted it */
     pthread_mutex_lock (&self->lock);
     self->now_ms = clock_ms();
     for (size_t i = 0; i < n; i++)
@@ -251,7 +201,7 @@ void agentd_poll (agentd_t *self, const int *fds, bool *readable, size_t n)
 
 /* --- a worker's turn ----------------------------------------------------------------------------- */
 
-/* What was done may concern the loop, which polls meanwhile. */
+/* True if a worker's turn has changed what the loop is polling for. */
 static bool s_concerns_loop (const agentd_t *self)
 {
     return self->stop || self->drain_until_ms || self->poll_version != agentd_calls_version (self) ||

@@ -12,12 +12,12 @@
 
 #define NAME(name, value) #name,
 static const char *const s_entries[] = {JOURNAL_MAP (NAME) NULL};
-static const char *const s_work[] = {
-    "EXEC",    "PREPARE", "COMMIT", "COMMIT_ONE_PHASE", "ROLLBACK", "FENCE_AND_LOOK", "EVIDENCE",
-    "RECOVER", "SCAN",    NULL};
+static const char *const s_work[] = {"EXEC",     "PREPARE", "COMMIT",      "COMMIT_ONE_PHASE",
+                                     "ROLLBACK", "END",     "SETTLE",      "RECOVER",
+                                     "SCAN",     "SWEEP",   "END_SESSION", NULL};
 static const char *const s_sent[] = {
-    "EXEC_REPLY",   "BRANCH_ENDED", "AGENT_HELLO", "VOTE",    "PHASE2_DONE", "INQUIRY", "TERMINATE",
-    "MEMBER_STATE", "PRE_DECIDE",   "PRE_DECIDED", "DECIDED", "OWNER_WORK",  NULL};
+    "EXEC_REPLY",   "BRANCH_ENDED", "AGENT_HELLO", "VOTE",    "PHASE2_DONE",   "INQUIRY", "TERMINATE",
+    "MEMBER_STATE", "PRE_DECIDE",   "PRE_DECIDED", "DECIDED", "SWEEP_REQUEST", NULL};
 
 const crash_set_t agent_crash_points[] = {{"journal.before", s_entries},
                                           {"journal.after", s_entries},
@@ -39,7 +39,7 @@ static void s_send_to (agentd_t *self, uint64_t route, const msg_t *message)
                         msg_name ((msg_type_t) message->type), txc_strerror (rc));
 }
 
-/* 0: there is no route, the message is lost and sent again. */
+/* Returns 0 if no connection can be made.  Then the message is lost, and the core repeats it. */
 static uint64_t s_peer_route (agentd_t *self, const char *endpoint)
 {
     agentd_peers_t *peers = &self->peers;
@@ -77,10 +77,8 @@ static void s_send (agentd_t *self, const msg_t *message)
         if (message->type == MSG_TERMINATE) /* an operator should know that nobody leads */
             report_limited (
                 &limit, REPORT_WARNING, &message->gtrid,
-                message->gtrid.mode == MODE_2PC
-                    ? "the coordinator is silent: asking the agents of the other branches for the outcome"
-                    : "the coordinator is silent: ending the transaction together with the agents of its "
-                      "other branches");
+                "the coordinator is silent: ending the transaction together with the agents of its "
+                "other branches");
         else if (message->type == MSG_DECIDED)
             report_line (REPORT_WARNING, &message->gtrid,
                          "the agents of the branches decided without the coordinator: %s",
@@ -96,11 +94,12 @@ static void s_send (agentd_t *self, const msg_t *message)
         s_send_to (self, message->route, message);
 }
 
-/* In the order of core/common/update.h: what need not be forced is in the journal's file before anything that
- * it speaks of begins. */
+/* Keeps the order of core/common/update.h: an entry that is not forced is in the journal's file before the
+ * work and the messages of the same update begin. */
 static void s_carry_out (agentd_t *self)
 {
     update_t *update = &self->update;
+    ASSERT (self->journal || update->n_entries == 0);
     for (uint32_t i = 0; i < update->n_entries; i++)
         if (!update->entries[i].forced)
             jfile_put (self->journal, &update->entries[i]);
@@ -108,7 +107,7 @@ static void s_carry_out (agentd_t *self)
         if (update->entries[i].forced)
             jfile_put (self->journal, &update->entries[i]);
     for (uint32_t i = 0; i < update->n_work; i++)
-        pool_submit (self->served.items[update->work[i].rm].pool, &update->work[i]);
+        pool_submit (self->served.items[update->work[i].id.rm].pool, &update->work[i]);
     for (uint32_t i = 0; i < update->n_messages; i++)
         s_send (self, &update->messages[i]);
     ASSERT (update->n_completions == 0);
@@ -123,7 +122,7 @@ int agentd_step (agentd_t *self, agent_event_t *event)
     return rc;
 }
 
-/* --- who is called ----------------------------------------------------------------------- */
+/* --- connections ------------------------------------------------------------------------- */
 
 static const char *s_nth (const void *agent, uint32_t i)
 {
@@ -159,24 +158,23 @@ unsigned agentd_calls_version (const agentd_t *self)
 
 /* --- messages that come in ---------------------------------------------------------------- */
 
-/* What only the coordinators say, through the sockets on which this agent called them. */
+/* True for the messages that only a coordinator may send, on a connection that this agent has made. */
 static bool s_is_of_coordinator (msg_type_t type)
 {
     return type == MSG_AGENT_WELCOME || type == MSG_PREPARE || type == MSG_PHASE2_COMMIT ||
            type == MSG_PHASE2_ROLLBACK || type == MSG_INQUIRY_PENDING || type == MSG_ENDED ||
-           type == MSG_DEADLOCK || type == MSG_NOT_LEADER;
+           type == MSG_DEADLOCK || type == MSG_NOT_LEADER || type == MSG_SWEEP;
 }
 
-/* What participants say to each other when a transaction must be terminated: the group through its leader,
- * branches through their agents. */
+/* True for the messages between the members of a three-phase commit: the leader and the agents. */
 static bool s_is_of_member (msg_type_t type)
 {
     return type == MSG_TERMINATE || type == MSG_MEMBER_STATE || type == MSG_PRE_DECIDE ||
            type == MSG_PRE_DECIDED || type == MSG_DECIDED;
 }
 
-/* True if whoever sent it may send such a message.  Only a leader has an epoch; agents that this one called
- * answer what members answer, and nothing else. */
+/* True if the sender may send this message.  Among members, only the leader has an epoch.  Another agent to
+ * which this one has connected may send only the messages of members. */
 static bool s_is_in_place (const agentd_t *self, const msg_t *message, bool coordinator)
 {
     msg_type_t type = (msg_type_t) message->type;
@@ -211,18 +209,12 @@ void agentd_received (void *arg, const msg_t *message)
         report_limited (&limit, REPORT_ERROR, NULL, "the coordinator refuses this agent: %s",
                         message->error ? message->error->text : txc_strerror (message->agent_welcome.code));
     msg_t copy;
-    if (coordinator) { /* whichever it is: core knows by the epoch whom it obeys */
+    if (coordinator) { /* any replica: the core recognises the leader by its epoch */
         copy = *message;
         copy.route = ROUTE_LEADER;
         message = &copy;
     }
     agent_event_t event = {.type = AGENT_MESSAGE, .message = message, .from = coordinator};
-    uint64_t told = agent_told_by_peers (self->agent);
-    int rc = agentd_step (self, &event);
-    if (rc != TXC_OK)
+    if (agentd_step (self, &event) != TXC_OK)
         s_refuse (self, message);
-    if (told != agent_told_by_peers (self->agent))
-        report_line (REPORT_WARNING, &message->gtrid,
-                     "got the outcome without the coordinator, from the agent of %s: %s", message->rm,
-                     message->member.vote == VOTE_YES ? "COMMIT" : "ABORT");
 }

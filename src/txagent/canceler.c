@@ -13,7 +13,7 @@ enum { ORDERS = 1024 };
 
 struct canceler {
     uint32_t magic;
-    bool running; /* the loop's */
+    bool running; /* only the loop uses this */
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t wake;

@@ -15,14 +15,12 @@ item_t *item_new (struct pool *pool, work_t *work)
     item_t *self = mem_calloc (1, sizeof *self);
     list_init (&self->node);
     self->pool = pool;
-    if (work) {
-        self->work = *work;
-        work->body = NULL;
-        self->done.op = work->op;
-        self->done.rm = work->rm;
-        self->done.branch = work->branch;
-        self->done.scan = work->scan;
-    }
+    self->work = *work;
+    work->body = NULL;
+    self->done.op = work->op;
+    self->done.id = work->id;
+    self->done.branch = work->branch;
+    self->done.lock = work->lock;
     return self;
 }
 
@@ -33,8 +31,21 @@ void item_destroy (item_t **self_p)
     ASSERT (self->dead == NULL);
     blob_destroy (&self->work.body);
     blob_destroy (&self->done.body);
-    free (self->found);
+    free (self->prepared.bytes);
+    free (self->open.bytes);
+    free (self->markers.bytes);
+    free (self->foreign.bytes);
+    free (self->sessions.bytes);
+    free (self->waits.bytes);
+    free (self->texts.bytes);
     free (self);
+}
+
+void array_move (buffer_t *to, buffer_t *from)
+{
+    free (to->bytes);
+    *to = *from;
+    *from = (buffer_t){0};
 }
 
 bool done_queue_init (done_queue_t *self)
@@ -52,7 +63,7 @@ void done_queue_fini (done_queue_t *self)
     self->fd = -1;
 }
 
-/* True if the queue was empty. */
+/* Returns true if the queue was empty. */
 static bool s_push (done_queue_t *self, item_t *item)
 {
     item_t *top = atomic_load_explicit (&self->top, memory_order_relaxed);
@@ -70,7 +81,7 @@ void done_queue_wake (const done_queue_t *self)
         ;
 }
 
-/* Whoever found the queue empty sees that it is taken; the others know that somebody does. */
+/* Only the thread that finds the queue empty wakes the loop, which then takes the later items too. */
 void done_queue_push (done_queue_t *self, item_t *item)
 {
     if (s_push (self, item))

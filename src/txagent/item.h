@@ -1,8 +1,8 @@
 /*
  * item.h - a work item on its way to a worker thread and back.
  *
- * Whoever has the item has all of it: whoever works with the agent makes it,
- * a worker fills in `done`, the queue brings it back, whoever takes it frees it.
+ * An item has one owner at a time.  The loop creates it, a worker fills in
+ * `done`, the queue brings it back, and the loop destroys it.
  */
 #ifndef TXAGENT_ITEM_H
 #define TXAGENT_ITEM_H
@@ -12,70 +12,119 @@
 
 #include <txcoord/txc_rm.h>
 
+#include "base/buffer.h"
 #include "base/list.h"
 #include "core/common/work.h"
 
-/* A session that waits for a lock, and one that has it, as their server numbers them (txc_rm_wait_t). */
+/* The receiver of the item's result. */
+typedef enum item_purpose {
+    ITEM_CORE,     /* the agent's core */
+    ITEM_FENCE,    /* the pool: the item only ends the session of `dead` */
+    ITEM_CLOSE,    /* the pool: the worker closes its connection */
+    ITEM_DESCRIBE, /* the pool: LOCK_WAITS with texts for operators */
+    ITEM_FOREIGN   /* an operator: COMMIT or ROLLBACK of another cluster's branch */
+} item_purpose_t;
+
+/* A prepared branch that txcoord has made, in any cluster and under any name of a resource manager. */
+typedef struct listed {
+    found_t found;
+    char rm[RM_NAME_MAX + 1];
+} listed_t;
+
+/* A session of an application that has an enlisted branch. */
+typedef struct enlisted_session {
+    uint64_t session; /* the server's number for it */
+    branch_id_t id;
+    bool prepared;
+} enlisted_session_t;
+
+/* One side of a wait for a lock. */
+typedef struct party {
+    uint64_t session; /* the server's number; 0: a prepared branch without a session */
+    branch_id_t id;   /* its gtrid is none if the session has no branch of this agent */
+} party_t;
+
 typedef struct seen_wait {
-    uint64_t waiter, blocker, waits_ms;
-    char waiter_is[TEXT_MAX + 1], blocker_is[TEXT_MAX + 1];
+    party_t waiter, blocker;
 } seen_wait_t;
 
+/* The description of a wait for operators. */
+typedef struct wait_text {
+    uint64_t waits_ms;
+    char waiter_is[TEXT_MAX + 1], blocker_is[TEXT_MAX + 1];
+} wait_text_t;
+
+/* A buffer that is used as an array of this type. */
+#define ARRAY_OF(type, buffer)    ((type *) (void *) (buffer).bytes)
+#define ARRAY_COUNT(type, buffer) ((uint32_t) ((buffer).size / sizeof (type)))
+
 typedef struct item {
-    list_t node;       /* in a queue of the loop */
-    struct item *next; /* in the queue back */
-    work_t work;       /* its body is the item's */
-    work_done_t done;  /* its body is the item's until core took it; found points to `found` */
-    /* In: the lost connection of this branch, if there is one, to be fenced.  Out: NULL if it was; or the
-     * connection that was lost now. */
+    list_t node;       /* in a queue of the pool */
+    struct item *next; /* in the queue back to the loop */
+    item_purpose_t purpose;
+    work_t work;      /* the item owns work.body */
+    work_done_t done; /* the item owns done.body until the core takes it */
+    /* Before the run: the lost connection of this branch, whose session must be ended first.  After the run:
+     * the same if that has failed, or the connection that was lost during the run. */
     txc_rm_conn_t *dead;
-    bool pinned;     /* runs on the connection of its branch */
-    bool fence_only; /* the pool's own: fences `dead`, core knows nothing of it */
-    bool describe;   /* the pool's own: LOCK_WAITS for operators */
-    bool canceled;   /* by core */
-    bool timed_out;  /* by the pool, since its time was up */
-    found_t *found;
-    uint32_t n_found, max_found;
-    struct worker *worker; /* that runs it */
+    bool pinned;      /* the item runs on the connection of its branch */
+    bool canceled;    /* the core has cancelled it */
+    bool timed_out;   /* the pool has cancelled it */
+    bool unconnected; /* its worker could not connect, so the item has not run */
+    struct worker *worker;
     struct pool *pool;
+
+    /* ITEM_FOREIGN: the name in the branch's XID, and the route of the operator's request. */
+    char foreign_rm[RM_NAME_MAX + 1];
+    uint64_t route;
+
+    /* The lists that the item has read from the resource manager.  done.scan points into the first three. */
+    buffer_t prepared; /* found_t */
+    buffer_t open;     /* marker_t */
+    buffer_t markers;  /* marker_t */
+    buffer_t foreign;  /* listed_t: the branches of other clusters */
+    buffer_t sessions; /* enlisted_session_t */
+    buffer_t waits;    /* seen_wait_t */
+    buffer_t texts;    /* ITEM_DESCRIBE: a wait_text_t for each wait */
 } item_t;
 
-/* A zeroed item; work's body moves into it.  work may be NULL. */
+/* Returns a new item for the core.  It takes work->body. */
 item_t *item_new (struct pool *pool, work_t *work);
 
-/* Its dead connection must have been taken out. */
+/* The caller must have taken the dead connection out of the item. */
 void item_destroy (item_t **self_p);
 
-/* --- the queue back: many threads push, the loop takes ---------------------- */
+/* Frees *to, and moves the content of *from there. */
+void array_move (buffer_t *to, buffer_t *from);
+
+/* --- the queue back to the loop: many threads push, one takes --- */
 
 typedef struct done_queue {
-    _Atomic (item_t *) top; /* last pushed first */
-    int fd;                 /* an eventfd: readable when the loop is to take */
-    /* Takes in the queue on the thread that pushed, and sees to what follows from it.  False if it cannot
-     * now: then the loop is woken.  NULL: it always is. */
+    _Atomic (item_t *) top; /* the item that was pushed last */
+    int fd;                 /* an eventfd, which is readable when the loop must take the items */
+    /* Processes the queue on the thread that has pushed an item.  Returns false if that is not possible now;
+     * then the loop is woken.  NULL: the loop is always woken. */
     bool (*take_in) (void *arg);
     void *arg;
 } done_queue_t;
 
-/* False if there is no descriptor for it. */
+/* Returns false if the system gives no file descriptor. */
 bool done_queue_init (done_queue_t *self);
 void done_queue_fini (done_queue_t *self);
 
-/* For the loop.  Any thread. */
+/* Adds an item, and wakes the loop.  Any thread. */
 void done_queue_push (done_queue_t *self, item_t *item);
 
-/* Likewise, but the thread takes it in itself if it can, so that nobody has to be woken.  It holds no lock.
- */
+/* Adds an item, and calls take_in, so that usually no thread must be woken.  The caller holds no lock. */
 void done_queue_hand_in (done_queue_t *self, item_t *item);
 
-/* Takes all, in the order in which they were pushed, linked through next.  One thread at a time. */
+/* Takes all items, linked through `next` in the order in which they were pushed.  One thread at a time. */
 item_t *done_queue_take (done_queue_t *self);
 
 /* Wakes the loop.  Any thread. */
 void done_queue_wake (const done_queue_t *self);
 
-/* Takes back the sign that something is there.  Before the queue is taken: a push after that gives it anew.
- */
+/* Resets the eventfd.  Call this before done_queue_take, so that a later push wakes the loop again. */
 void done_queue_clear (done_queue_t *self);
 
 #endif

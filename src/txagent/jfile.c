@@ -28,15 +28,14 @@ typedef struct waiting {
 struct jfile {
     uint32_t magic;
     log_t *log;
-    uint64_t grow;  /* bytes after which it is tidied */
-    uint64_t limit; /* tidy when its size is beyond that */
-    bool owes;      /* what was appended is to be written before the agent says anything more */
-    bool crowded;   /* its disk is full, and what is live has no room beside the rest */
+    uint64_t grow;  /* the bytes that may be added between two checkpoints */
+    uint64_t limit; /* the size at which the next checkpoint is due */
+    bool crowded;   /* the disk is full, and has no room for a copy of the live entries */
     waiting_t *waiting;
     uint32_t n_waiting, max_waiting;
 };
 
-/* Ends the process here: the caller is about to do what rests on the entry. */
+/* Ends the process at once, because the caller's next action depends on the entry. */
 static _Noreturn void s_die (const char *what, const char *why)
 {
     report_line (REPORT_ERROR, NULL,
@@ -46,7 +45,7 @@ static _Noreturn void s_die (const char *what, const char *why)
     _exit (EXIT_IO);
 }
 
-/* The journal's own text for a failure, if it has one. */
+/* Ends the process with the log's own text for the failure, if there is one. */
 static _Noreturn void s_die_of (jfile_t *self, const char *what, int code)
 {
     errinfo_t error = {0};
@@ -109,7 +108,7 @@ static void s_remember (jfile_t *self, uint64_t lsn, const entry_t *entry)
         (waiting_t){lsn, entry->slot, journal_name ((journal_kind_t) entry->kind)};
 }
 
-/* Appends; waits a while for a disk that does not keep up, since nothing may go on without the entry. */
+/* Waits for a while if the disk is too slow, because the agent cannot go on without the entry. */
 static uint64_t s_append (jfile_t *self, const entry_t *entry, bool written)
 {
     uint64_t lsn = 0;
@@ -126,25 +125,12 @@ static uint64_t s_append (jfile_t *self, const entry_t *entry, bool written)
     }
 }
 
-/* A full disk has no room for what serves to name lost commits only. */
-static bool s_is_spared (const jfile_t *self, const entry_t *entry)
-{
-    enum { RESERVE = 32768 }; /* notes may come faster than the log finds out that it is low */
-    return entry->kind == JOURNAL_COMMITTED && (log_is_low (self->log) || log_room (self->log) < RESERVE);
-}
-
 void jfile_put (jfile_t *self, const entry_t *entry)
 {
     MAGIC_CHECK (self, JFILE_MAGIC);
-    if (s_is_spared (self, entry))
-        return;
     const char *name = journal_name ((journal_kind_t) entry->kind);
     crash_point ("journal.before", name);
-    /* Nothing rests on a FORGET: it travels with the next entry that is written.  Many are committed in a
-     * turn: their entries are written together. */
-    bool is_committed = entry->kind == JOURNAL_COMMITTED;
-    uint64_t lsn = s_append (self, entry, !entry->forced && !is_committed && entry->kind != JOURNAL_FORGET);
-    self->owes |= is_committed;
+    uint64_t lsn = s_append (self, entry, !entry->forced && entry->kind != JOURNAL_MEMBER_END);
     if (entry->forced)
         s_remember (self, lsn, entry);
     else
@@ -154,10 +140,6 @@ void jfile_put (jfile_t *self, const entry_t *entry)
 void jfile_flush (jfile_t *self)
 {
     MAGIC_CHECK (self, JFILE_MAGIC);
-    int rc = self->owes ? log_write_out (self->log) : TXC_OK;
-    if (rc != TXC_OK)
-        s_die_of (self, "written", rc);
-    self->owes = false;
     log_flush (self->log);
 }
 
@@ -184,8 +166,7 @@ uint64_t jfile_durable (jfile_t *self)
     return slot;
 }
 
-/* Without room for a further segment it need not grow any more: it is tidied while there is most of one left.
- */
+/* If the disk has no room for another segment, a checkpoint is due early, while most of a segment is free. */
 static bool s_is_due (jfile_t *self)
 {
     bool low = log_is_low (self->log);
@@ -193,14 +174,13 @@ static bool s_is_due (jfile_t *self)
     return log_size (self->log) >= self->limit || (low && !self->crowded && log_can_shrink (self->log));
 }
 
-/* Whether all of it can be appended. */
+/* True if all entries of the update can be appended. */
 static bool s_has_room (const jfile_t *self, const update_t *update)
 {
-    enum { OVERHEAD = 40 }; /* log_room */
+    enum { OVERHEAD = 40 }; /* see log_room */
     uint64_t size = 0;
     for (uint32_t i = 0; i < update->n_entries; i++)
-        if (!s_is_spared (self, &update->entries[i]))
-            size += update->entries[i].size + update->entries[i].size / 32 + OVERHEAD;
+        size += update->entries[i].size + update->entries[i].size / 32 + OVERHEAD;
     return size <= log_room (self->log);
 }
 
@@ -212,13 +192,11 @@ void jfile_tidy (jfile_t *self, agent_t *agent, update_t *update)
     uint64_t keep = log_next (self->log), live = 0;
     agent_checkpoint (agent, update);
     if (log_is_low (self->log) && !s_has_room (self, update)) {
-        self->crowded = true; /* it goes on as long as it can */
+        self->crowded = true; /* the agent goes on until the journal is full */
         update_clear (update);
         return;
     }
     for (uint32_t i = 0; i < update->n_entries; i++) {
-        if (s_is_spared (self, &update->entries[i]))
-            continue;
         s_append (self, &update->entries[i], false);
         live += update->entries[i].size;
     }

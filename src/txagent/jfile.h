@@ -1,13 +1,13 @@
 /*
- * jfile.h - an agent's journal in its folder.
+ * jfile.h - the files of an agent's journal (core/common/journal.h).
  *
- * Entries that core does not force are in the file before jfile_put
- * returns (they survive the process), but for FORGET, on which nothing rests;
- * forced ones are durable when jfile_durable says so.  A journal that
- * cannot be written ends the process at once: nothing that rests on it may
- * happen.
+ * An entry that is not forced is in the file when jfile_put returns, so it
+ * survives the process.  The exception is MEMBER_END, on which nothing depends.
+ * A forced entry is durable when jfile_durable says so.  If the journal cannot
+ * be written, the process ends at once, because nothing that depends on the
+ * entry may happen.
  *
- * Threads: one at a time, whoever works with the agent.
+ * One thread at a time.
  */
 #ifndef TXAGENT_JFILE_H
 #define TXAGENT_JFILE_H
@@ -17,32 +17,32 @@
 
 typedef struct jfile jfile_t;
 
-/* Opens the journal in folder, or makes it, and locks it: an agent has a journal of its own.  NULL with error
- * set as log_open does. */
+/* Opens or creates the journal in this directory, and locks it against other agents.  On failure NULL, with
+ * error set as by log_open. */
 jfile_t *jfile_open (const char *folder, const log_options_t *options, errinfo_t *error);
 
-/* Over a log that is open already, which it takes over; for tests. */
+/* Takes over an open log.  For tests. */
 jfile_t *jfile_new (log_t *log, const log_options_t *options);
 
-/* Forces what was put, and closes. */
+/* Makes all entries durable, and closes the journal. */
 void jfile_close (jfile_t **self_p);
 
-/* Gives core every entry, once, before the first put.  TXC_OK, or an error with its text. */
+/* Gives every entry to the core.  Call this once, before the first put.  TXC_OK, or a code with error set. */
 int jfile_replay (jfile_t *self, agent_t *agent, errinfo_t *error);
 
 void jfile_put (jfile_t *self, const entry_t *entry);
 
-/* Hands forced entries to the disk; once per round of the loop. */
+/* Starts to write the forced entries.  Call this once in each round of the loop. */
 void jfile_flush (jfile_t *self);
 
-/* Readable when something became durable; for poll. */
+/* Returns a descriptor for poll, which is readable when entries have become durable. */
 int jfile_fd (const jfile_t *self);
 
-/* The slot of the last forced entry that became durable since the last call; 0: none. */
+/* Returns the slot of the last forced entry that has become durable since the last call, or 0. */
 uint64_t jfile_durable (jfile_t *self);
 
-/* Writes core's live entries anew and cuts what lies before them, if the journal has grown enough, or if its
- * disk has no room for more and that would free some.  update is used and left empty. */
+/* Writes the core's live entries again and drops all earlier ones, if the journal has grown enough, or if
+ * that frees space on a full disk.  update is used as scratch space, and is empty afterwards. */
 void jfile_tidy (jfile_t *self, agent_t *agent, update_t *update);
 
 void jfile_stats (jfile_t *self, log_stats_t *stats);

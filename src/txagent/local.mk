@@ -2,7 +2,7 @@
 noinst_LTLIBRARIES += src/txagent/libtxagent.la
 src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/agentd.c src/txagent/agentd.h \
-	src/txagent/agentd_admin.c src/txagent/agentd_update.c src/txagent/agentd_waits.c src/txagent/agentd_turn.c \
+	src/txagent/agentd_admin.c src/txagent/agentd_update.c src/txagent/agentd_turn.c \
 	src/txagent/canceler.c src/txagent/canceler.h \
 	src/txagent/item.c src/txagent/item.h \
 	src/txagent/jfile.c src/txagent/jfile.h \
@@ -10,6 +10,10 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/perform.c src/txagent/perform.h \
 	src/txagent/pool.c src/txagent/pool.h \
 	src/txagent/served.c src/txagent/served.h \
+	src/txagent/survey.c src/txagent/survey.h \
+	src/txagent/target.c src/txagent/target.h \
+	src/txagent/waits.c src/txagent/waits.h \
+	src/txagent/watch.c src/txagent/watch.h \
 	src/txagent/worker.c src/txagent/worker.h
 src_txagent_libtxagent_la_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 

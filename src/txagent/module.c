@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 
-/* The plugin's file, from malloc; NULL if no folder has it. */
+/* Returns the path of the plugin's file, which the caller frees, or NULL if no directory has it. */
 static char *s_find (const char *folders, const char *name)
 {
     size_t size = strlen (folders) + strlen (name) + 32;
@@ -27,13 +27,33 @@ static char *s_find (const char *folders, const char *name)
     return NULL;
 }
 
-/* A plugin that lacks a function would crash the agent when it is called first. */
+static bool s_has_connection (const txc_rm_connection_t *c)
+{
+    return c && c->open && c->close && c->connect && c->disconnect && c->is_alive && c->ping && c->cancel &&
+           c->check && c->identify;
+}
+
+static bool s_has_branch (const txc_rm_branch_t *b)
+{
+    return b && b->start && b->execute && b->prepare && b->end;
+}
+
+static bool s_has_recovery (const txc_rm_recovery_t *r)
+{
+    return r && r->list_prepared && r->finish;
+}
+
+/* A missing function would crash the agent at its first call.  An optional group is absent or complete. */
 static bool s_is_whole (const txc_rm_switch_t *p)
 {
-    return p->name && p->keys && p->open && p->close && p->connect && p->disconnect && p->ping && p->cancel &&
-           p->check && p->identity && p->start && p->execute && p->prepare && p->commit_one_phase &&
-           p->commit_read_only && p->rollback_active && p->commit && p->rollback && p->forget && p->recover &&
-           p->fence && p->fence_all && p->evidence && p->is_alive;
+    const txc_rm_markers_t *m = p->markers;
+    const txc_rm_sessions_t *s = p->sessions;
+    if (m && !(m->settle && m->list_markers && m->sweep))
+        return false;
+    if (s && !(s->session && s->list_sessions && s->lock_waits && s->end_session))
+        return false;
+    return p->name && p->keys && s_has_connection (p->connection) && s_has_branch (p->branch) &&
+           s_has_recovery (p->recovery);
 }
 
 static int s_check (const txc_rm_switch_t *plugin, const char *path, const char *name, errinfo_t *error)

@@ -1,5 +1,5 @@
 /*
- * module.h - a resource manager's plugin, loaded.
+ * module.h - loads the plugin of a resource manager.
  */
 #ifndef TXAGENT_MODULE_H
 #define TXAGENT_MODULE_H
@@ -13,9 +13,8 @@ typedef struct module {
     const txc_rm_switch_t *plugin;
 } module_t;
 
-/* Loads txc_rm_NAME.so from the first of the folders (separated by ':') that has it, and checks that it is a
- * plugin of this version.  Nothing else is looked up anywhere.  TXC_OK; TXC_ECONFIG, TXC_EVERSION with error
- * set. */
+/* Loads txc_rm_NAME.so from the first of the directories (separated by ':') that has it, and checks its
+ * version. No other place is searched.  TXC_OK, or TXC_ECONFIG or TXC_EVERSION with error set. */
 int module_load (module_t *self, const char *folders, const char *name, errinfo_t *error);
 void module_unload (module_t *self);
 

@@ -7,49 +7,53 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "daemon/report.h"
 #include "daemon/system.h"
+#include "txagent/waits.h"
 
 #define POOL_MAGIC 0x706f6f6cu
 
 enum {
-    CANCEL_AGAIN_MS = 1000, /* a cancel may come before its statement does: it is repeated */
-    CANCEL_LAST_MS = 100,   /* the same while the pool is destroyed */
-    FENCE_AFTER_MS = 200,   /* core usually asks for it first */
+    CANCEL_AGAIN_MS = 1000, /* a cancel can overtake its statement, so it is repeated */
+    CANCEL_LAST_MS = 100,   /* the same interval while the pool is destroyed */
+    FENCE_AFTER_MS = 200,   /* usually the branch's next item comes sooner, and ends the lost session */
     FENCE_AGAIN_MS = 2000
 };
 
-/* A branch that has a worker, or a lost connection that is still to be fenced.  Gone with the last of both.
- */
+/* A branch that has a worker, or a lost connection whose session must still be ended. */
 typedef struct pin {
     hash_node_t node;
     uint64_t branch;
-    worker_t *worker;    /* NULL: its connection was lost */
-    txc_rm_conn_t *dead; /* that lost connection, unless an item has it */
-    item_t *item;        /* the one that runs (or waits for a worker) */
-    item_t *next;        /* core's, while a fence of the pool's own runs */
-    uint64_t due_ms;     /* cancel the item, or fence the lost connection; UINT64_MAX: nothing to do */
+    branch_id_t id;
+    worker_t *worker;    /* NULL: the branch has no connection */
+    bool holds_prepared; /* the branch is prepared, and still belongs to the worker's connection */
+    txc_rm_conn_t *dead; /* its lost connection, unless an item has taken it */
+    item_t *item;        /* the item that runs, or waits for a worker */
+    item_t *next;        /* an item of the core that waits until the pool's own ITEM_FENCE has ended */
+    uint64_t due_ms;     /* when to cancel the item, or to end the lost session; UINT64_MAX: never */
 } pin_t;
 
 struct pool {
     uint32_t magic;
     worker_group_t group;
     canceler_t *canceler;
-    canceler_t *keepers; /* the keeper's own: each order takes long while the database is away */
-    worker_t **workers;  /* all, the keeper included */
-    uint32_t n_workers, n_branch, n_service;
-    worker_t *keeper;
-    bool keeper_busy;
-    list_t idle_branch, idle_service; /* most lately used first */
-    list_t urgent;                    /* items for any worker */
-    list_t fresh;                     /* first statements, for branch workers */
-    list_t keeping;                   /* scans */
+    canceler_t *keeper_canceler; /* separate, because its orders take long while the database is away */
+    worker_t **workers;          /* of all kinds */
+    uint32_t n_workers, n_of_kind[WORKER_KINDS];
+    list_t idle[WORKER_KINDS];    /* the worker that was used last is the first */
+    list_t waiting[WORKER_KINDS]; /* items that need this kind of worker */
+    list_t finishing;             /* COMMIT and ROLLBACK that can use a branch worker or a service worker */
     hash_t pins;
     uint32_t n_busy, n_waiting;
-    uint64_t next_ms;                /* at or before the earliest due_ms of all pins */
-    bool describing;                 /* who waits for whom, for operators */
-    uint64_t described_ms, waits_ms; /* waits_ms: when it was last asked, also by core */
-    blob_t *described;               /* seen_wait_t[] */
+    uint64_t next_ms; /* not later than the earliest due_ms and look_ms */
+
+    /* For the pool's own items: the lock that the keeper holds, or 0, and the cluster of its last scan. */
+    uint64_t lock, cluster;
+
+    /* The waits for locks that operators see. */
+    bool describing;
+    uint64_t described_ms;
+    uint64_t waits_asked_ms; /* when the server was last asked, also for the core */
+    buffer_t waits, texts;
     char describe_error[TEXT_MAX + 1];
 };
 
@@ -66,12 +70,14 @@ static pin_t *s_pin_find (const pool_t *self, uint64_t branch)
     return NULL;
 }
 
-static pin_t *s_pin_new (pool_t *self, uint64_t branch)
+static pin_t *s_pin_new (pool_t *self, const work_t *work)
 {
+    ASSERT (work->branch != 0);
     pin_t *pin = mem_calloc (1, sizeof *pin);
-    pin->branch = branch;
+    pin->branch = work->branch;
+    pin->id = work->id;
     pin->due_ms = UINT64_MAX;
-    hash_add (&self->pins, &pin->node, branch);
+    hash_add (&self->pins, &pin->node, pin->branch);
     return pin;
 }
 
@@ -94,48 +100,58 @@ static void s_pin_drop_if_empty (pool_t *self, pin_t *pin)
 
 static void s_post (pool_t *self, worker_t *worker, item_t *item)
 {
-    worker_post (worker, item);
+    if (item->work.op == WORK_EXEC && item->work.first) { /* the branch keeps this worker */
+        pin_t *pin = s_pin_find (self, item->work.branch);
+        ASSERT (pin && !pin->worker && pin->item == item);
+        pin->worker = worker;
+    }
+    if (item->purpose == ITEM_CORE && (item->work.first || !item->pinned))
+        worker->last_sender = item->work.sender;
     worker->look_ms = clock_ms() + WORKER_LOOK_MS;
     worker->look_branch = item->work.branch;
     if (worker->look_ms < self->next_ms)
         self->next_ms = worker->look_ms;
+    worker_post (worker, item);
 }
 
-static worker_t *s_worker_new (pool_t *self, worker_kind_t kind)
+/* Returns a new worker of this kind, or NULL if there must be no more. */
+static worker_t *s_new_worker (pool_t *self, worker_kind_t kind)
 {
-    worker_t *worker = worker_new (&self->group, kind);
+    const target_t *target = self->group.target;
+    const uint32_t limits[WORKER_KINDS] = {[WORKER_KEEPER] = 1,
+                                           [WORKER_SERVICE] = target->service_connections,
+                                           [WORKER_BRANCH] = target->connections};
+    worker_t *worker = self->n_of_kind[kind] < limits[kind] ? worker_new (&self->group, kind) : NULL;
     if (!worker)
         return NULL;
     self->workers = mem_realloc (self->workers, (self->n_workers + 1) * sizeof *self->workers);
     self->workers[self->n_workers++] = worker;
+    self->n_of_kind[kind]++;
     return worker;
 }
 
-static worker_t *s_idle (list_t *list)
+static worker_t *s_take_idle (list_t *node)
 {
-    list_t *node = list_take_first (list);
-    return node ? CONTAINER (node, worker_t, node) : NULL;
+    list_remove (node);
+    return CONTAINER (node, worker_t, node);
 }
 
-static worker_t *s_branch_worker (pool_t *self)
+/* Returns an idle or new worker that need not close another key's connection for this item, or NULL. */
+static worker_t *s_fitting_worker (pool_t *self, worker_kind_t kind, const item_t *item)
 {
-    worker_t *worker = s_idle (&self->idle_branch);
-    if (worker || self->n_branch == self->group.target->connections)
-        return worker;
-    worker = s_worker_new (self, WORKER_BRANCH);
-    self->n_branch += worker ? 1 : 0;
-    return worker;
+    LIST_EACH (&self->idle[kind], node)
+    {
+        if (kind != WORKER_BRANCH || CONTAINER (node, worker_t, node)->last_sender == item->work.sender)
+            return s_take_idle (node);
+    }
+    return s_new_worker (self, kind);
 }
 
-static worker_t *s_any_worker (pool_t *self)
+/* Returns a fitting worker, or else the one that has been idle longest, or NULL if all are busy. */
+static worker_t *s_free_worker (pool_t *self, worker_kind_t kind, const item_t *item)
 {
-    worker_t *worker = s_idle (&self->idle_branch);
-    worker = worker ? worker : s_idle (&self->idle_service);
-    if (worker || self->n_service == self->group.target->service_connections)
-        return worker;
-    worker = s_worker_new (self, WORKER_SERVICE);
-    self->n_service += worker ? 1 : 0;
-    return worker;
+    worker_t *worker = s_fitting_worker (self, kind, item);
+    return worker || list_is_empty (&self->idle[kind]) ? worker : s_take_idle (self->idle[kind].prev);
 }
 
 static void s_wait (pool_t *self, list_t *queue, item_t *item)
@@ -144,7 +160,7 @@ static void s_wait (pool_t *self, list_t *queue, item_t *item)
     self->n_waiting++;
 }
 
-static item_t *s_waiting (pool_t *self, list_t *queue)
+static item_t *s_take_waiting (pool_t *self, list_t *queue)
 {
     list_t *node = list_take_first (queue);
     if (!node)
@@ -153,133 +169,140 @@ static item_t *s_waiting (pool_t *self, list_t *queue)
     return CONTAINER (node, item_t, node);
 }
 
-/* The first statement of a branch gets the worker that the branch will keep. */
-static void s_begin (pool_t *self, worker_t *worker, item_t *item)
-{
-    pin_t *pin = s_pin_find (self, item->work.branch);
-    ASSERT (pin && !pin->worker && pin->item == item);
-    pin->worker = worker;
-    s_post (self, worker, item);
-}
-
-/* A worker has nothing to do: it takes what waits. */
+/* Gives a free worker its next item.  COMMIT and ROLLBACK come first, because they release locks. */
 static void s_release (pool_t *self, worker_t *worker)
 {
-    item_t *item;
-    if ((item = s_waiting (self, &self->urgent)))
+    item_t *item = worker->kind == WORKER_KEEPER ? NULL : s_take_waiting (self, &self->finishing);
+    if (!item)
+        item = s_take_waiting (self, &self->waiting[worker->kind]);
+    if (item)
         s_post (self, worker, item);
-    else if (worker->kind == WORKER_BRANCH && (item = s_waiting (self, &self->fresh)))
-        s_begin (self, worker, item);
-    else {
-        list_t *idle = worker->kind == WORKER_BRANCH ? &self->idle_branch : &self->idle_service;
-        list_append (idle->next, &worker->node); /* at the front */
-    }
+    else
+        list_append (self->idle[worker->kind].next, &worker->node); /* at the front */
 }
 
-static void s_to_any (pool_t *self, item_t *item)
+/* Answers an item that cannot reach the resource manager. */
+static void s_answer_lost (pool_t *self, item_t *item, const char *text)
 {
-    worker_t *worker = s_any_worker (self);
+    bool is_always_ok = item->work.op == WORK_END || item->work.op == WORK_RELEASE;
+    if (!is_always_ok)
+        target_fail (self->group.target, item, WORK_LOST, TXC_ERMFAIL, text);
+    item->done.connection_lost = true;
+    done_queue_push (self->group.queue, item);
+}
+
+/* Runs the item on a worker of this kind, or lets it wait in the queue. */
+static void s_run_on (pool_t *self, worker_kind_t kind, list_t *queue, item_t *item)
+{
+    worker_t *worker = s_free_worker (self, kind, item);
+    if (worker)
+        s_post (self, worker, item);
+    else if (self->n_of_kind[kind] > 0)
+        s_wait (self, queue, item);
+    else
+        s_answer_lost (self, item, "cannot create a thread: raise the limit of processes");
+}
+
+static bool s_is_finish (const work_t *work)
+{
+    return work->op == WORK_COMMIT || work->op == WORK_ROLLBACK;
+}
+
+/* True for the operations that are possible only on the connection on which the branch is open. */
+static bool s_needs_open_branch (const work_t *work)
+{
+    return work->op == WORK_EXEC || work->op == WORK_PREPARE || work->op == WORK_COMMIT_ONE_PHASE ||
+           work->op == WORK_END;
+}
+
+/* Runs an item that has no pinned worker.  Only the recovery account can end the session of a dead
+ * connection. */
+static void s_run_unpinned (pool_t *self, item_t *item)
+{
+    if (s_needs_open_branch (&item->work)) {
+        s_answer_lost (self, item, "the connection of this branch was lost");
+        return;
+    }
+    if (!s_is_finish (&item->work) || !item->work.own || item->dead) {
+        s_run_on (self, WORKER_SERVICE, &self->waiting[WORKER_SERVICE], item);
+        return;
+    }
+    worker_t *worker = s_fitting_worker (self, WORKER_BRANCH, item);
     if (worker)
         s_post (self, worker, item);
     else
-        s_wait (self, &self->urgent, item);
-}
-
-static void s_to_new (pool_t *self, item_t *item)
-{
-    worker_t *worker = s_branch_worker (self);
-    if (worker)
-        s_begin (self, worker, item);
-    else
-        s_wait (self, &self->fresh, item);
-}
-
-static void s_to_keeper (pool_t *self, item_t *item)
-{
-    if (!self->keeper)
-        self->keeper = s_worker_new (self, WORKER_KEEPER);
-    if (self->keeper && !self->keeper_busy) {
-        self->keeper_busy = true;
-        s_post (self, self->keeper, item);
-    } else if (self->keeper)
-        s_wait (self, &self->keeping, item);
-    else {
-        perform_fail (self->group.target, item, WORK_LOST, TXC_ERMFAIL, "cannot create a thread");
-        done_queue_push (self->group.queue, item);
-    }
+        s_run_on (self, WORKER_SERVICE, &self->finishing, item);
 }
 
 /* --- items ----------------------------------------------------------------------------- */
 
-/* What a branch without a connection can no longer do.  True: answered. */
-static bool s_answer_at_once (pool_t *self, item_t *item)
+static item_t *s_item_new (pool_t *self, item_purpose_t purpose, work_t *work)
 {
-    const work_t *work = &item->work;
-    bool open_end = (work->op == WORK_COMMIT || work->op == WORK_ROLLBACK) && work->read_only;
-    bool lost = work->op == WORK_EXEC || work->op == WORK_PREPARE || work->op == WORK_COMMIT_ONE_PHASE;
-    if (!open_end && !lost)
-        return false;
-    /* A branch that was never prepared ended with its connection (which the pool fences by itself). */
-    if (open_end)
-        item->done.status = WORK_OK;
-    else
-        perform_fail (self->group.target, item, WORK_LOST, TXC_ERMFAIL,
-                      "the connection of this branch was lost");
-    item->done.connection_lost = true;
-    done_queue_push (self->group.queue, item);
-    return true;
+    item_t *item = item_new (self, work);
+    item->purpose = purpose;
+    self->n_busy++;
+    return item;
 }
 
-/* Starts an item of a branch that is known to the pool. */
-static void s_run_pinned (pool_t *self, pin_t *pin, item_t *item)
+static void s_set_timeout (pool_t *self, pin_t *pin, const work_t *work)
+{
+    s_pin_due (self, pin, work->timeout_ms ? clock_ms() + work->timeout_ms : UINT64_MAX);
+}
+
+/* Runs the next item of a branch that has a pin. */
+static void s_run_next (pool_t *self, pin_t *pin, item_t *item)
 {
     ASSERT (pin->item == NULL);
     pin->item = item;
-    if (pin->worker) {
+    pin->due_ms = UINT64_MAX;
+    if (pin->worker && (s_needs_open_branch (&item->work) || s_is_finish (&item->work))) {
         item->pinned = true;
-        s_pin_due (self, pin, item->work.timeout_ms ? clock_ms() + item->work.timeout_ms : UINT64_MAX);
+        s_set_timeout (self, pin, &item->work);
         s_post (self, pin->worker, item);
-    } else if (!s_answer_at_once (self, item)) {
+        return;
+    }
+    if (!s_needs_open_branch (&item->work)) {
         item->dead = pin->dead;
         pin->dead = NULL;
-        pin->due_ms = UINT64_MAX;
-        s_to_any (self, item);
     }
+    s_run_unpinned (self, item);
 }
 
 static void s_run_first (pool_t *self, item_t *item)
 {
-    pin_t *pin = s_pin_new (self, item->work.branch);
+    pin_t *pin = s_pin_new (self, &item->work);
     pin->item = item;
     item->pinned = true;
-    if (item->work.timeout_ms)
-        s_pin_due (self, pin, clock_ms() + item->work.timeout_ms);
-    s_to_new (self, item);
+    s_set_timeout (self, pin, &item->work);
+    s_run_on (self, WORKER_BRANCH, &self->waiting[WORKER_BRANCH], item);
 }
 
-/* Fences a lost connection of which core has asked nothing (yet): its session may hold locks. */
+/* Ends the session of a lost connection if no item of the core has done so, because it may hold locks. */
 static void s_fence (pool_t *self, pin_t *pin)
 {
-    item_t *item = item_new (self, NULL);
-    item->fence_only = true;
-    item->work.branch = pin->branch;
-    self->n_busy++;
-    s_run_pinned (self, pin, item);
+    work_t work = {.id = pin->id, .branch = pin->branch, .lock = self->lock};
+    s_run_next (self, pin, s_item_new (self, ITEM_FENCE, &work));
 }
 
+/* A connection that still has a prepared branch is closed, so that other connections can finish this branch.
+ */
 static void s_unpin (pool_t *self, uint64_t branch)
 {
     pin_t *pin = s_pin_find (self, branch);
     if (!pin || !pin->worker)
         return;
-    ASSERT (pin->item == NULL);
+    ASSERT (pin->item == NULL || !pin->item->pinned);
     worker_t *worker = pin->worker;
+    bool must_close = pin->holds_prepared;
     pin->worker = NULL;
     s_pin_drop_if_empty (self, pin);
-    s_release (self, worker);
+    if (must_close)
+        s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+    else
+        s_release (self, worker);
 }
 
-/* Cancels what a branch does.  A statement that still waits for a connection is answered here. */
+/* Cancels the branch's item.  A statement that still waits for a connection is answered here. */
 static void s_end_early (pool_t *self, pin_t *pin, uint64_t now_ms)
 {
     item_t *item = pin->item;
@@ -290,21 +313,29 @@ static void s_end_early (pool_t *self, pin_t *pin, uint64_t now_ms)
     }
     pin->due_ms = UINT64_MAX;
     if (!item->pinned || list_is_empty (&item->node))
-        return; /* on its way back */
+        return; /* the item is already in the queue back to the loop */
     list_remove (&item->node);
     self->n_waiting--;
-    perform_fail (self->group.target, item, WORK_ERROR, TXC_ECANCELED,
-                  "no database connection became free in time");
+    target_fail (self->group.target, item, WORK_ERROR, TXC_ECANCELED,
+                 "no database connection became free in time");
     done_queue_push (self->group.queue, item);
 }
 
 static void s_cancel (pool_t *self, uint64_t branch)
 {
     pin_t *pin = s_pin_find (self, branch);
-    if (!pin || !pin->item || (pin->item->work.op != WORK_EXEC && pin->item->work.op != WORK_PREPARE))
+    if (!pin || !pin->item)
+        return;
+    if (pin->item->work.op != WORK_EXEC && pin->item->work.op != WORK_PREPARE)
         return;
     pin->item->canceled = true;
     s_end_early (self, pin, clock_ms());
+}
+
+static bool s_is_for_keeper (const work_t *work)
+{
+    return work->op == WORK_RECOVER || work->op == WORK_SCAN || work->op == WORK_SWEEP ||
+           work->op == WORK_RELEASE;
 }
 
 void pool_submit (pool_t *self, work_t *work)
@@ -318,35 +349,34 @@ void pool_submit (pool_t *self, work_t *work)
         s_cancel (self, work->branch);
         return;
     }
-    self->n_busy++;
-    item_t *item = item_new (self, work);
+    item_t *item = s_item_new (self, ITEM_CORE, work);
     pin_t *pin = s_pin_find (self, item->work.branch);
-    if (item->work.op == WORK_RECOVER || item->work.op == WORK_SCAN)
-        s_to_keeper (self, item);
-    else if (item->work.op == WORK_EXEC && item->work.first)
+    if (s_is_for_keeper (work))
+        s_run_on (self, WORKER_KEEPER, &self->waiting[WORKER_KEEPER], item);
+    else if (work->op == WORK_EXEC && work->first)
         s_run_first (self, item);
     else if (pin && pin->item) {
-        ASSERT (pin->item->fence_only && !pin->next); /* core gives out one at a time */
+        ASSERT (pin->item->purpose == ITEM_FENCE && !pin->next); /* the core requests one item at a time */
         pin->next = item;
     } else if (pin)
-        s_run_pinned (self, pin, item);
-    else if (!s_answer_at_once (self, item))
-        s_to_any (self, item);
+        s_run_next (self, pin, item);
+    else
+        s_run_unpinned (self, item);
 }
 
-/* --- who waits for whom ---------------------------------------------------------------------- */
-
-uint64_t pool_branch_of (const pool_t *self, uint64_t session)
+void pool_finish_foreign (pool_t *self, const listed_t *branch, bool commit, uint64_t route)
 {
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->pins, &cursor); node;
-         node = hash_step (&self->pins, &cursor)) {
-        const pin_t *pin = CONTAINER (node, pin_t, node);
-        if (pin->worker && atomic_load (&pin->worker->session) == session)
-            return pin->branch;
-    }
-    return 0;
+    MAGIC_CHECK (self, POOL_MAGIC);
+    work_t work = {.op = commit ? WORK_COMMIT : WORK_ROLLBACK,
+                   .id = {.gtrid = branch->found.gtrid, .token = branch->found.token},
+                   .lock = self->lock};
+    item_t *item = s_item_new (self, ITEM_FOREIGN, &work);
+    copy_text (item->foreign_rm, sizeof item->foreign_rm, branch->rm);
+    item->route = route;
+    s_run_unpinned (self, item);
 }
+
+/* --- waits for locks ------------------------------------------------------------------------- */
 
 uint64_t pool_session_of (const pool_t *self, uint64_t branch)
 {
@@ -354,49 +384,115 @@ uint64_t pool_session_of (const pool_t *self, uint64_t branch)
     return pin && pin->worker ? atomic_load (&pin->worker->session) : 0;
 }
 
-static void s_keep_described (pool_t *self, item_t *item)
+/* Adds the branches of the pool's own sessions to the item's waits. */
+static void s_name_pinned (const pool_t *self, item_t *item)
 {
-    blob_destroy (&self->described);
-    self->described = item->done.body;
-    item->done.body = NULL;
-    self->described_ms = clock_ms();
-    copy_text (self->describe_error, sizeof self->describe_error,
-               item->done.status == WORK_OK ? "" : item->done.error.text);
+    seen_wait_t *waits = ARRAY_OF (seen_wait_t, item->waits);
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->pins, &cursor); node;
+         node = hash_step (&self->pins, &cursor)) {
+        const pin_t *pin = CONTAINER (node, pin_t, node);
+        uint64_t session = pin->worker ? atomic_load (&pin->worker->session) : 0;
+        for (uint32_t i = 0; session && i < ARRAY_COUNT (seen_wait_t, item->waits); i++) {
+            if (waits[i].waiter.session == session)
+                waits[i].waiter.id = pin->id;
+            if (waits[i].blocker.session == session)
+                waits[i].blocker.id = pin->id;
+        }
+    }
+}
+
+static void s_waits_finished (pool_t *self, item_t *item)
+{
+    self->waits_asked_ms = clock_ms();
+    s_name_pinned (self, item);
+    if (item->purpose == ITEM_CORE) {
+        if (item->done.status == WORK_OK)
+            item->done.body = waits_between_branches (ARRAY_OF (seen_wait_t, item->waits),
+                                                      ARRAY_COUNT (seen_wait_t, item->waits));
+        return;
+    }
+    self->describing = false;
+    self->described_ms = self->waits_asked_ms;
+    array_move (&self->waits, &item->waits);
+    array_move (&self->texts, &item->texts);
+    copy_text (self->describe_error, sizeof self->describe_error, item->done.error.text);
 }
 
 void pool_describe_waits (pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
-    const txc_rm_switch_t *plugin = self->group.target->plugin;
-    if (self->describing || !plugin->lock_waits || clock_ms() - self->waits_ms <= plugin->lock_waits_ms)
+    const txc_rm_sessions_t *sessions = self->group.target->plugin->sessions;
+    if (self->describing || !sessions)
         return;
-    item_t *item = item_new (self, NULL);
-    item->work.op = WORK_LOCK_WAITS;
-    item->describe = self->describing = true;
-    self->n_busy++;
-    s_to_any (self, item);
+    if (clock_ms() - self->waits_asked_ms <= sessions->lock_waits_ms)
+        return; /* the server would repeat its last answer */
+    work_t work = {.op = WORK_LOCK_WAITS, .id.gtrid.cluster = self->cluster, .lock = self->lock};
+    self->describing = true;
+    s_run_unpinned (self, s_item_new (self, ITEM_DESCRIBE, &work));
 }
 
-const seen_wait_t *pool_waits (const pool_t *self, uint32_t *n, uint64_t *seen_ms, const char **error)
+described_t pool_waits (const pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
-    *n = (uint32_t) (blob_size (self->described) / sizeof (seen_wait_t));
-    *seen_ms = self->described_ms;
-    *error = self->group.target->plugin->lock_waits ? self->describe_error
-                                                    : "this kind of resource manager cannot tell";
-    return *n ? (const seen_wait_t *) (const void *) blob_data (self->described) : NULL;
+    bool can_tell = self->group.target->plugin->sessions != NULL;
+    return (described_t){.seen_ms = self->described_ms,
+                         .error =
+                             can_tell ? self->describe_error : "this kind of resource manager cannot tell",
+                         .n = ARRAY_COUNT (seen_wait_t, self->waits),
+                         .waits = ARRAY_OF (seen_wait_t, self->waits),
+                         .texts = ARRAY_OF (wait_text_t, self->texts)};
 }
 
 /* --- items that came back ------------------------------------------------------------------ */
 
-/* The branch's own connection answered, or was lost. */
-static void s_finished_pinned (pool_t *self, pin_t *pin, item_t *item)
+static void s_keeper_finished (pool_t *self, const item_t *item)
 {
-    if (!item->done.connection_lost || !pin->worker)
-        return;
-    worker_t *worker = pin->worker;
-    pin->worker = NULL;
-    s_release (self, worker);
+    bool keeps_lock = item->work.op != WORK_RELEASE && worker_keeps_lock (&item->done);
+    self->lock = keeps_lock ? item->work.lock : 0;
+    self->cluster = item->work.id.gtrid.cluster;
+}
+
+/* True if a prepared branch belongs to the connection on which this item has run. */
+static bool s_leaves_prepared (const target_t *target, const item_t *item)
+{
+    const work_done_t *done = &item->done;
+    if (target->plugin->detaches || target->last_resource)
+        return false;
+    if (s_is_finish (&item->work))
+        return done->status == WORK_RETRY || done->status == WORK_HELD || done->status == WORK_ERROR;
+    if (item->work.op == WORK_EXEC)
+        return item->work.last && done->status == WORK_OK && done->prepare_status == WORK_OK;
+    return item->work.op == WORK_PREPARE && done->status == WORK_OK;
+}
+
+/* Updates the pin of the item's branch, and runs the item that has waited for this one. */
+static void s_pin_finished (pool_t *self, pin_t *pin, item_t *item)
+{
+    ASSERT (pin->item == NULL || pin->item == item);
+    pin->item = NULL;
+    pin->due_ms = UINT64_MAX;
+    if (item->pinned)
+        pin->holds_prepared = s_leaves_prepared (self->group.target, item);
+    else if (pin->worker)
+        item->done.connection_lost = false; /* the item has used another connection than its branch */
+    if (pin->worker && item->done.connection_lost) {
+        worker_t *worker = pin->worker;
+        pin->worker = NULL;
+        s_release (self, worker);
+    }
+    if (item->dead) {
+        pin->dead = item->dead;
+        item->dead = NULL;
+    }
+    if (pin->dead)
+        s_pin_due (self, pin, clock_ms() + (item->purpose == ITEM_FENCE ? FENCE_AGAIN_MS : FENCE_AFTER_MS));
+    item_t *next = pin->next;
+    pin->next = NULL;
+    if (next)
+        s_run_next (self, pin, next);
+    else
+        s_pin_drop_if_empty (self, pin);
 }
 
 bool pool_finished (pool_t *self, item_t *item)
@@ -404,49 +500,29 @@ bool pool_finished (pool_t *self, item_t *item)
     MAGIC_CHECK (self, POOL_MAGIC);
     ASSERT (self->n_busy > 0);
     self->n_busy--;
-    pin_t *pin = s_pin_find (self, item->work.branch);
-    if (item->work.op == WORK_LOCK_WAITS)
-        self->waits_ms = clock_ms();
-    if (item->describe)
-        s_keep_described (self, item);
-    if (item->worker)
-        item->worker->look_ms = UINT64_MAX;
+    worker_t *worker = item->worker;
+    if (worker)
+        worker->look_ms = UINT64_MAX;
     if (item->timed_out && item->done.status == WORK_ERROR)
         item->done.error.code = TXC_ETIMEDOUT;
-    if (item->worker && item->worker == self->keeper) {
-        if (item->done.status == WORK_OK && item->done.identity[0])
-            worker_group_scanned (&self->group, item->done.identity);
-        item_t *next = s_waiting (self, &self->keeping);
-        self->keeper_busy = next != NULL;
-        if (next)
-            s_post (self, self->keeper, next);
-    } else if (item->worker && !item->pinned)
-        s_release (self, item->worker);
-    if (item->describe) {
-        self->describing = false;
+    if (item->work.op == WORK_LOCK_WAITS)
+        s_waits_finished (self, item);
+    if (s_is_for_keeper (&item->work))
+        s_keeper_finished (self, item);
+    if (worker && !item->pinned)
+        s_release (self, worker);
+    pin_t *pin = s_pin_find (self, item->work.branch);
+    if (pin || item->dead)
+        s_pin_finished (self, pin ? pin : s_pin_new (self, &item->work), item);
+
+    /* The server may have no room for another work connection, because all of them wait for this very commit.
+     */
+    if (item->unconnected && worker->kind == WORKER_BRANCH && s_is_finish (&item->work)) {
+        item->work.own = false;
+        pool_submit (self, &item->work);
         return false;
     }
-    if (!pin && !item->dead)
-        return true;
-    if (!pin)
-        pin = s_pin_new (self, item->work.branch);
-    ASSERT (pin->item == NULL || pin->item == item);
-    pin->item = NULL;
-    pin->due_ms = UINT64_MAX;
-    s_finished_pinned (self, pin, item);
-    if (item->dead) {
-        pin->dead = item->dead;
-        item->dead = NULL;
-        s_pin_due (self, pin, clock_ms() + (item->fence_only ? FENCE_AGAIN_MS : FENCE_AFTER_MS));
-    } else if (pin->dead)
-        s_pin_due (self, pin, clock_ms() + FENCE_AGAIN_MS);
-    item_t *next = pin->next;
-    pin->next = NULL;
-    if (next)
-        s_run_pinned (self, pin, next);
-    else
-        s_pin_drop_if_empty (self, pin);
-    return !item->fence_only;
+    return item->purpose == ITEM_CORE || item->purpose == ITEM_FOREIGN;
 }
 
 /* --- time ------------------------------------------------------------------------------------ */
@@ -457,12 +533,12 @@ uint64_t pool_next_ms (const pool_t *self)
     return self->next_ms;
 }
 
-/* What takes long may have been answered long ago, and the answer lost behind a proxy that is silent. */
+/* The server may have answered a long item long ago, and a silent proxy may have lost the answer. */
 static void s_look_after (pool_t *self, worker_t *worker, uint64_t now_ms)
 {
     if (worker->look_ms <= now_ms) {
-        canceler_order (worker == self->keeper ? self->keepers : self->canceler, worker_cut_off, worker,
-                        worker->look_branch);
+        canceler_order (worker->kind == WORKER_KEEPER ? self->keeper_canceler : self->canceler,
+                        worker_cut_off, worker, worker->look_branch);
         worker->look_ms = now_ms + WORKER_LOOK_MS;
     }
     if (worker->look_ms < self->next_ms)
@@ -500,12 +576,12 @@ pool_t *pool_new (const target_t *target, done_queue_t *queue)
     MAGIC_SET (self, POOL_MAGIC);
     worker_group_init (&self->group, target, queue);
     self->canceler = canceler_new();
-    self->keepers = canceler_new();
-    list_init (&self->idle_branch);
-    list_init (&self->idle_service);
-    list_init (&self->urgent);
-    list_init (&self->fresh);
-    list_init (&self->keeping);
+    self->keeper_canceler = canceler_new();
+    for (int kind = 0; kind < WORKER_KINDS; kind++) {
+        list_init (&self->idle[kind]);
+        list_init (&self->waiting[kind]);
+    }
+    list_init (&self->finishing);
     hash_init (&self->pins);
     self->next_ms = UINT64_MAX;
     return self;
@@ -514,18 +590,18 @@ pool_t *pool_new (const target_t *target, done_queue_t *queue)
 static void s_discard (pool_t *self, item_t **item_p)
 {
     if ((*item_p)->dead)
-        self->group.target->plugin->disconnect (&(*item_p)->dead);
+        self->group.target->plugin->connection->disconnect (&(*item_p)->dead);
     item_destroy (item_p);
 }
 
 static void s_discard_all (pool_t *self, list_t *queue)
 {
     item_t *item;
-    while ((item = s_waiting (self, queue)))
+    while ((item = s_take_waiting (self, queue)))
         s_discard (self, &item);
 }
 
-/* What the workers pushed last is still in the queue; items of other pools go back into it. */
+/* The workers' last items are still in the queue.  The items of other pools go back into it. */
 static void s_discard_finished (pool_t *self)
 {
     for (item_t *item = done_queue_take (self->group.queue), *next; item; item = next) {
@@ -544,7 +620,7 @@ static void s_discard_pins (pool_t *self)
          node = hash_step (&self->pins, &cursor)) {
         pin_t *pin = CONTAINER (node, pin_t, node);
         if (pin->dead)
-            self->group.target->plugin->disconnect (&pin->dead);
+            self->group.target->plugin->connection->disconnect (&pin->dead);
         if (pin->next)
             s_discard (self, &pin->next);
         hash_remove (&self->pins, node);
@@ -561,8 +637,9 @@ static void s_cancel_all (pool_t *self)
         if (pin->worker && pin->item)
             canceler_order (self->canceler, worker_cancel, pin->worker, pin->branch);
     }
-    if (self->keeper_busy)
-        canceler_order (self->keepers, worker_cancel, self->keeper, 0);
+    for (uint32_t i = 0; i < self->n_workers; i++)
+        if (self->workers[i]->kind == WORKER_KEEPER && self->workers[i]->look_ms != UINT64_MAX)
+            canceler_order (self->keeper_canceler, worker_cancel, self->workers[i], 0);
 }
 
 static bool s_join_all (pool_t *self, uint64_t until_ms)
@@ -575,7 +652,7 @@ static bool s_join_all (pool_t *self, uint64_t until_ms)
     return all;
 }
 
-/* True once all have ended. */
+/* Returns true if all workers have ended in time. */
 static bool s_stop_workers (pool_t *self, uint64_t deadline_ms)
 {
     for (uint32_t i = 0; i < self->n_workers; i++)
@@ -597,17 +674,18 @@ bool pool_destroy (pool_t **self_p, uint32_t timeout_ms)
     if (!s_stop_workers (self, clock_ms() + timeout_ms))
         return false;
     canceler_destroy (&self->canceler);
-    canceler_destroy (&self->keepers);
+    canceler_destroy (&self->keeper_canceler);
     for (uint32_t i = 0; i < self->n_workers; i++)
         worker_destroy (&self->workers[i]);
     *self_p = NULL;
-    s_discard_all (self, &self->urgent);
-    s_discard_all (self, &self->fresh);
-    s_discard_all (self, &self->keeping);
+    for (int kind = 0; kind < WORKER_KINDS; kind++)
+        s_discard_all (self, &self->waiting[kind]);
+    s_discard_all (self, &self->finishing);
     s_discard_finished (self);
     s_discard_pins (self);
     hash_fini (&self->pins);
-    blob_destroy (&self->described);
+    free (self->waits.bytes);
+    free (self->texts.bytes);
     worker_group_fini (&self->group);
     free (self->workers);
     MAGIC_CLEAR (self, POOL_MAGIC);

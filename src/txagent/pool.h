@@ -1,13 +1,25 @@
 /*
- * pool.h - the workers of one resource manager, and who works on what.
+ * pool.h - the workers of one resource manager, and which of them runs an item.
  *
- * Takes the work items of the agent's core and gives them to worker threads:
- * a new branch gets a worker of its own until it is unpinned or its connection
- * is lost; what needs no particular connection goes to any idle worker, some of
- * which are never given new branches.  Finished items come back through the
- * queue; whoever takes it hands each to pool_finished before it tells core.
+ *   RECOVER, SCAN, SWEEP, RELEASE    the keeper
+ *   the first EXEC of a branch       a branch worker.  The branch is pinned to it
+ *                                    until UNPIN, or until the connection is lost
+ *   EXEC, PREPARE, END and           the pinned worker
+ *   COMMIT_ONE_PHASE
+ *   COMMIT, ROLLBACK                 the pinned worker; else with `own` an idle
+ *                                    branch worker of the same key, or a new one;
+ *                                    else a service worker
+ *   all others                       a service worker
  *
- * Threads: one at a time, whoever works with the agent.
+ * So the ordinary commit is not limited by the number of service workers, and it
+ * still goes on when all branch workers wait for locks.
+ *
+ * A connection of a branch worker serves one key name (see WORKER_BRANCH).  A new
+ * branch gets an idle worker of its key, else a new worker, else the worker that
+ * has been idle longest, which then opens a new connection.
+ *
+ * Finished items come back through the queue.  The caller gives each of them to
+ * pool_finished before it tells the core.  One thread at a time.
  */
 #ifndef TXAGENT_POOL_H
 #define TXAGENT_POOL_H
@@ -16,46 +28,57 @@
 
 typedef struct pool pool_t;
 
-/* target stays the caller's and outlives the pool. */
+/* target belongs to the caller, and must outlive the pool. */
 pool_t *pool_new (const target_t *target, done_queue_t *queue);
 
-/* Ends the workers; what they still do is cancelled first.  Waits up to timeout_ms for them; false, with
- * nothing freed, if one did not end: the process is to exit without more ado. */
+/* Cancels the running items, and waits up to timeout_ms for the workers to end.  If one does not end, returns
+ * false and frees nothing; then the process must exit at once. */
 bool pool_destroy (pool_t **self_p, uint32_t timeout_ms);
 
-/* Starts an item of core's; takes work->body. */
+/* Starts an item of the core.  Takes work->body. */
 void pool_submit (pool_t *self, work_t *work);
 
-/* An item came back through the queue: sees to its worker and connection.  True if core is to be told of
- * item->done; either way the caller destroys the item then. */
+/* Commits or rolls back a branch of another cluster.  Its item comes back with ITEM_FOREIGN and this route.
+ */
+void pool_finish_foreign (pool_t *self, const listed_t *branch, bool commit, uint64_t route);
+
+/* Takes an item back from its worker.  Returns false if the item concerns only the pool.  In any case, the
+ * caller destroys the item afterwards. */
 bool pool_finished (pool_t *self, item_t *item);
 
-/* When pool_tick is to be called at the latest; UINT64_MAX: never. */
+/* Returns the time at which pool_tick is due; UINT64_MAX: never. */
 uint64_t pool_next_ms (const pool_t *self);
 
-/* Cancels statements whose time is up, fences lost connections again, looks after what takes long. */
+/* Cancels statements whose time is up, ends the sessions of lost connections, and checks items that take
+ * long. */
 void pool_tick (pool_t *self, uint64_t now_ms);
 
-/* The branch (work_t.branch) on this session of the resource manager; 0: none of the pool's. */
-uint64_t pool_branch_of (const pool_t *self, uint64_t session);
+/* The waits for locks, as operators see them. */
+typedef struct described {
+    uint64_t seen_ms;  /* when the answer came; 0: there is none yet */
+    const char *error; /* why the waits are not known, or "" */
+    uint32_t n;
+    const seen_wait_t *waits;
+    const wait_text_t *texts;
+} described_t;
 
-/* Asks the resource manager who waits for whose locks, unless that is under way. */
+/* Asks the resource manager for its waits, unless such a question is on its way. */
 void pool_describe_waits (pool_t *self);
-/* The answer, until the next pool_finished.  seen_ms: when it came; 0: none has.  error: why it could not be
- * told, or "". */
-const seen_wait_t *pool_waits (const pool_t *self, uint32_t *n, uint64_t *seen_ms, const char **error);
 
-/* The number by which the server knows the session that this branch is on; 0: none of the pool. */
+/* Returns the last answer, which is valid until the next pool_finished. */
+described_t pool_waits (const pool_t *self);
+
+/* Returns the server's number for the session to which this branch (work_t.branch) is pinned, or 0. */
 uint64_t pool_session_of (const pool_t *self, uint64_t branch);
 
-/* The items that are not back yet. */
+/* Returns the number of items that have not come back yet. */
 uint32_t pool_busy (const pool_t *self);
 
 typedef struct pool_status {
-    uint32_t connections; /* open */
+    uint32_t connections; /* that are open */
     uint32_t workers, pinned, waiting;
     uint32_t lost;                 /* connections, since the start */
-    char last_error[TEXT_MAX + 1]; /* "": none */
+    char last_error[TEXT_MAX + 1]; /* why workers have no connection, or "" */
 } pool_status_t;
 void pool_status (pool_t *self, pool_status_t *status);
 

@@ -7,8 +7,10 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/id.h"
 #include "base/mem.h"
 #include "log/log.h"
+#include "net/keyring.h"
 
 #define KILO 1024
 #define MEGA (1024 * 1024)
@@ -29,23 +31,27 @@ const config_key_t agent_keys[] = {
     {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, 3600000, NULL},
     {"agent/branch_timeout", KEY_DURATION, 0, "60s", 100, 86400000, NULL},
     {"agent/scan", KEY_DURATION, 0, "10s", 100, 3600000, NULL},
+    {"agent/sweep", KEY_DURATION, 0, "1s", 50, 2000, NULL},
     {"agent/inquiry", KEY_DURATION, 0, "2s", 50, 30000, NULL},
     {"agent/terminate", KEY_DURATION, 0, "5s", 100, 600000, NULL},
     {"agent/heartbeat", KEY_DURATION, 0, "1s", 50, 2000, NULL},
     {"agent/max_ended", KEY_INT, 0, "100000", 10000, 10000000, NULL},
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
-    {"journal/folder", KEY_STRING, KEY_REQUIRED, NULL, 0, 0, NULL},
+    {"journal/folder", KEY_STRING, 0, NULL, 0, 0, NULL},
     {"journal/segment_size", KEY_SIZE, 0, "1M", 128 * KILO, 1024 * MEGA, NULL},
     {"journal/max_segments", KEY_INT, 0, "64", 3, LOG_SEGMENTS_MAX, NULL},
     {"rm/?/plugin", KEY_NAME, KEY_REQUIRED, NULL, 0, 0, NULL},
     {"rm/?/connections", KEY_INT, 0, "64", 1, 5000, NULL},
     {"rm/?/service_connections", KEY_INT, 0, "4", 1, 100, NULL},
     {"rm/?/max_branches", KEY_INT, 0, NULL, 1, 100000, NULL},
+    {"rm/?/markers", KEY_BOOL, 0, "1", 0, 0, "branches insert commit markers, if the plugin has them"},
     {"rm/?/last_resource", KEY_BOOL, 0, "0", 0, 0, "takes part without preparing, as the last resource"},
     {"rm/?/lock_timeout", KEY_DURATION, 0, "10s", 0, 3600000, NULL},
     {"rm/?/statement_size", KEY_SIZE, 0, "1M", KILO, STATEMENT_MAX + KILO, NULL},
     {"rm/?/result_size", KEY_SIZE, 0, "16M", KILO, 63 * MEGA, NULL},
-    {"rm/?/?", KEY_FREE, 0, NULL, 0, 0, NULL}, /* the plugin's own; checked here against its list */
+    {"rm/?/accounts/?/user", KEY_STRING, KEY_REQUIRED, NULL, 0, 0, "the database account of this key"},
+    {"rm/?/accounts/?/password_file", KEY_STRING, 0, NULL, 0, 0, NULL},
+    {"rm/?/?", KEY_FREE, 0, NULL, 0, 0, NULL}, /* the plugin's keys, which s_check_keys checks */
     {NULL, KEY_STRING, 0, NULL, 0, 0, NULL}};
 /* clang-format on */
 
@@ -68,6 +74,12 @@ static int64_t s_int (const section_t *section, const char *key)
     return config_int (section->config, s_path (section, key, path));
 }
 
+static bool s_is_given (const section_t *section, const char *key)
+{
+    char path[128];
+    return config_line (section->config, s_path (section, key, path)) > 0;
+}
+
 static bool s_is_common (const char *key)
 {
     char path[128];
@@ -75,7 +87,7 @@ static bool s_is_common (const char *key)
     for (const config_key_t *one = agent_keys; one->path; one++)
         if (one->type != KEY_FREE && strcmp (one->path, path) == 0)
             return true;
-    return false;
+    return strcmp (key, "accounts") == 0;
 }
 
 static bool s_is_plugins (const txc_rm_switch_t *plugin, const char *key)
@@ -86,15 +98,18 @@ static bool s_is_plugins (const txc_rm_switch_t *plugin, const char *key)
     return *at != NULL;
 }
 
-/* What plugins are given: their own keys, and those that all sections have. */
+/* Gives a plugin the value of one of its own keys, or of a common key.  The common booleans are "0" or "1".
+ */
 static const char *s_value (void *arg, const char *key)
 {
     const section_t *section = arg;
     char path[128];
+    if (strcmp (key, "markers") == 0 || strcmp (key, "last_resource") == 0)
+        return s_int (section, key) ? "1" : "0";
     return config_string (section->config, s_path (section, key, path));
 }
 
-/* Every key of the section belongs to the agent or to its plugin. */
+/* Checks that every key of the section belongs to the agent or to its plugin. */
 static int s_check_keys (const section_t *section, const txc_rm_switch_t *plugin, errinfo_t *error)
 {
     char path[128];
@@ -110,34 +125,119 @@ static int s_check_keys (const section_t *section, const txc_rm_switch_t *plugin
     return TXC_OK;
 }
 
+/* --- the accounts of keys ---------------------------------------------------------- */
+
+/* Returns a copy, because a reload frees the strings of the configuration. */
+static char *s_login_text (const section_t *section, const char *name, const char *key)
+{
+    char below[64], path[128];
+    snprintf (below, sizeof below, "accounts/%.31s/%s", name, key);
+    const char *text = config_string (section->config, s_path (section, below, path));
+    return text ? mem_strdup (text) : NULL;
+}
+
+static void s_add_login (target_t *target, const section_t *section, const char *name)
+{
+    uint32_t i = target->n_logins++;
+    target->logins = mem_realloc (target->logins, target->n_logins * sizeof *target->logins);
+    target->senders = mem_realloc (target->senders, target->n_logins * sizeof *target->senders);
+    target->logins[i] = (txc_rm_login_t){.key = mem_strdup (name),
+                                         .user = s_login_text (section, name, "user"),
+                                         .password_file = s_login_text (section, name, "password_file")};
+    target->senders[i] = (senders_t){principal_id (ROLE_CLIENT, name), principal_id (ROLE_OPERATOR, name)};
+}
+
+static void s_free_logins (target_t *target)
+{
+    for (uint32_t i = 0; i < target->n_logins; i++) {
+        free ((char *) target->logins[i].key);
+        free ((char *) target->logins[i].user);
+        free ((char *) target->logins[i].password_file);
+    }
+    free (target->logins);
+    free (target->senders);
+}
+
+static int s_read_accounts (target_t *target, const section_t *section, errinfo_t *error)
+{
+    char path[128];
+    s_path (section, "accounts", path);
+    for (const char *name; (name = config_child (section->config, path, target->n_logins)) != NULL;) {
+        if (!name_is_valid (name))
+            return error_set (error, TXC_ECONFIG,
+                              "%.60s/%.64s: a name must have 1 to 31 characters of a-z, 0-9, '_' and '-'",
+                              path, name);
+        s_add_login (target, section, name);
+    }
+    if (target->n_logins == 0)
+        return TXC_OK;
+    const txc_rm_connection_t *calls = target->plugin->connection;
+    if (!calls->set_logins)
+        return error_set (error, TXC_ECONFIG, "%.60s: the plugin '%s' has no accounts; remove the section",
+                          path, target->plugin->name);
+    if (config_bool (section->config, "agent/insecure"))
+        return error_set (
+            error, TXC_ECONFIG,
+            "%.60s: with insecure = 1 clients have no keys, and all use the work account; remove "
+            "one of the two",
+            path);
+    txc_rm_error_t rm_error = {0};
+    if (calls->set_logins (target->rm, target->n_logins, target->logins, &rm_error) != TXC_RM_OK)
+        return error_set (error, TXC_ECONFIG, "%.45s: %.200s", path, rm_error.text);
+    return TXC_OK;
+}
+
 /* --- opening -------------------------------------------------------------------- */
 
 static void s_limits (served_t *self, const section_t *section)
 {
-    char path[128];
     target_t *target = &self->target;
     target->connections = (uint32_t) s_int (section, "connections");
     target->service_connections = (uint32_t) s_int (section, "service_connections");
-    bool given = config_line (section->config, s_path (section, "max_branches", path)) > 0;
+    bool given = s_is_given (section, "max_branches");
     self->max_branches = given ? (uint32_t) s_int (section, "max_branches") : target->connections;
     target->lock_timeout_ms = (uint32_t) s_int (section, "lock_timeout");
     target->statement_size = (size_t) s_int (section, "statement_size");
     target->result_size = (size_t) s_int (section, "result_size");
 }
 
+static int s_read_markers (target_t *target, const section_t *section, errinfo_t *error)
+{
+    const txc_rm_switch_t *plugin = target->plugin;
+    bool wants_markers = s_int (section, "markers") != 0;
+    target->markers = wants_markers ? plugin->markers : NULL;
+    target->last_resource = s_int (section, "last_resource") != 0;
+    if (wants_markers && !plugin->markers && s_is_given (section, "markers"))
+        return error_set (error, TXC_ECONFIG,
+                          "rm/%s/markers: the plugin '%s' has no commit markers; remove the key", section->rm,
+                          plugin->name);
+    if (target->last_resource && !plugin->can_be_last)
+        return error_set (error, TXC_ECONFIG,
+                          "rm/%s/last_resource: the plugin '%s' cannot be a last resource", section->rm,
+                          plugin->name);
+    if (target->last_resource && !target->markers)
+        return error_set (error, TXC_ECONFIG,
+                          "rm/%s/last_resource needs markers = 1, because only a marker tells whether a last "
+                          "resource has committed",
+                          section->rm);
+    return TXC_OK;
+}
+
 static void s_close (served_t *self)
 {
     ASSERT (self->pool == NULL);
     if (self->target.rm)
-        self->module.plugin->close (&self->target.rm);
+        self->module.plugin->connection->close (&self->target.rm);
+    s_free_logins (&self->target);
     module_unload (&self->module);
+    watch_fini (&self->watch);
 }
 
 static int s_open (served_t *self, const config_t *config, const char *name, errinfo_t *error)
 {
     section_t section = {config, name};
     char path[128];
-    /* The environment's folders come first, for a build that is not installed. */
+    /* The environment can replace the configured directories, for a build that is not installed. */
     const char *folders = getenv ("TXC_PLUGIN_PATH");
     folders = folders && *folders ? folders : config_string (config, "agent/plugins");
     copy_text (self->target.name, sizeof self->target.name, name);
@@ -147,17 +247,17 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
     self->target.plugin = self->module.plugin;
     if (rc == TXC_OK)
         rc = s_check_keys (&section, self->module.plugin, error);
-    self->last_resource = config_bool (config, s_path (&section, "last_resource", path));
-    if (rc == TXC_OK && self->last_resource && !self->module.plugin->refuse)
-        rc = error_set (error, TXC_ECONFIG, "rm/%s/last_resource: the plugin '%s' cannot be a last resource",
-                        name, self->module.plugin->name);
+    if (rc == TXC_OK)
+        rc = s_read_markers (&self->target, &section, error);
     if (rc == TXC_OK) {
         txc_rm_error_t rm_error = {0};
         txc_rm_status_t status =
-            self->module.plugin->open (name, s_value, &section, &self->target.rm, &rm_error);
+            self->module.plugin->connection->open (name, s_value, &section, &self->target.rm, &rm_error);
         if (status != TXC_RM_OK)
             rc = error_set (error, TXC_ECONFIG, "rm/%s: %.200s", name, rm_error.text);
     }
+    if (rc == TXC_OK)
+        rc = s_read_accounts (&self->target, &section, error);
     if (rc == TXC_OK)
         s_limits (self, &section);
     else

@@ -7,6 +7,7 @@
 #include "daemon/settings.h"
 #include "txagent/module.h"
 #include "txagent/pool.h"
+#include "txagent/watch.h"
 
 /* Every key of txagent's configuration file. */
 extern const config_key_t agent_keys[];
@@ -14,9 +15,9 @@ extern const config_key_t agent_keys[];
 typedef struct served {
     module_t module;
     uint32_t max_branches;
-    bool last_resource;
     target_t target;
     pool_t *pool; /* NULL until the agent runs */
+    watch_t watch;
 } served_t;
 
 typedef struct served_list {
@@ -24,11 +25,11 @@ typedef struct served_list {
     served_t items[RMS_MAX];
 } served_list_t;
 
-/* Loads the plugins that the configuration names and has each take its part of it; connects to nothing.
- * TXC_OK, or TXC_ECONFIG / TXC_EVERSION with error naming what is wrong; then *self holds nothing. */
+/* Loads the configured plugins, and lets each check its section.  Does not connect.  TXC_OK, or TXC_ECONFIG
+ * or TXC_EVERSION with error set; then *self is empty. */
 int served_open (served_list_t *self, const config_t *config, errinfo_t *error);
 
-/* The pools must be gone. */
+/* The pools must have been destroyed. */
 void served_close (served_list_t *self);
 
 #endif

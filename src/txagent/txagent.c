@@ -52,7 +52,7 @@ static int s_serve (config_t *config, served_list_t *served)
         return s_fail (&error);
     int status = agentd_run (agentd);
     if (!agentd_destroy (&agentd))
-        _exit (status); /* a thread hangs in a database's library: nothing may be torn down under it */
+        _exit (status); /* a thread hangs in a database's library, so exit handlers must not run */
     return status;
 }
 

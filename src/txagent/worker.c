@@ -3,7 +3,6 @@
 #include "txagent/worker.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -16,16 +15,18 @@
 #define WORKER_MAGIC 0x77726b72u
 
 enum {
-    IDLE_MS = 10000,  /* a connection that was idle for so long is pinged before it is used */
-    BACKOFF_MS = 100, /* after a first failure to connect, doubling up to */
+    IDLE_MS = 10000,  /* a connection that was idle for this time is pinged before it is used */
+    BACKOFF_MS = 100, /* after the first failure to connect; it doubles with each further one */
     BACKOFF_DOUBLINGS = 6,
-    BEAT_MS = 1000,      /* between two pings of the keeper */
-    LOCK_AGAIN_MS = 100, /* a keeper that has lost its connection has the lock again soon */
-    LOCK_TRIES = 30,
     STACK = 1024 * 1024
 };
 
 /* --- what workers share --------------------------------------------------------- */
+
+static uint32_t s_n_outages (const worker_group_t *group)
+{
+    return WORKER_KINDS + group->target->n_logins;
+}
 
 void worker_group_init (worker_group_t *self, const target_t *target, done_queue_t *queue)
 {
@@ -33,320 +34,361 @@ void worker_group_init (worker_group_t *self, const target_t *target, done_queue
     self->queue = queue;
     atomic_init (&self->connections, 0);
     atomic_init (&self->losses, 0);
-    atomic_init (&self->retry_ms, 0);
-    atomic_init (&self->failures, 0);
-    atomic_init (&self->copies, 0);
-    atomic_init (&self->wrong_copy, false);
-    self->identity[0] = '\0';
+    atomic_init (&self->missed_lock, 0);
     int rc = pthread_mutex_init (&self->mutex, NULL);
     ASSERT (rc == 0);
-    self->last_error[0] = '\0';
+    self->outages = mem_calloc (s_n_outages (self), sizeof *self->outages);
 }
 
 void worker_group_fini (worker_group_t *self)
 {
+    free (self->outages);
     pthread_mutex_destroy (&self->mutex);
 }
 
 void worker_group_error (worker_group_t *self, char text[TEXT_MAX + 1])
 {
+    text[0] = '\0';
     pthread_mutex_lock (&self->mutex);
-    copy_text (text, TEXT_MAX + 1, self->last_error);
+    for (uint32_t i = 0; i < s_n_outages (self) && !text[0]; i++)
+        copy_text (text, TEXT_MAX + 1, self->outages[i].text);
     pthread_mutex_unlock (&self->mutex);
 }
 
-void worker_group_scanned (worker_group_t *self, const char *identity)
+/* Stores why there is no connection; "" ends the outage.  Returns true if the text has changed. */
+static bool s_set_outage (worker_group_t *group, outage_t *outage, const char *text)
 {
-    pthread_mutex_lock (&self->mutex);
-    bool another = strcmp (self->identity, identity) != 0;
-    copy_text (self->identity, sizeof self->identity, identity);
-    pthread_mutex_unlock (&self->mutex);
-    if (another)
-        atomic_fetch_add (&self->copies, 1);
-}
-
-/* Remembers what went wrong ("": nothing any more), and says it once. */
-static void s_set_error (worker_group_t *group, const char *what, const char *text)
-{
-    char line[TEXT_MAX + 1];
-    snprintf (line, sizeof line, "%s%.*s", what, (int) (sizeof line - 64), text);
     pthread_mutex_lock (&group->mutex);
-    bool news = strcmp (group->last_error, line) != 0;
-    copy_text (group->last_error, sizeof group->last_error, line);
+    bool has_changed = strcmp (outage->text, text) != 0;
+    uint32_t doublings = outage->failures < BACKOFF_DOUBLINGS ? outage->failures : BACKOFF_DOUBLINGS;
+    outage->retry_ms = text[0] ? clock_ms() + ((uint64_t) BACKOFF_MS << doublings) : 0;
+    outage->failures = text[0] ? doublings + 1 : 0;
+    copy_text (outage->text, sizeof outage->text, text);
     pthread_mutex_unlock (&group->mutex);
-    if (news && line[0])
-        report_line (REPORT_ERROR, NULL, "resource manager %s: %s", group->target->name, line);
-    else if (news)
-        report_line (REPORT_NOTICE, NULL, "resource manager %s: served again", group->target->name);
+    return has_changed;
 }
 
-static void s_warn (void *arg, const char *text)
+/* After a failure to connect, new branches are refused at once for some time.  Then error tells why. */
+static bool s_backs_off (worker_group_t *group, const outage_t *outage, txc_rm_error_t *error)
 {
-    const worker_group_t *group = arg;
-    report_line (REPORT_WARNING, NULL, "resource manager %s: %s", group->target->name, text);
+    pthread_mutex_lock (&group->mutex);
+    bool backs_off = clock_ms() < outage->retry_ms;
+    if (backs_off) {
+        error->code = TXC_ERMFAIL;
+        copy_text (error->text, sizeof error->text, outage->text);
+    }
+    pthread_mutex_unlock (&group->mutex);
+    return backs_off;
 }
 
 /* --- connections ------------------------------------------------------------------- */
 
+static const txc_rm_connection_t *s_calls (const worker_t *self)
+{
+    return self->group->target->plugin->connection;
+}
+
 static void s_set_connection (worker_t *self, txc_rm_conn_t *conn)
 {
-    const txc_rm_switch_t *plugin = self->group->target->plugin;
+    const txc_rm_sessions_t *sessions = self->group->target->plugin->sessions;
     pthread_mutex_lock (&self->mutex);
     self->conn = conn;
     pthread_mutex_unlock (&self->mutex);
-    atomic_store (&self->session, conn && plugin->session ? plugin->session (conn, NULL) : 0);
+    self->lock = 0;
+    atomic_store (&self->session, conn && sessions ? sessions->session (conn) : 0);
     atomic_fetch_add (&self->group->connections, conn ? 1u : (uint32_t) -1);
 }
 
-/* Takes the connection away from the worker, so that nobody cancels on it any more. */
+/* Takes the connection away from the worker, so that no other thread cancels on it any more. */
 static txc_rm_conn_t *s_take_connection (worker_t *self)
 {
     txc_rm_conn_t *conn = self->conn;
     if (conn)
         s_set_connection (self, NULL);
-    self->checked = self->scanned = false;
     return conn;
 }
 
 static void s_drop_connection (worker_t *self)
 {
-    const txc_rm_switch_t *plugin = self->group->target->plugin;
     txc_rm_conn_t *conn = s_take_connection (self);
-    if (conn && self->kind == WORKER_KEEPER && !self->lost && !plugin->is_alive (conn))
-        self->lost = conn;
-    else if (conn)
-        plugin->disconnect (&conn);
+    if (conn)
+        s_calls (self)->disconnect (&conn);
 }
 
-/* A server that has not noticed that the keeper's last connection was lost keeps its session, and the lock.
- */
-static bool s_end_lost (worker_t *self, txc_rm_error_t *error)
+static txc_rm_account_t s_account (const worker_t *self)
 {
-    const txc_rm_switch_t *plugin = self->group->target->plugin;
-    if (self->lost && plugin->fence (self->conn, self->lost, "", error) != TXC_RM_OK)
+    return self->kind == WORKER_BRANCH ? target_account (self->group->target, self->sender) : TXC_RM_RECOVERY;
+}
+
+static outage_t *s_outage (const worker_t *self)
+{
+    txc_rm_account_t account = s_account (self);
+    return &self->group->outages[account < TXC_RM_FIRST_KEY ? self->kind
+                                                            : WORKER_KINDS + account - TXC_RM_FIRST_KEY];
+}
+
+static bool s_connect (worker_t *self, txc_rm_error_t *error)
+{
+    txc_rm_conn_t *conn = NULL;
+    if (s_calls (self)->connect (self->group->target->rm, s_account (self), &conn, error) != TXC_RM_OK)
         return false;
-    if (self->lost)
-        plugin->disconnect (&self->lost);
+    s_set_connection (self, conn);
     return true;
 }
 
-/* Notes that connecting failed: new branches are refused at once until some time has passed. */
-static void s_back_off (worker_group_t *group, const txc_rm_error_t *error)
+/* Checks that the connection works, and that it leads to the server on which the lock is held. */
+static txc_rm_status_t s_ping (worker_t *self, uint64_t lock, txc_rm_error_t *error)
 {
-    uint32_t failures = atomic_fetch_add (&group->failures, 1);
-    uint32_t doublings = failures < BACKOFF_DOUBLINGS ? failures : BACKOFF_DOUBLINGS;
-    atomic_store (&group->retry_ms, clock_ms() + ((uint64_t) BACKOFF_MS << doublings));
-    if (error->code != TXC_ELOCKED) /* of another agent the keeper tells more */
-        s_set_error (group, "", error->text[0] ? error->text : "cannot connect");
+    uint32_t losses = atomic_load (&self->group->losses);
+    txc_rm_status_t status = s_calls (self)->ping (self->conn, lock, error);
+    if (status == TXC_RM_OK) {
+        self->lock = lock;
+        self->seen_losses = losses;
+    }
+    return status;
 }
 
-/* Core knows of the copy that was scanned: what it is told of branches has to come from there.  Behind an
- * address that moved there is another server, which may never have had them. */
-static bool s_is_scanned_copy (worker_t *self, txc_rm_error_t *error)
+static bool s_is_usable (worker_t *self, uint64_t lock)
 {
-    worker_group_t *group = self->group;
-    char scanned[sizeof group->identity], here[TXC_RM_EVIDENCE_SIZE] = "";
-    pthread_mutex_lock (&group->mutex);
-    memcpy (scanned, group->identity, sizeof scanned);
-    pthread_mutex_unlock (&group->mutex);
-    if (!scanned[0])
-        return true;
-    if (group->target->plugin->identity (self->conn, here, error) != TXC_RM_OK)
+    txc_rm_error_t error = {0};
+    if (!self->conn || !s_calls (self)->is_alive (self->conn))
         return false;
-    if (strcmp (here, scanned) == 0)
+    bool is_doubtful =
+        atomic_load (&self->group->losses) != self->seen_losses || clock_ms() - self->used_ms > IDLE_MS;
+    return (self->lock == lock && !is_doubtful) || s_ping (self, lock, &error) == TXC_RM_OK;
+}
+
+static bool s_connect_and_ping (worker_t *self, uint64_t lock, txc_rm_error_t *error)
+{
+    if (!s_connect (self, error))
+        return false;
+    txc_rm_status_t status = s_ping (self, lock, error);
+    if (status == TXC_RM_OK)
         return true;
-    atomic_store (&group->wrong_copy, true);
-    error->code = TXC_ERMFAIL;
-    snprintf (
-        error->text, sizeof error->text,
-        "the connection leads to another database than the agent's last scan, and is used after the next "
-        "one: now %.60s, before %.60s",
-        here, scanned);
+    s_drop_connection (self);
+    /* A client can make the query fail, with a setting of its account.  That must not cost the agent its
+     * lock. */
+    if (status == TXC_RM_ERROR && error->code != TXC_ECONFIG && error->code != TXC_ERM) {
+        atomic_store (&self->group->missed_lock, lock);
+        *error = (txc_rm_error_t){
+            .code = TXC_ERMFAIL,
+            .text = "the agent's lock is not held on the server that new connections "
+                    "reach: the database has restarted or moved, or another agent serves it"};
+    }
     return false;
 }
 
-/* Another agent that took this one for dead has ended its sessions and taken the lock.  If this one wakes up,
- * a new connection changes nothing. */
-static bool s_holds_lock (worker_t *self, txc_rm_error_t *error)
-{
-    const txc_rm_switch_t *plugin = self->group->target->plugin;
-    txc_rm_status_t status = plugin->holds_lock ? plugin->holds_lock (self->conn, error) : TXC_RM_OK;
-    for (int i = 0; i < LOCK_TRIES && status == TXC_RM_RETRY; i++) {
-        nanosleep (&(struct timespec){.tv_nsec = LOCK_AGAIN_MS * 1000000L}, NULL);
-        status = plugin->holds_lock (self->conn, error);
-    }
-    if (status == TXC_RM_RETRY) { /* the keeper knows why it does not have the lock */
-        error->code = TXC_ERMFAIL;
-        worker_group_error (self->group, error->text);
-    }
-    return status == TXC_RM_OK;
-}
-
-/* A new connection may be used for what it is there for. */
-static bool s_is_good (worker_t *self, txc_rm_error_t *error)
-{
-    return self->kind == WORKER_KEEPER ? s_end_lost (self, error)
-                                       : s_is_scanned_copy (self, error) && s_holds_lock (self, error);
-}
-
-static bool s_connect (worker_t *self, const item_t *item, txc_rm_error_t *error)
+/* Gives a branch worker or a service worker a connection to the server on which the item's lock is held. */
+static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_t *error)
 {
     worker_group_t *group = self->group;
-    if (item && item->work.op == WORK_EXEC && clock_ms() < atomic_load (&group->retry_ms)) {
-        error->code = TXC_ERMFAIL;
-        worker_group_error (group, error->text);
+    bool is_for_other_key = self->kind == WORKER_BRANCH && self->sender != work->sender;
+    if (!is_for_other_key && s_is_usable (self, work->lock))
+        return true;
+    s_drop_connection (self);
+    self->sender = work->sender;
+    if (work->op == WORK_EXEC && s_backs_off (group, s_outage (self), error))
         return false;
-    }
-    uint32_t losses = atomic_load (&group->losses), copy = atomic_load (&group->copies);
-    txc_rm_conn_t *conn = NULL;
-    bool good = group->target->plugin->connect (group->target->rm, &conn, error) == TXC_RM_OK;
-    if (good)
-        s_set_connection (self, conn); /* from here on it can be cut off */
-    if (!good || !s_is_good (self, error)) {
-        s_drop_connection (self);
-        s_back_off (group, error);
-        return false;
-    }
-    atomic_store (&group->retry_ms, 0);
-    if (atomic_exchange (&group->failures, 0) && self->kind != WORKER_KEEPER)
-        s_set_error (group, "", ""); /* the keeper says so when its scan went well */
-    self->seen_losses = losses;
-    self->copy = copy;
-    return true;
+    bool is_connected = s_connect_and_ping (self, work->lock, error);
+    const char *text = is_connected ? "" : error->text[0] ? error->text : "cannot connect";
+    if (s_set_outage (group, s_outage (self), text) && !is_connected)
+        report_line (REPORT_ERROR, NULL, "resource manager %s: %s", group->target->name, text);
+    return is_connected;
 }
 
-/* It led to where others led no more, or scans do not lead any more. */
-static bool s_has_wrong_copy (worker_t *self)
-{
-    worker_group_t *group = self->group;
-    return self->kind == WORKER_KEEPER ? atomic_exchange (&group->wrong_copy, false)
-                                       : self->copy != atomic_load (&group->copies);
-}
-
-/* A connection for an item that may use any: the worker's own if it is alive, or a new one. */
-static bool s_have_connection (worker_t *self, const item_t *item, txc_rm_error_t *error)
-{
-    const txc_rm_switch_t *plugin = self->group->target->plugin;
-    if (self->conn) {
-        uint32_t losses = atomic_load (&self->group->losses);
-        bool doubtful = losses != self->seen_losses || clock_ms() - self->used_ms > IDLE_MS;
-        if (!s_has_wrong_copy (self) && plugin->is_alive (self->conn) &&
-            (!doubtful || plugin->ping (self->conn, error) == TXC_RM_OK)) {
-            self->seen_losses = losses;
-            return true;
-        }
-        s_drop_connection (self);
-    }
-    return s_connect (self, item, error);
-}
-
-/* --- items ----------------------------------------------------------------------------- */
+/* --- branch workers and service workers ----------------------------------------------------- */
 
 static bool s_is_canceled (worker_t *self)
 {
     pthread_mutex_lock (&self->mutex);
-    bool canceled = self->canceled;
+    bool canceled = self->canceled_ms != 0;
     pthread_mutex_unlock (&self->mutex);
     return canceled;
 }
 
-static void s_scan (worker_t *self, item_t *item)
+/* Gives the item the result LOST, for a reason of the agent's own. */
+static void s_lose (const worker_t *self, item_t *item, const char *text)
 {
-    worker_group_t *group = self->group;
-    perform_scan (group->target, self->conn, !self->checked, item, s_warn, group);
-    item->done.reconnected = !self->scanned;
-    self->checked = self->keeps = self->scanned = item->done.status == WORK_OK;
-    if (self->checked)
-        s_set_error (group, "", "");
-    else {
-        s_set_error (group, item->done.status == WORK_LOST ? "" : "not served: ", item->done.error.text);
-        s_drop_connection (self);
-    }
+    target_fail (self->group->target, item, WORK_LOST, TXC_ERMFAIL, text);
+    item->done.connection_lost = true;
 }
 
-/* The server may live on, as a replica, when another one has taken its place: nothing more is done there. */
-static void s_leave_behind (const worker_group_t *group, item_t *item)
+/* True if the session of a connection that was lost during this item may still change the item's branch. */
+static bool s_needs_fence (const worker_t *self, const item_t *item)
 {
-    static const txc_rm_error_t error = {
-        .code = TXC_ERMFAIL,
-        .text = "the connection leads to an old copy of the data, which another copy has replaced"};
-    perform_lost (group->target, item, &error);
+    if (!s_calls (self)->fence || item->dead || item->work.branch == 0)
+        return false;
+    return item->pinned || item->work.op == WORK_COMMIT || item->work.op == WORK_ROLLBACK;
+}
+
+static void s_connection_lost (worker_t *self, item_t *item)
+{
+    static report_limit_t limit;
+    worker_group_t *group = self->group;
+    const gtrid_t *gtrid =
+        item->work.id.gtrid.session ? &item->work.id.gtrid : NULL; /* else only a cluster */
+    report_limited (&limit, REPORT_WARNING, gtrid, "resource manager %s: connection lost in %s: %s",
+                    group->target->name, item->purpose == ITEM_FENCE ? "FENCE" : work_name (item->work.op),
+                    item->done.error.text);
+    atomic_fetch_add (&group->losses, 1);
+    if (s_needs_fence (self, item))
+        item->dead = s_take_connection (self);
+    else
+        s_drop_connection (self);
 }
 
 static void s_run (worker_t *self, item_t *item)
 {
-    worker_group_t *group = self->group;
+    const target_t *target = self->group->target;
+    const work_t *work = &item->work;
     txc_rm_error_t error = {0};
-    bool pinned = item->pinned && !item->work.first;
-    if (!pinned && !s_have_connection (self, item, &error)) {
-        perform_lost (group->target, item, &error);
+    bool has_branch = item->pinned && !work->first;
+    if (item->purpose == ITEM_CLOSE) {
+        s_drop_connection (self);
+        return;
+    }
+    if (!has_branch && work->lock == 0) {
+        s_lose (self, item, "the agent does not hold its lock in this database");
+        return;
+    }
+    if (!has_branch && !s_have_connection (self, work, &error)) {
+        target_answer (target, item, TXC_RM_LOST, &error);
+        item->unconnected = true;
         return;
     }
     ASSERT (self->conn != NULL);
-    if (pinned && s_has_wrong_copy (self))
-        s_leave_behind (group, item);
-    else if (item->work.op == WORK_EXEC && s_is_canceled (self))
-        perform_fail (group->target, item, WORK_ERROR, TXC_ECANCELED, txc_strerror (TXC_ECANCELED));
-    else if (self->kind == WORKER_KEEPER)
-        s_scan (self, item);
+    /* A connection with a branch cannot be pinged.  After a change of the lock, it may lead to an old
+     * primary, so the agent may only end an open branch there. */
+    if (self->lock != work->lock && work->op != WORK_END)
+        s_lose (self, item, "the agent has lost its lock in the database since this branch began");
+    else if (work->op == WORK_EXEC && s_is_canceled (self))
+        target_fail (target, item, WORK_ERROR, TXC_ECANCELED, txc_strerror (TXC_ECANCELED));
     else
-        perform (group->target, self->conn, item);
+        perform (target, self->conn, item);
     self->used_ms = clock_ms();
-    if (!item->done.connection_lost || !self->conn)
-        return;
-    static report_limit_t limit;
-    report_limited (&limit, REPORT_WARNING, &item->work.gtrid,
-                    "resource manager %s: connection lost in %s: %s", group->target->name,
-                    work_name (item->work.op), item->done.error.text);
-    atomic_fetch_add (&group->losses, 1);
-    /* What only looked works on no branch, and is not to be fenced in place of the session that did. */
-    bool looks = item->work.op == WORK_FENCE_AND_LOOK || item->work.op == WORK_EVIDENCE;
-    if (item->work.branch && !looks && !item->dead)
-        item->dead = s_take_connection (self); /* the session may still work on the branch: to be fenced */
+    if (item->done.connection_lost)
+        s_connection_lost (self, item);
+}
+
+/* --- the keeper ------------------------------------------------------------------------------ */
+
+/* A standby repeats the check every second, so each warning is logged only once. */
+static void s_warn (void *arg, const char *text)
+{
+    worker_t *self = arg;
+    uint64_t digest = digest64 (0, text, strlen (text));
+    for (uint32_t i = 0; i < self->keeper.n_warnings; i++)
+        if (self->keeper.warnings[i] == digest)
+            return;
+    if (self->keeper.n_warnings < WORKER_WARNINGS)
+        self->keeper.warnings[self->keeper.n_warnings++] = digest;
+    report_line (REPORT_WARNING, NULL, "resource manager %s: %s", self->group->target->name, text);
+}
+
+/* Closes the keeper's connection.  If the connection was lost, the server may not have noticed that, so its
+ * session must be ended before the lock can be taken again. */
+static void s_give_up_lock (worker_t *self)
+{
+    const txc_rm_connection_t *calls = s_calls (self);
+    if (self->conn && !calls->is_alive (self->conn) && calls->fence && !self->keeper.lost)
+        self->keeper.lost = s_take_connection (self);
     else
         s_drop_connection (self);
 }
 
-/* The keeper has nothing to do: it shows its server that this agent lives, and takes the lock again if its
- * session was lost. */
-static void s_beat (worker_t *self)
+/* Returns false if the server refuses the work account.  Without this test, a wrong password would show only
+ * in the first branch.  Other failures do not count, because recovery must go on without free connections. */
+static bool s_test_work_account (worker_t *self, txc_rm_error_t *error)
 {
-    worker_group_t *group = self->group;
-    txc_rm_error_t error = {0};
-    if (!self->keeps || (self->conn && group->target->plugin->ping (self->conn, &error) == TXC_RM_OK))
-        return;
-    s_drop_connection (self);
-    if (!s_connect (self, NULL, &error))
-        return;
-    txc_rm_status_t status = perform_check (group->target, self->conn, s_warn, group, &error);
-    self->checked = status == TXC_RM_OK;
-    self->keeps = status != TXC_RM_ERROR; /* then the next scan tries again */
-    if (self->checked)
-        return;
-    s_set_error (group, self->keeps ? "" : "not served: ", error.text);
-    s_drop_connection (self);
-}
-
-/* False: a keeper has waited for so long that it is to be heard of. */
-static bool s_wait (worker_t *self)
-{
-    struct timespec until;
-    clock_gettime (CLOCK_MONOTONIC, &until);
-    until.tv_sec += BEAT_MS / 1000;
-    bool keeper = self->kind == WORKER_KEEPER;
-    while ((keeper ? sem_clockwait (&self->wake, CLOCK_MONOTONIC, &until) : sem_wait (&self->wake)) != 0) {
-        if (errno == ETIMEDOUT)
-            return false;
-        ASSERT (errno == EINTR);
-    }
+    txc_rm_conn_t *conn = NULL;
+    if (self->keeper.work_account_works)
+        return true;
+    if (s_calls (self)->connect (self->group->target->rm, TXC_RM_WORK, &conn, error) == TXC_RM_OK) {
+        s_calls (self)->disconnect (&conn);
+        self->keeper.work_account_works = true;
+    } else if (error->code == TXC_ECONFIG)
+        return false;
+    *error = (txc_rm_error_t){0};
     return true;
 }
 
-/* The item that was posted; NULL: stop. */
+static txc_rm_status_t s_take_lock (worker_t *self, uint64_t lock, txc_rm_error_t *error)
+{
+    const txc_rm_connection_t *calls = s_calls (self);
+    s_give_up_lock (self);
+    if (!s_test_work_account (self, error) || !s_connect (self, error))
+        return TXC_RM_LOST;
+    if (self->keeper.lost) {
+        txc_rm_status_t status = calls->fence (self->conn, self->keeper.lost, error);
+        if (status != TXC_RM_OK)
+            return status;
+        calls->disconnect (&self->keeper.lost);
+    }
+    return calls->check (self->conn, self->group->target->instance, lock, s_warn, self, error);
+}
+
+static void s_recover (worker_t *self, item_t *item)
+{
+    worker_group_t *group = self->group;
+    txc_rm_error_t error = {0};
+    txc_rm_status_t status = s_take_lock (self, item->work.lock, &error);
+    if (status != TXC_RM_OK) {
+        target_answer (group->target, item, status, &error);
+        return;
+    }
+    self->lock = item->work.lock;
+    self->keeper.n_warnings = 0;
+    for (uint32_t i = 0; i < s_n_outages (group); i++)
+        s_set_outage (group, &group->outages[i], "");
+    perform (group->target, self->conn, item);
+}
+
+/* The address of the database can move to another server while the old server lives on.  Then the keeper must
+ * give up its lock, so that it connects to the new server. */
+static bool s_is_left_behind (const worker_t *self)
+{
+    return atomic_load (&self->group->missed_lock) == self->lock;
+}
+
+bool worker_keeps_lock (const work_done_t *done)
+{
+    return done->op == WORK_SWEEP ? done->status != WORK_LOST : done->status == WORK_OK;
+}
+
+static void s_keep (worker_t *self, item_t *item)
+{
+    const work_t *work = &item->work;
+    const work_done_t *done = &item->done;
+    if (work->op == WORK_RELEASE) {
+        s_give_up_lock (self);
+        return;
+    }
+    if (work->op == WORK_RECOVER)
+        s_recover (self, item);
+    else if (!self->conn || self->lock != work->lock)
+        s_lose (self, item, "the connection that held the agent's lock is closed");
+    else if (s_is_left_behind (self))
+        s_lose (self, item,
+                "new connections reach another server than the one on which the agent holds its lock");
+    else
+        perform (self->group->target, self->conn, item);
+
+    bool keeps_lock = worker_keeps_lock (done);
+    s_set_outage (self->group, s_outage (self), keeps_lock ? "" : done->error.text);
+    if (keeps_lock)
+        return;
+    if (self->lock != 0 && done->connection_lost)
+        atomic_fetch_add (&self->group->losses, 1);
+    s_give_up_lock (self);
+}
+
+/* --- the thread -------------------------------------------------------------------------------- */
+
+/* Waits for the next item.  Returns NULL if the worker must stop. */
 static item_t *s_next (worker_t *self)
 {
-    while (!s_wait (self))
-        s_beat (self);
+    while (sem_wait (&self->wake) != 0)
+        ASSERT (errno == EINTR);
     pthread_mutex_lock (&self->mutex);
     item_t *item = self->item;
     pthread_mutex_unlock (&self->mutex);
@@ -357,16 +399,16 @@ static void *s_thread (void *arg)
 {
     worker_t *self = arg;
     for (item_t *item; (item = s_next (self)) != NULL;) {
-        s_run (self, item);
+        (self->kind == WORKER_KEEPER ? s_keep : s_run) (self, item);
         pthread_mutex_lock (&self->mutex);
-        self->item = NULL; /* from here on nothing can be cancelled */
-        self->canceled = false;
+        self->item = NULL; /* from here on, the item cannot be cancelled */
+        self->canceled_ms = 0;
         pthread_mutex_unlock (&self->mutex);
         done_queue_hand_in (self->group->queue, item);
     }
     s_drop_connection (self);
-    if (self->lost)
-        self->group->target->plugin->disconnect (&self->lost);
+    if (self->keeper.lost)
+        s_calls (self)->disconnect (&self->keeper.lost);
     return NULL;
 }
 
@@ -407,7 +449,7 @@ void worker_post (worker_t *self, item_t *item)
     self->item = item;
     self->posted_ms = clock_ms();
     pthread_mutex_unlock (&self->mutex);
-    sem_post (&self->wake); /* not under the lock, which the worker wants first */
+    sem_post (&self->wake); /* outside the mutex, which the worker takes first */
 }
 
 void worker_cancel (worker_t *self, uint64_t branch)
@@ -415,9 +457,14 @@ void worker_cancel (worker_t *self, uint64_t branch)
     MAGIC_CHECK (self, WORKER_MAGIC);
     pthread_mutex_lock (&self->mutex);
     if (self->item && self->item->work.branch == branch) {
-        self->canceled = true;
-        if (self->conn)
-            self->group->target->plugin->cancel (self->conn);
+        uint64_t now_ms = clock_ms();
+        if (self->canceled_ms == 0)
+            self->canceled_ms = now_ms;
+        bool is_ignored = now_ms - self->canceled_ms >= WORKER_OBEY_MS;
+        if (self->conn && is_ignored && s_calls (self)->cut_off)
+            s_calls (self)->cut_off (self->conn, TXC_RM_CUT_ALWAYS);
+        else if (self->conn)
+            s_calls (self)->cancel (self->conn);
     }
     pthread_mutex_unlock (&self->mutex);
 }
@@ -425,12 +472,13 @@ void worker_cancel (worker_t *self, uint64_t branch)
 void worker_cut_off (worker_t *self, uint64_t branch)
 {
     MAGIC_CHECK (self, WORKER_MAGIC);
-    const txc_rm_switch_t *plugin = self->group->target->plugin;
     pthread_mutex_lock (&self->mutex);
     bool lasts =
         self->item && self->item->work.branch == branch && clock_ms() - self->posted_ms >= WORKER_LOOK_MS;
-    if (lasts && self->conn && plugin->cut_off)
-        plugin->cut_off (self->conn, self->kind == WORKER_KEEPER); /* it changes nothing */
+    /* The keeper's items can be repeated, so they are also cut off if the server cannot be asked. */
+    txc_rm_cut_t when = self->kind == WORKER_KEEPER ? TXC_RM_CUT_UNLESS_WORKING : TXC_RM_CUT_IF_LOST;
+    if (lasts && self->conn && s_calls (self)->cut_off)
+        s_calls (self)->cut_off (self->conn, when);
     pthread_mutex_unlock (&self->mutex);
 }
 

@@ -16,6 +16,7 @@
  *   {"command": "member-remove", "replica": ID}                        the leader
  *   {"command": "member-move", "replica": ID, "endpoint": TEXT}        the leader
  *   {"command": "agent-forget", "agent": TEXT}                         the leader
+ *   {"command": "accept-log", "operator": TEXT}                        the leader
  *
  * Success is {"ok": true, ...}; what changes something adds "text": what was done.  A failure is
  *   {"ok": false, "code": NUMBER, "error": TEXT}
@@ -49,6 +50,43 @@ enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000, CACHE_WAITS_SHOWN = 100, 
 
 /* --- status ----------------------------------------------------------------------------- */
 
+static json_t *s_standbys (const coord_t *self, const char *rm)
+{
+    json_t *list = json_array();
+    static rm_entry_t entries[AGENTS_MAX];
+    uint32_t count = replica_standbys (self->replica, rm, entries, AGENTS_MAX);
+    for (uint32_t i = 0; i < count; i++)
+        if (!entries[i].silent_ms)
+            json_array_append_new (list,
+                                   json_pack ("{s:s, s:s, s:b, s:s}", "agent", entries[i].agent, "endpoint",
+                                              entries[i].endpoint, "misconfigured",
+                                              entries[i].code == TXC_ECONFIG, "error", entries[i].trouble));
+    return list;
+}
+
+static json_t *s_rm (const coord_t *self, const rm_entry_t *entry)
+{
+    static const char *const standings[] = {[STANDING_STANDBY] = "",
+                                            [STANDING_CHECKING] = "checking",
+                                            [STANDING_ACCEPTED] = "accepted",
+                                            [STANDING_REJECTED] = "rejected"};
+    rm_view_t view;
+    replica_rm (self->replica, entry->rm, &view);
+    json_t *rm =
+        json_pack ("{s:s, s:s, s:s, s:o, s:b, s:s, s:I, s:I}", "rm", entry->rm, "agent", entry->agent,
+                   "endpoint", entry->endpoint, "incarnation", coord_answer_hex (entry->incarnation), "up",
+                   entry->up && !entry->silent_ms, "error", entry->trouble, "error_ms",
+                   (json_int_t) entry->trouble_ms, "silent_ms", (json_int_t) entry->silent_ms);
+    json_object_set_new (rm, "standing", json_string (standings[view.standing]));
+    json_object_set_new (rm, "markers", json_boolean (entry->markers));
+    json_object_set_new (rm, "gap", json_boolean (view.gap));
+    json_object_set_new (rm, "swept_slot", coord_answer_u64 (view.swept_slot));
+    json_object_set_new (rm, "unswept", coord_answer_u64 (view.unswept));
+    json_object_set_new (rm, "foreign", json_integer (entry->foreign));
+    json_object_set_new (rm, "standby", s_standbys (self, entry->rm));
+    return rm;
+}
+
 static json_t *s_directory (const coord_t *self)
 {
     json_t *list = json_array();
@@ -56,13 +94,7 @@ static json_t *s_directory (const coord_t *self)
     rm_entry_t *entries = mem_alloc (MAX * sizeof *entries);
     uint32_t count = replica_directory (self->replica, entries, MAX);
     for (uint32_t i = 0; i < count; i++)
-        json_array_append_new (list,
-                               json_pack ("{s:s, s:s, s:s, s:o, s:b, s:s, s:I, s:I}", "rm", entries[i].rm,
-                                          "agent", entries[i].agent, "endpoint", entries[i].endpoint,
-                                          "incarnation", coord_answer_hex (entries[i].incarnation), "up",
-                                          entries[i].up && !entries[i].silent_ms, "error", entries[i].trouble,
-                                          "error_ms", (json_int_t) entries[i].trouble_ms, "silent_ms",
-                                          (json_int_t) entries[i].silent_ms));
+        json_array_append_new (list, s_rm (self, &entries[i]));
     free (entries);
     return list;
 }
@@ -173,7 +205,7 @@ static json_t *s_names (const coord_t *self)
                       (json_int_t) server.waiting);
 }
 
-/* Agents on record that have not accepted this leader's log. */
+/* Names the resource managers on record whose databases have not accepted this leader's log. */
 static void s_set_awaited (const coord_t *self, json_t *answer)
 {
     char names[256] = "";
@@ -182,7 +214,7 @@ static void s_set_awaited (const coord_t *self, json_t *answer)
     for (uint32_t i = 0; (name = replica_awaited (self->replica, &i)) && size < sizeof names;)
         size += (size_t) snprintf (names + size, sizeof names - size, "%s%s", size ? ", " : "", name);
     if (size)
-        json_object_set_new (answer, "awaited_agents", json_string (names));
+        json_object_set_new (answer, "awaited_rms", json_string (names));
 }
 
 static json_t *s_status (const coord_t *self)
@@ -412,11 +444,37 @@ static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request
                                                   : txc_strerror (rc)));
         return;
     }
-    report_line (REPORT_WARNING, NULL, "agent %s is forgotten: an operator says that it is gone for good",
+    report_line (REPORT_WARNING, NULL,
+                 "agent %s is forgotten: an operator says that the resource managers which it no longer "
+                 "serves are gone",
                  name);
     coord_answer_hold (self, route, 0,
                        json_pack ("{s:b, s:s}", "ok", 1, "text",
-                                  "the agent is forgotten; the coordinator no longer waits for it"));
+                                  "the agent is forgotten; the coordinator no longer waits for the resource "
+                                  "managers that it has stopped serving"));
+}
+
+static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
+{
+    const char *who = json_string_value (json_object_get (request, "operator"));
+    if (!coord_answer_may_hold (self)) {
+        coord_answer (self, route, coord_answer_busy());
+        return;
+    }
+    int rc = coord_step (self, &(event_t){.type = EVENT_ACCEPT_LOG});
+    if (rc) {
+        const char *why = rc == TXC_ENOTA ? "there is nothing to accept: no database has rejected the log"
+                                          : txc_strerror (rc);
+        coord_answer (self, route, coord_answer_error (rc, why));
+        return;
+    }
+    report_line (REPORT_WARNING, NULL, "operator %.60s accepts that the log is an older copy",
+                 who ? who : "?");
+    coord_answer_hold (
+        self, route, 0,
+        json_pack ("{s:b, s:s}", "ok", 1, "text",
+                   "the log is accepted as an older copy, and older sessions are closed; see txctl "
+                   "in-doubt and txctl lost for their transactions"));
 }
 
 /* --- locks ---------------------------------------------------------------------------------- */
@@ -519,7 +577,7 @@ static json_t *s_request (const msg_t *message)
     return json_loadb ((const char *) blob_data (message->body), size, JSON_REJECT_DUPLICATES, NULL);
 }
 
-/* What any replica knows.  NULL: another command. */
+/* Answers the commands that need no leader.  Returns NULL for any other command. */
 static json_t *s_answer (const coord_t *self, const char *command)
 {
     if (strcmp (command, "status") == 0)
@@ -550,6 +608,8 @@ static void s_answer_as_leader (coord_t *self, uint64_t route, const char *comma
         s_resolve (self, route, request);
     else if (strcmp (command, "agent-forget") == 0)
         s_forget_agent (self, route, request);
+    else if (strcmp (command, "accept-log") == 0)
+        s_accept_log (self, route, request);
     else if (strcmp (command, "lock-break") == 0)
         s_break_lock (self, route, request);
     else if (strcmp (command, "lock-list") == 0)
@@ -559,9 +619,12 @@ static void s_answer_as_leader (coord_t *self, uint64_t route, const char *comma
     else if (strcmp (command, "in-doubt") == 0) {
         json_t *answer = s_list (self, true);
         s_set_awaited (self, answer);
+        json_object_set_new (answer, "rms", s_directory (self));
         coord_answer (self, route, answer);
     } else if (strcmp (command, "agents") == 0)
-        coord_answer (self, route, json_pack ("{s:b, s:o}", "ok", 1, "agents", s_agents (self)));
+        coord_answer (
+            self, route,
+            json_pack ("{s:b, s:o, s:o}", "ok", 1, "agents", s_agents (self), "rms", s_directory (self)));
     else if (strcmp (command, "clients") == 0)
         coord_answer (self, route, s_clients (self, request));
     else if (strcmp (command, "show") == 0)
@@ -572,17 +635,20 @@ static void s_answer_as_leader (coord_t *self, uint64_t route, const char *comma
             coord_answer_error (TXC_EINVAL,
                                 "the commands are status, list, in-doubt, show, directory, agents, "
                                 "clients, resolve, leader-transfer, member-list, member-add, member-remove, "
-                                "member-move, agent-forget, lock-list, lock-break"));
+                                "member-move, agent-forget, accept-log, lock-list, lock-break"));
 }
 
 void coord_admin (coord_t *self, const msg_t *message)
 {
     json_t *request = s_request (message);
     const char *command = json_string_value (json_object_get (request, "command"));
-    const principal_t *sender = net_sender (self->net, message->route);
+    const principal_t *sender = net_sender (self->net);
     char audit[TEXT_MAX + 1] = "";
     const char *refused = command ? role_refuses_command (sender, command, audit) : NULL;
-    if (*audit)
+    static report_limit_t refusals;
+    if (refused)
+        report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);
+    else if (*audit)
         report_line (REPORT_NOTICE, NULL, "%s", audit);
     json_t *answer =
         refused   ? coord_answer_error (TXC_EPERM, refused)

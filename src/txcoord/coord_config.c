@@ -111,8 +111,8 @@ static const member_t *s_find (const member_t *members, uint32_t n, uint32_t id)
     return NULL;
 }
 
-/* Where everybody reaches this replica: as it is told, as the group's list has it, or where it listens.  ""
- * if none of these says. */
+/* Returns the endpoint at which others reach this replica: coordinator/advertise, else its entry in the list
+ * of members, else an endpoint that it listens on.  Returns "" if there is none. */
 static const char *s_advertised (const config_t *config, const member_t *listed)
 {
     const char *advertise = config_string (config, "coordinator/advertise");
@@ -290,13 +290,15 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
 static const char *const s_entries[] = {RECORD_MAP (RECORD_NAME) "PROMISED", "LEARNED", "CHOSEN", NULL};
 
 static const char *const s_messages[] = {
-    "SESSION_OPENED",  "SESSION_ALIVE",  "DIRECTORY_REPLY", "OUTCOME",         "DECISION",
-    "AGENT_WELCOME",   "PREPARE",        "PHASE2_COMMIT",   "PHASE2_ROLLBACK", "INQUIRY_PENDING",
-    "ENDED",           "ADMIN_REPLY",    "NOT_LEADER",      "PAXOS_PREVOTE",   "PAXOS_PREVOTED",
-    "PAXOS_PREPARE",   "PAXOS_PROMISE",  "PAXOS_ACCEPT",    "PAXOS_ACCEPTED",  "PAXOS_REJECT",
-    "PAXOS_HEARTBEAT", "PAXOS_GRANT",    "PAXOS_FETCH",     "PAXOS_CHOSEN",    "PAXOS_SNAPSHOT_FETCH",
-    "PAXOS_SNAPSHOT",  "PAXOS_TRANSFER", "PAXOS_JOIN",      "PAXOS_VOTED",     "TERMINATE",
-    "MEMBER_STATE",    "PRE_DECIDE",     "PRE_DECIDED",     "DECIDED",         NULL};
+    "SESSION_OPENED",  "SESSION_ALIVE",        "DIRECTORY_REPLY", "OUTCOME",
+    "DECISION",        "AGENT_WELCOME",        "PREPARE",         "PHASE2_COMMIT",
+    "PHASE2_ROLLBACK", "INQUIRY_PENDING",      "ENDED",           "SWEEP",
+    "ADMIN_REPLY",     "NOT_LEADER",           "PAXOS_PREVOTE",   "PAXOS_PREVOTED",
+    "PAXOS_PREPARE",   "PAXOS_PROMISE",        "PAXOS_ACCEPT",    "PAXOS_ACCEPTED",
+    "PAXOS_REJECT",    "PAXOS_HEARTBEAT",      "PAXOS_GRANT",     "PAXOS_FETCH",
+    "PAXOS_CHOSEN",    "PAXOS_SNAPSHOT_FETCH", "PAXOS_SNAPSHOT",  "PAXOS_TRANSFER",
+    "PAXOS_JOIN",      "PAXOS_VOTED",          "TERMINATE",       "MEMBER_STATE",
+    "PRE_DECIDE",      "PRE_DECIDED",          "DECIDED",         NULL};
 
 static const char *const s_snapshot[] = {"SNAPSHOT", NULL};
 

@@ -10,8 +10,7 @@
 #include "txcoord/coord.h"
 #include "wire/codec.h"
 
-/* 1 and 2 were the values and snapshots of a coordinator that had no replicas. */
-enum { KIND_LAST_OLD = 2, KIND_ENTRY = 3, KIND_SNAPSHOT = 4 };
+enum { KIND_ENTRY = 3, KIND_SNAPSHOT = 4 };
 
 /* --- what the log holds and core does not know to be durable ------------------------- */
 
@@ -163,8 +162,6 @@ static int s_replay_entry (void *arg, uint64_t lsn, uint32_t kind, const void *b
     s_replay_t *replay = arg;
     entry_t entry;
     replay->entries++;
-    if (kind <= KIND_LAST_OLD)
-        return TXC_EVERSION;
     if (kind == KIND_SNAPSHOT)
         return replica_restore (replay->replica, bytes, size);
     if (kind != KIND_ENTRY || !entry_unpack (bytes, size, &entry))
@@ -216,11 +213,6 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
     if (rc == TXC_ECONFIG && !error->text[0])
         error_set (error, rc, "%.120s: this log belongs to another replica, not to number %u", folder,
                    self->group.id);
-    if (rc == TXC_EVERSION && !error->text[0])
-        error_set (error, rc,
-                   "%.120s: an older version wrote this log: let that version end all transactions, then run "
-                   "txcoord --init with an empty folder",
-                   folder);
     if (rc && !error->text[0])
         error_set (error, rc, "%.120s: the log cannot be read after slot %llu: %s", folder,
                    (unsigned long long) replay.slot, txc_strerror (rc));

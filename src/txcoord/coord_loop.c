@@ -11,6 +11,7 @@
 #include "daemon/notify.h"
 #include "daemon/report.h"
 #include "daemon/system.h"
+#include "listen/resources.h"
 #include "txcoord/coord.h"
 #include "wire/codec.h"
 
@@ -235,6 +236,7 @@ static int s_round (coord_t *self, errinfo_t *error)
     log_flush (self->log);
     crash_sent();
     memory_give_back (self->now_ms);
+    resources_watch (self->net, self->now_ms);
     return TXC_OK;
 }
 

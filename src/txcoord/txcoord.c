@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "listen/connections.h"
+#include "listen/resources.h"
 #include "daemon/notify.h"
 #include "daemon/report.h"
 #include "daemon/system.h"
@@ -22,7 +22,6 @@ enum { EXIT_IO = 74, EXIT_CONFIG = 78 };
 enum {
     CHECKPOINT_MS = 10000,
     LINGER_MS = 300,
-    PEER_FRAME_MAX = 2 << 20,
     OWN_FILES = 128 /* of the log, and connections to other replicas */
 };
 
@@ -39,9 +38,8 @@ static int s_listen (coord_t *self, bool quiet, errinfo_t *error)
         .max_frame = PEER_FRAME_MAX,
         .linger_ms = LINGER_MS,
         .report = s_malformed,
-        .heard = connections_heard,
     };
-    connections_limit (config.max_routes, OWN_FILES);
+    resources_raise_limit (config.max_routes + OWN_FILES);
     bool insecure = config_bool (self->config, "coordinator/insecure");
     self->net = net_new (&config);
     if (!self->net)
@@ -50,7 +48,7 @@ static int s_listen (coord_t *self, bool quiet, errinfo_t *error)
                                 error);
     if (rc)
         return rc;
-    const char *endpoint; /* quiet: whoever formats a group serves nobody yet */
+    const char *endpoint; /* A process that only creates the log (quiet) does not listen. */
     for (size_t i = 0; !quiet && (endpoint = config_nth (self->config, "coordinator/listen", i)); i++) {
         rc = net_bind (self->net, endpoint, insecure, error);
         rc = rc ? rc
@@ -160,8 +158,8 @@ static int s_force (coord_t *self, const char *word, errinfo_t *error)
                           txc_strerror (rc));
     report_line (REPORT_WARNING, NULL,
                  "replica %u is now a group of one: cluster %016" PRIx64 " instead of %s, at slot %" PRIu64
-                 ", %u recorded outcomes. Each agent refuses it until you run txctl accept-log. Branches in "
-                 "doubt without a recorded outcome need txctl resolve",
+                 ", %u recorded outcomes. It will finish the commits that it knows. txctl in-doubt will list "
+                 "the other prepared branches as those of another cluster",
                  status.id, status.cluster, word, status.applied_slot, status.outcomes);
     return TXC_OK;
 }

@@ -24,6 +24,20 @@ static void s_print_commands (const json_t *branches)
     }
 }
 
+static void s_print_foreign (const json_t *answer)
+{
+    static const ctl_column_t columns[] = {
+        {"gtrid", "gtrid"}, {"rm", "rm"}, {"token", "token"}, {"found in", "database"}, {"age", "age_ms"}};
+    const json_t *foreign = tool_admin_list (answer, "foreign");
+    if (json_array_size (foreign) == 0)
+        return;
+    puts ("These branches of another cluster are prepared, and hold locks. This cluster never ends them. If "
+          "the\n"
+          "other cluster is gone for good, end all branches of a transaction in the same way.");
+    ctl_print_list (foreign, columns, sizeof columns / sizeof *columns);
+    s_print_commands (foreign);
+}
+
 void ctl_print_branches (const json_t *answer)
 {
     static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"rm", "rm"},        {"agent", "endpoint"},
@@ -43,39 +57,64 @@ const char *ctl_key_hint (const char *endpoint)
                : " (if it uses keys, set TXCOORD_KEY to yours)";
 }
 
-void ctl_print_agents (const json_t *answer)
+static void s_print_silent (const json_t *answer)
 {
     size_t index;
     json_t *agent;
     json_array_foreach (tool_admin_list (answer, "silent"), index, agent)
     {
         const char *name = tool_admin_text (agent, "agent"), *endpoint = tool_admin_text (agent, "endpoint");
-        printf (
-            "%s %s%s%s: it may have branches in doubt. Start it. If it is gone for good, and another agent "
-            "serves its databases:\n"
-            "    txctl agent forget %s\n",
-            name, *endpoint ? "does not answer at " : "has been silent since the coordinator started",
-            endpoint, ctl_key_hint (endpoint), name);
+        printf ("%s %s%s%s: its databases may have branches in doubt. Start it, or another agent for these "
+                "databases. If the agent and its databases are gone for good:\n"
+                "    txctl agent forget %s\n",
+                name, *endpoint ? "does not answer at " : "has been silent since the coordinator started",
+                endpoint, ctl_key_hint (endpoint), name);
     }
-    json_array_foreach (tool_admin_list (answer, "refusing"), index, agent)
+}
+
+static void s_print_rejected (const json_t *answer)
+{
+    const json_t *rejected = tool_admin_list (answer, "rejected");
+    size_t index;
+    json_t *rm;
+    json_array_foreach (rejected, index, rm)
     {
-        printf ("%s refuses the coordinator's log, which is older than what the agent has seen. After its "
-                "branches are resolved:\n"
-                "    txctl --agent %s accept-log\n",
-                tool_admin_text (agent, "agent"), tool_admin_text (agent, "endpoint"));
+        printf ("%s rejects the coordinator's log: %s\n", tool_admin_text (rm, "rm"),
+                tool_admin_text (rm, "error"));
     }
+    if (json_array_size (rejected) > 0)
+        puts ("The log was probably restored from an older copy. \"txctl lost RM\" lists the commits that "
+              "the log "
+              "lacks.\n"
+              "Commit the prepared branches of these transactions by hand, and then run:\n"
+              "    txctl accept-log");
+}
+
+static void s_print_unserved (const json_t *answer)
+{
+    size_t index;
     json_t *rm;
     json_array_foreach (tool_admin_list (answer, "unserved"), index, rm)
     {
-        const char *error = tool_admin_text (rm, "error");
+        const char *error = tool_admin_text (rm, "error"), *agent = tool_admin_text (rm, "agent");
         printf ("%s is not served by %s, and may have more branches in doubt: %s\n",
-                tool_admin_text (rm, "rm"), tool_admin_text (rm, "agent"),
+                tool_admin_text (rm, "rm"), *agent ? agent : "this agent",
                 *error ? error : "the agent has not searched it yet");
     }
-    const char *awaited = tool_admin_text (answer, "awaited_agents");
+}
+
+void ctl_print_agents (const json_t *answer)
+{
+    s_print_foreign (answer);
+    s_print_silent (answer);
+    s_print_rejected (answer);
+    s_print_unserved (answer);
+    const char *awaited = tool_admin_text (answer, "awaited_rms");
     if (*awaited)
-        printf ("branches from before the last start of the coordinator or change of leader wait for %s\n"
-                "if an agent is gone for good:\n"
+        printf ("branches from before the last start of the coordinator or change of leader wait until the "
+                "log is "
+                "accepted for %s\n"
+                "if a database and its agent are gone for good:\n"
                 "    txctl agent forget NAME\n",
                 awaited);
 }
@@ -87,7 +126,8 @@ int ctl_tell_branches (const ctl_options_t *options, const char *gtrid)
     json_t *answer = json_object();
     int count = -1, rc = cluster_add_branches (&cluster, CLUSTER_EVERY, gtrid, 0, answer, &error);
     if (ctl_told (rc, &error) == CTL_OK) {
-        count = (int) json_array_size (tool_admin_list (answer, "branches"));
+        count = (int) (json_array_size (tool_admin_list (answer, "branches")) +
+                       json_array_size (tool_admin_list (answer, "foreign")));
         if (options->json)
             ctl_print_json (answer);
         else if (count > 0)

@@ -1,6 +1,20 @@
-/* ctl_lock_run.c - lock run: a command that runs only while a lock is held. */
+/*
+ * ctl_lock_run.c - lock run: a command that runs only while a lock is held.
+ *
+ * No process can catch SIGKILL or SIGSTOP, so there are two, and each one ends
+ * the command if the other one dies:
+ *
+ *   txctl        the process that the user has started.  It passes signals on, and waits.
+ *   the keeper   its child.  It holds the lock, runs the command, and releases the lock
+ *                when the command and all its descendants have ended.
+ *
+ * The keeper has another name and another process group than txctl, so that a
+ * signal to a name or to a group does not reach both.  Both are subreapers
+ * (prctl(2)): a process that loses its parent stays their descendant.
+ */
 #include "config.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -17,34 +31,105 @@
 #include "txctl/ctl.h"
 
 enum {
-    LOOK_MS = 20,    /* how often the state of the lock is read; this sends no message */
-    GRACE_MS = 2000, /* from the first signal to the command until SIGKILL */
-    BY_SIGNAL = 128  /* plus the signal: an exit status, as in a shell */
+    LOOK_MS = 20,     /* how often the state of the lock is read; this sends no message */
+    GRACE_MS = 2000,  /* from the first signal to the command until SIGKILL */
+    RELEASE_S = 2,    /* how long no signal interrupts the release of the lock */
+    DEPTH_MAX = 4096, /* of a search for ancestors: reused process numbers could lead it in circles */
+    BY_SIGNAL = 128   /* plus the signal: an exit status, as in a shell */
 };
 
-typedef struct s_child {
-    pid_t pid;
-    bool has_group;   /* it leads a process group, so that its own children get the signals, too */
-    uint64_t kill_ms; /* 0: it was not told to end */
-    sigset_t signals; /* that this process waits for */
-    sigset_t before;  /* the mask with which it was started */
-} s_child_t;
+/* The keeper's facts about txctl. */
+typedef struct s_origin {
+    pid_t pid, group;
+    sigset_t signals; /* that txctl passes on, and SIGCHLD */
+    sigset_t before;  /* the mask with which txctl was started */
+    bool is_gone;     /* the keeper has noticed its death */
+} s_origin_t;
 
-/* A signal that the caller ignores, as nohup does, stays ignored. */
-static void s_block_signals (sigset_t *signals, sigset_t *before)
+/* The command and its descendants. */
+typedef struct s_job {
+    pid_t pid;        /* of the command; 0: it has ended */
+    int status;       /* of the command, as waitpid reports it */
+    uint64_t kill_ms; /* 0: the job was not told to end */
+} s_job_t;
+
+/* --- processes ------------------------------------------------------------------------------ */
+
+/* Returns the parent of a process, or 0 if the process is gone. */
+static pid_t s_parent_of (pid_t pid)
 {
-    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP};
-    struct sigaction action;
-    signal (SIGCHLD, SIG_DFL);
-    sigemptyset (signals);
-    sigaddset (signals, SIGCHLD);
-    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
-        if (sigaction (numbers[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
-            sigaddset (signals, numbers[i]);
-    pthread_sigmask (SIG_BLOCK, signals, before);
+    char path[32], line[256] = "";
+    int parent = 0;
+    snprintf (path, sizeof path, "/proc/%d/stat", (int) pid);
+    FILE *file = fopen (path, "re");
+    if (!file)
+        return 0;
+    line[fread (line, 1, sizeof line - 1, file)] = '\0';
+    fclose (file);
+    const char *name_end = strrchr (line, ')'); /* the name can have any characters */
+    return name_end && sscanf (name_end, ") %*c %d", &parent) == 1 ? parent : 0;
 }
 
-/* In the child.  The command is killed if txctl dies, because nobody renews the lock then. */
+static bool s_is_descendant (pid_t pid)
+{
+    for (int depth = 0; pid > 0 && depth < DEPTH_MAX; depth++)
+        if ((pid = s_parent_of (pid)) == getpid())
+            return true;
+    return false;
+}
+
+/* A process group would not do: a shell with job control, timeout(1) and daemons leave it. */
+static void s_signal_descendants (int number)
+{
+    DIR *directory = opendir ("/proc");
+    if (!directory)
+        return;
+    for (const struct dirent *entry; (entry = readdir (directory));) {
+        pid_t pid = (pid_t) strtol (entry->d_name, NULL, 10);
+        if (s_is_descendant (pid))
+            kill (pid, number);
+    }
+    closedir (directory);
+}
+
+/* Collects the children that have ended.  True if no descendant is left. */
+static bool s_collect (s_job_t *job)
+{
+    int status;
+    pid_t pid;
+    while ((pid = waitpid (-1, &status, WNOHANG)) > 0) {
+        if (pid != job->pid)
+            continue;
+        job->pid = 0;
+        job->status = status;
+    }
+    return pid < 0;
+}
+
+static ctl_status_t s_exit_status (int status)
+{
+    return (ctl_status_t) (WIFEXITED (status) ? WEXITSTATUS (status) : BY_SIGNAL + WTERMSIG (status));
+}
+
+/* Waits for at most LOOK_MS, or until a child has ended.  Returns the signal that was received, or 0. */
+static int s_await_signal (const sigset_t *signals)
+{
+    int number = sigtimedwait (signals, NULL, &(struct timespec){.tv_nsec = LOOK_MS * 1000000L});
+    return number > 0 && number != SIGCHLD ? number : 0;
+}
+
+/* --- the keeper ----------------------------------------------------------------------------- */
+
+/* The same as s_await_signal.  The death of txctl counts as one SIGTERM. */
+static int s_await_order (s_origin_t *origin)
+{
+    if (origin->is_gone || getppid() == origin->pid)
+        return s_await_signal (&origin->signals);
+    origin->is_gone = true;
+    return SIGTERM;
+}
+
+/* In the child.  The command is killed if the keeper dies, because nobody renews the lock then. */
 static _Noreturn void s_exec (pid_t parent, const char *name, uint64_t sequencer, char **command)
 {
     char text[24];
@@ -57,51 +142,46 @@ static _Noreturn void s_exec (pid_t parent, const char *name, uint64_t sequencer
     _exit (reason == ENOENT ? CTL_NO_COMMAND : CTL_CANNOT_RUN);
 }
 
-static bool s_start (s_child_t *child, const char *name, uint64_t sequencer, char **command)
+/* Returns the process of the command, or -1. */
+static pid_t s_start (const s_origin_t *origin, const char *name, uint64_t sequencer, char **command)
 {
-    pid_t parent = getpid();
-    child->has_group = !isatty (STDIN_FILENO); /* another group could not read from the terminal */
-    child->pid = fork();
-    if (child->pid >= 0 && child->has_group) /* in both processes: either can run first */
-        setpgid (child->pid, child->pid);
-    if (child->pid == 0) {
-        pthread_sigmask (SIG_SETMASK, &child->before, NULL);
-        s_exec (parent, name, sequencer, command);
+    pid_t keeper = getpid(), pid = fork();
+    if (pid == 0) {
+        /* Only the process group of txctl can read from the terminal. */
+        setpgid (0, isatty (STDIN_FILENO) ? origin->group : 0);
+        pthread_sigmask (SIG_SETMASK, &origin->before, NULL);
+        s_exec (keeper, name, sequencer, command);
     }
-    if (child->pid < 0)
+    if (pid < 0)
         perror ("txctl: fork");
-    return child->pid > 0;
+    return pid;
 }
 
-static void s_signal (s_child_t *child, int number)
+static void s_tell_to_end (s_job_t *job, int number)
 {
-    kill (child->has_group ? -child->pid : child->pid, number);
-    if (!child->kill_ms)
-        child->kill_ms = clock_ms() + GRACE_MS;
+    s_signal_descendants (number);
+    if (!job->kill_ms)
+        job->kill_ms = clock_ms() + GRACE_MS;
 }
 
-/* Leaves the child as a zombie, so that no other process can get its number. */
-static bool s_has_ended (const s_child_t *child)
-{
-    siginfo_t info = {0};
-    return waitid (P_PID, (id_t) child->pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid != 0;
-}
-
-/* Waits until the command has ended.  False: the lock was not held for all this time. */
-static bool s_supervise (s_child_t *child, txc_lock_t *lock)
+/* Waits until the whole job has ended.  False: the lock was not held for all this time. */
+static bool s_supervise (s_origin_t *origin, s_job_t *job, txc_lock_t *lock)
 {
     bool held = true;
     for (bool ended = false; !ended;) {
-        int number = sigtimedwait (&child->signals, NULL, &(struct timespec){.tv_nsec = LOOK_MS * 1000000L});
-        if (number > 0 && number != SIGCHLD)
-            s_signal (child, number);
-        ended = s_has_ended (child);
+        int number = s_await_order (origin);
+        if (number)
+            s_tell_to_end (job, number);
+        ended = s_collect (job);
         if (held && txc_lock_state (lock) != TXC_LOCK_HELD) {
             held = false;
-            s_signal (child, SIGTERM);
+            s_tell_to_end (job, SIGTERM);
         }
-        if (child->kill_ms && (ended || clock_ms() >= child->kill_ms)) /* ended: the rest of its group */
-            s_signal (child, SIGKILL);
+        bool has_leftovers = !job->pid && !ended;
+        if (has_leftovers && !job->kill_ms)
+            s_tell_to_end (job, SIGTERM);
+        if (job->kill_ms && clock_ms() >= job->kill_ms)
+            s_signal_descendants (SIGKILL);
     }
     return held;
 }
@@ -112,18 +192,16 @@ static ctl_status_t s_lost (const char *name, const char *consequence)
     return CTL_LOCK_LOST;
 }
 
-static ctl_status_t s_run (const ctl_options_t *options, s_child_t child, txc_lock_t *lock, const char *name,
-                           char **command)
+static ctl_status_t s_run (const ctl_options_t *options, s_origin_t *origin, txc_lock_t *lock,
+                           const char *name, char **command)
 {
-    int status = 0;
     if (txc_lock_await (lock, TXC_LOCK_UNCERTAIN, options->timeout_ms) != TXC_LOCK_HELD)
         return s_lost (name, "the command was not started");
-    if (!s_start (&child, name, txc_lock_sequencer (lock), command))
+    s_job_t job = {.pid = s_start (origin, name, txc_lock_sequencer (lock), command)};
+    if (job.pid < 0)
         return CTL_CANNOT_RUN;
-    bool held = s_supervise (&child, lock);
-    waitpid (child.pid, &status, 0);
-    if (held)
-        return (ctl_status_t) (WIFEXITED (status) ? WEXITSTATUS (status) : BY_SIGNAL + WTERMSIG (status));
+    if (s_supervise (origin, &job, lock))
+        return s_exit_status (job.status);
     return s_lost (name, "the command was terminated, unless it had ended");
 }
 
@@ -150,7 +228,7 @@ static void *s_acquire (void *arg)
 }
 
 /* A signal ends the wait, so that the request does not keep its place in the queue for a whole lease. */
-static ctl_status_t s_await (s_request_t *request, const sigset_t *signals)
+static ctl_status_t s_await (s_request_t *request, s_origin_t *origin)
 {
     pthread_t thread;
     int ended_by = 0, rc = pthread_create (&thread, NULL, s_acquire, request);
@@ -159,8 +237,8 @@ static ctl_status_t s_await (s_request_t *request, const sigset_t *signals)
         return CTL_CANNOT_RUN;
     }
     while (!request->done) {
-        int number = sigtimedwait (signals, NULL, &(struct timespec){.tv_nsec = LOOK_MS * 1000000L});
-        ended_by = number > 0 && number != SIGCHLD ? number : ended_by;
+        int number = s_await_order (origin);
+        ended_by = number ? number : ended_by;
         if (ended_by)
             txc_client_interrupt (request->client, thread);
     }
@@ -168,18 +246,102 @@ static ctl_status_t s_await (s_request_t *request, const sigset_t *signals)
     return ended_by ? (ctl_status_t) (BY_SIGNAL + ended_by) : request->status;
 }
 
-ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command)
+static void *s_unblock_later (void *signals)
 {
+    sleep (RELEASE_S);
+    pthread_sigmask (SIG_UNBLOCK, signals, NULL);
+    pause(); /* the signals have no handlers, so they end the process */
+    return NULL;
+}
+
+/* The release may wait long for a leader, so a signal must be able to end the keeper.  But not at once:
+ * Ctrl-C can end the command before txctl has passed the signal on, and the lock would then stay for a whole
+ * lease. */
+static void s_allow_signals_soon (const s_origin_t *origin)
+{
+    static sigset_t signals; /* the thread lives longer than origin */
+    pthread_t thread;
+    signals = origin->signals;
+    if (pthread_create (&thread, NULL, s_unblock_later, &signals) == 0)
+        pthread_detach (thread);
+}
+
+static ctl_status_t s_keep (const ctl_options_t *options, s_origin_t *origin, const char *name,
+                            char **command)
+{
+    sigset_t all;
+    sigfillset (&all);
+    pthread_sigmask (SIG_BLOCK, &all, NULL);
+    setpgid (0, 0);
+    prctl (PR_SET_NAME, "lock-keeper");
+    prctl (PR_SET_CHILD_SUBREAPER, 1);
     s_request_t request = {.options = options, .client = ctl_client (options), .name = name};
-    s_child_t child = {0};
     if (!request.client)
         return ctl_library_told (txc_last_error().code);
-    s_block_signals (&child.signals, &child.before);
-    ctl_status_t status = s_await (&request, &child.signals);
+    ctl_status_t status = s_await (&request, origin);
     if (status == CTL_OK)
-        status = s_run (options, child, request.lock, name, command);
-    pthread_sigmask (SIG_UNBLOCK, &child.signals, NULL); /* the release may wait long for a leader */
-    txc_lock_release (&request.lock);                    /* if this fails, the lock ends with the session */
+        status = s_run (options, origin, request.lock, name, command);
+    s_allow_signals_soon (origin);
+    txc_lock_release (&request.lock); /* if this fails, the lock ends with the session */
     txc_client_destroy (&request.client);
     return status;
+}
+
+/* --- txctl ---------------------------------------------------------------------------------- */
+
+/* A signal that the caller ignores, as nohup does, stays ignored. */
+static void s_block_signals (s_origin_t *origin)
+{
+    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP};
+    struct sigaction action;
+    signal (SIGCHLD, SIG_DFL);
+    sigemptyset (&origin->signals);
+    sigaddset (&origin->signals, SIGCHLD);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        if (sigaction (numbers[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
+            sigaddset (&origin->signals, numbers[i]);
+    pthread_sigmask (SIG_BLOCK, &origin->signals, &origin->before);
+}
+
+/* Passes signals on until the keeper has ended, and returns its status as waitpid does. */
+static int s_watch_keeper (const s_origin_t *origin, pid_t keeper)
+{
+    for (;;) {
+        int status, number = sigwaitinfo (&origin->signals, NULL);
+        if (number > 0 && number != SIGCHLD)
+            kill (keeper, number);
+        if (waitpid (keeper, &status, WNOHANG | WUNTRACED) != keeper)
+            continue;
+        if (!WIFSTOPPED (status))
+            return status;
+        kill (keeper, SIGCONT); /* a paused keeper would lose the lock while the job runs */
+    }
+}
+
+/* Nobody renews the lock of a dead keeper, so the job gets no time to end by itself. */
+static void s_kill_orphans (const s_origin_t *origin)
+{
+    for (s_job_t job = {0}; !s_collect (&job); s_await_signal (&origin->signals))
+        s_signal_descendants (SIGKILL);
+}
+
+ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command)
+{
+    s_origin_t origin = {.pid = getpid(), .group = getpgrp()};
+    if (s_parent_of (origin.pid) != getppid() || prctl (PR_SET_CHILD_SUBREAPER, 1) != 0) {
+        fputs ("txctl: lock run cannot follow the processes of its command: mount /proc\n", stderr);
+        return CTL_CANNOT_RUN;
+    }
+    s_block_signals (&origin);
+    pid_t keeper = fork();
+    if (keeper == 0)
+        return s_keep (options, &origin, name, command);
+    if (keeper < 0) {
+        perror ("txctl: fork");
+        return CTL_CANNOT_RUN;
+    }
+    int status = s_watch_keeper (&origin, keeper);
+    if (WIFSIGNALED (status))
+        s_kill_orphans (&origin);
+    return s_exit_status (status);
 }

@@ -1,122 +1,197 @@
-/* ctl_lost.c - lost: committed transactions that a database lacks since another copy of its data took its
- * place. */
+/* ctl_lost.c - lost: the commits that a database lacks after a failover or a restore, and the commits that
+ * the coordinator's log lacks. */
 #include "config.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "daemon/system.h"
 #include "txctl/ctl.h"
 #include "tools/admin.h"
 
-/* Where the agent is that serves it: the coordinator knows.  The caller frees it; NULL: nobody serves it. */
-static char *s_find_agent (const ctl_options_t *options, const char *rm, ctl_status_t *status)
+/* --- asking -------------------------------------------------------------------- */
+
+/* Sets *endpoint to the endpoint of the agent that the leader has chosen.  The caller frees it. */
+static ctl_status_t s_find_agent (const ctl_options_t *options, const char *rm, char **endpoint)
 {
-    json_t *answer, *request = json_pack ("{s:s}", "command", "status");
-    char *endpoint = NULL;
-    *status = ctl_ask (options, request, &answer);
+    json_t *answer, *request = json_pack ("{s:s}", "command", "agents");
+    ctl_status_t status = ctl_ask (options, request, &answer);
     json_decref (request);
-    if (*status != CTL_OK)
-        return NULL;
-    size_t index;
-    json_t *one;
-    json_array_foreach (tool_admin_list (answer, "rms"), index, one)
-    {
-        if (!endpoint && strcmp (tool_admin_text (one, "rm"), rm) == 0)
-            endpoint = mem_strdup (tool_admin_text (one, "endpoint"));
+    if (status != CTL_OK)
+        return status;
+    const char *found = tool_admin_text (cluster_find_rm (answer, rm), "endpoint");
+    if (*found)
+        *endpoint = mem_strdup (found);
+    else {
+        fprintf (stderr, "txctl: no agent serves the resource manager %s: see txctl status\n", rm);
+        status = CTL_REFUSED;
     }
     json_decref (answer);
-    if (!endpoint) {
-        fprintf (stderr, "txctl: no agent serves the resource manager %s\n", rm);
-        *status = CTL_REFUSED;
+    return status;
+}
+
+static ctl_status_t s_repair (const ctl_options_t *agent, const char *rm)
+{
+    char who[160];
+    ctl_operator (who, sizeof who);
+    json_t *answer,
+        *request = json_pack ("{s:s, s:s, s:s}", "command", "repaired", "rm", rm, "operator", who);
+    ctl_status_t status = ctl_ask (agent, request, &answer);
+    json_decref (request);
+    json_decref (answer);
+    return status;
+}
+
+/* Asks until the agent has swept the database and read its markers anew, or until that takes too long. */
+static ctl_status_t s_look (const ctl_options_t *agent, const char *rm, json_t **answer)
+{
+    const cluster_t cluster = ctl_cluster (agent);
+    uint64_t since_ms = clock_ms();
+    while (true) {
+        json_t *request = json_pack ("{s:s, s:s, s:I}", "command", "lost", "rm", rm, "within_ms",
+                                     (json_int_t) (clock_ms() - since_ms));
+        ctl_status_t status = ctl_ask (agent, request, answer);
+        json_decref (request);
+        if (status != CTL_OK || !tool_admin_bool (*answer, "looking") || !cluster_wait (&cluster, since_ms))
+            return status;
+        json_decref (*answer);
     }
-    return endpoint;
 }
 
-/* The time of day, for people; the coordinators' clocks tell it. */
-static void s_set_time (json_t *one)
+/* --- the answer ---------------------------------------------------------------- */
+
+/* Returns why more commits may be lost than the agent lists, or NULL if the list is complete. */
+static const char *s_why_incomplete (const json_t *answer)
 {
-    char text[32] = "";
-    time_t seconds = (time_t) (tool_admin_int (one, "committed_ms") / 1000);
-    struct tm broken;
-    if (gmtime_r (&seconds, &broken))
-        strftime (text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &broken);
-    json_object_set_new (one, "committed", json_string (text));
-    json_object_set_new (one, "is", json_string (tool_admin_bool (one, "unsure") ? "perhaps lost" : "lost"));
+    if (cluster_has_standing (answer, "rejected"))
+        return "the database rejects the coordinator's log, so it is not compared with the log before txctl "
+               "accept-log";
+    if (!tool_admin_bool (answer, "served"))
+        return "the agent does not serve the database now";
+    if (tool_admin_bool (answer, "looking"))
+        return "the agent has not finished comparing the database with the log; try again";
+    if (tool_admin_bool (answer, "truncated"))
+        return "the database has more markers than the agent reads at once; repair these first";
+    if (tool_admin_bool (answer, "gap"))
+        return "the database was restored from a copy that is older than the log's history "
+               "(transaction/keep); "
+               "compare the databases";
+    return NULL;
 }
 
-static void s_print (const json_t *answer)
+static void s_add_lines (json_t *lines, const json_t *list, const char *what)
 {
-    static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"committed", "committed"}, {"is", "is"}};
-    const json_t *list = tool_admin_list (answer, "lost");
     size_t index;
     json_t *one;
     json_array_foreach (list, index, one)
     {
-        s_set_time (one);
+        json_array_append_new (lines, json_pack ("{s:s, s:s, s:s}", "gtrid", tool_admin_text (one, "gtrid"),
+                                                 "token", tool_admin_text (one, "token"), "is",
+                                                 tool_admin_bool (one, "unsure") ? "perhaps lost" : what));
     }
-    if (json_array_size (list) > 0)
-        ctl_print_list (list, columns, sizeof columns / sizeof *columns);
-    long long left_out = tool_admin_int (answer, "n_lost") + tool_admin_int (answer, "n_unsure") -
-                         (long long) json_array_size (list);
+}
+
+static long long s_count (const json_t *answer)
+{
+    return tool_admin_int (answer, "n_lost") + tool_admin_int (answer, "n_unsure") +
+           tool_admin_int (answer, "n_unlogged");
+}
+
+static void s_print_table (const json_t *answer)
+{
+    static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"token", "token"}, {"is", "is"}};
+    json_t *lines = json_array();
+    s_add_lines (lines, tool_admin_list (answer, "lost"), "lost");
+    s_add_lines (lines, tool_admin_list (answer, "unlogged"), "committed here, but not in the log");
+    if (json_array_size (lines) > 0)
+        ctl_print_list (lines, columns, sizeof columns / sizeof *columns);
+    long long left_out = s_count (answer) - (long long) json_array_size (lines);
     if (left_out > 0)
-        printf ("the list is full: %lld more are only counted\n", left_out);
-    if (tool_admin_bool (answer, "looking"))
-        printf ("its agent could not search it now: more transactions may be lost\n");
-    if (tool_admin_bool (answer, "untold"))
-        printf ("its data was replaced by another copy, and its agent cannot tell which transactions this "
-                "copy lacks: see the agent's log, and compare the databases\n");
-    printf ("%lld committed transactions are lost in %s, and %lld more may be lost, of %lld that the agent "
-            "compared\n",
-            tool_admin_int (answer, "n_lost"), tool_admin_text (answer, "rm"),
-            tool_admin_int (answer, "n_unsure"), tool_admin_int (answer, "n_compared"));
+        printf ("the list is full: %lld more will be shown when these are repaired\n", left_out);
+    json_decref (lines);
+}
+
+static void s_print (const json_t *answer)
+{
+    s_print_table (answer);
+    long long n_lost = tool_admin_int (answer, "n_lost");
+    printf ("%lld committed %s lost in %s", n_lost, n_lost == 1 ? "transaction is" : "transactions are",
+            tool_admin_text (answer, "rm"));
+    if (tool_admin_int (answer, "n_unsure") > 0)
+        printf (", and %lld more may be lost", tool_admin_int (answer, "n_unsure"));
+    putchar ('\n');
+    if (tool_admin_int (answer, "n_unsure") > 0)
+        puts ("the database may have the commits that are perhaps lost: they are older than its tables of "
+              "txcoord, or than a txctl accept-log. Check the data before you enter them again");
+    if (tool_admin_int (answer, "n_unlogged") > 0)
+        printf (
+            "%lld transactions are committed there, but the coordinator's log has no outcome for them: check "
+            "their other databases\n",
+            tool_admin_int (answer, "n_unlogged"));
+    const char *why = s_why_incomplete (answer), *trouble = tool_admin_text (answer, "trouble");
+    if (why)
+        printf ("more transactions may be lost: %s\n", why);
+    if (why && *trouble)
+        printf ("the agent says: %s\n", trouble);
+}
+
+static ctl_status_t s_tell (const ctl_options_t *options, const json_t *answer)
+{
+    bool has_markers = tool_admin_bool (answer, "markers");
+    if (options->json)
+        ctl_print_json (answer);
+    else if (has_markers)
+        s_print (answer);
+    if (has_markers)
+        return s_count (answer) > 0 || s_why_incomplete (answer) ? CTL_FOUND : CTL_OK;
+    fprintf (stderr,
+             "txctl: %s has no commit markers, so txcoord cannot tell which commits it lacks: compare the "
+             "databases\n",
+             tool_admin_text (answer, "rm"));
+    return CTL_REFUSED;
+}
+
+/* The agent deletes the list that it has read last, which can be seconds old.  So it must read a new one,
+ * also with --yes.  More commits can be lost while the operator repairs an earlier list, and therefore the
+ * question has the present number. */
+static ctl_status_t s_confirm (const ctl_options_t *agent, const char *rm)
+{
+    char question[256];
+    json_t *answer = NULL;
+    ctl_status_t status = s_look (agent, rm, &answer);
+    snprintf (
+        question, sizeof question,
+        "The list has %lld transactions now, and those that txctl lost shows will be deleted. Only do this "
+        "when each missing part was entered again, or the other parts were undone.",
+        s_count (answer));
+    json_decref (answer);
+    if (status != CTL_OK)
+        return status;
+    return ctl_confirm (agent, question) ? CTL_OK : CTL_USAGE;
 }
 
 ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words)
 {
+    bool repaired = n == 2;
+    if (repaired && strcmp (words[1], "repaired") != 0)
+        return ctl_usage ("lost RM, or lost RM repaired");
     ctl_options_t agent = *options;
-    char who[160];
-    bool repaired = n == 2 && strcmp (words[1], "repaired") == 0;
-    if (n == 2 && !repaired) {
-        fprintf (stderr, "txctl: lost RM, or lost RM repaired\n");
-        return CTL_USAGE;
-    }
-    if (repaired &&
-        !ctl_confirm (options, "The list of lost transactions will be deleted. Only do this when every "
-                               "missing part was entered again, or the other parts were undone."))
-        return CTL_USAGE;
-    ctl_operator (who, sizeof who);
-    ctl_status_t status = CTL_OK;
-    char *endpoint = options->agent ? NULL : s_find_agent (options, words[0], &status);
-    if (status != CTL_OK)
-        return status;
+    char *endpoint = NULL;
+    json_t *answer = NULL;
+    ctl_status_t status = options->agent ? CTL_OK : s_find_agent (options, words[0], &endpoint);
     if (endpoint)
         agent.endpoints = endpoint;
-    json_t *answer = NULL;
-    const cluster_t cluster = ctl_cluster (options);
-    uint64_t since_ms = clock_ms();
-    do {
-        json_decref (answer);
-        json_t *request =
-            json_pack ("{s:s, s:s, s:I, s:s}", "command", repaired ? "repaired" : "lost", "rm", words[0],
-                       "within_ms", (json_int_t) (clock_ms() - since_ms), "operator", who);
-        repaired = false;
-        status = ctl_ask (&agent, request, &answer);
-        json_decref (request);
-    } while (status == CTL_OK && tool_admin_bool (answer, "looking") && cluster_wait (&cluster, since_ms));
-    free (endpoint);
-    if (status != CTL_OK)
-        return status;
-    if (tool_admin_int (answer, "n_lost") + tool_admin_int (answer, "n_unsure") > 0 ||
-        tool_admin_bool (answer, "untold") || tool_admin_bool (answer, "looking"))
-        status = CTL_FOUND;
-    if (options->json)
-        ctl_print_json (answer);
-    else
-        s_print (answer);
+    if (status == CTL_OK && repaired)
+        status = s_confirm (&agent, words[0]);
+    if (status == CTL_OK && repaired)
+        status = s_repair (&agent, words[0]);
+    if (status == CTL_OK)
+        status = s_look (&agent, words[0], &answer);
+    if (status == CTL_OK)
+        status = s_tell (options, answer);
     json_decref (answer);
+    free (endpoint);
     return status;
 }

@@ -145,9 +145,11 @@ ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
         fprintf (stderr, "txctl: usage: agent forget NAME\n");
         return CTL_USAGE;
     }
-    if (!ctl_confirm (options, "Everything that this agent knew is lost then. If the coordinator's log was "
-                               "restored from an older copy, and only\n"
-                               "this agent knew of a commit, the other databases roll the transaction back."))
+    if (!ctl_confirm (
+            options,
+            "The coordinator will no longer wait for this agent, nor for databases that only this agent\n"
+            "has served. If the log was restored from an older copy, and only such a database shows a\n"
+            "commit, the other databases roll the transaction back."))
         return CTL_USAGE;
     json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", words[1]);
     ctl_status_t status = ctl_do (options, request);
@@ -158,11 +160,11 @@ ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
 ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
 {
     (void) n, (void) words;
-    if (!ctl_confirm (options,
-                      "The agent refuses this coordinator because its log is older than what the "
-                      "agent has seen, for example after a\n"
-                      "restore from a backup. If the agent accepts it, committed transactions can be "
-                      "rolled back. First see \"branches\"."))
+    if (!ctl_confirm (
+            options,
+            "A database shows commits that the coordinator's log lacks, for example after the log was\n"
+            "restored from a backup. If a newer log still exists, put it back instead. If you accept this\n"
+            "log, all sessions are closed, and you must end their prepared branches by hand."))
         return CTL_USAGE;
     char who[160];
     ctl_operator (who, sizeof who);

@@ -209,7 +209,7 @@ ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words)
     }
     size_t transactions = s_count (answer, "transactions");
     size_t found = transactions + s_count (answer, "branches") + s_count (answer, "silent") +
-                   s_count (answer, "unserved") + s_count (answer, "refusing");
+                   s_count (answer, "unserved") + s_count (answer, "rejected") + s_count (answer, "foreign");
     if (options->json)
         ctl_print_json (answer);
     else if (found == 0)

@@ -40,22 +40,62 @@ static void s_print_members (const json_t *object, const char *prefix)
 
 /* --- resource managers ------------------------------------------------------------ */
 
+/* Prints the facts about a resource manager that do not fit into its line of the table. */
+static void s_print_notes (const json_t *rm)
+{
+    const char *name = tool_admin_text (rm, "rm");
+    size_t index;
+    json_t *agent;
+    json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
+    {
+        const char *other = tool_admin_text (agent, "agent"), *endpoint = tool_admin_text (agent, "endpoint");
+        if (tool_admin_bool (agent, "misconfigured"))
+            printf ("%s cannot be served by agent %s at %s: %s\n", name, other, endpoint,
+                    tool_admin_text (agent, "error"));
+        else
+            printf ("%s has the standby agent %s at %s\n", name, other, endpoint);
+    }
+    if (tool_admin_int (rm, "foreign") > 0)
+        printf ("%s has %lld prepared branches of another cluster, which hold locks: see txctl in-doubt\n",
+                name, tool_admin_int (rm, "foreign"));
+    if (tool_admin_bool (rm, "gap"))
+        printf ("%s was restored from a copy that is older than the log's history: see txctl lost %s\n", name,
+                name);
+    long long lost = tool_admin_int (rm, "n_lost") + tool_admin_int (rm, "n_unsure");
+    if (lost > 0)
+        printf ("%s lacks or may lack %lld committed transactions: see txctl lost %s\n", name, lost, name);
+}
+
+/* The table of resource managers shows a silent agent only if the agent serves one. */
+static void s_print_silent_agent (const json_t *answer, const json_t *agent)
+{
+    const char *name = tool_admin_text (agent, "agent");
+    if (!*tool_admin_text (agent, "endpoint"))
+        printf ("agent %s has not been heard since the coordinator started: start it\n", name);
+    else if (tool_admin_int (agent, "silent_ms") > 0 && !cluster_agent_serves (answer, name))
+        printf ("agent %s serves no database, and is unreachable: start it as a standby, or run txctl agent "
+                "forget %s\n",
+                name, name);
+}
+
 static void s_print_rms (const json_t *answer)
 {
     static const ctl_column_t columns[] = {
         {"rm", "rm"}, {"agent", "agent"}, {"endpoint", "endpoint"}, {"state", "state"}};
     const json_t *rms = tool_admin_list (answer, "rms");
     size_t index;
-    json_t *agent;
+    json_t *one;
     if (json_array_size (rms) > 0) {
         putchar ('\n');
         ctl_print_list (rms, columns, sizeof columns / sizeof *columns);
     }
-    json_array_foreach (tool_admin_list (answer, "agents"), index, agent)
+    json_array_foreach (rms, index, one)
     {
-        if (!*tool_admin_text (agent, "endpoint"))
-            printf ("agent %s has not been heard since the coordinator started: start it\n",
-                    tool_admin_text (agent, "agent"));
+        s_print_notes (one);
+    }
+    json_array_foreach (tool_admin_list (answer, "agents"), index, one)
+    {
+        s_print_silent_agent (answer, one);
     }
 }
 

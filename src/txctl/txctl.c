@@ -27,7 +27,7 @@ enum {
 };
 
 /* Whom a command asks. */
-typedef enum { ANYBODY, COORDINATOR, AGENT, NOBODY } asked_t;
+typedef enum { ANYBODY, COORDINATOR, NOBODY } asked_t;
 
 static const struct {
     const char *name;
@@ -49,7 +49,7 @@ static const struct {
     {"node", 2, 3, COORDINATOR, ctl_node},
     {"watch", 1, 1, COORDINATOR, ctl_watch},
     {"branches", 0, 0, ANYBODY, ctl_branches},
-    {"accept-log", 0, 0, AGENT, ctl_accept_log},
+    {"accept-log", 0, 0, COORDINATOR, ctl_accept_log},
     {"log", 2, 2, NOBODY, ctl_log},
     {"history", 1, CTL_FOLDERS_MAX, NOBODY, ctl_history},
     {"key", 3, 4, NOBODY, ctl_key},
@@ -72,7 +72,7 @@ static const char s_usage[] =
     "  member add REPLICA [ENDPOINT]   make a replica a member of the group\n"
     "  member remove REPLICA           remove a replica from the group; its number cannot be used again\n"
     "  member move REPLICA ENDPOINT    set the new endpoint of a member that is down\n"
-    "  agent forget NAME               say that an agent is gone for good, with everything that it knew\n"
+    "  agent forget NAME               say that an agent is gone for good\n"
     "  lock list                       the holders of named locks, and who waits for them\n"
     "  lock run NAME COMMAND...        run a command while this lock is held\n"
     "  lock break NAME                 pass a lock on before its former holder's transactions have ended\n"
@@ -81,7 +81,7 @@ static const char s_usage[] =
     "  node list PREFIX                the nodes whose names begin with PREFIX\n"
     "  watch PREFIX                    print these nodes, and then their changes\n"
     "  branches [--agent ENDPOINT]     the branches of all agents, or of one\n"
-    "  accept-log --agent ENDPOINT     let an agent accept a coordinator with an older log\n"
+    "  accept-log                      go on with a log that lacks commits which a database shows\n"
     "  log dump FOLDER                 print the log of a coordinator, or with --journal of an agent\n"
     "  history FOLDER...               print the decisions in the logs of one group's replicas, in order\n"
     "  key new ROLE NAME [FILE]        make a key, write it to FILE [NAME.key], and print its line for the\n"
@@ -287,11 +287,8 @@ static ctl_status_t s_run (ctl_options_t *options, const char *endpoints, int n,
         return CTL_USAGE;
     }
     asked_t asked = s_commands[i].asked;
-    if ((asked == AGENT && !options->agent) || (asked == COORDINATOR && options->agent)) {
-        fprintf (stderr,
-                 asked == AGENT ? "txctl: \"%s\" asks an agent: add --agent ENDPOINT\n"
-                                : "txctl: \"%s\" asks the coordinator: leave out --agent\n",
-                 words[0]);
+    if (asked == COORDINATOR && options->agent) {
+        fprintf (stderr, "txctl: \"%s\" asks the coordinator: leave out --agent\n", words[0]);
         return CTL_USAGE;
     }
     errinfo_t error;

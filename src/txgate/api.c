@@ -69,15 +69,48 @@ static const struct route {
     const char *method;
     const char *path; /* after the transaction's URL; if it ends with a slash, a name follows */
     answer_t (*serve) (const operation_t *operation);
-} s_routes[] = {{"GET", "", transaction_state},
-                {"DELETE", "", transaction_roll_back},
-                {"POST", "/commit", transaction_commit},
-                {"PUT", "/statements/", transaction_execute},
-                {"PUT", "/connections/", transaction_enlist}};
+    void (*expect) (const operation_t *operation); /* NULL: the request adds no work */
+} s_routes[] = {{"GET", "", transaction_state, NULL},
+                {"DELETE", "", transaction_roll_back, NULL},
+                {"POST", "/commit", transaction_commit, NULL},
+                {"PUT", "/statements/", transaction_execute, transaction_expect_statement},
+                {"PUT", "/connections/", transaction_enlist, transaction_expect_connection}};
 
 static answer_t s_no_route (void)
 {
-    return api_problem (404, TXC_EINVAL, RETRY_NO, "there is no such operation: /v1/openapi.json lists them");
+    return api_problem (
+        404, TXC_EINVAL, RETRY_NO,
+        "there is no such operation, or the id of the transaction is not valid: see /v1/openapi.json");
+}
+
+/* Copies the transaction's id from the path, and returns what follows the id.  NULL: the path has no id. */
+static const char *s_split_path (const char *path, char id[GTRID_MAX + 1])
+{
+    static const char prefix[] = "/transactions/";
+    gtrid_t gtrid;
+    if (strncmp (path, prefix, strlen (prefix)) != 0)
+        return NULL;
+    path += strlen (prefix);
+    size_t size = strcspn (path, "/");
+    if (!gtrid_parse (path, size, &gtrid))
+        return NULL;
+    gtrid_format (&gtrid, id);
+    return path + size;
+}
+
+/* rest: what follows the URL of the transaction.  NULL: there is no such operation. */
+static const struct route *s_find_route (const char *method, const char *rest)
+{
+    for (const struct route *route = s_routes; route < s_routes + sizeof s_routes / sizeof *s_routes;
+         route++) {
+        size_t size = strlen (route->path);
+        if (strcmp (method, route->method) != 0 || strncmp (rest, route->path, size) != 0)
+            continue;
+        bool needs_name = size > 0 && route->path[size - 1] == '/';
+        if (needs_name == (rest[size] != '\0'))
+            return route;
+    }
+    return NULL;
 }
 
 static bool s_is_json (const char *type)
@@ -101,11 +134,16 @@ static size_t s_count_values (const char *text, size_t size)
     return count;
 }
 
+static answer_t s_server_refusal (const api_request_t *request)
+{
+    return (answer_t){request->refusal.status, json_incref (request->refusal.body)};
+}
+
 static answer_t s_read_body (const api_request_t *request, json_t **body)
 {
     json_error_t error;
     if (request->refusal.status)
-        return (answer_t){request->refusal.status, json_incref (request->refusal.body)};
+        return s_server_refusal (request);
     if (strcmp (request->method, "POST") != 0 && strcmp (request->method, "PUT") != 0)
         return (answer_t){0};
     if (!s_is_json (request->content_type))
@@ -123,42 +161,67 @@ static answer_t s_read_body (const api_request_t *request, json_t **body)
     return (answer_t){0};
 }
 
-static answer_t s_operate (const struct route *route, const api_request_t *request, operation_t *operation)
+static answer_t s_begin (const api_request_t *request)
 {
-    answer_t answer = s_read_body (request, &operation->body);
+    json_t *body = NULL;
+    answer_t answer = s_read_body (request, &body);
     if (!answer.status)
-        answer = route ? route->serve (operation)
-                       : transaction_begin (request->caller, operation->body, request->base);
-    if (answer.status >= 400 && route && route->serve == transaction_execute)
-        transaction_note_refusal (operation);
-    json_decref (operation->body);
+        answer = transaction_begin (request, body);
+    json_decref (body);
     return answer;
+}
+
+static answer_t s_operate (const struct route *route, const api_request_t *request, operation_t operation)
+{
+    answer_t answer = s_read_body (request, &operation.body);
+    if (!answer.status)
+        answer = route->serve (&operation);
+    json_decref (operation.body);
+    return answer;
+}
+
+static answer_t s_unknown (const api_request_t *request)
+{
+    return request->refusal.status ? s_server_refusal (request) : s_no_route();
+}
+
+/* True if this answer must roll the transaction back.  A program may overlook an error, and its commit would
+ * then lack a part of the work. */
+static bool s_is_fatal (const api_request_t *request, const char *rest, answer_t answer)
+{
+    if (answer.status < 400 || json_object_get (answer.body, "state"))
+        return false; /* a state says that the transaction has ended, or is being committed */
+    bool only_reads = strcmp (request->method, "GET") == 0 || strcmp (request->method, "HEAD") == 0;
+    if (only_reads && !rest[0])
+        return false;
+    /* The program is told to repeat the request.  If it does not, api_expect stops the commit. */
+    const char *retry = json_string_value (json_object_get (answer.body, "retry"));
+    return strcmp (retry, "request") != 0 || !s_find_route (request->method, rest);
+}
+
+void api_expect (const api_request_t *request)
+{
+    char id[GTRID_MAX + 1];
+    const char *rest = s_split_path (request->path, id);
+    const struct route *route = rest ? s_find_route (request->method, rest) : NULL;
+    if (route && route->expect)
+        route->expect (&(operation_t){request->caller, id, rest + strlen (route->path), NULL});
 }
 
 answer_t api_serve (const api_request_t *request)
 {
-    static const char prefix[] = "/transactions/";
     char id[GTRID_MAX + 1];
-    gtrid_t gtrid;
     if (strcmp (request->path, "/transactions") == 0 && strcmp (request->method, "POST") == 0)
-        return s_operate (NULL, request, &(operation_t){0});
-    if (strncmp (request->path, prefix, strlen (prefix)) != 0)
-        return s_no_route();
-    const char *rest = request->path + strlen (prefix);
-    size_t size = strcspn (rest, "/");
-    if (!gtrid_parse (rest, size, &gtrid))
-        return api_problem (404, TXC_EINVAL, RETRY_NO, "the path has no valid transaction id");
-    rest += size;
-    for (const struct route *route = s_routes; route < s_routes + sizeof s_routes / sizeof *s_routes;
-         route++) {
-        size = strlen (route->path);
-        bool named = size > 0 && route->path[size - 1] == '/';
-        if (strcmp (request->method, route->method) == 0 && strncmp (rest, route->path, size) == 0 &&
-            named == (rest[size] != '\0'))
-            return s_operate (route, request,
-                              &(operation_t){request->caller, gtrid_format (&gtrid, id), rest + size, NULL});
-    }
-    return s_no_route();
+        return s_begin (request);
+    const char *rest = s_split_path (request->path, id);
+    if (!rest)
+        return s_unknown (request);
+    const struct route *route = s_find_route (request->method, rest);
+    operation_t operation = {request->caller, id, route ? rest + strlen (route->path) : "", NULL};
+    answer_t answer = route ? s_operate (route, request, operation) : s_unknown (request);
+    if (s_is_fatal (request, rest, answer))
+        transaction_refuse (&operation, &answer);
+    return answer;
 }
 
 void api_count (unsigned status)

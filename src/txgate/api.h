@@ -50,14 +50,18 @@ typedef struct api_request {
     const char *method, *path; /* path: after /v1 */
     const char *base;          /* "http://HOST" */
     const char *content_type;  /* NULL: none */
+    const char *traceparent;   /* the header; NULL: none */
     const char *body;
     size_t size;
-    answer_t refusal; /* why the body was not kept; status 0: it was */
+    answer_t refusal; /* the server's answer, if it has refused the headers or the body; otherwise status 0 */
 } api_request_t;
 
 void api_start (const api_config_t *config);
 /* Rolls back what is open.  No request may be running. */
 void api_stop (void);
+/* Notes the work that a request asks for, as soon as its headers have come.  The transaction cannot commit
+ * without this work, even if the body never arrives. */
+void api_expect (const api_request_t *request);
 /* Can wait for as long as a statement takes. */
 answer_t api_serve (const api_request_t *request);
 /* Counts an answer. */
@@ -79,6 +83,14 @@ typedef struct gate_client gate_client_t;
 
 void clients_start (const api_config_t *config);
 void clients_stop (void);
+/* Reads the keyring again.  If it is valid, new transactions get new sessions, and open ones keep theirs. */
+void clients_reload (void);
+/* True if the keyring exists, or has existed since the start. */
+bool keys_are_used (void);
+/* Returns the token in a header Authorization, which may be NULL; "" if it has no bearer token. */
+const char *key_of_bearer (const char *authorization);
+/* True if the keyring, as it is now, has a monitor or an operator with this secret key. */
+bool key_may_monitor (const char *secret);
 /* Finds the owner of a bearer key in the keyring, as it is now.  Status 0: found.  caller_clear must follow.
  */
 answer_t caller_find (const char *authorization, caller_t *caller);
@@ -90,6 +102,8 @@ typedef enum client_use { FOR_TRANSACTIONS, FOR_OUTCOMES } client_use_t;
 /* Returns a client with the caller's key, which must be given back; NULL: *problem says why. */
 gate_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem);
 txc_client_t *client_library (const gate_client_t *self);
+/* The answer if the library has failed to open a session or to begin a transaction. */
+answer_t client_problem (const txc_error_info_t *error);
 void client_give_back (gate_client_t **self_p);
 /* Closes the sessions that nobody needs any more. */
 void clients_sweep (void);
@@ -110,14 +124,21 @@ typedef struct operation {
     json_t *body;
 } operation_t;
 
-answer_t transaction_begin (const caller_t *caller, json_t *body, const char *base);
+answer_t transaction_begin (const api_request_t *request, json_t *body);
 answer_t transaction_execute (const operation_t *operation);
-/* Notes that a statement was refused.  Until it has run, the transaction cannot commit. */
-void transaction_note_refusal (const operation_t *operation);
 answer_t transaction_enlist (const operation_t *operation);
 answer_t transaction_commit (const operation_t *operation);
 answer_t transaction_roll_back (const operation_t *operation);
 answer_t transaction_state (const operation_t *operation);
+
+/* The next three functions do nothing unless the caller has begun the transaction, and it is active. */
+
+/* From now on the transaction commits only if this statement has run. */
+void transaction_expect_statement (const operation_t *operation);
+/* From now on the transaction commits only if this connection has got its SQL. */
+void transaction_expect_connection (const operation_t *operation);
+/* Rolls the transaction back, because a request was refused.  Adds the state to the refusal. */
+void transaction_refuse (const operation_t *operation, answer_t *refusal);
 
 /* --- values.c */
 
@@ -131,8 +152,10 @@ json_t *values_result (const txc_result_t *result);
 
 /* --- own.c */
 
+typedef enum own_dialect { OWN_POSTGRESQL, OWN_MARIADB, OWN_MYSQL } own_dialect_t;
+
 typedef struct own {
-    txc_dialect_t dialect;
+    own_dialect_t dialect;
     txc_isolation_t isolation;
     unsigned timeout_s;
     const char *rm;

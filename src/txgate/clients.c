@@ -6,14 +6,18 @@
  */
 #include "config.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/mman.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/check.h"
 #include "base/list.h"
 #include "base/mem.h"
 #include "daemon/report.h"
@@ -24,7 +28,8 @@ enum {
     /* A session can begin 65,535 transactions after its oldest open one.  So a long transaction stops nobody.
      */
     USES_MAX = 30000,
-    IDLE_MS = 600000
+    IDLE_MS = 600000,
+    KEYRING_COPY_MAX = 1 << 30 /* more than keyring_load accepts */
 };
 
 struct gate_client {
@@ -34,6 +39,7 @@ struct gate_client {
     int key_fd; /* the library reads keys from files */
     txc_client_t *library;
     unsigned users, uses;
+    bool retired; /* the session is older than the last reload, and takes no new work */
     uint64_t used_ms;
 };
 
@@ -44,29 +50,66 @@ static struct {
     list_t clients;
     keyring_t *keyring; /* NULL: there is none */
     struct stat file;   /* of the keyring, when it was read */
+    int copy_fd;        /* the last valid keyring, as a file for the library */
+    bool uses_keys;     /* the file has existed at some time, valid or not */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .opening = PTHREAD_MUTEX_INITIALIZER};
 
 /* --- keys -------------------------------------------------------------------------------- */
 
-/* A key is revoked as soon as its line is gone.  If the file is not valid, the old keyring stays. */
-static void s_follow_keyring (void)
+/* Returns a file in memory with the present text of the keyring, or -1 with errno. */
+static int s_copy_keyring (void)
+{
+    int from = open (s.config.keyring, O_RDONLY | O_CLOEXEC);
+    int copy = from < 0 ? -1 : memfd_create ("keyring", MFD_CLOEXEC);
+    if (copy >= 0 && sendfile (copy, from, NULL, KEYRING_COPY_MAX) < 0) {
+        close (copy);
+        copy = -1;
+    }
+    if (from >= 0)
+        close (from);
+    return copy;
+}
+
+/* False: the file cannot be read or is not valid, and the old keyring stays.  The library reads a keyring for
+ * each new session, so it gets a copy, which a later mistake in the file does not change. */
+static bool s_read_keyring (void)
 {
     errinfo_t error;
-    struct stat file = {0};
-    bool exists = stat (s.config.keyring, &file) == 0;
-    if (file.st_ino == s.file.st_ino && file.st_size == s.file.st_size &&
-        memcmp (&file.st_ctim, &s.file.st_ctim, sizeof file.st_ctim) == 0)
-        return;
-    s.file = file;
-    keyring_t *keyring = exists ? keyring_load (s.config.keyring, &error) : NULL;
-    if (exists && !keyring) {
-        report_line (REPORT_ERROR, NULL, "%s", error.text);
-        return;
+    keyring_t *keyring = NULL;
+    int copy = s_copy_keyring();
+    if (copy < 0)
+        error_set (&error, TXC_EIO, "cannot read the keyring %s: %s", s.config.keyring, strerror (errno));
+    else
+        keyring = keyring_load (s.config.keyring, &error);
+    if (keyring)
+        dup3 (copy, s.copy_fd, O_CLOEXEC);
+    if (copy >= 0)
+        close (copy);
+    if (!keyring) {
+        report_line (REPORT_ERROR, NULL, "%s; the keys stay as they were", error.text);
+        return false;
     }
-    report_line (REPORT_NOTICE, NULL, exists ? "read the keyring %s" : "the keyring %s is gone",
-                 s.config.keyring);
+    report_line (REPORT_NOTICE, NULL, "read the keyring %s", s.config.keyring);
     keyring_destroy (&s.keyring);
     s.keyring = keyring;
+    return true;
+}
+
+/* A key is revoked as soon as its line is gone.  True if a valid keyring was read now. */
+static bool s_follow_keyring (void)
+{
+    struct stat file = {0};
+    bool exists = stat (s.config.keyring, &file) == 0;
+    s.uses_keys |= exists || errno != ENOENT;
+    if (file.st_ino == s.file.st_ino && file.st_size == s.file.st_size &&
+        memcmp (&file.st_ctim, &s.file.st_ctim, sizeof file.st_ctim) == 0)
+        return false;
+    s.file = file;
+    if (exists)
+        return s_read_keyring();
+    report_line (REPORT_NOTICE, NULL, "the keyring %s is gone", s.config.keyring);
+    keyring_destroy (&s.keyring);
+    return false;
 }
 
 /* To compute a public key takes longer than the rest of a request.  Compares in constant time. */
@@ -86,24 +129,63 @@ static bool s_recall_key (const char *secret, key_pair_t *key)
     return false;
 }
 
-answer_t caller_find (const char *authorization, caller_t *caller)
+/* Returns false if the text is no secret key. */
+static bool s_make_pair (const char *secret, key_pair_t *key)
+{
+    pthread_mutex_lock (&s.lock);
+    bool is_known = s_recall_key (secret, key);
+    pthread_mutex_unlock (&s.lock);
+    return is_known || key_of_secret (secret, key);
+}
+
+/* The caller holds s.lock, and the result is valid only that long.  NULL: the keyring lacks the key. */
+static const principal_t *s_find_owner (const key_pair_t *key)
+{
+    s_follow_keyring();
+    return s.keyring ? keyring_find (s.keyring, key->public_key) : NULL;
+}
+
+bool keys_are_used (void)
+{
+    pthread_mutex_lock (&s.lock);
+    s_follow_keyring();
+    bool uses_keys = s.uses_keys;
+    pthread_mutex_unlock (&s.lock);
+    return uses_keys;
+}
+
+const char *key_of_bearer (const char *authorization)
 {
     static const char scheme[] = "Bearer ";
-    static report_limit_t limit;
-    if (!authorization || strncasecmp (authorization, scheme, strlen (scheme)) != 0 ||
-        strlen (authorization) != strlen (scheme) + KEY_TEXT)
+    if (!authorization || strncasecmp (authorization, scheme, strlen (scheme)) != 0)
+        return "";
+    return authorization + strlen (scheme);
+}
+
+bool key_may_monitor (const char *secret)
+{
+    key_pair_t key;
+    if (strlen (secret) != KEY_TEXT || !s_make_pair (secret, &key))
+        return false;
+    pthread_mutex_lock (&s.lock);
+    const principal_t *owner = s_find_owner (&key);
+    bool may = owner && (owner->role == ROLE_MONITOR || owner->role == ROLE_OPERATOR);
+    pthread_mutex_unlock (&s.lock);
+    explicit_bzero (&key, sizeof key);
+    return may;
+}
+
+answer_t caller_find (const char *authorization, caller_t *caller)
+{
+    const char *secret = key_of_bearer (authorization);
+    if (strlen (secret) != KEY_TEXT)
         return api_problem (
             401, TXC_EPERM, RETRY_NO,
             "send the header Authorization: Bearer KEY, with the last line of a file that \"txctl key "
             "new client\" has made");
-    const char *secret = authorization + strlen (scheme);
+    bool is_key = s_make_pair (secret, &caller->key);
     pthread_mutex_lock (&s.lock);
-    bool is_key = s_recall_key (secret, &caller->key);
-    pthread_mutex_unlock (&s.lock);
-    is_key = is_key || key_of_secret (secret, &caller->key);
-    pthread_mutex_lock (&s.lock);
-    s_follow_keyring();
-    const principal_t *owner = is_key && s.keyring ? keyring_find (s.keyring, caller->key.public_key) : NULL;
+    const principal_t *owner = is_key ? s_find_owner (&caller->key) : NULL;
     bool may = owner && (owner->role == ROLE_CLIENT || owner->role == ROLE_OPERATOR);
     if (may) {
         caller->principal = *owner;
@@ -113,8 +195,6 @@ answer_t caller_find (const char *authorization, caller_t *caller)
     pthread_mutex_unlock (&s.lock);
     if (may)
         return (answer_t){0};
-    report_limited (&limit, REPORT_WARNING, NULL, "refused a request: its key is not a client's in %s",
-                    s.config.keyring);
     return api_problem (401, TXC_EPERM, RETRY_NO, "txgate's keyring has no client or operator with this key");
 }
 
@@ -135,23 +215,30 @@ static void s_destroy (gate_client_t *self)
     free (self);
 }
 
+answer_t client_problem (const txc_error_info_t *error)
+{
+    if (error->code == TXC_EPERM) /* txgate's keyring has the key, but the coordinator's does not */
+        return api_error (403, error, RETRY_NO);
+    return api_error (503, error, RETRY_REQUEST);
+}
+
 static gate_client_t *s_new (const caller_t *caller, client_use_t use, answer_t *problem)
 {
-    char file[32];
+    char file[32], keyring[32];
     gate_client_t *self = mem_alloc (sizeof *self);
     *self = (gate_client_t){
         .key = caller->key, .use = use, .key_fd = memfd_create ("key", MFD_CLOEXEC), .users = 1};
     snprintf (file, sizeof file, "/proc/self/fd/%d", self->key_fd);
+    snprintf (keyring, sizeof keyring, "/proc/self/fd/%d", s.copy_fd);
     if (fchmod (self->key_fd, 0600) != 0 || write (self->key_fd, self->key.secret_key, KEY_TEXT) != KEY_TEXT)
         *problem = api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST, "txgate has too many open files");
-    else if ((self->library =
-                  txc_client_new (s.config.endpoints, &(txc_client_options_t){.key = file,
-                                                                              .keyring = s.config.keyring,
-                                                                              .max_transactions = USES_MAX})))
+    else if ((self->library = txc_client_new (
+                  s.config.endpoints,
+                  &(txc_client_options_t){.key = file, .keyring = keyring, .max_transactions = USES_MAX})))
         return self;
     else {
         txc_error_info_t error = txc_last_error();
-        *problem = api_error (503, &error, RETRY_REQUEST);
+        *problem = client_problem (&error);
     }
     s_destroy (self);
     return NULL;
@@ -159,7 +246,7 @@ static gate_client_t *s_new (const caller_t *caller, client_use_t use, answer_t 
 
 static bool s_is_used_up (const gate_client_t *self)
 {
-    return self->use == FOR_TRANSACTIONS && self->uses >= USES_MAX;
+    return self->retired || (self->use == FOR_TRANSACTIONS && self->uses >= USES_MAX);
 }
 
 static gate_client_t *s_take_open (const caller_t *caller, client_use_t use)
@@ -245,11 +332,28 @@ void clients_start (const api_config_t *config)
 {
     s.config = *config;
     list_init (&s.clients);
+    s.copy_fd = memfd_create ("keyring", MFD_CLOEXEC);
+    ASSERT (s.copy_fd >= 0);
     s_follow_keyring();
+}
+
+/* A session has its own copy of the keyring, with the keys of the coordinator and the agents. */
+void clients_reload (void)
+{
+    pthread_mutex_lock (&s.lock);
+    s.file.st_size = -1; /* differs from every file */
+    if (s_follow_keyring()) {
+        LIST_EACH (&s.clients, link)
+        {
+            CONTAINER (link, gate_client_t, link)->retired = true;
+        }
+    }
+    pthread_mutex_unlock (&s.lock);
 }
 
 void clients_stop (void)
 {
     s_close_unused (0);
+    close (s.copy_fd);
     keyring_destroy (&s.keyring);
 }

@@ -82,8 +82,9 @@ char *console_state (const char *endpoints, size_t *size)
 {
     const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
     errinfo_t error;
-    json_t *answer = json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[]}", "transactions", "open", "waits",
-                                "unable", "branches", "silent", "refusing");
+    json_t *answer =
+        json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[]}", "transactions", "open", "waits",
+                   "unable", "branches", "silent", "rejected", "foreign", "unserved");
     json_t *status = cluster_ask (&cluster, "status", NULL, &error);
     if (status) {
         cluster_add_replicas (&cluster, status);

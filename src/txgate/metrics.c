@@ -244,6 +244,18 @@ static void s_print_refused (FILE *out, const json_t *leader)
               (double) json_array_size (tool_admin_list (leader, "refused_agents")));
 }
 
+static unsigned s_count_standbys (const json_t *rm)
+{
+    unsigned count = 0;
+    size_t index;
+    json_t *agent;
+    json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
+    {
+        count += !tool_admin_bool (agent, "misconfigured");
+    }
+    return count;
+}
+
 static void s_print_rms (FILE *out, const json_t *leader)
 {
     static const column_t columns[] = {
@@ -251,12 +263,35 @@ static void s_print_rms (FILE *out, const json_t *leader)
         {"txcoord_rm_agent_silent_seconds", "gauge", "For how long its agent has been unreachable.", NULL,
          "silent_ms", 0.001},
         {"txcoord_rm_trouble_seconds", "gauge",
-         "For how long its agent has reported an error of the database.", NULL, "error_ms", 0.001}};
-    s_columns (out, tool_admin_list (leader, "rms"), "rm", "rm", COLUMNS (columns));
+         "For how long its agent has reported an error of the database.", NULL, "error_ms", 0.001},
+        {"txcoord_rm_foreign_branches", "gauge", "Prepared branches of other clusters, which hold locks.",
+         NULL, "foreign", 1},
+        {"txcoord_rm_unswept_commits", "gauge",
+         "Commits whose markers the agent has not checked and deleted yet.", NULL, "unswept", 1},
+        {"txcoord_rm_gap", "gauge",
+         "1: the database was restored from a copy that is older than the log's history.", NULL, "gap", 1}};
+    const json_t *rms = tool_admin_list (leader, "rms");
+    s_columns (out, rms, "rm", "rm", COLUMNS (columns));
+    family_t rejects = {out, "txcoord_rm_rejects_log", "gauge",
+                        "1: the database shows commits that the coordinator's log lacks.", false};
+    family_t standby = {out, "txcoord_rm_standby_agents", "gauge", "Agents that can take the database over.",
+                        false};
+    size_t index;
+    json_t *rm;
+    json_array_foreach (rms, index, rm)
+    {
+        s_sample (&rejects, "rm", tool_admin_text (rm, "rm"), NULL, NULL,
+                  cluster_has_standing (rm, "rejected"));
+    }
+    json_array_foreach (rms, index, rm)
+    {
+        s_sample (&standby, "rm", tool_admin_text (rm, "rm"), NULL, NULL, s_count_standbys (rm));
+    }
 }
 
-/* Resource managers of all agents that answer. */
-static void s_print_connections (FILE *out, const json_t *agents)
+/* Prints what the agents know of the resource managers that they serve.  A standby agent is left out, because
+ * Prometheus refuses two samples with the same labels. */
+static void s_print_databases (FILE *out, const json_t *leader, const json_t *agents)
 {
     static const column_t columns[] = {
         {"txcoord_rm_connections", "gauge", "Open connections of the agent to the database.", NULL,
@@ -264,19 +299,30 @@ static void s_print_connections (FILE *out, const json_t *agents)
         {"txcoord_rm_connections_used", "gauge", "Connections that have a branch.", NULL, "pinned", 1},
         {"txcoord_rm_connections_lost_total", "counter", "Connections that broke, and were made anew.", NULL,
          "lost", 1},
-        {"txcoord_rm_requests_waiting", "gauge", "Requests that wait for a connection.", NULL, "waiting", 1}};
-    json_t *rms = json_array(), *agent;
-    size_t index;
+        {"txcoord_rm_requests_waiting", "gauge", "Requests that wait for a connection.", NULL, "waiting", 1},
+        {"txcoord_rm_lost_commits", "gauge", "Committed transactions that the database lacks.", NULL,
+         "n_lost", 1},
+        {"txcoord_rm_perhaps_lost_commits", "gauge", "Committed transactions that the database may lack.",
+         NULL, "n_unsure", 1},
+        {"txcoord_rm_unlogged_commits", "gauge", "Commits in the database for which the log has no outcome.",
+         NULL, "n_unlogged", 1}};
+    json_t *rms = json_array(), *agent, *rm;
+    size_t index, i;
     json_array_foreach (agents, index, agent)
     {
-        json_array_extend (rms, json_object_get (agent, "rms"));
+        json_array_foreach (tool_admin_list (agent, "rms"), i, rm)
+        {
+            const json_t *chosen = cluster_find_rm (leader, tool_admin_text (rm, "rm"));
+            if (strcmp (tool_admin_text (chosen, "agent"), tool_admin_text (agent, "name")) == 0)
+                json_array_append (rms, rm);
+        }
     }
     s_columns (out, rms, "rm", "rm", COLUMNS (columns));
     json_decref (rms);
 }
 
 /* Returns those that answer; the caller's. */
-static json_t *s_print_agents (FILE *out, const json_t *list)
+static json_t *s_print_agents (FILE *out, const json_t *leader)
 {
     static const column_t columns[] = {
         {"txcoord_agent_branches_committed_total", "counter", "Branches that the agent has seen committed.",
@@ -284,13 +330,12 @@ static json_t *s_print_agents (FILE *out, const json_t *list)
         {"txcoord_agent_branches_rolled_back_total", "counter",
          "Branches that the agent has seen rolled back.", "counters", "rollbacks", 1},
         {"txcoord_agent_branches_active", "gauge", "Branches that have not voted.", "counters", "active", 1},
-        {"txcoord_agent_branches_prepared", "gauge", "Branches that have voted.", "counters", "prepared", 1},
-        {"txcoord_agent_refuses_log", "gauge",
-         "1: the agent refuses the coordinator's log: see txctl in-doubt.", NULL, "latched", 1}};
+        {"txcoord_agent_branches_prepared", "gauge", "Branches that have voted.", "counters", "prepared", 1}};
+    const json_t *list = tool_admin_list (leader, "agents");
     json_t *answers = s_ask_all (list, "status"), *present = s_present (answers);
     s_print_up (out, "txcoord_agent_up", "1: the agent answers.", list, "agent", "agent", answers);
     s_columns (out, present, "agent", "name", COLUMNS (columns));
-    s_print_connections (out, present);
+    s_print_databases (out, leader, present);
     json_t *reached = json_array();
     for (size_t i = 0; i < json_array_size (answers); i++)
         if (json_is_object (json_array_get (answers, i)))
@@ -335,7 +380,7 @@ static void s_add_branches (json_t *rms, const json_t *answer)
     json_array_foreach (tool_admin_list (answer, "branches"), index, branch)
     {
         long long waits_ms = tool_admin_int (branch, "waits_ms");
-        bool active = strcmp (tool_admin_text (branch, "state"), "active") == 0;
+        bool active = strcmp (tool_admin_text (branch, "phase"), "active") == 0;
         if (active)
             s_raise (s_branches_of (rms, tool_admin_text (branch, "rm")), "open_ms",
                      tool_admin_int (branch, "age_ms"));
@@ -442,7 +487,7 @@ char *metrics_text (const char *endpoints, size_t *size)
         s_print_latencies (out, leader);
         s_print_refused (out, leader);
         s_print_rms (out, leader);
-        json_t *agents = s_print_agents (out, tool_admin_list (leader, "agents"));
+        json_t *agents = s_print_agents (out, leader);
         s_print_in_doubt (out, endpoints, leader, agents);
         s_print_waits (out, endpoints, leader);
         json_decref (agents);

@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <microhttpd.h>
+#include <netdb.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,9 +14,11 @@
 #include "base/check.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "daemon/report.h"
 #include "shared/exact_json.h"
 #include "txgate/api.h"
 #include "txgate/console.h"
+#include "txgate/framing.h"
 #include "txgate/metrics.h"
 
 enum { IDLE_S = 10, BODY_MAX = 4 << 20, SMALL_BODY = 16 << 10, UPLOADED_MAX = 32 << 20, NAME_SIZE = 256 };
@@ -32,10 +35,33 @@ static _Atomic size_t s_uploaded; /* bytes in the bodies of running requests */
 typedef struct peer {
     list_t link; /* in s_strangers, until a request has had a valid key */
     int fd;
+    tls_t *tls; /* the certificate of this connection; NULL: no TLS */
 } peer_t;
 
 static pthread_mutex_t s_strangers_lock = PTHREAD_MUTEX_INITIALIZER;
 static list_t s_strangers;
+
+static pthread_mutex_t s_tls_lock = PTHREAD_MUTEX_INITIALIZER;
+static tls_t *s_tls; /* for new connections */
+
+void server_replace_tls (tls_t *tls)
+{
+    pthread_mutex_lock (&s_tls_lock);
+    tls_unref (&s_tls);
+    s_tls = tls;
+    pthread_mutex_unlock (&s_tls_lock);
+}
+
+/* libmicrohttpd cannot change its certificate.  So each connection gets the present one before its handshake.
+ * Returns a reference to this certificate. */
+static tls_t *s_present_tls (struct MHD_Connection *connection)
+{
+    pthread_mutex_lock (&s_tls_lock);
+    tls_t *tls = tls_ref (s_tls);
+    pthread_mutex_unlock (&s_tls_lock);
+    tls_present (tls, MHD_get_connection_info (connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session);
+    return tls;
+}
 
 static void s_on_connection (void *arg, struct MHD_Connection *connection, void **state,
                              enum MHD_ConnectionNotificationCode what)
@@ -50,10 +76,12 @@ static void s_on_connection (void *arg, struct MHD_Connection *connection, void 
             shutdown (CONTAINER (oldest, peer_t, link)->fd, SHUT_RDWR);
         self = *state = mem_alloc (sizeof *self);
         self->fd = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+        self->tls = s_config->tls ? s_present_tls (connection) : NULL;
         list_append (&s_strangers, &self->link);
     } else { /* its descriptor is closed after this */
         s_connections--;
         list_remove (&self->link);
+        tls_unref (&self->tls);
         free (self);
     }
     pthread_mutex_unlock (&s_strangers_lock);
@@ -69,6 +97,22 @@ static void s_trust (struct MHD_Connection *connection)
 
 /* --- answers --------------------------------------------------------------------------- */
 
+static const char *s_header (struct MHD_Connection *connection, const char *name)
+{
+    return MHD_lookup_connection_value (connection, MHD_HEADER_KIND, name);
+}
+
+/* True if no further request may follow on this connection. */
+static bool s_must_close (struct MHD_Connection *connection)
+{
+    /* Idle connections must leave room for the requests that end transactions. */
+    if (s_connections > s_config->max_connections / 2)
+        return true;
+    /* libmicrohttpd accepts malformed chunks that framing_fault cannot see, and a proxy has faults of its
+     * own. So the bytes that follow may be a request that the proxy has not checked. */
+    return s_config->url || s_header (connection, MHD_HTTP_HEADER_TRANSFER_ENCODING);
+}
+
 static enum MHD_Result s_answer (struct MHD_Connection *connection, unsigned status, const char *type,
                                  struct MHD_Response *response)
 {
@@ -78,12 +122,12 @@ static enum MHD_Result s_answer (struct MHD_Connection *connection, unsigned sta
     MHD_add_response_header (response, "Content-Security-Policy",
                              "default-src 'self'; img-src data:; frame-ancestors 'none'");
     MHD_add_response_header (response, "X-Content-Type-Options", "nosniff");
-    if (status == MHD_HTTP_UNAUTHORIZED)
+    if (status == MHD_HTTP_UNAUTHORIZED &&
+        !MHD_get_response_header (response, MHD_HTTP_HEADER_WWW_AUTHENTICATE))
         MHD_add_response_header (response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Bearer");
     if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
         MHD_add_response_header (response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
-    /* Idle connections must leave room for the requests that end transactions. */
-    if (s_connections > s_config->max_connections / 2)
+    if (s_must_close (connection))
         MHD_add_response_header (response, MHD_HTTP_HEADER_CONNECTION, "close");
     enum MHD_Result result = MHD_queue_response (connection, status, response);
     MHD_destroy_response (response);
@@ -117,9 +161,20 @@ static enum MHD_Result s_give_json (struct MHD_Connection *connection, answer_t 
 
 /* --- who may ask ----------------------------------------------------------------------- */
 
-static const char *s_header (struct MHD_Connection *connection, const char *name)
+static const void *s_address (struct MHD_Connection *connection)
 {
-    return MHD_lookup_connection_value (connection, MHD_HEADER_KIND, name);
+    return MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+}
+
+/* Each kind of request has a limit of its own, so that a flood of one kind does not hide the others. */
+static void s_report_refusal (report_limit_t *limit, struct MHD_Connection *connection, const char *kind,
+                              const char *why)
+{
+    char peer[NAME_SIZE] = "?";
+    socklen_t size =
+        s_config->address.ss_family == AF_INET6 ? sizeof (struct sockaddr_in6) : sizeof (struct sockaddr_in);
+    getnameinfo (s_address (connection), size, peer, sizeof peer, NULL, 0, NI_NUMERICHOST);
+    report_limited (limit, REPORT_WARNING, NULL, "refused %s from %s: %s", kind, peer, why);
 }
 
 /* Both may go on with a port. */
@@ -147,16 +202,84 @@ static bool s_is_own_host (const char *host)
     return inet_pton (AF_INET, name, &address) == 1;
 }
 
+/* True if the request comes from this machine, and its Host names the loopback interface. */
 static bool s_is_local (struct MHD_Connection *connection)
 {
-    const void *peer = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    const void *peer = s_address (connection);
+    const char *host = s_header (connection, MHD_HTTP_HEADER_HOST);
+    if (!host || !(s_is_named (host, "localhost") || s_is_named (host, "127.0.0.1") ||
+                   strncmp (host, "[::1]", 5) == 0))
+        return false;
     if (s_config->address.ss_family == AF_INET6)
         return IN6_IS_ADDR_LOOPBACK (&((const struct sockaddr_in6 *) peer)->sin6_addr);
     return ((const struct sockaddr_in *) peer)->sin_addr.s_addr == htonl (INADDR_LOOPBACK);
 }
 
+static enum MHD_Result s_find_proxy_header (void *found, enum MHD_ValueKind kind, const char *name,
+                                            const char *value)
+{
+    static const char *const prefixes[] = {"Forwarded", "X-Forwarded", "X-Real-IP", "Via"};
+    (void) kind, (void) value;
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
+        if (strncasecmp (name, prefixes[i], strlen (prefixes[i])) == 0)
+            *(bool *) found = true;
+    return MHD_YES;
+}
+
+/* No browser sends HTTP/1.0, but nginx does by default, and adds no header. */
+static bool s_is_proxied (struct MHD_Connection *connection, const char *version)
+{
+    bool has_header = false;
+    MHD_get_connection_values (connection, MHD_HEADER_KIND, s_find_proxy_header, &has_header);
+    return has_header || s_config->url || strcmp (version, MHD_HTTP_VERSION_1_0) == 0;
+}
+
+static bool s_console_needs_key (struct MHD_Connection *connection, const char *version)
+{
+    if (s_config->console == CONSOLE_KEY || s_is_proxied (connection, version))
+        return true;
+    if (s_config->console == CONSOLE_REMOTE)
+        return false;
+    /* A proxy on this machine need not show itself.  So a site that has keys uses them here, too. */
+    if (s_config->console == CONSOLE_DEFAULT && keys_are_used())
+        return true;
+    return !s_is_local (connection);
+}
+
+/* A browser sends the key as the password of Basic authentication, and a program as a bearer token. */
+static bool s_has_console_key (struct MHD_Connection *connection)
+{
+    char *password = NULL, *user = MHD_basic_auth_get_username_password (connection, &password);
+    bool may = key_may_monitor (
+        password ? password : key_of_bearer (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION)));
+    if (password)
+        explicit_bzero (password, strlen (password));
+    MHD_free (password);
+    MHD_free (user);
+    return may;
+}
+
+static enum MHD_Result s_ask_for_console_key (struct MHD_Connection *connection)
+{
+    static char text[] =
+        "The console needs the key of a monitor or an operator.\n"
+        "Make one with \"txctl key new monitor NAME\", and add the printed line to txgate's keyring.\n"
+        "Then log in with any user name, and the last line of NAME.key as the password.\n";
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer (strlen (text), text, MHD_RESPMEM_PERSISTENT);
+    MHD_add_response_header (response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Basic realm=\"txcoord console\"");
+    return s_answer (connection, MHD_HTTP_UNAUTHORIZED, s_plain, response);
+}
+
 static const char s_other_host[] = "txgate answers to an address, to localhost, to this machine's name, and "
                                    "to the names of --host and --url";
+
+static answer_t s_malformed (struct MHD_Connection *connection, const char *fault)
+{
+    static report_limit_t limit;
+    s_report_refusal (&limit, connection, "a malformed request", fault);
+    return api_problem (MHD_HTTP_BAD_REQUEST, TXC_EINVAL, RETRY_NO, "%s", fault);
+}
 
 /* --- the state of the cluster ------------------------------------------------------------ */
 
@@ -211,22 +334,28 @@ static enum MHD_Result s_serve_metrics (struct MHD_Connection *connection)
     return s_give (connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, size);
 }
 
-static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const char *url)
+static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const char *url,
+                                        const char *version)
 {
     static const char one[] = "/api/transactions/";
+    static const char kind[] = "a request for the console";
+    static report_limit_t limit;
     const console_file_t *file = console_file (url);
     size_t size;
-    if (!s_is_own_host (s_header (connection, MHD_HTTP_HEADER_HOST)))
+    if (!s_is_own_host (s_header (connection, MHD_HTTP_HEADER_HOST))) {
+        s_report_refusal (&limit, connection, kind, s_other_host);
         return s_say (connection, MHD_HTTP_MISDIRECTED_REQUEST, s_other_host);
+    }
+    if (strcmp (url, "/v1/openapi.json") != 0 && s_console_needs_key (connection, version) &&
+        !s_has_console_key (connection)) {
+        s_report_refusal (&limit, connection, kind, "it has no key of a monitor or an operator");
+        return s_ask_for_console_key (connection);
+    }
     if (file)
         return s_answer (connection, MHD_HTTP_OK, file->type,
                          MHD_create_response_from_buffer ((size_t) (file->end - file->begin),
                                                           (void *) (uintptr_t) file->begin,
                                                           MHD_RESPMEM_PERSISTENT));
-    if (!s_config->remote_console && !s_is_local (connection))
-        return s_say (
-            connection, MHD_HTTP_FORBIDDEN,
-            "the console has no password, so it answers only to this machine: see --remote-console\n");
     if (strcmp (url, "/api/cluster") == 0) {
         char *text = s_share (&s_state, &size);
         return s_give (connection, MHD_HTTP_OK, s_json, text, size);
@@ -254,25 +383,41 @@ typedef struct upload {
     size_t size;
 } upload_t;
 
-static upload_t *s_upload_new (struct MHD_Connection *connection)
+/* Status 0: the headers Host and Origin are allowed. */
+static answer_t s_check_origin (struct MHD_Connection *connection, const char *base)
 {
-    upload_t *self = mem_calloc (1, sizeof *self);
     const char *host = s_header (connection, MHD_HTTP_HEADER_HOST), *origin = s_header (connection, "Origin");
+    if (!host || !s_is_own_host (host) || !api_is_text (base))
+        return api_problem (MHD_HTTP_MISDIRECTED_REQUEST, TXC_EPERM, RETRY_NO, "%s", s_other_host);
+    if (origin && strcmp (origin, base) != 0)
+        return api_problem (MHD_HTTP_FORBIDDEN, TXC_EPERM, RETRY_NO,
+                            "pages of other origins may not use txgate");
+    return (answer_t){0};
+}
+
+/* framing: why the end of the request is ambiguous, or NULL.  The caller is looked up also if the request is
+ * refused anyway, because the refusal rolls the caller's transaction back. */
+static upload_t *s_upload_new (struct MHD_Connection *connection, const char *framing)
+{
+    static report_limit_t limit;
+    upload_t *self = mem_calloc (1, sizeof *self);
+    const char *host = s_header (connection, MHD_HTTP_HEADER_HOST);
     if (s_config->url)
         snprintf (self->base, sizeof self->base, "%s", s_config->url);
     else
-        snprintf (self->base, sizeof self->base, "http%s://%s", s_config->tls_key ? "s" : "",
-                  host ? host : "");
-    if (!host || !s_is_own_host (host) || !api_is_text (self->base))
-        self->refusal = api_problem (MHD_HTTP_MISDIRECTED_REQUEST, TXC_EPERM, RETRY_NO, "%s", s_other_host);
-    else if (origin && strcmp (origin, self->base) != 0)
-        self->refusal = api_problem (MHD_HTTP_FORBIDDEN, TXC_EPERM, RETRY_NO,
-                                     "pages of other origins may not use txgate");
+        snprintf (self->base, sizeof self->base, "http%s://%s", s_config->tls ? "s" : "", host ? host : "");
+    answer_t unknown = caller_find (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION), &self->caller);
+    self->has_caller = !unknown.status;
+    self->refusal = framing ? s_malformed (connection, framing) : s_check_origin (connection, self->base);
+    if (self->refusal.status)
+        json_decref (unknown.body);
     else
-        self->refusal = caller_find (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION), &self->caller);
-    self->has_caller = !self->refusal.status;
-    if (self->has_caller)
+        self->refusal = unknown;
+    if (!self->refusal.status)
         s_trust (connection);
+    else if (!framing)
+        s_report_refusal (&limit, connection, "a request for a transaction",
+                          json_string_value (json_object_get (self->refusal.body, "detail")));
     return self;
 }
 
@@ -320,6 +465,7 @@ static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const cha
                                         .path = path,
                                         .base = upload->base,
                                         .content_type = s_header (connection, MHD_HTTP_HEADER_CONTENT_TYPE),
+                                        .traceparent = s_header (connection, "traceparent"),
                                         .body = upload->body,
                                         .size = upload->size,
                                         .refusal = upload->refusal});
@@ -329,17 +475,24 @@ static enum MHD_Result s_serve_api (struct MHD_Connection *connection, const cha
 
 /* --- requests -------------------------------------------------------------------------------- */
 
-/* Called when the headers have come, for each part of the body, and at its end. */
+/* Called when the headers have come, for each part of the body, and at its end.  A malformed request is
+ * answered before its body is read, so libmicrohttpd closes its connection. */
 static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, const char *url,
                                 const char *method, const char *version, const char *data, size_t *size,
                                 void **state)
 {
     static const char api[] = "/v1/";
-    (void) arg, (void) version;
+    const char *fault = *state ? NULL : framing_fault (connection, method, version);
+    (void) arg;
     if (!*state && strncmp (url, api, strlen (api)) == 0 && !console_file (url)) {
-        *state = s_upload_new (connection);
-        return MHD_YES;
+        const char *path = url + strlen (api) - 1;
+        upload_t *upload = *state = s_upload_new (connection, fault);
+        if (upload->has_caller)
+            api_expect (&(api_request_t){.caller = &upload->caller, .method = method, .path = path});
+        return fault ? s_serve_api (connection, method, path, upload) : MHD_YES;
     }
+    if (fault)
+        return s_give_json (connection, s_malformed (connection, fault));
     if (*size > 0) {
         if (*state)
             s_upload_add (*state, data, *size);
@@ -356,31 +509,35 @@ static enum MHD_Result s_serve (void *arg, struct MHD_Connection *connection, co
         return s_serve_readiness (connection);
     if (strcmp (url, "/metrics") == 0)
         return s_serve_metrics (connection);
-    return s_serve_console (connection, url);
+    return s_serve_console (connection, url, version);
 }
 
 /* Each connection has a thread, so a commit never waits behind the statements that wait for its locks. */
 server_t *server_start (const server_config_t *config)
 {
     static char versions[] = "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1";
-    struct MHD_OptionItem tls[] = {{MHD_OPTION_HTTPS_PRIORITIES, 0, versions},
-                                   {MHD_OPTION_HTTPS_MEM_CERT, 0, config->tls_cert},
-                                   {MHD_OPTION_HTTPS_MEM_KEY, 0, config->tls_key},
-                                   {MHD_OPTION_END, 0, NULL}};
+    struct MHD_OptionItem tls[] = {
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, versions},
+        {MHD_OPTION_HTTPS_MEM_CERT, 0, config->tls ? tls_cert_pem (config->tls) : NULL},
+        {MHD_OPTION_HTTPS_MEM_KEY, 0, config->tls ? tls_key_pem (config->tls) : NULL},
+        {MHD_OPTION_END, 0, NULL}};
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_AUTO |
                      MHD_USE_ITC | (config->address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0) |
-                     (config->tls_key ? MHD_USE_TLS : 0);
+                     (config->tls ? MHD_USE_TLS : 0);
     s_config = config;
     list_init (&s_strangers);
+    server_replace_tls (config->tls ? tls_ref (config->tls) : NULL);
     return MHD_start_daemon (flags, 0, NULL, NULL, s_serve, NULL, MHD_OPTION_SOCK_ADDR, &config->address,
                              MHD_OPTION_CONNECTION_LIMIT, config->max_connections,
                              MHD_OPTION_CONNECTION_TIMEOUT, (unsigned) IDLE_S, MHD_OPTION_NOTIFY_COMPLETED,
                              s_upload_destroy, NULL, MHD_OPTION_NOTIFY_CONNECTION, s_on_connection, NULL,
-                             MHD_OPTION_ARRAY, config->tls_key ? tls : tls + 3, MHD_OPTION_END);
+                             MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_ARRAY, config->tls ? tls : tls + 3,
+                             MHD_OPTION_END);
 }
 
 void server_stop (server_t **self_p)
 {
     MHD_stop_daemon (*self_p);
+    server_replace_tls (NULL);
     *self_p = NULL;
 }

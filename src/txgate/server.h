@@ -4,26 +4,36 @@
 #ifndef TXGATE_SERVER_H
 #define TXGATE_SERVER_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
+#include "txgate/tls.h"
+
 enum { SERVER_HOSTS_MAX = 16 };
+
+/* Who sees the console without a key.  A request that shows signs of a proxy always needs one. */
+typedef enum console_access {
+    CONSOLE_DEFAULT, /* as CONSOLE_KEY if there is a keyring, otherwise as CONSOLE_LOCAL */
+    CONSOLE_KEY,     /* nobody */
+    CONSOLE_LOCAL,   /* this machine */
+    CONSOLE_REMOTE   /* every machine */
+} console_access_t;
 
 typedef struct server_config {
     struct sockaddr_storage address;
     const char *endpoints;                   /* of the coordinator */
     const char *url;                         /* at which programs reach it; NULL: as each request says */
     const char *hosts[SERVER_HOSTS_MAX + 1]; /* further names of this machine; ends with NULL */
-    char *tls_cert, *tls_key;                /* in PEM; NULL: no TLS */
-    bool remote_console;                     /* other machines may see the console */
+    tls_t *tls;                              /* the first certificate; NULL: no TLS */
+    console_access_t console;
     unsigned max_connections;
 } server_config_t;
 
 typedef struct MHD_Daemon server_t;
 
-/* Serves in threads of its own, one for each connection.  config must stay valid.  NULL: it cannot listen, or
- * cannot use the certificate. */
+/* Serves in threads of its own, one for each connection.  config must stay valid.  NULL: it cannot listen. */
 server_t *server_start (const server_config_t *config);
+/* New connections get this certificate, and open ones keep theirs.  Takes the caller's reference. */
+void server_replace_tls (tls_t *tls);
 /* Waits for the requests that are running. */
 void server_stop (server_t **self_p);
 

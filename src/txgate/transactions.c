@@ -5,6 +5,8 @@
  * transactions are `recorded`, so if this process dies, the coordinator rolls
  * back what was not committed, and tells any txgate which of the two happened.
  *
+ * A refused request rolls its transaction back: s_is_fatal in api.c has the rule.
+ *
  * One request at a time works on a transaction: it holds it.  The table's lock is
  * never held while a request waits for the cluster.
  */
@@ -16,6 +18,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
+#include "base/id.h"
 #include "base/list.h"
 #include "base/mem.h"
 #include "daemon/report.h"
@@ -27,8 +30,8 @@ enum {
     UNUSED_MS = 500, /* then a transaction without work gives up its place: the answer to begin may be lost */
     SWEEP_S = 1,
     REPEATED_S = 5,   /* how long a repeated request waits for the first one */
-    PENDING_MS = 500, /* how long the answer waits for branches after the decision, at most */
-    COMMIT_MS = 5000, /* and for the decision */
+    PENDING_MS = 500, /* how long the answer to a commit waits for services */
+    COMMIT_MS = 5000, /* how long it waits for the decision and the databases */
     OUTCOME_MS = 200, /* how long the coordinator is asked for a state */
     TIMEOUT_MAX_S = 3600,
     PARAMS_MAX = 65535
@@ -44,20 +47,22 @@ typedef struct transaction {
     uint64_t begun_ms, used_ms;
     bool held, awaited; /* by a request; at most one more waits for it */
     pthread_cond_t released;
-    _Atomic json_int_t refused; /* the number that was next when a statement was refused */
+    /* The work that requests have asked for, whether it was done or not; under the table's lock. */
+    json_int_t expected_statements;
+    json_t *expected_connections; /* an object with the names of the resource managers */
     gate_client_t *client;
     txc_tx_t *tx; /* NULL: it has ended */
     /* the rest belongs to the request that holds it */
     txc_isolation_t isolation;
     unsigned timeout_s;
     bool committing;
-    _Atomic json_int_t statements; /* the number of the last one, */
-    json_t *statement;             /* its request, */
-    json_t *result;                /* and its answer */
-    json_t *rms;                   /* by name: the SQL for a connection of the program; null for others */
-    json_t *run;                   /* by name: what the program runs after the decision */
-    int outcome;                   /* TXC_PENDING until it has one */
-    answer_t end;                  /* then the answer to its commit */
+    json_int_t statements; /* the number of the last one, */
+    json_t *statement;     /* its request, */
+    json_t *result;        /* and its answer */
+    json_t *rms;           /* by name: the SQL for a connection of the program, "database" or "service" */
+    json_t *run;           /* by name: what the program runs after the decision */
+    int outcome;           /* TXC_PENDING until it has one */
+    answer_t end;          /* then the answer to its commit */
 } transaction_t;
 
 static struct {
@@ -192,6 +197,7 @@ static void s_drop_tx (transaction_t *self)
 static void s_destroy (transaction_t *self)
 {
     s_drop_tx (self);
+    json_decref (self->expected_connections);
     json_decref (self->rms);
     json_decref (self->run);
     json_decref (self->end.body);
@@ -468,16 +474,19 @@ static answer_t s_add (transaction_t *self, const char *base)
     return s_no_room();
 }
 
-answer_t transaction_begin (const caller_t *caller, json_t *body, const char *base)
+answer_t transaction_begin (const api_request_t *request, json_t *body)
 {
+    const caller_t *caller = request->caller;
     txc_tx_options_t options = {0};
+    /* W3C Trace Context says to ignore a header that is not valid.  The body can name another trace. */
+    if (request->traceparent && traceparent_is_valid (request->traceparent))
+        options.traceparent = request->traceparent;
     answer_t answer = s_options (body, &options);
     gate_client_t *client = answer.status ? NULL : client_take (caller, FOR_TRANSACTIONS, &answer);
     txc_tx_t *tx = client ? txc_tx_begin (client_library (client), &options) : NULL;
     if (client && !tx) {
         txc_error_info_t error = txc_last_error();
-        answer = error.code == TXC_EINVAL ? api_error (400, &error, RETRY_NO)
-                                          : api_error (503, &error, RETRY_REQUEST);
+        answer = error.code == TXC_EINVAL ? api_error (400, &error, RETRY_NO) : client_problem (&error);
         client_give_back (&client);
     }
     if (!tx)
@@ -490,13 +499,14 @@ answer_t transaction_begin (const caller_t *caller, json_t *body, const char *ba
                             .tx = tx,
                             .isolation = options.isolation,
                             .timeout_s = options.timeout_ms / 1000,
+                            .expected_connections = json_object(),
                             .rms = json_object(),
                             .run = json_object()};
     copy_text (self->gtrid, sizeof self->gtrid, txc_tx_gtrid (tx));
     pthread_cond_init (&self->released, NULL);
     list_init (&self->link);
     list_init (&self->fresh);
-    return s_add (self, base);
+    return s_add (self, request->base);
 }
 
 /* --- work ------------------------------------------------------------------------------------ */
@@ -601,7 +611,7 @@ static answer_t s_execute (transaction_t *self, const statement_t *statement, js
     self->statements++;
     self->statement = json_incref (request);
     self->result = answer;
-    json_object_set_new (self->rms, statement->rm, json_null());
+    json_object_set_new (self->rms, statement->rm, json_string (statement->call ? "service" : "database"));
     return (answer_t){200, json_incref (answer)};
 }
 
@@ -636,17 +646,7 @@ answer_t transaction_execute (const operation_t *operation)
     return answer;
 }
 
-void transaction_note_refusal (const operation_t *operation)
-{
-    json_int_t number = strtoll (operation->name, NULL, 10);
-    pthread_mutex_lock (&s.lock);
-    transaction_t *self = s_find (operation->gtrid);
-    if (self && self->owner == operation->caller->principal.id && (number < 1 || number > self->statements))
-        self->refused = self->statements + 1;
-    pthread_mutex_unlock (&s.lock);
-}
-
-static answer_t s_enlist (transaction_t *self, const char *rm, txc_dialect_t dialect)
+static answer_t s_enlist (transaction_t *self, const char *rm, own_dialect_t dialect)
 {
     json_t *sql = json_object_get (self->rms, rm), *run;
     if (json_is_object (sql))
@@ -661,7 +661,8 @@ static answer_t s_enlist (transaction_t *self, const char *rm, txc_dialect_t dia
 
 answer_t transaction_enlist (const operation_t *operation)
 {
-    static const char *const dialects[] = {"postgresql", "mariadb", "mysql", NULL};
+    static const char *const dialects[] = {
+        [OWN_POSTGRESQL] = "postgresql", [OWN_MARIADB] = "mariadb", [OWN_MYSQL] = "mysql", NULL};
     const char *dialect = json_string_value (json_object_get (operation->body, "dialect"));
     if (!dialect || s_choose (dialect, dialects) < 0 || json_object_size (operation->body) != 1)
         return api_problem (
@@ -670,10 +671,82 @@ answer_t transaction_enlist (const operation_t *operation)
     answer_t answer = s_check_rm (operation, operation->name);
     transaction_t *self = answer.status ? NULL : s_hold_active (operation, &answer);
     if (self)
-        answer = s_release (self, s_enlist (self, operation->name,
-                                            s_choose (dialect, dialects) == 0 ? TXC_DIALECT_POSTGRESQL
-                                                                              : TXC_DIALECT_MARIADB));
+        answer =
+            s_release (self, s_enlist (self, operation->name, (own_dialect_t) s_choose (dialect, dialects)));
     return answer;
+}
+
+/* --- work that was not done --------------------------------------------------------------------- */
+
+/* The caller holds the table's lock.  NULL: the transaction is not known here, or is another client's. */
+static transaction_t *s_find_own (const operation_t *operation)
+{
+    transaction_t *self = s_find (operation->gtrid);
+    return self && self->owner == operation->caller->principal.id ? self : NULL;
+}
+
+void transaction_expect_statement (const operation_t *operation)
+{
+    json_int_t number = strtoll (operation->name, NULL, 10);
+    pthread_mutex_lock (&s.lock);
+    transaction_t *self = s_find_own (operation);
+    if (self && number > self->expected_statements)
+        self->expected_statements = number;
+    pthread_mutex_unlock (&s.lock);
+}
+
+void transaction_expect_connection (const operation_t *operation)
+{
+    if (!name_is_valid (operation->name))
+        return;
+    pthread_mutex_lock (&s.lock);
+    transaction_t *self = s_find_own (operation);
+    /* At most BRANCHES_MAX connections can be added, so one more name is enough to stop the commit. */
+    if (self && json_object_size (self->expected_connections) <= BRANCHES_MAX)
+        json_object_set_new (self->expected_connections, operation->name, json_null());
+    pthread_mutex_unlock (&s.lock);
+}
+
+/* Returns the problem if a request has asked for work that was not done, or else status 0. */
+static answer_t s_check_expected (const transaction_t *self)
+{
+    answer_t problem = {0};
+    pthread_mutex_lock (&s.lock);
+    json_t *connections = self->expected_connections;
+    if (self->expected_statements > self->statements)
+        problem = api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
+                               "statement %lld was sent, but has not run: repeat a request until it succeeds",
+                               (long long) self->expected_statements);
+    for (void *at = json_object_iter (connections); at && !problem.status;
+         at = json_object_iter_next (connections, at))
+        if (!json_is_object (json_object_get (self->rms, json_object_iter_key (at))))
+            problem = api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
+                                   "the connection to %s was asked for, but has not been added: repeat a "
+                                   "request until it succeeds",
+                                   json_object_iter_key (at));
+    pthread_mutex_unlock (&s.lock);
+    return problem;
+}
+
+void transaction_refuse (const operation_t *operation, answer_t *refusal)
+{
+    /* If another request holds the transaction, s_hold cancels the transaction.  So no later commit succeeds,
+     * even if s_hold gives up waiting. */
+    answer_t problem;
+    transaction_t *self = s_hold (operation, true, &problem);
+    json_decref (problem.body);
+    if (!self)
+        return;
+    if (s_is_active (self)) {
+        const char *why = json_string_value (json_object_get (refusal->body, "detail"));
+        json_decref (s_roll_back (self, api_problem (409, TXC_ROLLED_BACK, RETRY_NO,
+                                                     "an earlier request was refused with status %u: %s",
+                                                     refusal->status, why))
+                         .body);
+    }
+    if (self->outcome != TXC_PENDING)
+        s_with_state (*refusal, self->outcome);
+    s_release (self, *refusal);
 }
 
 /* --- ends -------------------------------------------------------------------------------------- */
@@ -694,21 +767,52 @@ static bool s_is_decided (const transaction_t *self)
     return first && txc_tx_progress (self->tx, json_object_iter_key (first)) != TXC_UNKNOWN;
 }
 
-static answer_t s_commit (transaction_t *self)
+/* Returns a database that the answer to the commit must still wait for, or NULL.  The answer waits neither
+ * for services, nor for the branches that the program commits itself when it has the answer. */
+static const char *s_awaited_database (const transaction_t *self)
 {
-    /* A branch that the program commits itself cannot end before the answer. */
-    if (!self->committing && json_object_size (self->run) > 0)
-        txc_tx_set_commit_return (self->tx, TXC_DECISION_LOGGED);
-    self->committing = true;
-    int rc = TXC_UNKNOWN;
-    for (int waited_ms = 0; rc == TXC_UNKNOWN && waited_ms < COMMIT_MS && !txc_tx_has_ended (self->tx);
-         waited_ms += PENDING_MS) {
-        rc = txc_tx_commit_within (self->tx, PENDING_MS);
-        if (rc == TXC_UNKNOWN && s_is_decided (self))
-            rc = TXC_OK;
+    for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at)) {
+        const char *rm = json_object_iter_key (at), *kind = json_string_value (json_object_iter_value (at));
+        bool is_service = kind && strcmp (kind, "service") == 0;
+        if (is_service || json_object_get (self->run, rm))
+            continue;
+        if (txc_tx_progress (self->tx, rm) != TXC_OK)
+            return rm;
     }
+    return NULL;
+}
+
+/* Commits, and waits until the databases show the change.  Returns the outcome, or TXC_UNKNOWN. */
+static int s_await_commit (const transaction_t *self, bool waits)
+{
+    /* If the program commits a branch itself, the whole transaction cannot end before the answer. */
+    bool program_commits = json_object_size (self->run) > 0;
+    if (!waits || (program_commits && !s_awaited_database (self)))
+        txc_tx_set_commit_return (self->tx, TXC_DECISION_LOGGED);
+    for (uint64_t until_ms = clock_ms() + COMMIT_MS; clock_ms() < until_ms;) {
+        int rc =
+            txc_tx_commit_until (self->tx, program_commits ? s_awaited_database (self) : NULL, PENDING_MS);
+        if (rc != TXC_UNKNOWN || txc_tx_has_ended (self->tx))
+            return rc;
+        if (s_is_decided (self) && !s_awaited_database (self))
+            return TXC_OK;
+    }
+    return TXC_UNKNOWN;
+}
+
+static answer_t s_commit (transaction_t *self, bool waits)
+{
+    self->committing = true;
+    int rc = s_await_commit (self, waits);
     if (rc == TXC_OK)
         return s_keep_answer (self, TXC_OK, s_committed (self));
+    const char *database = s_awaited_database (self);
+    if (rc == TXC_UNKNOWN && database && s_is_decided (self))
+        return s_with_state (api_problem (504, TXC_PENDING, RETRY_REQUEST,
+                                          "the commit is decided, but %s does not show it yet: repeat the "
+                                          "request, with {\"wait\": false} if the decision is enough",
+                                          database),
+                             TXC_PENDING);
     txc_error_info_t error = txc_tx_error (self->tx);
     answer_t answer = s_not_committed (rc, &error);
     if (answer.status != 504)
@@ -718,17 +822,19 @@ static answer_t s_commit (transaction_t *self)
     return answer;
 }
 
-static answer_t s_commit_checked (transaction_t *self, json_int_t statements)
+/* statements: how many the program has counted; negative: it does not say. */
+static answer_t s_commit_checked (transaction_t *self, json_int_t statements, bool waits)
 {
-    if (self->refused > self->statements && !self->committing)
-        return s_roll_back (self, api_problem (409, TXC_ECOUNT, RETRY_NO,
-                                               "statement %lld was refused, and has not run since",
-                                               (long long) self->refused));
-    if (statements >= 0 && statements != self->statements && !self->committing)
+    if (self->committing)
+        return s_commit (self, waits);
+    answer_t problem = s_check_expected (self);
+    if (problem.status)
+        return s_roll_back (self, problem);
+    if (statements >= 0 && statements != self->statements)
         return s_roll_back (self, api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
                                                "%lld statements have run, but the commit names %lld",
                                                (long long) self->statements, (long long) statements));
-    return s_commit (self);
+    return s_commit (self, waits);
 }
 
 /* Of one that is no longer active.  A branch that was pending may have ended differently since. */
@@ -743,9 +849,11 @@ static int s_outcome_now (const transaction_t *self, const operation_t *operatio
 answer_t transaction_commit (const operation_t *operation)
 {
     json_int_t statements = -1;
+    int waits = true;
     json_error_t error;
     answer_t answer;
-    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I}", "statements", &statements))
+    if (json_unpack_ex (operation->body, &error, JSON_STRICT, "{s?I s?b}", "statements", &statements, "wait",
+                        &waits))
         return s_invalid (&error);
     transaction_t *self = s_hold (operation, false, &answer);
     if (self && self->outcome != TXC_PENDING) {
@@ -753,7 +861,7 @@ answer_t transaction_commit (const operation_t *operation)
         return s_release (self, now == self->outcome ? s_again (self) : s_not_committed (now, NULL));
     }
     if (self && self->tx)
-        return s_release (self, s_commit_checked (self, statements));
+        return s_release (self, s_commit_checked (self, statements, waits));
     if (self)
         s_release (self, answer);
     else if (answer.status)

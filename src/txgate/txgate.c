@@ -4,7 +4,6 @@
  */
 #include "config.h"
 
-#include <errno.h>
 #include <getopt.h>
 #include <netdb.h>
 #include <pthread.h>
@@ -35,19 +34,25 @@ static const char s_usage[] =
     "  -l, --listen ADDRESS:PORT      [127.0.0.1:7480]\n"
     "  -C, --coordinator ENDPOINTS    the endpoints of the coordinator's replicas, separated by commas\n"
     "                                 [$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]\n"
-    "      --keyring FILE             the clients' public keys\n"
+    "      --keyring FILE             the public keys of clients and monitors\n"
     "                                 [$TXCOORD_KEYRING, client.cfg, " SYSCONF_DIR "/keyring]\n"
     "      --max-transactions N       how many may be open at once [64]\n"
     "      --url URL                  where programs reach this txgate, if it is behind a proxy\n"
     "      --host NAME                a further name to which it answers; can be repeated\n"
-    "      --remote-console           show the console to other machines, too; it has no password\n"
+    "      --console-key              the console always needs the key of a monitor or an operator\n"
+    "                                 [if there is a keyring, behind a proxy, and from other machines]\n"
+    "      --local-console            the console needs no key from this machine\n"
+    "      --remote-console           the console needs no key from any machine\n"
     "      --tls-cert FILE            serve HTTPS with this certificate\n"
     "      --tls-key FILE             and this key\n"
     "  -h, --help                     print this text\n"
-    "  -V, --version                  print the version\n";
+    "  -V, --version                  print the version\n"
+    "\n"
+    "SIGHUP reads the keyring, the certificate and its key again.\n";
 
 typedef struct options {
     const char *listen, *coordinator;
+    const char *tls_cert, *tls_key; /* files; NULL: no TLS */
     size_t n_hosts;
     server_config_t server;
     api_config_t api;
@@ -107,17 +112,12 @@ static bool s_set_max_transactions (options_t *self, const char *text)
            s_refuse ("--max-transactions must be 1 to 10000");
 }
 
-static bool s_read_pem (const char *path, char **text)
+static bool s_set_console (options_t *self, console_access_t access)
 {
-    size_t size = 0;
-    FILE *file = fopen (path, "re");
-    errno = file ? ENODATA : errno;
-    bool is_read = file && getdelim (text, &size, '\0', file) > 0;
-    if (!is_read)
-        fprintf (stderr, "txgate: cannot read %s: %s\n", path, strerror (errno));
-    if (file)
-        fclose (file);
-    return is_read;
+    if (self->server.console != CONSOLE_DEFAULT)
+        return s_refuse ("give only one of --console-key, --local-console and --remote-console");
+    self->server.console = access;
+    return true;
 }
 
 static bool s_take_option (options_t *self, int option, const char *value)
@@ -136,11 +136,15 @@ static bool s_take_option (options_t *self, int option, const char *value)
     case 'H':
         return s_add_host (self, value);
     case 'r':
-        return (self->server.remote_console = true);
+        return s_set_console (self, CONSOLE_REMOTE);
+    case 'L':
+        return s_set_console (self, CONSOLE_LOCAL);
+    case 'y':
+        return s_set_console (self, CONSOLE_KEY);
     case 'c':
-        return s_read_pem (value, &self->server.tls_cert);
+        return (self->tls_cert = value);
     case 'K':
-        return s_read_pem (value, &self->server.tls_key);
+        return (self->tls_key = value);
     case 'h':
     case 'V':
         fputs (option == 'h' ? s_usage : "txgate " PACKAGE_VERSION "\n", stdout);
@@ -156,6 +160,7 @@ static bool s_read_options (options_t *self, int argc, char **argv)
         {"listen", required_argument, NULL, 'l'},   {"coordinator", required_argument, NULL, 'C'},
         {"keyring", required_argument, NULL, 'k'},  {"max-transactions", required_argument, NULL, 'm'},
         {"url", required_argument, NULL, 'u'},      {"host", required_argument, NULL, 'H'},
+        {"console-key", no_argument, NULL, 'y'},    {"local-console", no_argument, NULL, 'L'},
         {"remote-console", no_argument, NULL, 'r'}, {"tls-cert", required_argument, NULL, 'c'},
         {"tls-key", required_argument, NULL, 'K'},  {"help", no_argument, NULL, 'h'},
         {"version", no_argument, NULL, 'V'},        {0}};
@@ -164,7 +169,7 @@ static bool s_read_options (options_t *self, int argc, char **argv)
             return false;
     if (optind < argc)
         return s_refuse ("it takes no arguments, only options; see --help");
-    if (!self->server.tls_cert != !self->server.tls_key)
+    if (!self->tls_cert != !self->tls_key)
         return s_refuse ("--tls-cert and --tls-key must be given together");
     return s_parse_address (self->listen, &self->server.address) ||
            s_refuse ("--listen must be ADDRESS:PORT, for example 127.0.0.1:7480");
@@ -190,32 +195,55 @@ static unsigned s_max_connections (unsigned max_transactions)
     return (unsigned) files.rlim_cur / 2;
 }
 
+static void s_reload_tls (const options_t *self)
+{
+    errinfo_t error;
+    tls_t *tls = tls_load (self->tls_cert, self->tls_key, &error);
+    if (!tls) {
+        report_line (REPORT_ERROR, NULL, "%s; the certificate stays as it was", error.text);
+        return;
+    }
+    server_replace_tls (tls);
+    report_line (REPORT_NOTICE, NULL, "read the certificate %s", self->tls_cert);
+}
+
+/* Reloads at each SIGHUP, and returns at any other of the signals. */
+static void s_serve_until_stopped (const options_t *self, const sigset_t *signals)
+{
+    notify ("READY=1");
+    for (int received; sigwait (signals, &received) == 0 && received == SIGHUP;) {
+        notify_reloading();
+        clients_reload();
+        if (self->tls_cert)
+            s_reload_tls (self);
+        notify ("READY=1");
+    }
+}
+
 static int s_run (options_t *self)
 {
     sigset_t signals;
-    int received;
     signal (SIGPIPE, SIG_IGN);
     sigemptyset (&signals);
     sigaddset (&signals, SIGTERM);
     sigaddset (&signals, SIGINT);
+    sigaddset (&signals, SIGHUP);
     pthread_sigmask (SIG_BLOCK, &signals, NULL); /* before there is a second thread */
     self->server.max_connections = s_max_connections (self->api.max_transactions);
     api_start (&self->api);
     server_t *server = server_start (&self->server);
     if (!server) {
-        report_line (REPORT_ERROR, NULL, "cannot listen on %s: is the port in use%s?", self->listen,
-                     self->server.tls_key ? ", or do certificate and key not match" : "");
+        report_line (REPORT_ERROR, NULL, "cannot listen on %s: is the port in use?", self->listen);
         api_stop();
         return FAILED;
     }
     report_line (REPORT_NOTICE, NULL, "listening on http%s://%s; the coordinator is %s",
-                 self->server.tls_key ? "s" : "", self->listen, self->api.endpoints);
-    if (!self->server.tls_key && !self->server.url && strncmp (self->listen, "127.", 4) != 0 &&
+                 self->server.tls ? "s" : "", self->listen, self->api.endpoints);
+    if (!self->server.tls && !self->server.url && strncmp (self->listen, "127.", 4) != 0 &&
         strncmp (self->listen, "[::1]", 5) != 0)
         report_line (REPORT_WARNING, NULL,
                      "without --tls-cert, the network can read the keys in requests for transactions");
-    notify ("READY=1");
-    sigwait (&signals, &received);
+    s_serve_until_stopped (self, &signals);
     notify ("STOPPING=1");
     transactions_interrupt();
     server_stop (&server);
@@ -229,6 +257,10 @@ int main (int argc, char **argv)
     errinfo_t error;
     if (!s_read_options (&options, argc, argv))
         return USAGE;
+    if (options.tls_cert && !(options.server.tls = tls_load (options.tls_cert, options.tls_key, &error))) {
+        s_refuse (error.text);
+        return USAGE;
+    }
     char *endpoints =
         tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (options.coordinator, &error) : NULL;
     if (!endpoints) {
@@ -241,6 +273,7 @@ int main (int argc, char **argv)
     options.api.endpoints = options.server.endpoints = endpoints;
     report_init ("txgate");
     int status = s_run (&options);
+    tls_unref (&options.server.tls);
     free (endpoints);
     return status;
 }

@@ -2,6 +2,7 @@
  * double. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +13,7 @@ static const char *const s_types[TXC_TYPE_LAST + 1] = {
     [TXC_TEXT] = "text",     [TXC_INTEGER] = "integer", [TXC_DECIMAL] = "decimal",
     [TXC_DOUBLE] = "double", [TXC_BOOLEAN] = "boolean", [TXC_BYTES] = "bytes",
     [TXC_DATE] = "date",     [TXC_TIME] = "time",       [TXC_DATETIME] = "datetime",
-    [TXC_JSON] = "json"};
+    [TXC_JSON] = "json",     [TXC_ARRAY] = "array"};
 
 static const char s_digits[] = "0123456789abcdef";
 
@@ -101,6 +102,9 @@ json_t *values_result (const txc_result_t *result)
     int64_t affected = txc_result_affected (result);
     json_t *json = json_pack ("{so so so}", "affected", affected < 0 ? json_null() : json_integer (affected),
                               "columns", columns, "rows", rows);
+    if (txc_result_insert_id (result) != 0)
+        failed |=
+            json_object_set_new (json, "insert_id", json_sprintf ("%" PRIu64, txc_result_insert_id (result)));
     if (!failed)
         return json;
     json_decref (json);

@@ -9,6 +9,7 @@
 struct sql_split {
     char *text; /* what was fed and not yet taken, lines ended by '\n' */
     size_t size, room;
+    size_t searched; /* the search for the end of the first statement continues at this offset */
     bool finished;
 };
 
@@ -100,12 +101,15 @@ static const char *s_skip_dollar (const char *text)
     return NULL;
 }
 
-/* The semicolon that ends a statement; NULL: it is not there yet. */
-static const char *s_find_end (const char *text)
+/* Returns the semicolon that ends the statement at `start`, or NULL if it has not been fed yet.  The search
+ * does not begin again with each line, because a statement can have many thousands of lines. */
+static const char *s_find_end (sql_split_t *self, size_t start)
 {
+    const char *text = self->text + (self->searched > start ? self->searched : start);
     char before = ' ';
     while (text && *text && *text != ';') {
         char c = *text;
+        self->searched = (size_t) (text - self->text);
         if (c == '\'' || c == '"' || c == '`')
             text = s_skip_quoted (text + 1, c);
         else if (c == '-' && text[1] == '-')
@@ -158,6 +162,7 @@ static char *s_take (sql_split_t *self, size_t start, size_t end, size_t next)
     taken[end - start] = '\0';
     memmove (self->text, self->text + next, self->size - next + 1);
     self->size -= next;
+    self->searched = 0;
     return taken;
 }
 
@@ -171,7 +176,7 @@ char *sql_split_next (sql_split_t *self)
         size_t end = start + strcspn (text, "\n");
         return s_take (self, start, end, end);
     }
-    const char *semicolon = s_find_end (text);
+    const char *semicolon = s_find_end (self, start);
     if (semicolon) {
         size_t end = (size_t) (semicolon - self->text);
         return s_take (self, start, end, end + 1);
@@ -186,6 +191,6 @@ bool sql_split_is_open (const sql_split_t *self)
 
 void sql_split_reset (sql_split_t *self)
 {
-    self->size = 0;
+    self->size = self->searched = 0;
     self->text[0] = '\0';
 }

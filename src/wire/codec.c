@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "wire/arena.h"
 #include "wire/shape.h"
+#include "wire/txcoord.pb-c.h"
 
 /* On the stack: records are small and bounded, so decoding one never asks the heap. */
 enum { SCRATCH = 48 << 10 };
@@ -23,9 +24,34 @@ static size_t s_encode (const shape_t *shape, const void *core, uint8_t *bytes)
     return protobuf_c_message_pack (wire, bytes);
 }
 
-/* head: bytes of core in front of its lists, whose elements are zeroed one by one: the lists are most of it.
- */
-static bool s_decode (const shape_t *shape, size_t head, const uint8_t *bytes, size_t size, void *core)
+/* --- records of the log -------------------------------------------------------- */
+
+/* Checks the conditions that a shape cannot express. */
+static bool s_record_is_whole (const rec_t *record)
+{
+    switch (record->type) {
+    case REC_INTENT:
+    case REC_VOTE:
+        return record->n_branches > 0;
+    case REC_MEMBERS:
+        return record->n_members > 0 || record->disk.number != 0;
+    case REC_NAMES:
+        return record->n_items > 0;
+    case REC_AGENT:
+        return !record->agent.name[0] || record->agent.database != 0;
+    default:
+        return true;
+    }
+}
+
+static size_t s_record_encode (const rec_t *record, uint8_t *bytes)
+{
+    const shape_t *shape = shape_of_record (record->type);
+    ASSERT (shape != NULL && s_record_is_whole (record));
+    return s_encode (shape, record, bytes);
+}
+
+static bool s_record_decode (const uint8_t *bytes, size_t size, rec_t *record)
 {
     _Alignas(max_align_t) uint8_t scratch[SCRATCH];
     arena_t arena;
@@ -33,107 +59,39 @@ static bool s_decode (const shape_t *shape, size_t head, const uint8_t *bytes, s
     if (size == 0 || size > RECORD_MAX)
         return false;
     arena_init (&arena, scratch, sizeof scratch);
-    const ProtobufCMessage *wire =
-        protobuf_c_message_unpack (shape->descriptor, &arena.allocator, size, bytes);
-    memset (core, 0, head);
-    return wire && shape_check (shape, wire, &list_size) && shape_load (shape, wire, core, NULL);
-}
-
-/* --- records of the log -------------------------------------------------------- */
-
-/* What a record of each type cannot be without. */
-static bool s_record_is_whole (const rec_t *record)
-{
-    switch ((rec_type_t) record->type) {
-    case REC_FORMAT:
-        return record->cluster != 0;
-    case REC_SESSION_CLOSE:
-    case REC_LAPSE:
-    case REC_MARK:
-        return record->session != 0;
-    case REC_COMMIT:
-    case REC_ABORT:
-    case REC_END:
-        return !gtrid_is_none (&record->gtrid);
-    case REC_ELECTED:
-    case REC_PRE_DECIDED:
-        return !gtrid_is_none (&record->gtrid) && record->number != 0;
-    case REC_HEURISTIC:
-        return !gtrid_is_none (&record->gtrid) && record->rm[0];
-    case REC_INTENT:
-    case REC_VOTE:
-        return !gtrid_is_none (&record->gtrid) && record->rm[0] && record->n_branches > 0;
-    case REC_MEMBERS:
-        return record->n_members > 0 || record->nonce != 0;
-    case REC_NAMES:
-        return record->n_items > 0;
-    case REC_LOSS:
-        return record->number != 0;
-    case REC_AGENT:
-        return record->agent[0] && (!record->rm[0] || record->number != 0);
-    case REC_BARRIER:
-    case REC_SESSION_OPEN:
-    case REC_NOOP:
-    case REC_AGE:
-        return true;
-    case REC_NONE:
-    case REC_TYPES:
-        break;
-    }
-    return false;
-}
-
-static size_t s_record_encode (const rec_t *record, uint8_t *bytes)
-{
-    ASSERT (s_record_is_whole (record));
-    return s_encode (shape_record, record, bytes);
-}
-
-static bool s_record_decode (const uint8_t *bytes, size_t size, rec_t *record)
-{
-    return s_decode (shape_record, offsetof (rec_t, branches), bytes, size, record) &&
-           s_record_is_whole (record);
+    const Txcoord__Record *wire = txcoord__record__unpack (&arena.allocator, size, bytes);
+    const shape_t *shape = wire ? shape_of_record ((unsigned) wire->type) : NULL;
+    if (!shape || !shape_check (shape, &wire->base, &list_size))
+        return false;
+    memset (record, 0, offsetof (rec_t, branches));
+    return shape_load (shape, &wire->base, record, NULL) && s_record_is_whole (record);
 }
 
 const codec_t record_codec = {.encode = s_record_encode, .decode = s_record_decode};
 
 /* --- entries of the journal ------------------------------------------------------ */
 
-static bool s_journal_is_whole (const jrec_t *record)
-{
-    switch ((journal_kind_t) record->kind) {
-    case JOURNAL_IDENTITY:
-    case JOURNAL_LOST:
-        return record->rm[0];
-    case JOURNAL_COMMITTING:
-    case JOURNAL_ONE_PHASE:
-    case JOURNAL_HEURISTIC:
-    case JOURNAL_FORGET:
-    case JOURNAL_OWNER:
-    case JOURNAL_COMMITTED:
-    case JOURNAL_MEMBER:
-        return !gtrid_is_none (&record->gtrid) && record->rm[0];
-    case JOURNAL_EPOCH:
-    case JOURNAL_LATCH:
-    case JOURNAL_BIRTH:
-        return true;
-    case JOURNAL_NONE:
-    case JOURNAL_KINDS:
-        break;
-    }
-    return false;
-}
-
 static size_t s_journal_encode (const jrec_t *record, uint8_t *bytes)
 {
-    ASSERT (s_journal_is_whole (record));
-    return s_encode (shape_journal, record, bytes);
+    const shape_t *shape = shape_of_journal (record->kind);
+    ASSERT (shape != NULL);
+    return s_encode (shape, record, bytes);
 }
 
 static bool s_journal_decode (const uint8_t *bytes, size_t size, jrec_t *record)
 {
-    return s_decode (shape_journal, offsetof (jrec_t, branches), bytes, size, record) &&
-           s_journal_is_whole (record);
+    _Alignas(max_align_t) uint8_t scratch[SCRATCH];
+    arena_t arena;
+    size_t list_size = 0;
+    if (size == 0 || size > RECORD_MAX)
+        return false;
+    arena_init (&arena, scratch, sizeof scratch);
+    const Txcoord__JournalEntry *wire = txcoord__journal_entry__unpack (&arena.allocator, size, bytes);
+    const shape_t *shape = wire ? shape_of_journal ((unsigned) wire->kind) : NULL;
+    if (!shape || !shape_check (shape, &wire->base, &list_size))
+        return false;
+    memset (record, 0, offsetof (jrec_t, member.branches));
+    return shape_load (shape, &wire->base, record, NULL);
 }
 
 const journal_codec_t journal_codec = {.encode = s_journal_encode, .decode = s_journal_decode};

@@ -32,6 +32,7 @@ struct rows_builder {
     uint32_t empty_rows; /* without columns */
     size_t limit, used;  /* bytes; used is never less than the encoded size */
     int64_t affected;
+    uint64_t insert_id;
     char tag[TAG_MAX + 1];
     values_buffer_t names;  /* name and type of each column, in turn */
     values_buffer_t values; /* row by row */
@@ -44,6 +45,7 @@ static void s_clear (rows_builder_t *self)
     self->empty_rows = 0;
     self->used = OVERHEAD;
     self->affected = -1;
+    self->insert_id = 0;
     self->tag[0] = '\0';
     values_fini (&self->names);
     values_fini (&self->values);
@@ -126,6 +128,13 @@ void rows_builder_done (void *arg, int64_t affected, const char *tag)
     copy_text (self->tag, sizeof self->tag, tag);
 }
 
+void rows_builder_insert_id (void *arg, uint64_t id)
+{
+    rows_builder_t *self = arg;
+    MAGIC_CHECK (self, BUILDER_MAGIC);
+    self->insert_id = id;
+}
+
 /* The columns as protobuf-c has them; one allocation, the caller's. */
 static Txcoord__Column **s_columns (const rows_builder_t *self)
 {
@@ -161,6 +170,7 @@ static int s_finish (rows_builder_t *self, blob_t **blob_p)
     wire.n_columns = (size_t) self->n_columns;
     wire.columns = columns;
     wire.affected = self->affected;
+    wire.insert_id = self->insert_id;
     wire.tag.data = (uint8_t *) self->tag;
     wire.tag.len = strlen (self->tag);
     if (values.n_sizes)
@@ -190,6 +200,7 @@ struct rows {
     uint32_t magic;
     int n_rows, n_columns;
     int64_t affected;
+    uint64_t insert_id;
     const char *tag;
     const char **names;            /* name and type of each column, in turn */
     const Txcoord__Values *values; /* indexed */
@@ -255,6 +266,7 @@ static int s_read (rows_t *self, const void *bytes, size_t size)
     if (wire->tag.len > TAG_MAX)
         return TXC_ELIMIT;
     self->affected = wire->affected;
+    self->insert_id = wire->insert_id;
     self->tag = s_text (&wire->tag, &self->arena);
     if (!self->tag)
         return arena_why (&self->arena);
@@ -311,6 +323,12 @@ int64_t rows_affected (const rows_t *self)
     return self->affected;
 }
 
+uint64_t rows_insert_id (const rows_t *self)
+{
+    MAGIC_CHECK (self, ROWS_MAGIC);
+    return self->insert_id;
+}
+
 const char *rows_tag (const rows_t *self)
 {
     MAGIC_CHECK (self, ROWS_MAGIC);
@@ -338,4 +356,11 @@ const char *rows_value (const rows_t *self, int row, int column, size_t *size)
     if (size)
         *size = value.size;
     return value.data;
+}
+
+const char *rows_values (const rows_t *self, const uint32_t **ends)
+{
+    MAGIC_CHECK (self, ROWS_MAGIC);
+    *ends = self->values ? self->values->sizes : NULL; /* values_index has turned the sizes into ends */
+    return self->values ? (const char *) self->values->data.data : NULL;
 }

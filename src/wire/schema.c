@@ -1,7 +1,7 @@
 /* The correspondence of core's structures and txcoord.proto, field by field, with the bounds of each. */
 #include "wire/shape.h"
 
-#include "core/common/work.h"
+#include "core/common/markers.h"
 #include "wire/frame.h"
 #include "wire/txcoord.pb-c.h"
 
@@ -34,7 +34,6 @@
                          .alphabet = ALPHABET_##letters, .required = (needed)}
 #define NAME(name)      CHARS (name, PART name, RM_NAME_MAX, NAME, true)
 #define NO_NAME(name)   CHARS (name, PART name, RM_NAME_MAX, NAME, false) /* may be empty */
-#define EVIDENCE        CHARS (evidence, PART evidence, EVIDENCE_MAX, PRINTABLE, false)
 #define ENDPOINT        CHARS (endpoint, PART endpoint, ENDPOINT_MAX, ENDPOINT, false)
 #define TEXT(name, most) CHARS (name, PART name, most, TEXT, false)
 #define VOTE(name)      ENUM (name, 0, VOTE_NO_NOT_FINAL)
@@ -43,6 +42,7 @@
                         {.kind = FIELD_SUB, .wire = OFFSET (WIRE, name, sizeof (void *)),                     \
                          .core = OFFSET (CORE, member, sizeof (type)), .shape = &s_##type, .required = (needed)}
 #define BALLOT(name)    SUB (name, PART name, epoch_t, false)
+#define CURSOR(name)    SUB (name, PART name, cursor_t, false)
 #define LIST(name, most, type, loan, size)                                                                    \
                         {.kind = FIELD_LIST, .wire = OFFSET (WIRE, n_##name, sizeof (size_t)),                \
                          .core = OFFSET (CORE, PART name, size), .count = OFFSET (CORE, PART n_##name, 4),    \
@@ -54,7 +54,8 @@
 #define EPOCH           SUB (epoch, epoch, epoch_t, false)
 #define GTRID           SUB (gtrid, gtrid, gtrid_t, true)
 #define TOKEN           {FIELD (U64, token, token, 8)}
-#define BRANCH          GTRID, CHARS (rm, rm, RM_NAME_MAX, NAME, true), TOKEN /* what names a branch */
+#define RM              CHARS (rm, rm, RM_NAME_MAX, NAME, true)
+#define BRANCH          GTRID, RM, TOKEN /* what names a branch */
 #define ERROR           {.kind = FIELD_LOAN, .wire = OFFSET (WIRE, error, sizeof (void *)),                   \
                          .core = OFFSET (CORE, error, sizeof (void *)), .shape = &s_error_info_t}
 #define BODY(most)      {.kind = FIELD_BODY, .wire = OFFSET (WIRE, body, BYTES),                              \
@@ -102,15 +103,22 @@ SHAPE (s_error_info_t, error, I32 (code), I32 (native),
 
 #define WIRE Txcoord__BranchRef
 #define CORE branch_ref_t
-SHAPE (s_branch_ref_t, branch_ref, NAME (rm), U64 (token), U32 (count), VOTE (vote), EVIDENCE,
-       SUB (vote_epoch, vote_epoch, epoch_t, false), ENDPOINT, U64 (copy), BOOL (owned))
+SHAPE (s_branch_ref_t, branch_ref, NAME (rm), U64 (token), U32 (count), VOTE (vote), BALLOT (vote_epoch),
+       U64 (lock), BOOL (marked), ENDPOINT, BOOL (owned))
 #undef WIRE
 #undef CORE
 
 #define WIRE Txcoord__RmEntry
 #define CORE rm_entry_t
 SHAPE (s_rm_entry_t, rm_entry, NAME (rm), NO_NAME (agent), ENDPOINT, U64 (incarnation), BOOL (up),
-       BOOL (last_resource), TEXT (trouble, TEXT_MAX), U64 (trouble_ms), U64 (database))
+       BOOL (last_resource), TEXT (trouble, TEXT_MAX), U64 (trouble_ms), U64 (database), BOOL (markers),
+       BOOL (ends_sessions), U64 (lock), U32 (foreign), I32 (code))
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__Cursor
+#define CORE cursor_t
+SHAPE (s_cursor_t, cursor, BALLOT (epoch), U64 (slot), BOOL (gap))
 #undef WIRE
 #undef CORE
 
@@ -151,14 +159,14 @@ SHAPE (s_session_opened, session_opened, U64 (nonce), U64 (session), U64 (cluste
 #undef PART
 #define WIRE Txcoord__SessionKeepalive
 #define PART session_keepalive.
-SHAPE (s_session_keepalive, session_keepalive, U64 (session), U64 (cluster), U64 (low),
+SHAPE (s_session_keepalive, session_keepalive, U64 (session), U64 (cluster), U64 (low), U64 (probe),
        CHARS (client, PART client, CLIENT_NAME_MAX, PRINTABLE, false))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__SessionAlive
 #define PART session_alive.
 SHAPE (s_session_alive, session_alive, U64 (session), U64 (cluster), U64 (low), U32 (lease_ms), I32 (code),
-       MEMBERS, U64 (directory))
+       EPOCH, MEMBERS, U64 (directory), U64 (probe))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__SessionClose
@@ -168,7 +176,7 @@ SHAPE (s_session_close, session_close, U64 (session), U64 (cluster))
 #undef PART
 #define WIRE Txcoord__DirectoryReply
 #define PART directory_reply.
-SHAPE (s_directory_reply, directory_reply, ENTRIES, U64 (version))
+SHAPE (s_directory_reply, directory_reply, EPOCH, ENTRIES, U64 (version))
 #undef WIRE
 #undef PART
 static const shape_t s_directory = {.descriptor = &txcoord__directory__descriptor};
@@ -177,7 +185,7 @@ static const shape_t s_directory = {.descriptor = &txcoord__directory__descripto
 #define PART commit.
 SHAPE (s_commit, commit, GTRID, BRANCHES, U64 (low), U32 (timeout_ms),
        FLAG (decision_logged, DECISION_LOGGED), FLAG (tell_client, TELL_CLIENT),
-       CHARS (label, PART label, EVIDENCE_MAX, PRINTABLE, false), BODY (NAME_ITEMS_MAX))
+       CHARS (label, PART label, LABEL_MAX, PRINTABLE, false), BODY (NAME_ITEMS_MAX))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Rollback
@@ -192,36 +200,21 @@ SHAPE (s_outcome_query, outcome_query, GTRID, BRANCHES, U64 (question))
 #undef PART
 #define WIRE Txcoord__Outcome
 #define PART outcome.
-SHAPE (s_outcome, outcome, GTRID, I32 (code), ERROR, U64 (low), U64 (question))
+SHAPE (s_outcome, outcome, GTRID, EPOCH, I32 (code), ERROR, U64 (low), U64 (question))
 #undef WIRE
 #undef PART
 
 #define WIRE Txcoord__Exec
 #define PART exec.
 SHAPE (s_exec, exec, BRANCH, U64 (origin), U32 (seq), U32 (acked), U32 (timeout_ms),
-       ENUM (isolation, 0, TXCOORD__ISOLATION__ISOLATION_SERIALIZABLE), FLAG (last, LAST),
-       FLAG (enlist, ENLIST), BOOL (registers), U32 (age_ms), U64 (copy), U64 (incarnation), U64 (low),
-       BODY (STATEMENT_MAX), EVIDENCE, CHARS (identity, PART identity, EVIDENCE_MAX, PRINTABLE, false),
-       CHARS (label, PART label, EVIDENCE_MAX, PRINTABLE, false))
-#undef WIRE
-#undef PART
-#define WIRE Txcoord__OwnerWork
-#define PART owner_work.
-SHAPE (s_owner_work, owner_work, BRANCH, FLAG (outcome, OUTCOME), ENUM (work, WORK_PREPARE, WORK_ROLLBACK))
-#undef WIRE
-#undef PART
-#define WIRE Txcoord__OwnerWord
-#define PART owner_word.
-SHAPE (s_owner_word, owner_word, BRANCH, ENUM (work, WORK_PREPARE, WORK_ROLLBACK),
-       ENUM (status, 0, WORK_HEURISTIC), HEUR, ERROR, EVIDENCE, BOOL (by_hand), BOOL (unhurried),
-       BOOL (unregisters), U64 (copy))
+       ENUM (isolation, 0, TXCOORD__ISOLATION__ISOLATION_SERIALIZABLE), FLAG (last, LAST), U64 (incarnation),
+       U64 (low), BODY (STATEMENT_MAX), CHARS (label, PART label, LABEL_MAX, PRINTABLE, false))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__ExecReply
 #define PART exec_reply.
 SHAPE (s_exec_reply, exec_reply, BRANCH, U64 (origin), U32 (seq), U32 (count), U64 (incarnation), I32 (code),
-       ERROR, EVIDENCE, VOTE (vote), EPOCH, FLAG (has_result, RESULT), U64 (copy), BOOL (registered),
-       BODY (BODY_MAX))
+       ERROR, VOTE (vote), EPOCH, BOOL (marked), U64 (lock), FLAG (has_result, RESULT), BODY (BODY_MAX))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__BranchRollback
@@ -229,74 +222,84 @@ SHAPE (s_branch_rollback, branch_rollback, BRANCH)
 #undef WIRE
 #define WIRE Txcoord__BranchCommit
 #define PART branch_commit.
-SHAPE (s_branch_commit, branch_commit, BRANCH, FLAG (first, FIRST), U32 (count), EVIDENCE)
+SHAPE (s_branch_commit, branch_commit, BRANCH, FLAG (first, FIRST), U32 (count))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__BranchEnded
 #define PART branch_ended.
-SHAPE (s_branch_ended, branch_ended, BRANCH, I32 (code), ERROR)
+SHAPE (s_branch_ended, branch_ended, BRANCH, EPOCH, I32 (code), ERROR, FLAG (unmarked, UNMARKED))
 #undef WIRE
 #undef PART
 
 #define WIRE Txcoord__AgentHello
 #define PART agent_hello.
 SHAPE (s_agent_hello, agent_hello, NAME (agent), U64 (incarnation), U64 (journal), ENTRIES, U64 (cluster),
-       EPOCH, U64 (high_slot), I32 (code), BODY (SESSIONS_NAMED * sizeof (uint64_t)))
+       EPOCH, BODY (SESSIONS_NAMED * sizeof (uint64_t)))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__AgentWelcome
 #define PART agent_welcome.
 SHAPE (s_agent_welcome, agent_welcome, EPOCH, U64 (incarnation), U64 (journal), I32 (code), U64 (cluster),
-       BALLOT (prior), U64 (next), U64 (high_slot), MEMBERS, ERROR, BODY (SESSIONS_NAMED * sizeof (uint64_t)))
+       MEMBERS, ERROR, BODY (SESSIONS_NAMED * sizeof (uint64_t)))
+#undef WIRE
+#undef PART
+#define WIRE Txcoord__SweepRequest
+#define PART sweep_request.
+SHAPE (s_sweep_request, sweep_request, EPOCH, RM, U64 (lock), CURSOR (cursor), BOOL (has_markers),
+       BODY (MARKERS_MAX *MARKER_SIZE))
+#undef WIRE
+#undef PART
+#define WIRE Txcoord__Sweep
+#define PART sweep.
+SHAPE (s_sweep, sweep, EPOCH, RM, U64 (lock), ENUM (standing, 0, STANDING_REJECTED), CURSOR (from),
+       CURSOR (to), BOOL (more), BOOL (has_markers), ERROR, BODY (BODY_MAX))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Prepare
 #define PART prepare.
-SHAPE (s_prepare, prepare, EPOCH, BRANCH, U32 (count), FLAG (last_resource, LAST_RESOURCE), U64 (high_slot),
-       BRANCHES)
+SHAPE (s_prepare, prepare, EPOCH, BRANCH, U32 (count), FLAG (last_resource, LAST_RESOURCE), BRANCHES)
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__VoteCast
 #define PART vote.
-SHAPE (s_vote, vote_cast, EPOCH, BRANCH, U64 (journal), VOTE (vote), ERROR, EVIDENCE, BRANCHES, BALLOT (cast))
+SHAPE (s_vote, vote_cast, EPOCH, BRANCH, U64 (journal), VOTE (vote), ERROR, BOOL (marked), U64 (lock),
+       BRANCHES, BALLOT (cast))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Phase2
 #define PART phase2.
-SHAPE (s_phase2_commit, phase2, EPOCH, BRANCH, EVIDENCE, FLAG (read_only, READ_ONLY),
-       FLAG (tell_client, TELL_CLIENT), FLAG (record_only, RECORD_ONLY), U64 (high_slot), U64 (copy))
+SHAPE (s_phase2_commit, phase2, EPOCH, BRANCH, BOOL (marked), FLAG (read_only, READ_ONLY),
+       FLAG (tell_client, TELL_CLIENT), FLAG (session_closed, SESSION_CLOSED))
 #define s_phase2_rollback s_phase2_commit
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Phase2Done
 #define PART phase2_done.
 SHAPE (s_phase2_done, phase2_done, EPOCH, BRANCH, HEUR, VOTE (outcome), ERROR,
-       FLAG (client_told, TELL_CLIENT))
+       FLAG (client_told, TELL_CLIENT), BOOL (marked), U64 (lock))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Inquiry
 #define PART inquiry.
 SHAPE (s_inquiry, inquiry, EPOCH, BRANCH, U64 (age_ms), U32 (timeout_ms), FLAG (read_only, READ_ONLY),
-       FLAG (finished, FINISHED), FLAG (record_only, RECORD_ONLY), FLAG (only, ONLY), FLAG (young, YOUNG),
-       HEUR)
+       FLAG (finished, FINISHED), FLAG (unvoted, UNVOTED), FLAG (only, ONLY), FLAG (young, YOUNG), HEUR,
+       U64 (swept_slot))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__InquiryPending
 #define PART inquiry_pending.
-SHAPE (s_inquiry_pending, inquiry_pending, EPOCH, BRANCH, I32 (code), FLAG (finished, FINISHED),
-       FLAG (record_only, RECORD_ONLY), U64 (high_slot))
+SHAPE (s_inquiry_pending, inquiry_pending, EPOCH, BRANCH, I32 (code))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Ended
 #define PART ended.
-SHAPE (s_ended, ended, EPOCH, BRANCH, I32 (code), HEUR, U64 (high_slot))
+SHAPE (s_ended, ended, EPOCH, BRANCH, I32 (code), HEUR)
 #undef WIRE
 #undef PART
 
 #define WIRE Txcoord__LockWaits
 #define PART lock_waits.
-SHAPE (s_lock_waits, lock_waits, EPOCH, CHARS (rm, rm, RM_NAME_MAX, NAME, true),
-       LIST (waits, LOCK_WAITS_MAX, lock_wait_t, true, sizeof (void *)))
+SHAPE (s_lock_waits, lock_waits, EPOCH, RM, LIST (waits, LOCK_WAITS_MAX, lock_wait_t, true, sizeof (void *)))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Deadlock
@@ -435,7 +438,7 @@ SHAPE (s_transfer, transfer, OF_REPLICA, EPOCH)
 #undef WIRE
 #define WIRE Txcoord__PaxosVoted
 #define PART paxos.voted.
-SHAPE (s_paxos_voted, paxos_voted, OF_REPLICA, EPOCH, BRANCH, VOTE (vote), EVIDENCE)
+SHAPE (s_paxos_voted, paxos_voted, OF_REPLICA, EPOCH, BRANCH, VOTE (vote), BOOL (marked))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Join
@@ -445,6 +448,9 @@ SHAPE (s_join, join, OF_REPLICA, U64 (durable), MEMBERS)
 #undef PART
 #define PART
 #undef CORE
+
+_Static_assert((MARKERS_MAX + 2 * SWEEP_MAX) * MARKER_SIZE < PEER_FRAME_MAX,
+               "a daemon accepts every list of markers");
 
 static const shape_t *const s_messages[] = {
     [MSG_SESSION_OPEN] = &s_session_open,
@@ -492,8 +498,8 @@ static const shape_t *const s_messages[] = {
     [MSG_PAXOS_TRANSFER] = &s_transfer,
     [MSG_PAXOS_JOIN] = &s_join,
     [MSG_PAXOS_VOTED] = &s_paxos_voted,
-    [MSG_OWNER_WORK] = &s_owner_work,
-    [MSG_OWNER_WORD] = &s_owner_word,
+    [MSG_OWNER_DONE] = &s_phase2_done,
+    [MSG_SWEEP_REQUEST] = &s_sweep_request,
     [MSG_TERMINATE] = &s_terminate,
     [MSG_MEMBER_STATE] = &s_member_state,
     [MSG_PRE_DECIDE] = &s_pre_decide,
@@ -507,6 +513,7 @@ static const shape_t *const s_messages[] = {
     [MSG_NAMES_REPLY] = &s_names_reply,
     [MSG_NAMES_RENEW] = &s_names_renew,
     [MSG_NAMES_RENEWED] = &s_names_renewed,
+    [MSG_SWEEP] = &s_sweep,
 };
 _Static_assert(sizeof s_messages / sizeof *s_messages == MSG_TYPES, "every message of the map has its shape");
 
@@ -517,30 +524,131 @@ const shape_t *shape_of_message (unsigned type)
 
 /* --- files ------------------------------------------------------------------- */
 
+/* The types of records share their memory in rec_t, so each type has a shape of its own. */
+#undef PART
 #define WIRE Txcoord__Record
 #define CORE rec_t
-SHAPE (s_record, record, ENUM (type, 1, REC_TYPES - 1), HEUR, VOTE (vote), U32 (count), U64 (time_ms),
-       U64 (clock), EPOCH, U64 (cluster), U64 (nonce), U64 (session), U64 (low), U64 (token), U64 (number),
-       SUB (gtrid, gtrid, gtrid_t, false), NO_NAME (rm), NO_NAME (agent), TEXT (text, TEXT_MAX),
-       LIST (branches, BRANCHES_MAX, branch_ref_t, false, sizeof (branch_ref_t[BRANCHES_MAX])),
-       LIST (members, REPLICAS_MAX, member_t, false, sizeof (member_t[REPLICAS_MAX])), U32 (quota),
-       U32 (max_names),
-       {.kind = FIELD_BYTES,
-        .wire = OFFSET (WIRE, items, BYTES),
-        .core = OFFSET (CORE, items, NAME_ITEMS_MAX),
-        .count = OFFSET (CORE, n_items, 4),
-        .max = NAME_ITEMS_MAX})
+/* clang-format off */
+#define HEAD            {.kind = FIELD_ENUM, .wire = OFFSET (WIRE, type, sizeof (int)),                       \
+                         .core = OFFSET (CORE, type, 1), .min = 1, .max = REC_TYPES - 1},                     \
+                        EPOCH, {FIELD (U64, time_ms, time_ms, 8)}, {FIELD (U64, clock, clock, 8)}
+#define SESSION(needed) {FIELD (U64, session, session, 8), .required = (needed)}
+#define OWN(name, most, type)                                                                                 \
+                        {.kind = FIELD_LIST, .wire = OFFSET (WIRE, n_##name, sizeof (size_t)),                \
+                         .core = OFFSET (CORE, name, sizeof (type[most])),                                    \
+                         .count = OFFSET (CORE, n_##name, 4), .max = (most), .shape = &s_##type}
+#define OWN_BRANCHES    OWN (branches, BRANCHES_MAX, branch_ref_t)
+#define ITEMS           {.kind = FIELD_BYTES, .wire = OFFSET (WIRE, items, BYTES),                            \
+                         .core = OFFSET (CORE, items, NAME_ITEMS_MAX), .count = OFFSET (CORE, n_items, 4),    \
+                         .max = NAME_ITEMS_MAX},                                                              \
+                        {FIELD (U32, quota, quota, 4)}, {FIELD (U32, max_names, max_names, 4)}
+/* clang-format on */
+SHAPE (s_rec_empty, record, HEAD)
+SHAPE (s_rec_commit, record, HEAD, GTRID, OWN_BRANCHES, ITEMS)
+SHAPE (s_rec_branch, record, HEAD, BRANCH, OWN_BRANCHES)
+SHAPE (s_rec_lapse, record, HEAD, SESSION (true))
+#define PART format.
+SHAPE (s_rec_format, record, HEAD, ID (cluster))
+#undef PART
+#define PART disk.
+SHAPE (s_rec_disk, record, HEAD, U64 (number), U32 (replica), OWN (members, REPLICAS_MAX, member_t))
+#undef PART
+#define PART session_open.
+SHAPE (s_rec_session_open, record, HEAD, SESSION (false), U64 (nonce), U64 (owner))
+#undef PART
+#define PART session_close.
+SHAPE (s_rec_session_close, record, HEAD, SESSION (true), U64 (slot))
+#undef PART
+#define PART mark.
+SHAPE (s_rec_mark, record, HEAD, SESSION (true), U64 (low), U64 (known), BOOL (unsure))
+#undef PART
+#define PART abort.
+SHAPE (s_rec_abort, record, HEAD, GTRID, BOOL (several), OWN_BRANCHES)
+#undef PART
+#define PART end.
+SHAPE (s_rec_end, record, HEAD, GTRID, U32 (marked), U64 (slot))
+#undef PART
+#define PART heuristic.
+SHAPE (s_rec_heuristic, record, HEAD, BRANCH, HEUR, BOOL (unseen), TEXT (text, TEXT_MAX))
+#undef PART
+#define PART member.
+SHAPE (s_rec_member, record, HEAD, GTRID, ID (number), VOTE (vote))
+#undef PART
+#define PART age.
+SHAPE (s_rec_age, record, HEAD, U64 (max_history))
+#undef PART
+#define PART swept.
+SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot))
+#undef PART
+#define PART agent.
+SHAPE (s_rec_agent, record, HEAD, RM, NO_NAME (name), U64 (database), U64 (slot))
+#undef PART
+#define PART names.
+SHAPE (s_rec_names, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (lease_ms), ITEMS)
+#undef PART
 #undef WIRE
 #undef CORE
 
+static const shape_t *const s_records[REC_TYPES] = {
+    [REC_FORMAT] = &s_rec_format,
+    [REC_BARRIER] = &s_rec_empty,
+    [REC_SESSION_OPEN] = &s_rec_session_open,
+    [REC_SESSION_CLOSE] = &s_rec_session_close,
+    [REC_COMMIT] = &s_rec_commit,
+    [REC_ABORT] = &s_rec_abort,
+    [REC_END] = &s_rec_end,
+    [REC_MARK] = &s_rec_mark,
+    [REC_HEURISTIC] = &s_rec_heuristic,
+    [REC_SWEPT] = &s_rec_swept,
+    [REC_MEMBERS] = &s_rec_disk,
+    [REC_NOOP] = &s_rec_empty,
+    [REC_VOTE] = &s_rec_branch,
+    [REC_ELECTED] = &s_rec_member,
+    [REC_PRE_DECIDED] = &s_rec_member,
+    [REC_INTENT] = &s_rec_branch,
+    [REC_AGE] = &s_rec_age,
+    [REC_LOSS] = &s_rec_empty,
+    [REC_AGENT] = &s_rec_agent,
+    [REC_NAMES] = &s_rec_names,
+    [REC_LAPSE] = &s_rec_lapse,
+};
+
+const shape_t *shape_of_record (unsigned type)
+{
+    return type < REC_TYPES ? s_records[type] : NULL;
+}
+
+/* The kinds of entries share their memory in jrec_t, so each kind has a shape of its own. */
 #define WIRE Txcoord__JournalEntry
 #define CORE jrec_t
-SHAPE (s_journal, journal_entry, ENUM (kind, 1, JOURNAL_KINDS - 1), HEUR, I32 (code), U64 (cluster),
-       U64 (token), EPOCH, SUB (gtrid, gtrid, gtrid_t, false), U64 (slot), NO_NAME (rm),
-       TEXT (text, EVIDENCE_MAX), VOTE (vote), U32 (flags), U32 (count), U64 (number), U64 (attempt),
+#define KIND                                                                                                 \
+    {                                                                                                        \
+        .kind = FIELD_ENUM, .wire = OFFSET (WIRE, kind, sizeof (int)), .core = OFFSET (CORE, kind, 1),       \
+        .min = 1, .max = JOURNAL_KINDS - 1                                                                   \
+    }
+SHAPE (s_journal_end, journal_entry, KIND, BRANCH)
+#define PART birth.
+SHAPE (s_journal_birth, journal_entry, KIND, U32 (number), U64 (answers))
+#undef PART
+#define PART member.
+SHAPE (s_journal_member, journal_entry, KIND, BRANCH, U64 (answers), BALLOT (epoch), U64 (elected),
+       U64 (attempt), VOTE (vote), VOTE (final), BOOL (read_only), BOOL (refused),
        LIST (branches, BRANCHES_MAX, branch_ref_t, false, sizeof (branch_ref_t[BRANCHES_MAX])))
+#undef PART
+#define PART heuristic.
+SHAPE (s_journal_heuristic, journal_entry, KIND, BRANCH, BOOL (commit), HEUR)
+#undef PART
 #undef WIRE
 #undef CORE
 
-const shape_t *const shape_record = &s_record;
-const shape_t *const shape_journal = &s_journal;
+static const shape_t *const s_journal[] = {
+    [JOURNAL_BIRTH] = &s_journal_birth,       [JOURNAL_MEMBER] = &s_journal_member,
+    [JOURNAL_MEMBER_END] = &s_journal_end,    [JOURNAL_HEURISTIC] = &s_journal_heuristic,
+    [JOURNAL_HEURISTIC_END] = &s_journal_end,
+};
+_Static_assert(sizeof s_journal / sizeof *s_journal == JOURNAL_KINDS, "every kind of entry has its shape");
+
+const shape_t *shape_of_journal (unsigned kind)
+{
+    return kind < JOURNAL_KINDS ? s_journal[kind] : NULL;
+}

@@ -182,18 +182,32 @@ bool shape_load (const shape_t *self, const ProtobufCMessage *wire, void *core, 
 
 /* --- from core to the wire ------------------------------------------------- */
 
-/* Whether a structure of plain numbers is all zero; its padding does not count. */
+static bool s_is_zero (const shape_t *shape, const void *core);
+
+static bool s_field_is_zero (const field_t *field, const void *core)
+{
+    switch (field->kind) {
+    case FIELD_U32:
+    case FIELD_I32:
+        return PEEK (uint32_t, core, field->core) == 0;
+    case FIELD_U64:
+        return PEEK (uint64_t, core, field->core) == 0;
+    case FIELD_BOOL:
+    case FIELD_ENUM:
+        return PEEK (uint8_t, core, field->core) == 0;
+    case FIELD_SUB:
+        return s_is_zero (field->shape, (const char *) core + field->core);
+    default:
+        NEVER();
+    }
+}
+
+/* True if all fields are zero.  The structure has only numbers, and structures of numbers. */
 static bool s_is_zero (const shape_t *shape, const void *core)
 {
-    for (unsigned i = 0; i < shape->n_fields; i++) {
-        const field_t *field = &shape->fields[i];
-        bool byte = field->kind == FIELD_ENUM || field->kind == FIELD_BOOL;
-        bool zero = field->kind == FIELD_U64 ? PEEK (uint64_t, core, field->core) == 0
-                    : byte                   ? PEEK (uint8_t, core, field->core) == 0
-                                             : PEEK (uint32_t, core, field->core) == 0;
-        if (!zero)
+    for (unsigned i = 0; i < shape->n_fields; i++)
+        if (!s_field_is_zero (&shape->fields[i], core))
             return false;
-    }
     return true;
 }
 

@@ -87,7 +87,7 @@ ProtobufCMessage *shape_store (const shape_t *self, const void *core, arena_t *a
 
 /* The shapes of txcoord.proto (schema.c). */
 const shape_t *shape_of_message (unsigned type); /* NULL: no such type */
-extern const shape_t *const shape_record;
-extern const shape_t *const shape_journal;
+const shape_t *shape_of_journal (unsigned kind); /* NULL: no such kind */
+const shape_t *shape_of_record (unsigned type);  /* NULL: no such type */
 
 #endif

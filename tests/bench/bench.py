@@ -128,22 +128,21 @@ def header(bench):
 def bench_tables(cluster):
     """The tables of the baseline, in a database of their own on both sides."""
     cluster.postgres.psql("-c", "CREATE DATABASE bench", database="postgres")
-    cluster.postgres.psql("-f", os.path.join(cluster.source, "sql/postgresql/roles.sql"), database="bench")
+    cluster.postgres.install("bench")
     cluster.postgres.psql("-c", f"CREATE TABLE acct (id integer PRIMARY KEY, bal bigint NOT NULL); "
                                 f"INSERT INTO acct SELECT id, 1000000 FROM generate_series(0, {ROWS - 1}) AS id; "
                                 f"GRANT SELECT, UPDATE ON acct TO txagent", database="bench")
     cluster.postgres.psql("-c", "VACUUM ANALYZE acct", database="bench")
     cluster.mariadb.sql(f"CREATE DATABASE bench; USE bench; CREATE TABLE acct (id int PRIMARY KEY, bal bigint NOT NULL) "
-                        f"ENGINE=InnoDB; INSERT INTO acct SELECT seq, 1000000 FROM seq_0_to_{ROWS - 1}; "
-                        f"GRANT ALL ON bench.* TO txagent@localhost", database=None)
+                        f"ENGINE=InnoDB; INSERT INTO acct SELECT seq, 1000000 FROM seq_0_to_{ROWS - 1}", database=None)
+    cluster.mariadb.install("bench")
 
 
 def own_accounts(cluster):
     """For clients with connections of their own."""
-    cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT app TO txagent; GRANT SELECT, UPDATE ON acct TO app",
-                          database="bench")
-    cluster.mariadb.sql("CREATE USER app@localhost; GRANT ALL ON bench.* TO app@localhost;"
-                        "GRANT CONNECTION ADMIN ON *.* TO txagent@localhost", database=None)
+    cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app", database="bench")
+    cluster.mariadb.sql("CREATE USER app@localhost; GRANT ALL ON bench.* TO app@localhost", database=None)
+    cluster.allow_enlisting("app", "bench")
     cluster.variables |= {"BENCH_PG": cluster.postgres.conninfo("app", database="bench"), "BENCH_MY": cluster.mariadb.socket,
                           "BENCH_MY_USER": "app"}
 

@@ -1,16 +1,19 @@
 """What keys, HTTP, monitoring and deadlocks cost."""
+import contextlib
+import json
 import os
 import statistics
 import sys
 import threading
 import time
 import urllib.request
+from http.client import HTTPConnection
 
 from bench import Bench, bench_tables, check_total, header, own_accounts
 from cluster import Failure, Process, poll
 from databases import free_port
 from groups import bank_cluster, csv
-from shop import Gate
+from shop import TOP, Gate
 
 
 def start(cluster):
@@ -76,6 +79,98 @@ def http(options):
                                     {"http": "txgate", "threads": "libtxcoord"})
         check_total(cluster)
         return bench.rows
+
+
+def processor_seconds(pid):
+    """Of a process with its threads, and of its children that live."""
+    seconds = time.clock_gettime(~pid << 3 | 2)  # the clock that clock_getcpuclockid(3) returns
+    for other in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError), open(f"/proc/{other}/status", "rb") as status:
+            if f"\nPPid:\t{pid}\n".encode() in status.read():
+                seconds += time.clock_gettime(~int(other) << 3 | 2)
+    return seconds
+
+
+class OwnConnections:
+    """A Python program that transfers on its own connections, through txgate or with the library."""
+
+    def __init__(self, cluster, gate):
+        sys.path.insert(0, os.path.join(TOP, "contrib", "python"))
+        os.environ.setdefault("TXCOORD_LIBRARY", os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.0"))
+        import psycopg2  # pylint: disable=import-outside-toplevel  # only this benchmark needs the drivers
+        import pymysql  # pylint: disable=import-outside-toplevel
+        import txcoord.psycopg2  # pylint: disable=import-outside-toplevel
+        self.client = txcoord.Client(cluster.endpoint)
+        self.gate = HTTPConnection("127.0.0.1", gate.port)
+        self.headers = {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"}
+        self.connections = {"bank_pg": psycopg2.connect(cluster.postgres.conninfo("app", database="bench"),
+                                                        connection_factory=txcoord.psycopg2.Connection),
+                            "bank_my": pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bench", autocommit=True)}
+        self.connections["bank_pg"].autocommit = True
+
+    def run(self, rm, statements):
+        for sql in statements:
+            self.connections[rm].cursor().execute(sql)
+
+    def work(self, account):
+        self.run("bank_pg", [f"UPDATE acct SET bal = bal - 1 WHERE id = {account}"])
+        self.run("bank_my", [f"UPDATE acct SET bal = bal + 1 WHERE id = {account}"])
+
+    def request(self, method, path, **body):
+        self.gate.request(method, path, json.dumps(body).encode(), self.headers)
+        answer = self.gate.getresponse()
+        if answer.status >= 300:
+            raise Failure(answer.read())
+        return json.load(answer)
+
+    def txgate(self, account):
+        path = "/v1/transactions/" + self.request("POST", "/v1/transactions")["id"]
+        sql = {rm: self.request("PUT", f"{path}/connections/{rm}", dialect=dialect)
+               for rm, dialect in (("bank_pg", "postgresql"), ("bank_my", "mariadb"))}
+        for rm, lists in sql.items():
+            self.run(rm, lists["begin"])
+        self.work(account)
+        for rm, lists in sql.items():
+            self.run(rm, lists["prepare"])
+        for rm, statements in self.request("POST", f"{path}/commit")["run"].items():
+            self.run(rm, statements)
+
+    def library(self, account):
+        with self.client.begin() as tx:
+            for rm, connection in self.connections.items():
+                tx.enlist(rm, connection)
+            self.work(account)
+
+
+def http_own(options):
+    """processor time of a transfer on the program's own connections: through txgate, against the Python package"""
+    transfers = 100
+    with bank_cluster(options, 1) as cluster:
+        start(cluster)
+        program = OwnConnections(cluster, Gate(cluster).start())
+        pids = {name: process.pid for name, process in cluster.processes.items()}
+        pids |= {"postgresql": cluster.postgres.process.pid, "mariadb": cluster.mariadb.process.pid}
+
+        def used():
+            return {name: processor_seconds(pid) for name, pid in pids.items()} | {"program": time.process_time()}
+
+        def measure(transfer):
+            program.gate.close()  # txgate closes an idle connection; the next request opens a new one
+            before = used()
+            for account in range(transfers):
+                transfer(account)
+            poll(lambda: json.loads(cluster.txctl("--json", "list")[1])["transactions"] == [], 30, "the agents have finished")
+            return {name: (seconds - before[name]) / transfers * 1e6 for name, seconds in used().items()}
+
+        rounds = [{transfer.__name__: measure(transfer) for transfer in (program.txgate, program.library)[::-1 if number % 2 else 1]}
+                  for number in range(options.rounds)]
+        rows = []
+        for kind in ("txgate", "library"):
+            medians = {name: round(statistics.median(one[kind][name] for one in rounds)) for name in rounds[0][kind]}
+            print(f"{kind:8} {sum(medians.values()):6} us:", ", ".join(f"{name} {us}" for name, us in medians.items()))
+            rows.append({"name": f"http_own/{kind}", "us": medians})
+        check_total(cluster)
+        return rows
 
 
 def scraped(options):

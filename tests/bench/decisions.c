@@ -31,6 +31,7 @@ enum {
     IN_FLIGHT_MAX = 4096,
     BRANCHES = 2,
     HELLO_MS = 300,
+    LOCK = 1, /* of the agent, in both resource managers */
     RESEND_MS = 1000,
     PATIENCE_MS = 30000,
     WARM_UP_MS = 400,
@@ -109,7 +110,7 @@ static void s_obey (void *arg, const msg_t *message)
                   .gtrid = message->gtrid,
                   .epoch = message->epoch,
                   .token = message->token,
-                  .phase2_done.outcome = VOTE_YES};
+                  .phase2_done = {.outcome = VOTE_YES, .lock = LOCK}};
     memcpy (done.rm, message->rm, sizeof done.rm);
     net_send (group->net, message->route, &done);
 }
@@ -128,11 +129,19 @@ static void s_run_agent (const char *endpoints)
         strcpy (entries[i].endpoint, "ipc:///nowhere"); /* no statement is sent there */
         entries[i].incarnation = hello.agent_hello.incarnation;
         entries[i].up = true;
+        entries[i].lock = LOCK;
+        entries[i].database = (uint64_t) i + 1;
     }
     s_connect (&group, endpoints, getenv ("BENCH_AGENT_KEY"));
     for (uint64_t due_ms = 0;;) {
         if (s_now_ms() >= due_ms) {
             s_send_all (&group, &hello);
+            for (int i = 0; i < BRANCHES; i++) {
+                /* Without markers, one such request makes the resource manager accept the leader's log. */
+                msg_t request = {.type = MSG_SWEEP_REQUEST, .sweep_request.lock = LOCK};
+                strcpy (request.rm, s_rms[i]);
+                s_send_all (&group, &request);
+            }
             due_ms = s_now_ms() + HELLO_MS;
         }
         s_turn (&group, s_obey, &group, HELLO_MS);
@@ -173,7 +182,7 @@ static void s_commit (client_t *self, uint64_t n)
     branch_ref_t branches[BRANCHES] = {0};
     for (uint32_t i = 0; i < BRANCHES; i++) {
         strcpy (branches[i].rm, s_rms[i]);
-        strcpy (branches[i].evidence, "pg:7312345678901234567:1:1234567");
+        branches[i].lock = LOCK;
         branches[i].token = n * BRANCHES + i + 1;
         branches[i].count = 1;
         branches[i].vote = VOTE_YES;
@@ -228,6 +237,8 @@ static void s_hear (void *arg, const msg_t *message)
         break;
     case MSG_DIRECTORY_REPLY:
         self->agent_is_there = message->directory_reply.n_entries >= BRANCHES;
+        for (uint32_t i = 0; i < message->directory_reply.n_entries; i++)
+            self->agent_is_there &= message->directory_reply.entries[i].up;
         break;
     case MSG_OUTCOME:
         s_end (self, message);

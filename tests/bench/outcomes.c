@@ -38,7 +38,7 @@ static uint64_t s_apply (const rec_t *record)
 
 static uint64_t s_open (uint64_t nonce)
 {
-    return s_apply (&(rec_t){.type = REC_SESSION_OPEN, .nonce = nonce});
+    return s_apply (&(rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = nonce});
 }
 
 static void s_commit (rec_t *record, uint64_t session, uint64_t n)
@@ -54,7 +54,7 @@ static void s_commit (rec_t *record, uint64_t session, uint64_t n)
 
 static void s_mark (uint64_t session, uint64_t low)
 {
-    s_apply (&(rec_t){.type = REC_MARK, .session = session, .low = low});
+    s_apply (&(rec_t){.type = REC_MARK, .session = session, .mark.low = low});
 }
 
 /* A sixtieth of the load. */
@@ -73,6 +73,8 @@ static void s_minute (rec_t *commit, uint64_t count, uint64_t *sessions, uint64_
         if (*n % STEP == 0)
             s_mark (sessions[i % SESSIONS], *n);
     }
+    s_apply (&(rec_t){.type = REC_SWEPT, .rm = "bank_pg", .swept.slot = s_registry.applied_slot});
+    s_apply (&(rec_t){.type = REC_SWEPT, .rm = "bank_my", .swept.slot = s_registry.applied_slot});
     s_apply (&(rec_t){.type = REC_AGE});
 }
 
@@ -90,9 +92,12 @@ int main (int argc, char **argv)
 {
     uint64_t rate = argc > 1 ? strtoull (argv[1], NULL, 10) : 1000, sessions[SESSIONS], n = 0;
     bool single = argc > 2 && strcmp (argv[2], "single") == 0;
-    rec_t commit = {.n_branches = 2, .count = 2, .branches = {{.rm = "bank_pg"}, {.rm = "bank_my"}}};
+    rec_t commit = {.n_branches = 2,
+                    .branches = {{.rm = "bank_pg", .marked = true}, {.rm = "bank_my", .marked = true}}};
     registry_init (&s_registry, &record_codec);
-    s_apply (&(rec_t){.type = REC_FORMAT, .cluster = 7});
+    s_apply (&(rec_t){.type = REC_FORMAT, .format.cluster = 7});
+    s_apply (&(rec_t){.type = REC_AGENT, .rm = "bank_pg", .agent = {"agent", 1}});
+    s_apply (&(rec_t){.type = REC_AGENT, .rm = "bank_my", .agent = {"agent", 2}});
     for (int i = 0; i < SESSIONS; i++)
         sessions[i] = s_open ((uint64_t) i + 1);
     double began = s_ms();
@@ -100,7 +105,7 @@ int main (int argc, char **argv)
         s_minute (&commit, rate * 60, single ? NULL : sessions, &n);
     printf ("applying       %8.3f us a transaction\n",
             (s_ms() - began) * 1e3 / (double) (rate * 60 * (AGES + 1)));
-    printf ("outcomes       %8zu in the history, %zu in the table, %u closed sessions\n",
+    printf ("outcomes       %8zu entries in the history, %zu in the table, %u closed sessions\n",
             s_registry.history.count, s_registry.outcomes.count, s_registry.n_closed);
     printf ("memory         %8.1f MB\n", (double) (mallinfo2().uordblks + mallinfo2().hblkhd) / 1e6);
     began = s_ms();

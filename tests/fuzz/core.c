@@ -8,6 +8,7 @@
  */
 #include "base/check.h"
 #include "base/id.h"
+#include "core/common/markers.h"
 #include "core/paxos/paxos.h"
 #include "wire/frame.h"
 #include "../unit/core_world.h"
@@ -19,6 +20,7 @@ typedef struct s_liar {
     uint64_t random;
     uint64_t tx;
     uint64_t token;
+    uint64_t lock;
     epoch_t epoch;
 } liar_t;
 
@@ -56,6 +58,22 @@ static void s_use_names (liar_t *self, msg_t *lie)
     lie->body = name_items_finish (&items);
 }
 
+/* The leader ignores what an agent says under another lock, and lists of markers that are not valid. */
+static void s_use_markers (liar_t *self, msg_t *lie)
+{
+    marker_kind_t kind = (marker_kind_t) (1 + random_next (&self->random) % (MARKER_KINDS - 1));
+    marker_t marker = marker_of (&lie->gtrid, lie->token, kind);
+    lie->body = markers_pack (&marker, 1);
+    if (lie->type == MSG_SWEEP) {
+        lie->sweep.lock = self->lock;
+        lie->sweep.from = s_world.last[MSG_SWEEP_REQUEST].sweep_request.cursor;
+        return;
+    }
+    lie->sweep_request.lock = self->lock;
+    if (s_one_in (self, 2))
+        lie->sweep_request.cursor = s_world.last[MSG_SWEEP].sweep.to;
+}
+
 static void s_visit (void *arg, const msg_t *message)
 {
     liar_t *self = arg;
@@ -75,12 +93,20 @@ static void s_visit (void *arg, const msg_t *message)
         strcpy (lie.rm, s_one_in (self, 2) ? "bank_pg" : "bank_my");
     if (s_one_in (self, 2))
         lie.token = self->token;
-    bool names = (lie.type >= MSG_NAMES_CHANGE || lie.type == MSG_COMMIT) && !s_one_in (self, 4);
-    if (names)
+    if (lie.type == MSG_VOTE && !s_one_in (self, 4))
+        lie.vote.lock = self->lock;
+    if (lie.type == MSG_PHASE2_DONE && !s_one_in (self, 4))
+        lie.phase2_done.lock = self->lock;
+    bool has_names =
+        (lie.type >= MSG_NAMES_CHANGE && lie.type <= MSG_NAMES_RENEWED) || lie.type == MSG_COMMIT;
+    bool has_markers = lie.type == MSG_SWEEP_REQUEST || lie.type == MSG_SWEEP;
+    if (has_names && !s_one_in (self, 4))
         s_use_names (self, &lie);
+    if (has_markers && !s_one_in (self, 4))
+        s_use_markers (self, &lie);
     s_world.trace[0] = '\0';
     world_forge (&s_world, s_one_in (self, 2) ? 'L' : 'A', lie);
-    if (names)
+    if (lie.body != message->body)
         blob_destroy (&lie.body);
     if (s_one_in (self, 8))
         world_pass (&s_world, s_one_in (self, 4) ? 20000 : 300);
@@ -97,6 +123,7 @@ int LLVMFuzzerTestOneInput (const uint8_t *bytes, size_t size)
     replica_status (s_world.replica, &status);
     liar_t liar = {.random = bytes[0] + 1u, .tx = world_transfer (&s_world), .epoch = status.epoch};
     liar.token = s_world.last[MSG_EXEC_REPLY].token;
+    liar.lock = s_world.last[MSG_SWEEP_REQUEST].sweep_request.lock;
     frame_read (bytes + 1, size - 1, s_visit, &liar);
     s_world.trace[0] = '\0';
     world_pass (&s_world, 3000);

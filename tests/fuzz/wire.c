@@ -6,6 +6,7 @@
  */
 #include "base/blob.h"
 #include "base/check.h"
+#include "core/common/markers.h"
 #include "core/paxos/values.h"
 #include "wire/codec.h"
 #include "wire/frame.h"
@@ -52,6 +53,18 @@ static void s_values (const uint8_t *bytes, size_t size)
     blob_destroy (&body);
 }
 
+static void s_markers (const blob_t *body)
+{
+    if (!markers_are_valid (body))
+        return;
+    for (size_t i = 0; i < markers_count (body); i++) {
+        marker_t marker = markers_at (body, i);
+        gtrid_t gtrid = marker_gtrid (&marker, 1);
+        char text[GTRID_MAX + 1];
+        gtrid_format (&gtrid, text);
+    }
+}
+
 /* --- frames, records and entries -------------------------------------------------------- */
 
 static void s_visit (void *arg, const msg_t *message)
@@ -67,6 +80,7 @@ static void s_visit (void *arg, const msg_t *message)
     s_rows (body, size);
     s_statement (body, size);
     s_values (body, size);
+    s_markers (message->body);
 }
 
 static void s_frame (const uint8_t *bytes, size_t size)
@@ -87,7 +101,9 @@ static void s_record (const uint8_t *bytes, size_t size)
 static void s_journal (const uint8_t *bytes, size_t size)
 {
     static jrec_t record;
-    journal_codec.decode (bytes, size, &record);
+    static uint8_t again[RECORD_MAX];
+    if (journal_codec.decode (bytes, size, &record))
+        journal_codec.encode (&record, again);
 }
 
 static void s_entry (const uint8_t *bytes, size_t size)

@@ -15,7 +15,6 @@
 #include <mysql.h>
 #include <zmq.h>
 
-#include "core/common/work.h"
 #include "wire/frame.h"
 
 #define VISIBLE __attribute__ ((visibility ("default")))
@@ -72,12 +71,27 @@ static bool s_is_due (const char *where)
 
 /* --- statements --------------------------------------------------------------------- */
 
-static bool s_is_meant (const char *sql)
+static bool s_begins_as_meant (const char *statement)
 {
     size_t size = strlen (s_crash.what);
     if (size > 0 && s_crash.what[size - 1] == '$')
-        return strncmp (sql, s_crash.what, size - 1) == 0 && sql[size - 1] == '\0';
-    return strncmp (sql, s_crash.what, size) == 0;
+        return strncmp (statement, s_crash.what, size - 1) == 0 && statement[size - 1] == '\0';
+    return strncmp (statement, s_crash.what, size) == 0;
+}
+
+/* The library joins several statements into one text.  Any of them can be meant. */
+static bool s_is_meant (const char *sql)
+{
+    static const char block[] = "BEGIN NOT ATOMIC ";
+    if (strncmp (sql, block, strlen (block)) == 0)
+        sql += strlen (block);
+    while (!s_begins_as_meant (sql)) {
+        sql = strstr (sql, "; ");
+        if (!sql)
+            return false;
+        sql += 2;
+    }
+    return true;
 }
 
 void bank_crash_pass (const char *where, const char *sql)
@@ -86,7 +100,7 @@ void bank_crash_pass (const char *where, const char *sql)
         s_strike();
 }
 
-static _Thread_local char s_last[64]; /* what was sent last; its answer is not read yet */
+static _Thread_local char s_last[4096]; /* the latest text, until its answer is read */
 
 static void s_sent (const char *sql)
 {
@@ -155,15 +169,8 @@ typedef struct s_search {
 static void s_look (void *arg, const msg_t *message)
 {
     s_search_t *search = arg;
-    const char *more = "";
-    if (message->type == MSG_EXEC && message->exec.enlist)
-        more = "ENLIST";
-    else if (message->type == MSG_OWNER_WORD)
-        more = work_name ((work_op_t) message->owner_word.work);
-    else if (message->type == MSG_OWNER_WORK)
-        more = work_name ((work_op_t) message->owner_work.work);
     char name[64];
-    snprintf (name, sizeof name, "%s %s%s%s", search->verb, msg_name (message->type), *more ? " " : "", more);
+    snprintf (name, sizeof name, "%s %s", search->verb, msg_name (message->type));
     search->found = search->found || strcmp (name, s_crash.what) == 0;
 }
 

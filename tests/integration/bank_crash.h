@@ -10,9 +10,8 @@
  *
  * BANK_ENLIST_CRASH="kill|stop WHERE COUNT WHAT" is what happens there when it is passed for the COUNT-th
  * time. WHAT: the first words of a statement, with $ behind them all of it; or send or receive and a
- * message's name, that of EXEC with ENLIST behind it when it enlists, those of OWNER_WORD and OWNER_WORK with
- * their work (PREPARE, COMMIT, ...).  BANK_ENLIST_VICTIMS: pids to whom it happens, one after the other; this
- * process's own is 0, which is also what is meant without it.
+ * message's name.  BANK_ENLIST_VICTIMS: the pids that get the signal, one after the other.  This process is
+ * 0, which is also the default.
  *
  * Threads: any.
  */

@@ -5,11 +5,11 @@
  * alone; through libpq's and MariaDB's handles, or through callbacks.  Outcomes go into a history
  * (bank_history.h), and processes die, or stop, at any step of the library (bank_crash.h).
  *
- * usage: bank_enlist ENDPOINT HISTORY THREADS ACCOUNTS SEED CONNINFO SOCKET USER [MIX [MODE]]
+ * usage: bank_enlist ENDPOINT HISTORY THREADS ACCOUNTS SEED CONNINFO SOCKET USER [MIX]
  *
  * MIX: any (half of the transfers have two enlisted branches; the default), both (all have), mixed (every one
  * has an enlisted branch and one that its agent executes), my (the same, and it is always MariaDB's that is
- * enlisted: the other one cannot prepare).  MODE: 2pc or paxos.
+ * enlisted: the other one cannot prepare).
  */
 #define _GNU_SOURCE
 #include <pthread.h>
@@ -27,7 +27,6 @@
 
 #include "tests/integration/bank_crash.h"
 #include "tests/integration/bank_history.h"
-#include "tests/lib/mode.h"
 #include "tests/integration/enlist_driver.h"
 
 enum { THREADS_MAX = 64, UNKNOWN_TRIES = 60 };
@@ -49,7 +48,6 @@ typedef struct order {
 static atomic_bool s_stop;
 static unsigned s_accounts;
 static const char *s_conninfo, *s_socket, *s_user;
-static txc_mode_t s_mode; /* of every transaction */
 
 /* Which branches are enlisted. */
 typedef enum mix { ANY, BOTH, MIXED, ONLY_MY } mix_t;
@@ -216,7 +214,6 @@ static void s_one (worker_t *self)
     order_t order = {s_draw (self, s_accounts), s_draw (self, s_accounts), 1 + s_draw (self, 9)};
     bool completed = s_draw (self, 4) != 0;
     txc_tx_options_t options = {.timeout_ms = 20000,
-                                .mode = s_mode,
                                 .commit_return = completed ? TXC_COMPLETED : TXC_DECISION_LOGGED};
     txc_tx_t *tx = txc_tx_begin (self->client, &options);
     if (!tx)
@@ -259,11 +256,11 @@ static void s_on_term (int unused)
 int main (int argc, char **argv)
 {
     static worker_t workers[THREADS_MAX];
-    int threads = argc >= 9 && argc <= 11 ? atoi (argv[3]) : 0;
+    int threads = argc >= 9 && argc <= 10 ? atoi (argv[3]) : 0;
     if (threads < 1 || threads > THREADS_MAX || (argc > 9 && !s_parse_mix (argv[9])) ||
         !bank_history_open (argv[2])) {
         fprintf (stderr, "usage: bank_enlist ENDPOINT HISTORY THREADS ACCOUNTS SEED CONNINFO SOCKET USER "
-                         "[any|both|mixed|my [MODE]]\n");
+                         "[any|both|mixed|my]\n");
         return 2;
     }
     s_accounts = (unsigned) atoi (argv[4]);
@@ -271,7 +268,6 @@ int main (int argc, char **argv)
     s_conninfo = argv[6];
     s_socket = argv[7];
     s_user = argv[8];
-    s_mode = mode_named (argc > 10 ? argv[10] : NULL);
     bank_crash_arm();
     mysql_library_init (0, NULL, NULL);
     struct sigaction action = {.sa_handler = s_on_term};

@@ -62,18 +62,28 @@ static msg_t s_commit (const peer_t *client, uint64_t n)
                    .commit = {.n_branches = 2, .branches = s_branches, .low = 1}};
 }
 
+enum { LOCK = 7 };
+
+/* Registers an agent for two resource managers without markers, and waits until the leader has accepted both.
+ */
 static void s_register (peer_t *agent)
 {
     rm_entry_t entries[] = {
-        {.rm = "bank_a", .agent = "agent1", .endpoint = "tcp://127.0.0.1:7411", .incarnation = 5, .up = true},
-        {.rm = "bank_b",
-         .agent = "agent1",
-         .endpoint = "tcp://127.0.0.1:7411",
-         .incarnation = 5,
-         .up = true}};
+        {.rm = "bank_a", .endpoint = "tcp://127.0.0.1:7411", .up = true, .lock = LOCK, .database = 1},
+        {.rm = "bank_b", .endpoint = "tcp://127.0.0.1:7411", .up = true, .lock = LOCK, .database = 2}};
     msg_t hello = {.type = MSG_AGENT_HELLO,
                    .agent_hello = {.agent = "agent1", .incarnation = 5, .n_entries = 2, .entries = entries}};
     peer_call (agent, &hello, MSG_AGENT_WELCOME);
+    for (int i = 0; i < 2; i++) {
+        msg_t request = {.type = MSG_SWEEP_REQUEST, .sweep_request.lock = LOCK};
+        memcpy (request.rm, entries[i].rm, sizeof request.rm);
+        for (int tries = 0;; tries++) {
+            assert_true (tries < 100000);
+            peer_call (agent, &request, MSG_SWEEP);
+            if (agent->reply.sweep.standing == STANDING_ACCEPTED && strcmp (agent->reply.rm, request.rm) == 0)
+                break;
+        }
+    }
 }
 
 /* Answers the PREPARE or PHASE2 message in agent->reply. */
@@ -83,8 +93,13 @@ static void s_answer (peer_t *agent, msg_type_t type)
     msg_t answer = {
         .type = (uint8_t) type, .epoch = request->epoch, .gtrid = request->gtrid, .token = request->token};
     memcpy (answer.rm, request->rm, sizeof answer.rm);
-    if (type == MSG_VOTE)
+    if (type == MSG_VOTE) {
         answer.vote.vote = VOTE_YES;
+        answer.vote.lock = LOCK;
+    } else {
+        answer.phase2_done.outcome = VOTE_YES;
+        answer.phase2_done.lock = LOCK;
+    }
     peer_send (agent, &answer);
 }
 
@@ -312,6 +327,41 @@ static void test_sessions_survive_kill_9 (void **state)
 
 /* Committed, told to one branch, killed: the next start tells the agent again, and the client hears the same.
  */
+/* Returns the standing of bank_a, as the command "status" tells it. */
+static const char *s_standing (peer_t *client)
+{
+    const json_t *rms = json_object_get (peer_admin (client, "{\"command\":\"status\"}"), "rms");
+    return json_string_value (json_object_get (json_array_get (rms, 0), "standing"));
+}
+
+static void test_an_operator_accepts_a_rejected_log (void **state)
+{
+    static const char accept[] = "{\"command\":\"accept-log\",\"operator\":\"ann\"}";
+    (void) state;
+    world_serve (&w);
+    peer_t client, agent;
+    peer_init (&client, &w);
+    peer_init (&agent, &w);
+    s_register (&agent);
+    assert_string_equal (s_standing (&client), "accepted");
+    assert_int_equal (json_integer_value (json_object_get (peer_admin (&client, accept), "code")), TXC_ENOTA);
+
+    /* This log never had the cursor's epoch. */
+    msg_t request = {.type = MSG_SWEEP_REQUEST,
+                     .rm = "bank_a",
+                     .sweep_request = {.lock = LOCK, .cursor = {.epoch = {1, 7}, .slot = 99}}};
+    peer_send (&agent, &request);
+    world_await_said (&w, "txctl accept-log");
+    assert_string_equal (s_standing (&client), "rejected");
+    assert_true (json_is_true (json_object_get (peer_admin (&client, accept), "ok")));
+    world_await_said (&w, "operator ann accepts");
+    s_register (&agent);
+    peer_call (&agent, &request, MSG_SWEEP);
+    assert_string_equal (s_standing (&client), "accepted");
+    peer_fini (&agent);
+    peer_fini (&client);
+}
+
 static void test_an_outcome_survives_kill_9 (void **state)
 {
     (void) state;
@@ -527,6 +577,7 @@ int main (void)
         DAEMON_TEST (test_drain_is_bounded),
         DAEMON_TEST (test_sessions_survive_kill_9),
         DAEMON_TEST (test_an_outcome_survives_kill_9),
+        DAEMON_TEST (test_an_operator_accepts_a_rejected_log),
         DAEMON_TEST (test_crash_points_around_a_session),
         DAEMON_TEST (test_random_bytes_do_not_kill_it),
         DAEMON_TEST (test_what_operators_ask),

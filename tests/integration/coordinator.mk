@@ -19,3 +19,7 @@ tests_integration_coordinator_group_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(JAN
 tests_integration_coordinator_group_LDADD = src/net/libnet.la src/wire/libwire.la src/core/libcore.la \
 	src/base/libbase.la $(CMOCKA_LIBS) $(JANSSON_LIBS) $(ZMQ_LIBS)
 endif
+
+# txcoord --force-new-group with real agents.
+PLAIN_TESTS += tests/integration/new_group
+EXTRA_DIST += tests/integration/new_group

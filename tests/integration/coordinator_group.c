@@ -498,8 +498,9 @@ static void test_a_replica_moves (void **state)
     s_session (7);
     int moved = (s_leader() + 1) % 3;
     s_move (moved);
-    strcat (w[moved].coordinator, "    advertise = ");
-    strcat (strcat (w[moved].coordinator, w[moved].endpoint), "\n");
+    char advertise[sizeof w[moved].endpoint + 32];
+    snprintf (advertise, sizeof advertise, "    advertise = %s\n", w[moved].endpoint);
+    strcat (w[moved].coordinator, advertise);
     s_start (moved);
     s_await_member (moved);
     int third = (moved + 1) % 3;

@@ -7,4 +7,4 @@ if HAVE_MYSQL
 PLAIN_TESTS += $(copies_suites)
 endif
 endif
-EXTRA_DIST += $(copies_suites) tests/lib/copies.py tests/lib/fates.py
+EXTRA_DIST += $(copies_suites) tests/integration/takeover tests/lib/copies.py tests/lib/fates.py

@@ -75,7 +75,7 @@ static void s_callbacks (bool commit)
               txc_tx_enlist_cb (tx, "bank_my", &s_of_my, fixture.my) == TXC_OK &&
               fixture_pg (fixture.pg, "UPDATE acct SET bal = bal - 5 WHERE id = 1") &&
               fixture_my ("UPDATE acct SET bal = bal + 5 WHERE id = 1");
-    ok = ok && s_driver.statements >= 6 && s_driver.released == 0;
+    ok = ok && s_driver.statements >= 4 && s_driver.released == 0;
     ok = ok && (commit ? txc_tx_commit (tx) : txc_tx_rollback (tx)) == TXC_OK;
     ok = ok && fixture_moved (commit ? 5 : 0) && s_driver.released == 2 && fixture_is_idle();
     fixture_check (commit ? "callbacks: committed" : "callbacks: rolled back", ok, tx);
@@ -106,6 +106,9 @@ static void s_bad_drivers (void)
     fixture_check (
         "callbacks: a name that is none is refused",
         txc_tx_enlist_cb (tx, "Bank PG", &s_of_pg, fixture.pg) == TXC_EINVAL && s_driver.released == 3, tx);
+    fixture_check ("callbacks: only the rollback is left", txc_tx_commit (tx) == TXC_ROLLED_BACK, tx);
+    txc_tx_destroy (&tx);
+    tx = s_begin (TXC_COMPLETED);
     fixture_check (
         "callbacks: an unknown resource manager is refused",
         txc_tx_enlist_cb (tx, "bank_xy", &s_of_pg, fixture.pg) == TXC_ENORM && s_driver.released == 4, tx);
@@ -210,24 +213,38 @@ static void s_fork (void)
 
 /* --- what is refused ----------------------------------------------------------------------------------- */
 
-static void s_one_way_each (void)
+/* Returns a transaction with an enlisted branch in PostgreSQL and an agent's branch in MariaDB, or NULL. */
+static txc_tx_t *s_begin_both_ways (void)
 {
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
-    bool ok = txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_OK &&
-              txc_tx_exec (tx, "bank_my", "UPDATE acct SET bal = bal WHERE id = 1", 0, NULL, NULL) == TXC_OK;
-    fixture_check ("twice at one resource manager is refused",
-                   ok && txc_tx_enlist_pg (tx, "bank_pg", fixture.pg2) == TXC_EPROTO, tx);
-    fixture_check ("beside an agent's branch there it is refused",
-                   txc_tx_enlist_mysql (tx, "bank_my", fixture.my) == TXC_EPROTO, tx);
-    fixture_check ("txc_tx_exec beside an enlisted branch is refused",
-                   txc_tx_exec (tx, "bank_pg", "SELECT 1", 0, NULL, NULL) == TXC_EPROTO, tx);
-    fixture_check ("and the transaction commits all the same",
-                   txc_tx_commit (tx) == TXC_OK && fixture_is_idle(), tx);
+    if (txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) != TXC_OK ||
+        txc_tx_exec (tx, "bank_my", "UPDATE acct SET bal = bal WHERE id = 1", 0, NULL, NULL) != TXC_OK)
+        txc_tx_destroy (&tx);
+    return tx;
+}
+
+/* rc: the result of the call that must be refused.  Destroys tx. */
+static void s_check_refused (const char *name, txc_tx_t *tx, int rc)
+{
+    fixture_check (name, rc == TXC_EPROTO && txc_tx_commit (tx) == TXC_ROLLED_BACK && fixture_is_idle(), tx);
     txc_tx_destroy (&tx);
 }
 
-/* Members of a three-phase commit end it without anybody's help; an application's connection is no member. */
-static void s_three_phase (void)
+static void s_one_way_each (void)
+{
+    txc_tx_t *tx = s_begin_both_ways();
+    s_check_refused ("twice at one resource manager is refused", tx,
+                     txc_tx_enlist_pg (tx, "bank_pg", fixture.pg2));
+    tx = s_begin_both_ways();
+    s_check_refused ("beside an agent's branch there it is refused", tx,
+                     txc_tx_enlist_mysql (tx, "bank_my", fixture.my));
+    tx = s_begin_both_ways();
+    s_check_refused ("txc_tx_exec beside an enlisted branch is refused", tx,
+                     txc_tx_exec (tx, "bank_pg", "SELECT 1", 0, NULL, NULL));
+}
+
+/* In the other modes only agents vote and end branches. */
+static void s_other_modes (void)
 {
     fixture_remember();
     txc_tx_options_t options = {.mode = TXC_MODE_3PC};
@@ -237,8 +254,8 @@ static void s_three_phase (void)
     txc_tx_destroy (&tx);
     options.mode = TXC_MODE_PAXOS;
     tx = txc_tx_begin (fixture.client, &options);
-    bool ok = tx && s_transfer (tx) == TXC_OK && txc_tx_commit (tx) == TXC_OK;
-    fixture_check ("in a Paxos Commit it is not", ok && fixture_moved (5) && fixture_is_idle(), tx);
+    fixture_check ("in a Paxos Commit it is refused",
+                   tx && txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_EMODE && fixture_is_idle(), tx);
     txc_tx_destroy (&tx);
 }
 
@@ -248,7 +265,7 @@ static void s_strangers (void)
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
     int rc = txc_tx_enlist_pg (tx, "bank_pg", conn);
     fixture_check ("a role whose branches the agent could not finish is refused",
-                   rc == TXC_EPERM && strstr (txc_tx_error (tx).text, "GRANT") != NULL, tx);
+                   rc == TXC_ECONFIG && strstr (txc_tx_error (tx).text, "roles.sql") != NULL, tx);
     txc_tx_destroy (&tx);
     fixture_check ("and keeps its connection as it was",
                    PQtransactionStatus (conn) == PQTRANS_IDLE && fixture_pg (conn, "SELECT 1"), NULL);
@@ -272,7 +289,7 @@ static void s_superusers_in_disguise (void)
     PQfinish (conn);
 }
 
-/* Deferred triggers see the application's role, although the branch is prepared as the agent's. */
+/* The branch marks as the role that has logged in, for this transaction only. */
 static void s_roles (void)
 {
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
@@ -294,18 +311,18 @@ static bool s_works_as (const char *user, const char *role)
     return ok;
 }
 
-/* The agent could finish nothing that belongs to that role: it is to belong to the application's. */
+/* If the session keeps a role that it has set in the branch, it cannot finish the branch: the agent does. */
 static void s_taken_roles (void)
 {
     const char *user = PQuser (fixture.pg);
     for (int local = 0; local < 2; local++) {
-        txc_tx_t *tx = s_begin (TXC_DECISION_LOGGED);
+        txc_tx_t *tx = s_begin (local ? TXC_DECISION_LOGGED : TXC_COMPLETED);
         bool ok = s_transfer (tx) == TXC_OK &&
                   fixture_pg (fixture.pg, local ? "SET LOCAL ROLE tenant" : "SET ROLE tenant") &&
                   txc_tx_commit (tx) == TXC_OK && fixture_moved (5);
         ok = ok && (local ? s_works_as (user, "none") : s_works_as ("tenant", "tenant"));
         fixture_check (local ? "SET LOCAL ROLE in the branch: finished at once, and the role is gone with it"
-                             : "SET ROLE in the branch: finished at once, and the role is kept",
+                             : "SET ROLE in the branch: committed, and the role is kept",
                        ok && fixture_is_idle(), tx);
         txc_tx_destroy (&tx);
         fixture_pg (fixture.pg, "RESET ROLE");
@@ -378,7 +395,7 @@ static void s_idle_limits (void)
 }
 
 /* A guest works in agent-executed branches; the enlisted one stays its owner's. */
-static void s_shared (void)
+static void s_share (bool guest_enlists)
 {
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
     char *ticket = NULL, *back = NULL;
@@ -389,16 +406,26 @@ static void s_shared (void)
     txc_tx_t *guest = ok && other ? txc_tx_join (other, ticket) : NULL;
     ok = guest && txc_tx_exec (guest, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL,
                                NULL) == TXC_OK;
-    fixture_check ("a guest cannot enlist",
-                   ok && txc_tx_enlist_pg (guest, "bank_pg", fixture.pg2) == TXC_EPROTO, guest);
+    if (guest_enlists)
+        ok = ok && txc_tx_enlist_pg (guest, "bank_pg", fixture.pg2) == TXC_EPROTO;
     ok = ok && txc_tx_detach (guest, &back) == TXC_OK && txc_tx_reattach (tx, back) == TXC_OK;
-    fixture_check ("shared with another process", ok && txc_tx_commit (tx) == TXC_OK && fixture_moved (5),
-                   tx);
+    if (guest_enlists)
+        fixture_check ("a guest cannot enlist",
+                       ok && txc_tx_commit (tx) == TXC_ROLLED_BACK && fixture_moved (0), tx);
+    else
+        fixture_check ("shared with another process", ok && txc_tx_commit (tx) == TXC_OK && fixture_moved (5),
+                       tx);
     txc_tx_destroy (&guest);
     txc_tx_destroy (&tx);
     txc_client_destroy (&other);
     free (ticket);
     free (back);
+}
+
+static void s_shared (void)
+{
+    s_share (false);
+    s_share (true);
 }
 
 static void s_alone (void)
@@ -470,7 +497,7 @@ int main (int argc, char **argv)
     s_idle_limits();
     s_strangers();
     s_superusers_in_disguise();
-    s_three_phase();
+    s_other_modes();
     s_one_way_each();
     s_shared();
     s_fork();

@@ -4,7 +4,8 @@
  *
  * usage: enlist_lost ENDPOINT CONNINFO STRANGER SOCKET USER
  *
- * A rollback that was told can be relied on, and run again; what nobody can tell has an end.
+ * The branch's marker tells the agent how the commit has ended, so the application always hears the truth.
+ * Also here: prepared branches that somebody ends by hand.
  */
 #include <poll.h>
 #include <pthread.h>
@@ -27,7 +28,7 @@ static enum { IN_FRONT, BEHIND } s_moment;
 /* The statement gets there, and its answer does not; or neither does. */
 static bool s_is_lost (const char *sql, int socket, txc_sql_reply_t *reply)
 {
-    bool commits = strncmp (sql, "COMMIT", 6) == 0 || strncmp (sql, "XA COMMIT", 9) == 0;
+    bool commits = strcmp (sql, "COMMIT") == 0 || strstr (sql, "XA COMMIT") != NULL;
     if (!commits)
         return false;
     memset (reply, 0, sizeof *reply);
@@ -172,39 +173,112 @@ static void s_time_out (bool pg, bool commit)
 
 /* --- in the commit ------------------------------------------------------------------------ */
 
-static void s_lost_in_commit_pg (void)
+static void s_lost_in_commit (bool pg)
 {
+    char name[80];
     for (s_moment = IN_FRONT; s_moment <= BEHIND; s_moment++) {
         txc_tx_t *tx = s_begin();
-        bool ok = txc_tx_enlist_cb (tx, "bank_pg", &s_losing_pg, fixture.pg) == TXC_OK && s_write (true);
+        bool ok = (pg ? txc_tx_enlist_cb (tx, "bank_pg", &s_losing_pg, fixture.pg)
+                      : txc_tx_enlist_cb (tx, "bank_my", &s_losing_my, fixture.my)) == TXC_OK;
+        ok = ok && s_write (pg);
         int rc = txc_tx_commit (tx);
         if (s_moment == IN_FRONT)
-            fixture_check ("lost in front of COMMIT, PostgreSQL: rolled back",
-                           ok && s_is_rolled_back (tx, rc, true), tx);
+            ok = ok && s_is_rolled_back (tx, rc, pg);
         else
-            fixture_check ("lost behind COMMIT, PostgreSQL: committed",
-                           ok && rc == TXC_OK && fixture_moved_each (-5, 0), tx);
+            ok = ok && rc == TXC_OK && fixture_moved_each (pg ? -5 : 0, pg ? 0 : 5);
+        snprintf (name, sizeof name, "lost %s the commit, %s: %s",
+                  s_moment == IN_FRONT ? "in front of" : "behind", pg ? "PostgreSQL" : "MariaDB",
+                  s_moment == IN_FRONT ? "rolled back" : "committed");
+        fixture_check (name, ok, tx);
         txc_tx_destroy (&tx);
         s_connect_again();
     }
 }
 
-/* MariaDB keeps no record of what ended. */
-static void s_lost_in_commit_my (void)
+/* --- prepared branches that are ended by hand ------------------------------------------------- */
+
+/* Just before the library finishes its prepared branch, another session does the opposite. */
+static void s_run_contradicted_pg (void *arg, const char *sql, txc_sql_reply_t *reply)
 {
-    for (s_moment = IN_FRONT; s_moment <= BEHIND; s_moment++) {
-        txc_tx_t *tx = s_begin();
-        bool ok = txc_tx_enlist_cb (tx, "bank_my", &s_losing_my, fixture.my) == TXC_OK && s_write (false);
-        int rc = txc_tx_commit (tx);
-        txc_error_info_t error = txc_tx_error (tx);
-        ok = ok && rc == TXC_UNKNOWN && txc_tx_has_ended (tx) && !txc_error_is_retryable (&error);
-        ok = ok && txc_tx_commit (tx) == TXC_EPROTO;
-        fixture_check (s_moment == IN_FRONT ? "lost in front of XA COMMIT, MariaDB: unknown, and over"
-                                            : "lost behind XA COMMIT, MariaDB: unknown, and over",
-                       ok && fixture_moved_each (0, s_moment == IN_FRONT ? 0 : 5), tx);
-        txc_tx_destroy (&tx);
-        s_connect_again();
+    char opposite[300];
+    const char *rest = strstr (sql, " PREPARED '");
+    if (rest) {
+        snprintf (opposite, sizeof opposite, "%s%s", sql[0] == 'C' ? "ROLLBACK" : "COMMIT", rest);
+        fixture_pg (fixture.pg2, opposite);
     }
+    enlist_driver_run_pg (arg, sql, reply);
+}
+
+/* Just before the library commits its prepared branch, an administrator ends the session and rolls back. */
+static void s_run_contradicted_my (void *arg, const char *sql, txc_sql_reply_t *reply)
+{
+    char opposite[400], alive[100];
+    if (strncmp (sql, "XA COMMIT ", 10) == 0) {
+        snprintf (opposite, sizeof opposite, "XA ROLLBACK %s", sql + 10);
+        snprintf (alive, sizeof alive, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu",
+                  mysql_thread_id (arg));
+        s_end_session (false);
+        /* MariaDB loses a branch that is finished while its session is ending. */
+        while (fixture_my_number (alive) > 0)
+            poll (NULL, 0, 1);
+        mysql_query (fixture.my2, opposite);
+    }
+    enlist_driver_run_my (arg, sql, reply);
+}
+
+static const txc_enlist_driver_t s_contradicted_pg = {.dialect = TXC_DIALECT_POSTGRESQL,
+                                                      .run = s_run_contradicted_pg};
+static const txc_enlist_driver_t s_contradicted_my = {.dialect = TXC_DIALECT_MARIADB,
+                                                      .run = s_run_contradicted_my};
+
+static void s_rolled_back_by_hand (bool pg)
+{
+    txc_tx_t *tx = s_begin();
+    bool ok = pg ? txc_tx_enlist_cb (tx, "bank_pg", &s_contradicted_pg, fixture.pg) == TXC_OK &&
+                       txc_tx_enlist_mysql (tx, "bank_my", fixture.my) == TXC_OK
+                 : txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_OK &&
+                       txc_tx_enlist_cb (tx, "bank_my", &s_contradicted_my, fixture.my) == TXC_OK;
+    ok = ok && s_write (true) && s_write (false) && txc_tx_commit (tx) == TXC_MIXED;
+    fixture_check (pg ? "ROLLBACK PREPARED by hand, against the decision: mixed"
+                      : "KILL and XA ROLLBACK by hand, against the decision: mixed",
+                   ok && fixture_moved_each (pg ? 0 : -5, pg ? 5 : 0), tx);
+    txc_tx_destroy (&tx);
+    s_connect_again();
+}
+
+/* MariaDB's branch votes no by itself, or its connection is lost, so that the leader decides. */
+static void s_committed_by_hand (bool lost)
+{
+    txc_tx_t *tx = s_begin();
+    bool ok = txc_tx_enlist_cb (tx, "bank_pg", &s_contradicted_pg, fixture.pg) == TXC_OK &&
+              txc_tx_enlist_mysql (tx, "bank_my", fixture.my) == TXC_OK && s_write (true) && s_write (false);
+    if (lost)
+        s_end_session (false);
+    else
+        txc_tx_enlist_failed (tx, "bank_my");
+    ok = ok && txc_tx_commit (tx) == TXC_MIXED;
+    fixture_check (lost ? "COMMIT PREPARED by hand, while the other connection is lost: mixed"
+                        : "COMMIT PREPARED by hand, while the other branch fails: mixed",
+                   ok && fixture_moved_each (-5, 0), tx);
+    txc_tx_destroy (&tx);
+    s_connect_again();
+}
+
+/* A global read lock stops the marker's update, and the rollback after it, but the commit is never reached.
+ */
+static void s_locked_out (void)
+{
+    MYSQL *root = mysql_init (NULL);
+    txc_tx_t *tx = s_begin();
+    bool ok = mysql_real_connect (root, NULL, "root", NULL, NULL, 0, fixture.socket, 0) &&
+              txc_tx_enlist_mysql (tx, "bank_my", fixture.my) == TXC_OK;
+    ok = ok && fixture_my ("SET lock_wait_timeout = 1") && s_write (false);
+    ok = ok && mysql_query (root, "FLUSH TABLES WITH READ LOCK") == 0;
+    int rc = txc_tx_commit (tx);
+    mysql_close (root);
+    fixture_check ("FLUSH TABLES WITH READ LOCK before the commit: rolled back",
+                   ok && s_is_rolled_back (tx, rc, false), tx);
+    txc_tx_destroy (&tx);
 }
 
 /* --- a commit that is interrupted -------------------------------------------------------------- */
@@ -214,7 +288,7 @@ static void *s_commit (void *tx)
     return (void *) (intptr_t) txc_tx_commit (tx);
 }
 
-/* It waits for a lock that a backup holds, until its time is over or it is killed. */
+/* The commit waits for a lock that a backup holds, until its time is over or it is killed. */
 static void s_interrupted (const char *how)
 {
     char name[80], sql[200];
@@ -224,20 +298,21 @@ static void s_interrupted (const char *how)
               txc_tx_enlist_mysql (tx, "bank_my", fixture.my) == TXC_OK;
     ok = ok && (*how || fixture_my ("SET lock_wait_timeout = 1")) && s_write (false);
     unsigned long id = mysql_thread_id (fixture.my);
-    ok = ok && mysql_query (root, "FLUSH TABLES WITH READ LOCK") == 0;
+    ok = ok && mysql_query (root, "BACKUP STAGE START") == 0 &&
+         mysql_query (root, "BACKUP STAGE BLOCK_COMMIT") == 0;
     pthread_t thread;
     ok = ok && pthread_create (&thread, NULL, s_commit, tx) == 0;
-    snprintf (
-        sql, sizeof sql,
-        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu AND INFO LIKE 'XA COMMIT%%' AND "
-        "STATE LIKE 'Waiting%%'",
-        id);
+    snprintf (sql, sizeof sql,
+              "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu AND INFO LIKE '%%XA "
+              "COMMIT%%' AND "
+              "STATE LIKE 'Waiting%%'",
+              id);
     while (ok && *how && fixture_my_number (sql) != 1)
         poll (NULL, 0, 10);
     snprintf (sql, sizeof sql, "%s %lu", how, id);
     ok = ok && (!*how || mysql_query (root, sql) == 0);
     void *rc = NULL;
-    ok = ok && pthread_join (thread, &rc) == 0 && mysql_query (root, "UNLOCK TABLES") == 0;
+    ok = ok && pthread_join (thread, &rc) == 0 && mysql_query (root, "BACKUP STAGE END") == 0;
     snprintf (name, sizeof name, "XA COMMIT is interrupted, %s: rolled back",
               *how ? how : "lock_wait_timeout");
     fixture_check (name, ok && s_is_rolled_back (tx, (int) (intptr_t) rc, false), tx);
@@ -258,8 +333,13 @@ int main (int argc, char **argv)
         s_time_out (pg, true);
         s_time_out (pg, false);
     }
-    s_lost_in_commit_pg();
-    s_lost_in_commit_my();
+    for (int pg = 0; pg < 2; pg++) {
+        s_lost_in_commit (pg);
+        s_rolled_back_by_hand (pg);
+    }
+    s_committed_by_hand (false);
+    s_committed_by_hand (true);
+    s_locked_out();
     s_interrupted ("");
     s_interrupted ("KILL QUERY");
     return fixture_close();

@@ -22,8 +22,9 @@ static char s_xid[256]; /* of MariaDB's branch, if callbacks have it */
 
 static void s_run_my (void *arg, const char *sql, txc_sql_reply_t *reply)
 {
-    if (strncmp (sql, "XA START ", 9) == 0)
-        snprintf (s_xid, sizeof s_xid, "%s", sql + 9);
+    const char *start = strstr (sql, "XA START ");
+    if (start)
+        snprintf (s_xid, sizeof s_xid, "%.*s", (int) strcspn (start + 9, ";"), start + 9);
     enlist_driver_run_my (arg, sql, reply);
 }
 

@@ -1,16 +1,16 @@
 /*
  * hold_rows - updates one row at each bank in a transaction that never times out, says so, and waits.
  *
- * usage: hold_rows executed|enlisted|sending|registered|local ENDPOINT CONNINFO SOCKET USER [SECONDS]
+ * usage: hold_rows executed|enlisted|sending|reused|local ENDPOINT CONNINFO SOCKET USER [SECONDS]
  *        hold_rows tx                                                       with TXCOORD_TX_CONFIG set
  *
  * executed: by the agents. enlisted: on this program's own connections. sending: likewise, and both servers
  * send results that it does not read. tx: a program of tx.h, whose branch in PostgreSQL is on its connection
- * while the agent has the one in MariaDB.  registered: like enlisted, right after another transaction on
- * these connections; it stops itself before a message can tell the agents of the branches.  local: after such
- * a transaction it holds the rows in transactions of its own, and closes its client.  SECONDS: the
- * transaction's time-out; a day by default.  A line on standard input makes it commit; bank_crash.h says how
- * it may die or stop on the way (registered: then it commits at once).
+ * while the agent has the one in MariaDB.  reused: like enlisted, right after another transaction on these
+ * connections; it stops itself as soon as it holds the rows.  local: after such a transaction it holds the
+ * rows in transactions of its own, and closes its client.  SECONDS: the transaction's time-out; a day by
+ * default.  A line on standard input makes it commit; bank_crash.h says how it may die or stop on the way
+ * (reused: then it commits at once).
  */
 #include <signal.h>
 #include <stdbool.h>
@@ -56,7 +56,7 @@ static bool s_enlist (txc_tx_t *tx, PGconn *pg, MYSQL *my)
            mysql_query (my, UPDATE) == 0;
 }
 
-static bool s_register (txc_client_t *client, PGconn *pg, MYSQL *my)
+static bool s_commit_first (txc_client_t *client, PGconn *pg, MYSQL *my)
 {
     txc_tx_t *tx = txc_tx_begin (client, NULL);
     bool done = tx && s_enlist (tx, pg, my) && txc_tx_commit (tx) == TXC_OK;
@@ -75,7 +75,10 @@ static int s_local (txc_client_t *client, PGconn *pg, MYSQL *my)
     fflush (stdout);
     if (!fgets (line, sizeof line, stdin))
         return 1;
-    return s_update_pg (pg) && mysql_query (my, UPDATE) == 0 ? 0 : 1;
+    bool both_work = s_update_pg (pg) && mysql_query (my, UPDATE) == 0;
+    PQfinish (pg);
+    mysql_close (my);
+    return both_work ? 0 : 1;
 }
 
 /* True when it may commit. */
@@ -106,7 +109,7 @@ int main (int argc, char **argv)
     if (argc == 2 && strcmp (argv[1], "tx") == 0)
         return s_with_tx();
     if (argc < 6) {
-        fputs ("usage: hold_rows tx|executed|enlisted|sending|registered|local [ENDPOINT CONNINFO SOCKET "
+        fputs ("usage: hold_rows tx|executed|enlisted|sending|reused|local [ENDPOINT CONNINFO SOCKET "
                "USER [SECONDS]]\n",
                stderr);
         return 2;
@@ -114,21 +117,21 @@ int main (int argc, char **argv)
     txc_client_t *client = txc_client_new (argv[2], NULL);
     txc_tx_options_t options = {.timeout_ms = 1000 * (uint32_t) (argc > 6 ? atoi (argv[6]) : 24 * 3600)};
     bool executed = strcmp (argv[1], "executed") == 0, sending = strcmp (argv[1], "sending") == 0;
-    bool registered = strcmp (argv[1], "registered") == 0, local = strcmp (argv[1], "local") == 0;
+    bool reused = strcmp (argv[1], "reused") == 0, local = strcmp (argv[1], "local") == 0;
     PGconn *pg = executed ? NULL : PQconnectdb (argv[3]);
     MYSQL *my = executed ? NULL : mysql_init (NULL);
     bool ready = client && (executed || mysql_real_connect (my, NULL, argv[5], NULL, "bank", 0, argv[4], 0));
-    if (ready && (registered || local))
-        ready = s_register (client, pg, my);
+    if (ready && (reused || local))
+        ready = s_commit_first (client, pg, my);
     if (ready && local)
         return s_local (client, pg, my);
     txc_tx_t *tx = ready ? txc_tx_begin (client, &options) : NULL;
     bool done = tx && (executed ? s_execute (tx, "bank_pg") && s_execute (tx, "bank_my")
                                 : s_enlist (tx, pg, my) && (!sending || s_leave_unread (pg, my)));
-    if (done && registered && getenv ("BANK_ENLIST_CRASH") && *getenv ("BANK_ENLIST_CRASH")) {
+    if (done && reused && getenv ("BANK_ENLIST_CRASH") && *getenv ("BANK_ENLIST_CRASH")) {
         printf ("holds %s\n", txc_tx_gtrid (tx));
         fflush (stdout);
         return txc_tx_commit (tx);
     }
-    return s_hold (tx, done, registered) ? txc_tx_commit (tx) : 1;
+    return s_hold (tx, done, reused) ? txc_tx_commit (tx) : 1;
 }

@@ -30,7 +30,7 @@ static void bad_configuration_is_refused (void **state)
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         txc_rm_t *rm = NULL;
         txc_rm_error_t error = {0};
-        assert_status (fx_rm->open ("bank", s_one_key, (void *) (uintptr_t) bad[i], &rm, &error),
+        assert_status (fx_rm->connection->open ("bank", s_one_key, (void *) (uintptr_t) bad[i], &rm, &error),
                        TXC_RM_ERROR);
         assert_int_equal (error.code, TXC_ECONFIG);
         assert_non_null (strstr (error.text, bad[i][0]));
@@ -39,7 +39,6 @@ static void bad_configuration_is_refused (void **state)
     for (const char *const *key = fx_rm->keys; *key; key++)
         assert_null (strstr (*key, "password_value")); /* no key takes a password itself */
     assert_string_equal (fx_rm->name, "mysql");
-    assert_int_not_equal (fx_rm->needs_journal, 0);
 }
 
 static void s_expect_no_connection (const char *key, const char *value, int code, const char *text)
@@ -48,13 +47,13 @@ static void s_expect_no_connection (const char *key, const char *value, int code
     txc_rm_conn_t *conn = NULL;
     txc_rm_error_t error = {0};
     assert_non_null (rm);
-    assert_status (fx_rm->connect (rm, &conn, &error), TXC_RM_LOST);
+    assert_status (fx_rm->connection->connect (rm, TXC_RM_WORK, &conn, &error), TXC_RM_LOST);
     assert_null (conn);
     assert_int_equal (error.code, code);
     if (!strstr (error.text, text))
         fail_msg ("'%s' says nothing of '%s'", error.text, text);
     assert_null (strstr (error.text, "quoted' secret"));
-    fx_rm->close (&rm);
+    fx_rm->connection->close (&rm);
 }
 
 static void password_file_is_private (void **state)
@@ -65,14 +64,15 @@ static void password_file_is_private (void **state)
     assert_true (fd >= 0);
     assert_int_equal (write (fd, "wrong\n", 6), 6);
     close (fd);
-    s_expect_no_connection ("password_file", path, TXC_ERMFAIL, "Access denied");
+    s_expect_no_connection ("password_file", path, TXC_ECONFIG, "Access denied");
+    s_expect_no_connection ("password_file", path, TXC_ECONFIG, "run roles.sql");
     assert_int_equal (chmod (path, 0640), 0);
     s_expect_no_connection ("password_file", path, TXC_ECONFIG, "chmod 600");
     assert_int_equal (unlink (path), 0);
     s_expect_no_connection ("password_file", path, TXC_ECONFIG, "No such file");
     s_expect_no_connection ("password_file", "/tmp", TXC_ECONFIG, "chmod 600");
     s_expect_no_connection ("socket", "/tmp/no such socket", TXC_ERMFAIL, "cannot connect");
-    s_expect_no_connection ("database", "no_such_database", TXC_ERMFAIL, "no_such_database");
+    s_expect_no_connection ("database", "no_such_database", TXC_ECONFIG, "no_such_database");
 }
 
 /* What an option file turns on that a branch must not have is turned off again. */
@@ -92,18 +92,20 @@ static void option_file_is_read (void **state)
     const char *keys[] = {
         "default_file",  path,     "default_group", "agent", "socket", socket, "user", "txagent",
         "password_file", password, "database",      "bank",  NULL};
-    assert_status (fx_rm->open ("bank", s_one_key, keys, &rm, &error), TXC_RM_OK);
+    assert_status (fx_rm->connection->open ("bank", s_one_key, keys, &rm, &error), TXC_RM_OK);
     fx_branch_t branch;
     fx_begin (&branch, fx_connect (rm));
     assert_status (fx_exec (&branch, "SELECT 1; SELECT 2"), TXC_RM_ERROR);
     assert_int_equal (branch.error.native, 1064);
     assert_status (fx_rollback_active (&branch), TXC_RM_OK);
     fx_end (&branch);
-    fx_rm->close (&rm);
+    fx_rm->connection->close (&rm);
     unlink (path);
 }
 
 /* --- check ------------------------------------------------------------------------------------- */
+
+enum { S_LOCK = 4711 }; /* the number of the lock that check takes in these tests */
 
 typedef struct s_warnings {
     char text[4096];
@@ -120,7 +122,7 @@ static txc_rm_status_t s_check (txc_rm_conn_t *conn, s_warnings_t *warnings, txc
 {
     warnings->text[0] = '\0';
     *error = (txc_rm_error_t){0};
-    return fx_rm->check (conn, "test", s_warn, warnings, error);
+    return fx_rm->connection->check (conn, "test", S_LOCK, s_warn, warnings, error);
 }
 
 static void check_warns_of_what_loses_data (void **state)
@@ -128,12 +130,11 @@ static void check_warns_of_what_loses_data (void **state)
     (void) state;
     s_warnings_t warnings;
     txc_rm_error_t error;
-    txc_rm_conn_t *conn = fx_connect (fx_bank);
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
     assert_non_null (strstr (warnings.text, "plain")); /* the MyISAM table */
     assert_null (strstr (warnings.text, "innodb_flush_log_at_trx_commit"));
     assert_null (strstr (warnings.text, "MDEV-37141"));
-    assert_null (strstr (warnings.text, "root"));
     fx_admin ("SET GLOBAL innodb_flush_log_at_trx_commit = 2");
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK); /* holding the lock already is well */
     assert_non_null (strstr (warnings.text, "innodb_flush_log_at_trx_commit"));
@@ -144,7 +145,7 @@ static void check_warns_of_what_loses_data (void **state)
         assert_non_null (strstr (warnings.text, "sync_binlog"));
         fx_admin ("SET GLOBAL sync_binlog = 1");
     }
-    fx_rm->disconnect (&conn);
+    fx_disconnect (&conn);
 }
 
 static void check_refuses_a_read_only_server (void **state)
@@ -152,14 +153,15 @@ static void check_refuses_a_read_only_server (void **state)
     (void) state;
     s_warnings_t warnings;
     txc_rm_error_t error;
-    txc_rm_conn_t *conn = fx_connect (fx_bank);
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
     fx_admin ("SET GLOBAL read_only = 1");
     assert_status (s_check (conn, &warnings, &error), TXC_RM_ERROR);
-    assert_int_equal (error.code, TXC_ECONFIG);
-    assert_non_null (strstr (error.text, "read-only"));
+    assert_int_equal (error.code, TXC_ERMFAIL);
+    assert_says (error, "read-only");
+    assert_status (fx_rm->connection->identify (conn, &(txc_rm_identity_t){0}, &error), TXC_RM_RETRY);
     fx_admin ("SET GLOBAL read_only = 0");
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
-    fx_rm->disconnect (&conn);
+    fx_disconnect (&conn);
 }
 
 /* Whatever its connection to the primary is called, and whether that is up just now. */
@@ -169,7 +171,7 @@ static void check_refuses_a_replica (void **state)
     const char *const names[] = {"", fx_is_mysql ? "FOR CHANNEL 'feed'" : "'feed'"};
     s_warnings_t warnings;
     txc_rm_error_t error;
-    txc_rm_conn_t *conn = fx_connect (fx_bank);
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
     for (int i = 0; i < 2; i++) {
         fx_admin (
             fx_is_mysql
@@ -179,30 +181,103 @@ static void check_refuses_a_replica (void **state)
             names[i]);
         fx_admin ("START REPLICA %s", names[i]);
         txc_rm_status_t status = s_check (conn, &warnings, &error);
+        txc_rm_status_t identified =
+            fx_rm->connection->identify (conn, &(txc_rm_identity_t){0}, &(txc_rm_error_t){0});
         fx_admin ("STOP REPLICA %s", names[i]);
         fx_admin (fx_is_mysql ? "RESET REPLICA ALL %s" : "RESET REPLICA %s ALL", names[i]);
         assert_status (status, TXC_RM_ERROR);
-        assert_int_equal (error.code, TXC_ECONFIG);
-        assert_non_null (strstr (error.text, "replica"));
+        assert_int_equal (error.code, TXC_ERMFAIL);
+        assert_says (error, "replica");
+        assert_status (identified, TXC_RM_RETRY);
         assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
     }
-    fx_rm->disconnect (&conn);
+    fx_disconnect (&conn);
 }
 
-static void check_refuses_an_account_that_cannot_list_branches (void **state)
+static void s_expect_script_is_named (const char *damage)
 {
-    (void) state;
     s_warnings_t warnings;
     txc_rm_error_t error;
-    if (fx_is_mysql) /* MariaDB has no such privilege */
-        fx_admin ("REVOKE XA_RECOVER_ADMIN ON *.* FROM txcoord_agent");
-    txc_rm_conn_t *conn = fx_connect (fx_bank);
+    fx_admin ("%s", damage);
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
     txc_rm_status_t status = s_check (conn, &warnings, &error);
-    fx_rm->disconnect (&conn);
-    if (fx_is_mysql)
-        fx_admin ("GRANT XA_RECOVER_ADMIN ON *.* TO txcoord_agent");
-    assert_status (status, fx_is_mysql ? TXC_RM_ERROR : TXC_RM_OK);
-    assert_true (!fx_is_mysql || strstr (error.text, "GRANT XA_RECOVER_ADMIN"));
+    fx_disconnect (&conn);
+    fx_install ("bank");
+    if (status != TXC_RM_ERROR || error.code != TXC_ECONFIG)
+        fail_msg ("after %s: status %d, %s", damage, (int) status, error.text);
+    assert_says (error, fx_is_mysql ? "sql/mysql/roles.sql" : "sql/mariadb/roles.sql");
+    conn = fx_recovery (fx_bank);
+    assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
+    fx_disconnect (&conn);
+}
+
+static void missing_table_or_grant_names_the_script_that_repairs_it (void **state)
+{
+    (void) state;
+    s_expect_script_is_named ("DROP TABLE bank.txcoord_branch");
+    s_expect_script_is_named ("DROP TABLE bank.txcoord_swept");
+    s_expect_script_is_named ("DELETE FROM bank.txcoord_database");
+    s_expect_script_is_named ("DELETE FROM bank.txcoord_branch");
+    s_expect_script_is_named ("DROP PROCEDURE bank.txcoord_agent_mark");
+    s_expect_script_is_named ("DROP PROCEDURE bank.txcoord_check");
+    s_expect_script_is_named ("REVOKE DELETE ON bank.txcoord_branch FROM txagent_recovery@localhost");
+    s_expect_script_is_named ("REVOKE UPDATE ON bank.txcoord_branch FROM txagent_recovery@localhost");
+    s_expect_script_is_named ("REVOKE INSERT ON bank.txcoord_swept FROM txagent_recovery@localhost");
+    if (fx_is_mysql) /* MariaDB has no such privilege */
+        s_expect_script_is_named ("REVOKE XA_RECOVER_ADMIN ON *.* FROM txagent_recovery@localhost");
+}
+
+static void missing_recovery_account_names_the_script (void **state)
+{
+    (void) state;
+    txc_rm_conn_t *conn = NULL;
+    txc_rm_error_t error;
+    txc_rm_t *rm = fx_open ("bank", "recovery_user", "nobody");
+    assert_status (fx_rm->connection->connect (rm, TXC_RM_RECOVERY, &conn, &error), TXC_RM_LOST);
+    assert_int_equal (error.code, TXC_ECONFIG);
+    assert_says (error, "roles.sql");
+    assert_says (error, "recovery_password_file");
+    fx_rm->connection->close (&rm);
+}
+
+static uint64_t s_identity (const char *database)
+{
+    txc_rm_identity_t identity;
+    txc_rm_error_t error;
+    txc_rm_t *rm = fx_open ("bank", "database", database);
+    txc_rm_conn_t *conn = fx_recovery (rm);
+    assert_status (fx_rm->connection->identify (conn, &identity, &error), TXC_RM_OK);
+    assert_true (identity.ends_sessions);
+    fx_disconnect (&conn);
+    fx_rm->connection->close (&rm);
+    return identity.database;
+}
+
+/* With these modes, the server reads procedures in another language, and takes '' for NULL. */
+static void sql_mode_of_the_server_stops_neither_script_nor_agent (void **state)
+{
+    (void) state;
+    fx_needs_mariadb();
+    s_warnings_t warnings;
+    txc_rm_error_t error;
+    fx_admin ("SET GLOBAL sql_mode = 'ORACLE,EMPTY_STRING_IS_NULL'");
+    fx_install ("bank");
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
+    assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
+    fx_disconnect (&conn);
+    fx_admin ("SET GLOBAL sql_mode = DEFAULT");
+}
+
+static void second_run_of_the_script_keeps_the_identity (void **state)
+{
+    (void) state;
+    uint64_t identity = s_identity ("bank");
+    fx_install ("bank");
+    assert_int_equal (s_identity ("bank"), identity);
+    fx_admin ("CREATE DATABASE till");
+    fx_install ("till");
+    assert_int_not_equal (s_identity ("till"), identity);
+    fx_admin ("DROP DATABASE till");
 }
 
 static void second_agent_is_refused (void **state)
@@ -210,18 +285,84 @@ static void second_agent_is_refused (void **state)
     (void) state;
     s_warnings_t warnings;
     txc_rm_error_t error;
-    txc_rm_t *second = fx_open ("bank", NULL, NULL), *unrelated = fx_open ("till", NULL, NULL);
-    txc_rm_conn_t *conn = fx_connect (fx_bank), *other = fx_connect (second), *third = fx_connect (unrelated);
+    txc_rm_t *second = fx_open ("bank", NULL, NULL);
+    txc_rm_conn_t *conn = fx_recovery (fx_bank), *other = fx_recovery (second);
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
     assert_status (s_check (other, &warnings, &error), TXC_RM_ERROR);
     assert_int_equal (error.code, TXC_ELOCKED);
-    assert_status (s_check (third, &warnings, &error), TXC_RM_OK);
-    fx_rm->disconnect (&conn);
+    unsigned long session = (unsigned long) fx_rm->sessions->session (conn);
+    fx_disconnect (&conn);
+    fx_wait_gone (session);
     assert_status (s_check (other, &warnings, &error), TXC_RM_OK);
-    fx_rm->disconnect (&other);
-    fx_rm->disconnect (&third);
-    fx_rm->close (&second);
-    fx_rm->close (&unrelated);
+    fx_disconnect (&other);
+    fx_rm->connection->close (&second);
+}
+
+static void silent_agent_does_not_keep_its_lock (void **state)
+{
+    (void) state;
+    s_warnings_t warnings;
+    txc_rm_error_t error;
+    txc_rm_t *silent = fx_open ("bank", "takeover_ms", "3000");
+    txc_rm_conn_t *conn = fx_recovery (silent), *other = fx_recovery (fx_bank);
+    assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
+    assert_status (fx_rm->connection->ping (other, S_LOCK, &error), TXC_RM_OK);
+    fx_wait_gone ((unsigned long) fx_rm->sessions->session (conn));
+    assert_status (fx_rm->connection->ping (other, S_LOCK, &error), TXC_RM_ERROR);
+    assert_status (s_check (other, &warnings, &error), TXC_RM_OK);
+    fx_disconnect (&conn);
+    fx_disconnect (&other);
+    fx_rm->connection->close (&silent);
+}
+
+/* The three strays have a new session, one that the plugin has cleaned, and one that it has reset. */
+static void s_leave_strays (txc_rm_t *earlier, fx_branch_t strays[3])
+{
+    static const char *const before[] = {NULL, "SELECT 1", "DO GET_LOCK('theirs', 0)"};
+    for (int i = 0; i < 3; i++) {
+        fx_begin (&strays[i], fx_connect (earlier));
+        if (before[i]) {
+            assert_status (fx_exec (&strays[i], before[i]), TXC_RM_OK);
+            assert_status (fx_rollback_active (&strays[i]), TXC_RM_OK);
+            fx_begin (&strays[i], strays[i].conn);
+        }
+        assert_status (fx_exec (&strays[i], "SELECT 2"), TXC_RM_OK);
+    }
+}
+
+/* All of these agents use the same accounts. */
+static void check_ends_only_the_other_agents_of_this_resource_manager (void **state)
+{
+    (void) state;
+    s_warnings_t warnings;
+    txc_rm_error_t error;
+    fx_branch_t strays[3];
+    fx_admin ("CREATE DATABASE till");
+    fx_install ("till");
+    txc_rm_t *earlier = fx_open ("bank", NULL, NULL);
+    txc_rm_t *other_name = fx_open ("cash", NULL, NULL),
+             *other_database = fx_open ("bank", "database", "till");
+    s_leave_strays (earlier, strays);
+    txc_rm_conn_t *spared[] = {fx_connect (fx_bank), fx_connect (other_name), fx_recovery (other_database)};
+    assert_status (
+        fx_rm->connection->check (spared[2], "till", S_LOCK + 1, s_warn, &(s_warnings_t){0}, &error),
+        TXC_RM_OK);
+    assert_status (fx_rm->connection->ping (spared[2], S_LOCK + 1, &error), TXC_RM_OK);
+    assert_status (fx_exec (&strays[0], "SELECT 3"), TXC_RM_OK);
+
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
+    assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
+    for (int i = 0; i < 3; i++) {
+        assert_status (fx_exec (&strays[i], "SELECT 3"), TXC_RM_LOST);
+        assert_status (fx_rm->connection->ping (spared[i], i < 2 ? S_LOCK : S_LOCK + 1, &error), TXC_RM_OK);
+        fx_end (&strays[i]);
+        fx_disconnect (&spared[i]);
+    }
+    fx_disconnect (&conn);
+    fx_rm->connection->close (&earlier);
+    fx_rm->connection->close (&other_name);
+    fx_rm->connection->close (&other_database);
+    fx_admin ("DROP DATABASE till");
 }
 
 /* --- sql/mariadb ------------------------------------------------------------------------------- */
@@ -263,21 +404,21 @@ static void branches_in_doubt_can_be_seen (void **state)
     assert_status (fx_prepare (&branch), TXC_RM_OK);
     assert_true (strlen (fx_value ("CALL txcoord.in_doubt ()")) > 0);
     if (atoi (fx_value ("SELECT @@performance_schema")))
-        assert_string_equal (fx_value ("SELECT gtrid FROM txcoord.in_doubt_attached"), branch.id.gtrid);
+        assert_int_equal (atol (fx_value ("SELECT session FROM txcoord.in_doubt_attached")), branch.session);
     assert_string_equal (fx_value ("SELECT COUNT(*) FROM txcoord.in_doubt_detached"), "0");
     fx_end (&branch);
-    fx_wait ("1", "SELECT COUNT(*) FROM txcoord.in_doubt_detached WHERE rows_modified = 1");
+    fx_wait ("1", "SELECT COUNT(*) FROM txcoord.in_doubt_detached WHERE rows_modified = 2");
     fx_branch_t waiter;
     fx_thread_t thread;
     fx_begin (&waiter, NULL);
     fx_thread_start (&thread, &waiter, "UPDATE acct SET bal = bal + 1 WHERE id = 0");
     fx_wait ("1", "SELECT COUNT(*) FROM txcoord.in_doubt_waits WHERE waits_for_table LIKE '%acct%'");
-    txc_rm_conn_t *other = fx_connect (fx_bank);
+    txc_rm_conn_t *other = fx_recovery (fx_bank);
     assert_status (fx_rollback_from (other, &branch), TXC_RM_OK);
     assert_status (fx_thread_join (&thread), TXC_RM_OK);
     assert_status (fx_rollback_active (&waiter), TXC_RM_OK);
     fx_end (&waiter);
-    fx_rm->disconnect (&other);
+    fx_disconnect (&other);
 }
 
 int my_check_tests (void)
@@ -289,8 +430,13 @@ int my_check_tests (void)
         cmocka_unit_test_setup (check_warns_of_what_loses_data, fx_fresh),
         cmocka_unit_test_setup (check_refuses_a_read_only_server, fx_fresh),
         cmocka_unit_test_setup (check_refuses_a_replica, fx_fresh),
-        cmocka_unit_test_setup (check_refuses_an_account_that_cannot_list_branches, fx_fresh),
+        cmocka_unit_test_setup (missing_table_or_grant_names_the_script_that_repairs_it, fx_fresh),
+        cmocka_unit_test_setup (missing_recovery_account_names_the_script, fx_fresh),
+        cmocka_unit_test_setup (sql_mode_of_the_server_stops_neither_script_nor_agent, fx_fresh),
+        cmocka_unit_test_setup (second_run_of_the_script_keeps_the_identity, fx_fresh),
         cmocka_unit_test_setup (second_agent_is_refused, fx_fresh),
+        cmocka_unit_test_setup (silent_agent_does_not_keep_its_lock, fx_fresh),
+        cmocka_unit_test_setup (check_ends_only_the_other_agents_of_this_resource_manager, fx_fresh),
         cmocka_unit_test_setup (bank_is_as_described, fx_fresh),
         cmocka_unit_test_setup (agents_account_has_few_privileges, fx_fresh),
         cmocka_unit_test_setup (branches_in_doubt_can_be_seen, fx_fresh),

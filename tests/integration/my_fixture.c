@@ -6,6 +6,7 @@
 #include "my_fixture.h"
 
 #include <dlfcn.h>
+#include <inttypes.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -40,11 +41,44 @@ MYSQL *fx_admin_connection (void)
     return my;
 }
 
+MYSQL *fx_app_connection (void)
+{
+    MYSQL *my = mysql_init (NULL);
+    if (!mysql_real_connect (my, NULL, "app", NULL, NULL, 0, s_socket, CLIENT_MULTI_RESULTS))
+        fail_msg ("the application cannot connect: %s", mysql_error (my));
+    return my;
+}
+
+unsigned int fx_try (MYSQL *my, const char *format, ...)
+{
+    char sql[2048];
+    va_list args;
+    va_start (args, format);
+    vsnprintf (sql, sizeof sql, format, args);
+    va_end (args);
+    if (mysql_real_query (my, sql, strlen (sql)) == 0)
+        mysql_free_result (mysql_store_result (my));
+    return mysql_errno (my);
+}
+
+void fx_hold_lock (bool held)
+{
+    if (!held) {
+        fx_admin ("DO RELEASE_ALL_LOCKS()");
+        return;
+    }
+    assert_string_equal (fx_value ("SELECT GET_LOCK('txcoord.%" PRId64
+                                   "', 20) AND GET_LOCK(CONCAT('txcoord.%" PRId64 ".', CRC32('bank')), 20)",
+                                   (int64_t) FX_LOCK, (int64_t) FX_LOCK),
+                         "1");
+}
+
 static void s_admin_connect (void)
 {
     if (s_admin)
         mysql_close (s_admin);
     s_admin = fx_admin_connection();
+    fx_hold_lock (true);
 }
 
 unsigned int fx_admin_try (const char *sql)
@@ -121,9 +155,24 @@ void fx_wait (const char *value, const char *sql)
     fail_msg ("%s is '%s', not '%s'", sql, s_value (sql), value);
 }
 
-unsigned long fx_admin_session (void)
+void fx_wait_gone (unsigned long session)
 {
-    return mysql_thread_id (s_admin);
+    char sql[96];
+    snprintf (sql, sizeof sql, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu", session);
+    fx_wait ("0", sql);
+}
+
+void fx_install (const char *database)
+{
+    char command[1024];
+    const char *source = s_env ("TXC_TEST_SOURCE");
+    snprintf (command, sizeof command,
+              ". '%s/tests/lib/mariadb.sh' && mariadb_sql '%s' --init-command=\"SET @app = 'app@localhost'\" "
+              "%s <'%s/sql/%s/roles.sql'",
+              source, s_env ("TXC_TEST_SERVER"), database, source, fx_is_mysql ? "mysql" : "mariadb");
+    if (system (command) != 0)
+        fail_msg ("%s failed", command);
+    fx_admin ("GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON %s.* TO txagent@localhost", database);
 }
 
 void fx_server (const char *function)
@@ -139,41 +188,60 @@ void fx_server (const char *function)
 
 /* --- configuration ------------------------------------------------------------------------ */
 
-typedef struct s_more {
-    const char *key, *value;
-} s_more_t;
-
 static const char *s_config (void *arg, const char *key)
 {
-    const s_more_t *more = arg;
-    if (more->key && strcmp (key, more->key) == 0)
-        return more->value;
+    for (const char *const *pair = arg; pair[0]; pair += 2)
+        if (strcmp (key, pair[0]) == 0)
+            return pair[1];
     if (strcmp (key, "socket") == 0)
         return s_socket;
     if (strcmp (key, "user") == 0)
         return "txagent";
-    if (strcmp (key, "password_file") == 0)
+    if (strcmp (key, "password_file") == 0 || strcmp (key, "recovery_password_file") == 0)
         return s_password_file;
     return strcmp (key, "database") == 0 ? "bank" : NULL;
 }
 
 txc_rm_t *fx_open (const char *name, const char *key, const char *value)
 {
-    s_more_t more = {key, value};
+    return fx_open_with (name, (const char *[]){key, value, NULL});
+}
+
+txc_rm_t *fx_open_with (const char *name, const char **pairs)
+{
     txc_rm_t *rm = NULL;
     txc_rm_error_t error = {0};
-    if (fx_rm->open (name, s_config, &more, &rm, &error) != TXC_RM_OK)
+    if (fx_rm->connection->open (name, s_config, pairs, &rm, &error) != TXC_RM_OK)
         print_message ("open: %s\n", error.text);
     return rm;
 }
 
-txc_rm_conn_t *fx_connect (txc_rm_t *rm)
+static txc_rm_conn_t *s_connect (txc_rm_t *rm, txc_rm_account_t account)
 {
     txc_rm_conn_t *conn = NULL;
     txc_rm_error_t error = {0};
-    if (fx_rm->connect (rm, &conn, &error) != TXC_RM_OK)
+    if (fx_rm->connection->connect (rm, account, &conn, &error) != TXC_RM_OK)
         fail_msg ("connect: %s", error.text);
     return conn;
+}
+
+txc_rm_conn_t *fx_connect (txc_rm_t *rm)
+{
+    txc_rm_error_t error = {0};
+    txc_rm_conn_t *conn = s_connect (rm, TXC_RM_WORK);
+    if (fx_rm->connection->ping (conn, FX_LOCK, &error) != TXC_RM_OK)
+        fail_msg ("ping: %s", error.text);
+    return conn;
+}
+
+txc_rm_conn_t *fx_recovery (txc_rm_t *rm)
+{
+    return s_connect (rm, TXC_RM_RECOVERY);
+}
+
+void fx_disconnect (txc_rm_conn_t **conn_p)
+{
+    fx_rm->connection->disconnect (conn_p);
 }
 
 /* --- setup ----------------------------------------------------------------------------------- */
@@ -191,6 +259,10 @@ static void s_write_password (void)
 static void s_make_schema (void)
 {
     fx_admin ("ALTER USER 'txagent'@'localhost' IDENTIFIED BY \"a 'quoted' secret\"");
+    fx_admin ("ALTER USER 'txagent_recovery'@'localhost' IDENTIFIED BY \"a 'quoted' secret\"");
+    fx_admin ("CREATE USER app@localhost");
+    fx_admin ("GRANT SELECT, UPDATE ON bank.acct TO app@localhost");
+    fx_install ("bank");
     fx_admin ("CREATE TABLE bank.notes (id INT PRIMARY KEY, text VARCHAR(100)) ENGINE=InnoDB");
     fx_admin ("CREATE TABLE bank.plain (id INT) ENGINE=MyISAM");
     fx_admin ("CREATE TRIGGER bank.note_update AFTER UPDATE ON bank.notes FOR EACH ROW "
@@ -248,7 +320,7 @@ int fx_setup (void **state)
 int fx_teardown (void **state)
 {
     (void) state;
-    fx_rm->close (&fx_bank);
+    fx_rm->connection->close (&fx_bank);
     assert_null (fx_bank);
     dlclose (s_plugin);
     mysql_close (s_admin);
@@ -277,16 +349,33 @@ static void s_roll_back_prepared (void)
     mysql_free_result (rows);
 }
 
+/* True if InnoDB has a transaction that belongs to a session.  A session that has left the process list can
+ * still have one, and XA ROLLBACK would then answer OK and leave its locks. */
+static bool s_has_attached_transaction (void)
+{
+    if (mysql_query (s_admin, "SHOW ENGINE INNODB STATUS") != 0)
+        fail_msg ("SHOW ENGINE: %s", mysql_error (s_admin));
+    MYSQL_RES *rows = mysql_store_result (s_admin);
+    const char *list = strstr (mysql_fetch_row (rows)[2], "LIST OF TRANSACTIONS FOR EACH SESSION");
+    assert_non_null (list);
+    bool has = strstr (list, " thread id ") != NULL;
+    mysql_free_result (rows);
+    return has;
+}
+
 static void s_kill_sessions (void)
 {
     char sql[64];
     const char *session;
-    for (int i = 0;
-         *(session = s_value ("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'txagent'")); i++) {
+    for (int i = 0; *(session = s_value ("SELECT ID FROM information_schema.PROCESSLIST WHERE USER IN "
+                                         "('txagent', 'txagent_recovery', 'app')"));
+         i++) {
         assert_true (i < 100000);
         snprintf (sql, sizeof sql, "KILL %s", session);
         fx_admin_try (sql);
     }
+    for (int i = 0; s_has_attached_transaction(); i++)
+        assert_true (i < 100000);
 }
 
 int fx_fresh (void **state)
@@ -294,19 +383,21 @@ int fx_fresh (void **state)
     (void) state;
     /* What a failed test left. */
     s_admin_connect();
-    fx_admin ("SET GLOBAL read_only = 0");
+    fx_admin ("SET GLOBAL read_only = 0, GLOBAL sql_mode = DEFAULT");
     s_kill_sessions();
     s_roll_back_prepared();
     fx_admin ("CALL bank.bank_fill (3, 100)");
     fx_admin ("DELETE FROM bank.notes");
     fx_admin ("DELETE FROM bank.plain");
+    fx_admin ("DELETE FROM bank.txcoord_branch WHERE rm <> 0");
+    fx_admin ("DELETE FROM bank.txcoord_swept");
     return 0;
 }
 
 /* --- branches ---------------------------------------------------------------------------------- */
 
 static const char *const s_status_names[] = {"OK",     "READ_ONLY", "ERROR",   "ROLLED_BACK", "LOST",
-                                             "ABSENT", "RETRY",     "UNKNOWN", "HEURISTIC"};
+                                             "ABSENT", "RETRY",     "UNKNOWN", "HEURISTIC",   "HELD"};
 
 void fx_assert_status (txc_rm_status_t status, txc_rm_status_t expected, const char *what, const char *file,
                        int line)
@@ -318,19 +409,23 @@ void fx_assert_status (txc_rm_status_t status, txc_rm_status_t expected, const c
     _fail (file, line);
 }
 
-static void s_new_xid (fx_xid_t *id)
+void fx_new_xid (fx_xid_t *id)
 {
-    static unsigned int n;
-    snprintf (id->gtrid, sizeof id->gtrid, "txc-00000000000000aa.%x.%xp", (unsigned int) getpid(), ++n);
-    snprintf (id->bqual, sizeof id->bqual, "bank.%016x", n);
-    id->xid = (txc_rm_xid_t){0x54584331, id->gtrid, id->bqual};
+    static uint64_t n;
+    n++;
+    txc_rm_key_t key = {FX_RM, (uint64_t) getpid(), n, ~n, 'p'};
+    snprintf (id->gtrid, sizeof id->gtrid, "txc-00000000000000aa.%" PRIx64 ".%" PRIx64 "p", key.session,
+              key.n);
+    snprintf (id->bqual, sizeof id->bqual, "bank.%016" PRIx64, key.token);
+    id->xid = (txc_rm_xid_t){0x54584331, id->gtrid, id->bqual, key, NULL};
 }
 
 txc_rm_status_t fx_start (fx_branch_t *branch, int isolation, uint32_t lock_timeout_ms)
 {
-    s_new_xid (&branch->id);
+    fx_new_xid (&branch->id);
+    branch->session = (unsigned long) fx_rm->sessions->session (branch->conn);
     txc_rm_branch_options_t options = {isolation, lock_timeout_ms};
-    return fx_rm->start (branch->conn, &branch->id.xid, &options, &branch->error);
+    return fx_rm->branch->start (branch->conn, &branch->id.xid, &options, &branch->error);
 }
 
 void fx_begin (fx_branch_t *branch, txc_rm_conn_t *conn)
@@ -341,7 +436,7 @@ void fx_begin (fx_branch_t *branch, txc_rm_conn_t *conn)
 
 void fx_end (fx_branch_t *branch)
 {
-    fx_rm->disconnect (&branch->conn);
+    fx_rm->connection->disconnect (&branch->conn);
     assert_null (branch->conn);
 }
 
@@ -373,15 +468,22 @@ static void s_done (void *arg, int64_t affected, const char *tag)
     branch->affected = affected;
 }
 
+/* tests/integration/python checks the value. */
+static void s_insert_id (void *arg, uint64_t id)
+{
+    (void) arg;
+    assert_true (id != 0);
+}
+
 static txc_rm_status_t s_exec (fx_branch_t *branch, const char *sql, int n, const txc_rm_param_t *params,
                                txc_rm_status_t *prepared)
 {
     txc_rm_statement_t statement = {sql, strlen (sql), n, params};
-    txc_rm_sink_t sink = {branch, s_columns, s_row, s_done};
+    txc_rm_sink_t sink = {branch, s_columns, s_row, s_done, s_insert_id};
     branch->rows[0] = branch->columns[0] = '\0';
     branch->affected = -2;
     branch->error = (txc_rm_error_t){0};
-    return fx_rm->execute (branch->conn, &statement, &sink, branch->evidence, prepared, &branch->error);
+    return fx_rm->branch->execute (branch->conn, &statement, &sink, prepared, &branch->error);
 }
 
 txc_rm_status_t fx_exec (fx_branch_t *branch, const char *sql)
@@ -412,19 +514,19 @@ txc_rm_status_t fx_exec_typed (fx_branch_t *branch, const char *sql, txc_type_t 
 txc_rm_status_t fx_prepare (fx_branch_t *branch)
 {
     branch->error = (txc_rm_error_t){0};
-    return fx_rm->prepare (branch->conn, &branch->id.xid, branch->evidence, &branch->error);
+    return fx_rm->branch->prepare (branch->conn, &branch->id.xid, &branch->error);
 }
 
 txc_rm_status_t fx_commit_from (txc_rm_conn_t *conn, fx_branch_t *branch)
 {
     branch->error = (txc_rm_error_t){0};
-    return fx_rm->commit (conn, &branch->id.xid, branch->evidence, &branch->error);
+    return fx_rm->recovery->finish (conn, &branch->id.xid, true, &branch->error);
 }
 
 txc_rm_status_t fx_rollback_from (txc_rm_conn_t *conn, fx_branch_t *branch)
 {
     branch->error = (txc_rm_error_t){0};
-    return fx_rm->rollback (conn, &branch->id.xid, branch->evidence, &branch->error);
+    return fx_rm->recovery->finish (conn, &branch->id.xid, false, &branch->error);
 }
 
 txc_rm_status_t fx_commit (fx_branch_t *branch)
@@ -437,34 +539,52 @@ txc_rm_status_t fx_rollback (fx_branch_t *branch)
     return fx_rollback_from (branch->conn, branch);
 }
 
+static txc_rm_status_t s_end (fx_branch_t *branch, txc_rm_end_t how)
+{
+    return fx_rm->branch->end (branch->conn, &branch->id.xid, how, &branch->error);
+}
+
 txc_rm_status_t fx_rollback_active (fx_branch_t *branch)
 {
-    return fx_rm->rollback_active (branch->conn, &branch->id.xid, &branch->error);
+    return s_end (branch, TXC_RM_END_ROLLBACK);
 }
 
-static txc_rm_status_t s_until (txc_rm_status_t (*end) (txc_rm_conn_t *conn, fx_branch_t *branch),
-                                txc_rm_conn_t *conn, fx_branch_t *branch)
+txc_rm_status_t fx_commit_one_phase (fx_branch_t *branch)
 {
-    /* In the instant in which the owner's session ends the server (10.11.19) says OK to another one's XA
-     * COMMIT, and does nothing.  So that session is seen gone first, as agents do. */
+    return s_end (branch, TXC_RM_END_ONE_PHASE);
+}
+
+txc_rm_status_t fx_commit_read_only (fx_branch_t *branch)
+{
+    return s_end (branch, TXC_RM_END_READ_ONLY);
+}
+
+txc_rm_status_t fx_commit_detached (txc_rm_conn_t *conn, fx_branch_t *branch)
+{
+    fx_wait_gone (branch->session);
+    return fx_commit_from (conn, branch);
+}
+
+txc_rm_status_t fx_rollback_detached (txc_rm_conn_t *conn, fx_branch_t *branch)
+{
+    fx_wait_gone (branch->session);
+    return fx_rollback_from (conn, branch);
+}
+
+const char *fx_marker (const txc_rm_key_t *key)
+{
+    return fx_value ("SELECT state FROM bank.txcoord_branch WHERE (rm, session, n, token) = (%" PRId64
+                     ", %" PRId64 ", %" PRId64 ", %" PRId64 ")",
+                     (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token);
+}
+
+txc_rm_status_t fx_settle (const txc_rm_key_t *key, bool refuse)
+{
     txc_rm_error_t error;
-    assert_status (fx_rm->fence (conn, NULL, branch->evidence, &error), TXC_RM_OK);
-    txc_rm_status_t status = end (conn, branch);
-    for (int i = 0; i < 200 && status == TXC_RM_RETRY; i++) {
-        s_nap();
-        status = end (conn, branch);
-    }
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
+    txc_rm_status_t status = fx_rm->markers->settle (conn, key, refuse, &error);
+    fx_disconnect (&conn);
     return status;
-}
-
-txc_rm_status_t fx_commit_until (txc_rm_conn_t *conn, fx_branch_t *branch)
-{
-    return s_until (fx_commit_from, conn, branch);
-}
-
-txc_rm_status_t fx_rollback_until (txc_rm_conn_t *conn, fx_branch_t *branch)
-{
-    return s_until (fx_rollback_from, conn, branch);
 }
 
 static const char s_printable[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-";
@@ -487,9 +607,9 @@ bool fx_listed (const fx_branch_t *branch)
 {
     s_look_t look = {branch, false};
     txc_rm_error_t error;
-    txc_rm_conn_t *conn = fx_connect (fx_bank);
-    assert_status (fx_rm->recover (conn, s_look_found, &look, &error), TXC_RM_OK);
-    fx_rm->disconnect (&conn);
+    txc_rm_conn_t *conn = fx_recovery (fx_bank);
+    assert_status (fx_rm->recovery->list_prepared (conn, s_look_found, &look, &error), TXC_RM_OK);
+    fx_rm->connection->disconnect (&conn);
     return look.seen;
 }
 

@@ -26,6 +26,11 @@
 #include <txcoord/txc_rm.h>
 #include <txcoord/txcoord.h>
 
+/* The administrator holds the agent's lock with this number, so that the tests need not call check.  These
+ * numbers are negative as signed integers. */
+#define FX_LOCK UINT64_C (0xf000000000000077)
+#define FX_RM   UINT64_C (0x8000000000000011) /* txc_rm_key_t.rm */
+
 typedef struct fx_xid {
     char gtrid[65], bqual[65];
     txc_rm_xid_t xid;
@@ -35,9 +40,9 @@ typedef struct fx_xid {
 typedef struct fx_branch {
     txc_rm_conn_t *conn;
     fx_xid_t id;
-    char evidence[TXC_RM_EVIDENCE_SIZE];
-    char rows[4096];    /* "a,b;c,d;", NULL as NULL */
-    char columns[1024]; /* "name TYPE;..." */
+    unsigned long session; /* the server's number for conn */
+    char rows[4096];       /* "a,b;c,d;", NULL as NULL */
+    char columns[1024];    /* "name TYPE;..." */
     int64_t affected;
     int max_rows; /* the sink refuses the one behind it; 0: none */
     txc_rm_error_t error;
@@ -54,7 +59,12 @@ int fx_fresh (void **state);
 
 /* A resource manager with one more configuration key than the usual ones (NULL: none). */
 txc_rm_t *fx_open (const char *name, const char *key, const char *value);
+/* The same with several: key, value, ..., NULL. */
+txc_rm_t *fx_open_with (const char *name, const char **pairs);
+/* A connection with the work account, which has been pinged. */
 txc_rm_conn_t *fx_connect (txc_rm_t *rm);
+txc_rm_conn_t *fx_recovery (txc_rm_t *rm);
+void fx_disconnect (txc_rm_conn_t **conn_p);
 
 /* --- the administrator ------------------------------------------------------------- */
 
@@ -76,13 +86,25 @@ extern bool fx_is_mysql;
 extern bool fx_detaches;
 /* The server's number for a row that fails a CHECK constraint. */
 #define FX_CHECK_FAILED (fx_is_mysql ? 3819 : 4025)
+/* The privilege to end the sessions of other accounts. */
+#define FX_CONNECTION_ADMIN (fx_is_mysql ? "CONNECTION_ADMIN" : "CONNECTION ADMIN")
 /* Skips a test of what only MariaDB has or does. */
 #define fx_needs_mariadb()                                                                                   \
     do {                                                                                                     \
         if (fx_is_mysql)                                                                                     \
             skip();                                                                                          \
     } while (0)
-unsigned long fx_admin_session (void);
+/* Takes FX_LOCK for the database bank, or releases it.  Each test begins with the lock held. */
+void fx_hold_lock (bool held);
+/* Runs roles.sql in this database, with the account app in @app.  The work account also gets the whole
+ * database, because tests create tables later. */
+void fx_install (const char *database);
+/* A connection of the account app, without a default database; the caller closes it. */
+MYSQL *fx_app_connection (void);
+/* Runs a statement, and returns the number of its error; 0: none. */
+unsigned int fx_try (MYSQL *my, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+/* Waits until the server has no session with this number. */
+void fx_wait_gone (unsigned long session);
 /* Another connection of the administrator, for a thread of its own; the caller closes it. */
 MYSQL *fx_admin_connection (void);
 /* A function of tests/lib/mariadb.sh on the server; its failure fails the test.  The administrator is
@@ -91,6 +113,7 @@ void fx_server (const char *function);
 
 /* --- branches ------------------------------------------------------------------------- */
 
+void fx_new_xid (fx_xid_t *id);
 /* Starts a branch of a new XID on a new connection of fx_bank, or on one that is given. */
 void fx_begin (fx_branch_t *branch, txc_rm_conn_t *conn);
 txc_rm_status_t fx_start (fx_branch_t *branch, int isolation, uint32_t lock_timeout_ms);
@@ -105,14 +128,20 @@ txc_rm_status_t fx_prepare (fx_branch_t *branch);
 txc_rm_status_t fx_commit (fx_branch_t *branch);
 txc_rm_status_t fx_rollback (fx_branch_t *branch);
 txc_rm_status_t fx_rollback_active (fx_branch_t *branch);
+txc_rm_status_t fx_commit_one_phase (fx_branch_t *branch);
+txc_rm_status_t fx_commit_read_only (fx_branch_t *branch);
+
+/* The state of the committed marker with this key; "": there is none.  Valid until the next fx_value. */
+const char *fx_marker (const txc_rm_key_t *key);
+/* Calls settle on a new connection. */
+txc_rm_status_t fx_settle (const txc_rm_key_t *key, bool refuse);
 
 /* On another connection. */
 txc_rm_status_t fx_commit_from (txc_rm_conn_t *conn, fx_branch_t *branch);
 txc_rm_status_t fx_rollback_from (txc_rm_conn_t *conn, fx_branch_t *branch);
-/* The same until the answer is another than RETRY: the server takes a moment to detach a branch whose session
- * ended. */
-txc_rm_status_t fx_commit_until (txc_rm_conn_t *conn, fx_branch_t *branch);
-txc_rm_status_t fx_rollback_until (txc_rm_conn_t *conn, fx_branch_t *branch);
+/* The same for a branch whose connection was closed: first waits until its session is gone. */
+txc_rm_status_t fx_commit_detached (txc_rm_conn_t *conn, fx_branch_t *branch);
+txc_rm_status_t fx_rollback_detached (txc_rm_conn_t *conn, fx_branch_t *branch);
 bool fx_listed (const fx_branch_t *branch);
 
 /* Runs prepare or a statement on a thread of its own. */
@@ -129,6 +158,11 @@ txc_rm_status_t fx_thread_join (fx_thread_t *thread);
     fx_assert_status (expression, expected, #expression, __FILE__, __LINE__)
 void fx_assert_status (txc_rm_status_t status, txc_rm_status_t expected, const char *what, const char *file,
                        int line);
+#define assert_says(error, part)                                                                             \
+    do {                                                                                                     \
+        if (!strstr ((error).text, part))                                                                    \
+            fail_msg ("'%s' does not say '%s'", (error).text, part);                                         \
+    } while (0)
 #define assert_balance(id, expected)                                                                         \
     assert_string_equal (fx_value ("SELECT bal FROM bank.acct WHERE id = %d", id), expected)
 
@@ -142,5 +176,7 @@ int my_finish_tests (void);
 int my_crash_tests (void);
 int my_check_tests (void);
 int my_odd_tests (void);
+int my_marker_tests (void);
+int my_enlisted_tests (void);
 
 #endif

@@ -48,6 +48,12 @@ static const char *const s_refused[] = {
     "SET STATEMENT max_statement_time = (SELECT 5) FOR COMMIT",
     "SET STATEMENT max_statement_time = 5 FOR SET STATEMENT max_statement_time = 5 FOR COMMIT",
     "SET STATEMENT lc_time_names = '\\', sql_mode = ' FOR SELECT 1 ' FOR COMMIT",
+    /* The server ends a number before FOR, and the later FOR is not the one of SET STATEMENT. */
+    "SET STATEMENT max_statement_time=9e0FOR BEGIN NOT ATOMIC SELECT 1 FOR UPDATE; END",
+    "SET STATEMENT max_statement_time=9.0FOR BEGIN NOT ATOMIC SELECT 1 FOR UPDATE; END",
+    "SET STATEMENT max_statement_time=.9e+1FOR BEGIN NOT ATOMIC SELECT 1 FOR UPDATE; END",
+    "SET STATEMENT max_statement_time=NEXT VALUE FOR help FOR BEGIN NOT ATOMIC SELECT 1; END",
+    "SET STATEMENT max_statement_time=9--\177 FOR SELECT\nFOR BEGIN NOT ATOMIC SELECT 1; END",
     "SET GLOBAL max_connections = 10",
     "SET @@global.max_connections = 10",
     "SET PASSWORD = PASSWORD('x')",

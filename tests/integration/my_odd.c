@@ -49,13 +49,6 @@ static void *s_kill (void *arg)
     return NULL;
 }
 
-static unsigned long s_session (const fx_branch_t *branch)
-{
-    unsigned long session = 0;
-    assert_int_equal (sscanf (branch->evidence, "mysql %*u %lu", &session), 1);
-    return session;
-}
-
 static long s_balance (void)
 {
     return atol (fx_value ("SELECT bal FROM bank.acct WHERE id = 0"));
@@ -88,7 +81,7 @@ static void s_attack (s_killer_t *killer, fx_branch_t *branch, bool prepare)
 {
     txc_rm_status_t status;
     do { /* the last shot may still count */
-        if (branch->conn && !fx_rm->is_alive (branch->conn))
+        if (branch->conn && !fx_rm->connection->is_alive (branch->conn))
             fx_end (branch);
         fx_begin (branch, branch->conn);
         status = fx_exec (branch, s_give);
@@ -97,7 +90,7 @@ static void s_attack (s_killer_t *killer, fx_branch_t *branch, bool prepare)
         else if (prepare)
             status = fx_prepare (branch);
     } while (status != TXC_RM_OK);
-    atomic_store (&killer->session, s_session (branch));
+    atomic_store (&killer->session, branch->session);
     atomic_store (&killer->at_it, 1);
 }
 
@@ -112,12 +105,13 @@ static void killed_one_phase_commit_is_never_a_false_no (void **state)
     for (int i = 0; i < 150; i++) {
         long before = s_balance();
         s_attack (&killer, &branch, false);
-        txc_rm_status_t status = fx_rm->commit_one_phase (branch.conn, &branch.id.xid, &branch.error);
+        txc_rm_status_t status = fx_commit_one_phase (&branch);
         s_cease (&killer);
         long given = s_balance() - before;
         told[status == TXC_RM_OK]++;
         if (status != TXC_RM_LOST && given != (status == TXC_RM_OK))
             fail_msg ("round %d: told %d, given %ld (%s)", i, (int) status, given, branch.error.text);
+        assert_string_equal (fx_marker (&branch.id.xid.key), given ? "one-phase" : "");
     }
     print_message ("  committed %d, not %d\n", told[1], told[0]);
     s_killer_stop (&killer);
@@ -138,8 +132,10 @@ static void killed_prepare_is_yes_or_nothing (void **state)
             continue;
         if (fx_listed (&branch) != (status == TXC_RM_OK))
             fail_msg ("round %d: told %d (%s)", i, (int) status, branch.error.text);
-        if (status == TXC_RM_OK)
-            assert_status (fx_rollback_until (branch.conn, &branch), TXC_RM_OK);
+        if (status != TXC_RM_OK)
+            continue;
+        assert_status (fx_settle (&branch.id.xid.key, false), TXC_RM_HELD);
+        assert_status (fx_rollback (&branch), TXC_RM_OK);
     }
     s_killer_stop (&killer);
     fx_end (&branch);
@@ -182,7 +178,7 @@ static void s_begin_long (fx_branch_t *branch)
     memset (branch->id.gtrid, 'g', 64);
     memset (branch->id.bqual, 'b', 64);
     txc_rm_branch_options_t options = {0};
-    assert_status (fx_rm->start (branch->conn, &branch->id.xid, &options, &branch->error), TXC_RM_OK);
+    assert_status (fx_rm->branch->start (branch->conn, &branch->id.xid, &options, &branch->error), TXC_RM_OK);
 }
 
 /* Outside of a branch its COMMIT would be one. */
@@ -268,7 +264,7 @@ static txc_rm_t *s_open_with_file (const char *line)
     return fx_open ("bank", "default_file", path);
 }
 
-/* Else the session that evidence names, and that would be ended, is not the one that has the branch. */
+/* Otherwise the agent would end another session than the one that has the branch. */
 static void client_library_does_not_connect_anew_by_itself (void **state)
 {
     (void) state;
@@ -278,7 +274,7 @@ static void client_library_does_not_connect_anew_by_itself (void **state)
     for (int wrote = 0; wrote < 2; wrote++) {
         fx_begin (&branch, fx_connect (rm));
         assert_status (fx_exec (&branch, wrote ? s_give : "SELECT 1"), TXC_RM_OK);
-        unsigned long session = s_session (&branch);
+        unsigned long session = branch.session;
         if (!wrote) { /* it is between two branches */
             assert_status (fx_rollback_active (&branch), TXC_RM_OK);
             fx_begin (&branch, branch.conn);
@@ -286,11 +282,11 @@ static void client_library_does_not_connect_anew_by_itself (void **state)
         fx_admin ("KILL CONNECTION %lu", session);
         fx_wait ("0", "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'txagent'");
         assert_status (fx_exec (&branch, s_give), TXC_RM_LOST);
-        assert_status (fx_rm->ping (branch.conn, &error), TXC_RM_LOST);
+        assert_status (fx_rm->connection->ping (branch.conn, FX_LOCK, &error), TXC_RM_LOST);
         assert_balance (0, "100");
         fx_end (&branch);
     }
-    fx_rm->close (&rm);
+    fx_rm->connection->close (&rm);
 }
 
 static void option_that_hides_what_was_changed_is_refused (void **state)
@@ -299,10 +295,10 @@ static void option_that_hides_what_was_changed_is_refused (void **state)
     txc_rm_conn_t *conn = NULL;
     txc_rm_error_t error = {0};
     txc_rm_t *rm = s_open_with_file ("return-found-rows=1");
-    assert_status (fx_rm->connect (rm, &conn, &error), TXC_RM_LOST);
+    assert_status (fx_rm->connection->connect (rm, TXC_RM_WORK, &conn, &error), TXC_RM_LOST);
     assert_non_null (strstr (error.text, "return-found-rows"));
     assert_int_equal (error.code, TXC_ECONFIG);
-    fx_rm->close (&rm);
+    fx_rm->connection->close (&rm);
 }
 
 /* --- servers that do not answer -------------------------------------------------------------- */
@@ -311,7 +307,7 @@ static void *s_dial (void *rm)
 {
     txc_rm_conn_t *conn = NULL;
     txc_rm_error_t error;
-    txc_rm_status_t status = fx_rm->connect (rm, &conn, &error);
+    txc_rm_status_t status = fx_rm->connection->connect (rm, TXC_RM_WORK, &conn, &error);
     return status == TXC_RM_LOST && !conn ? NULL : rm;
 }
 
@@ -339,7 +335,7 @@ static void server_that_does_not_greet_is_lost_in_time (void **state)
     unlink (address.sun_path);
     assert_int_equal (late, 0);
     assert_null (result);
-    fx_rm->close (&rm);
+    fx_rm->connection->close (&rm);
 }
 
 /* A number means another session behind a restart. */
@@ -352,25 +348,25 @@ static void cancel_spares_sessions_of_another_run (void **state)
         mysql_close (fx_admin_connection());
     fx_begin (&old, NULL);
     assert_status (fx_exec (&old, "SELECT 1"), TXC_RM_OK);
-    unsigned long number = s_session (&old);
+    unsigned long number = old.session;
     fx_server ("mariadb_restart");
     txc_rm_conn_t *conn = NULL;
     for (;;) { /* until a session of this run has that number */
         fx_begin (&branch, NULL);
         assert_status (fx_exec (&branch, "SELECT 1"), TXC_RM_OK);
         conn = branch.conn;
-        if (s_session (&branch) >= number)
+        if (branch.session >= number)
             break;
-        fx_rm->disconnect (&conn);
+        fx_disconnect (&conn);
     }
-    assert_int_equal (s_session (&branch), number);
+    assert_int_equal (branch.session, number);
     assert_string_equal (fx_value ("SELECT GET_LOCK('gate', 0)"), "1");
     fx_thread_t thread;
     fx_thread_start (&thread, &branch, "SELECT GET_LOCK('gate', 600)");
     fx_wait (
         "1",
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'txagent' AND STATE = 'User lock'");
-    fx_rm->cancel (old.conn);
+    fx_rm->connection->cancel (old.conn);
     assert_string_equal (fx_value ("SELECT RELEASE_LOCK('gate')"), "1");
     assert_status (fx_thread_join (&thread), TXC_RM_OK);
     assert_string_equal (branch.rows, "1;"); /* it waited to the end */

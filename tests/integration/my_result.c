@@ -222,7 +222,7 @@ static void refused_result_is_a_limit (void **state)
                      : fx_exec (&branch, sql);
         assert_status (status, TXC_RM_ERROR);
         assert_int_equal (branch.error.code, TXC_ELIMIT);
-        assert_true (fx_rm->is_alive (branch.conn));
+        assert_true (fx_rm->connection->is_alive (branch.conn));
         assert_int_equal (branch.affected, -2); /* no success was reported */
         assert_status (fx_prepare (&branch), TXC_RM_ROLLED_BACK);
         fx_end (&branch);
@@ -251,7 +251,7 @@ static void statement_cache_is_bounded (void **state)
     /* The reset of a session that a branch changed takes its statements along. */
     assert_status (fx_exec (&branch, "SET @a = 1"), TXC_RM_OK);
     assert_status (fx_rollback_active (&branch), TXC_RM_OK);
-    assert_status (fx_rm->ping (branch.conn, &branch.error), TXC_RM_OK);
+    assert_status (fx_rm->connection->ping (branch.conn, FX_LOCK, &branch.error), TXC_RM_OK);
     fx_wait ("0", count);
     fx_begin (&branch, branch.conn);
     assert_status (
@@ -260,7 +260,7 @@ static void statement_cache_is_bounded (void **state)
     assert_string_equal (branch.rows, "106;");
     assert_status (fx_rollback_active (&branch), TXC_RM_OK);
     fx_end (&branch);
-    fx_rm->close (&rm);
+    fx_rm->connection->close (&rm);
 }
 
 static void savepoints (void **state)
@@ -291,14 +291,15 @@ static void *s_transfers (void *arg)
     for (int i = 0; i < S_TRANSFERS; i++) {
         char other[96];
         snprintf (branch->id.gtrid, sizeof branch->id.gtrid, "txc-threads.%p.%x", arg, i);
-        txc_rm_xid_t xid = {0x54584331, branch->id.gtrid, "bank.1"};
+        txc_rm_xid_t xid = {
+            0x54584331, branch->id.gtrid, "bank.1", {FX_RM, (uintptr_t) arg, (uint64_t) i, 1, 'p'}, NULL};
         snprintf (other, sizeof other, "UPDATE acct SET bal = bal - 1 WHERE id = 0 AND %d >= 0", i);
-        bool good = fx_rm->start (branch->conn, &xid, &options, &branch->error) == TXC_RM_OK &&
+        bool good = fx_rm->branch->start (branch->conn, &xid, &options, &branch->error) == TXC_RM_OK &&
                     fx_exec (branch, other) == TXC_RM_OK &&
                     fx_exec_params (branch, "UPDATE acct SET bal = bal + ? WHERE id = 1", 1,
                                     (const char *const[]){"1"}) == TXC_RM_OK &&
-                    fx_rm->prepare (branch->conn, &xid, branch->evidence, &branch->error) == TXC_RM_OK &&
-                    fx_rm->commit (branch->conn, &xid, branch->evidence, &branch->error) == TXC_RM_OK;
+                    fx_rm->branch->prepare (branch->conn, &xid, &branch->error) == TXC_RM_OK &&
+                    fx_rm->recovery->finish (branch->conn, &xid, true, &branch->error) == TXC_RM_OK;
         if (!good)
             return arg;
     }

@@ -84,7 +84,7 @@ static void s_prepare (fx_branch_t *branch, txc_rm_status_t (*end) (fx_branch_t 
 {
     txc_rm_status_t answer = fx_prepare (branch);
     if (answer == TXC_RM_READ_ONLY)
-        answer = fx_rm->commit_read_only (branch->conn, &branch->id.xid, &branch->error);
+        answer = fx_commit_read_only (branch);
     else if (answer == TXC_RM_OK)
         answer = end (branch);
     if (answer != TXC_RM_ROLLED_BACK)
@@ -103,7 +103,7 @@ static void s_prepare_and_roll_back (fx_branch_t *branch)
 
 static void s_commit_in_one_phase (fx_branch_t *branch)
 {
-    assert_status (fx_rm->commit_one_phase (branch->conn, &branch->id.xid, &branch->error), TXC_RM_OK);
+    assert_status (fx_commit_one_phase (branch), TXC_RM_OK);
 }
 
 static void s_roll_back (fx_branch_t *branch)

@@ -47,37 +47,36 @@ static void last_statement_is_prepared_behind (void **state)
     fx_begin (&branch, branch.conn);
     assert_status (fx_exec_last (&branch, "SELECT bal FROM acct", &prepared), TXC_RM_OK);
     assert_status (prepared, TXC_RM_READ_ONLY);
-    assert_status (fx_rm->commit_read_only (branch.conn, &branch.id.xid, &branch.error), TXC_RM_OK);
+    assert_status (fx_commit_read_only (&branch), TXC_RM_OK);
     assert_balance (0, "90");
     fx_end (&branch);
 }
 
-/* That the server has run.  (Questions would count the farewells of earlier connections, too.) */
-static long s_statements (void)
+/* Returns how many requests the server has logged for this session. */
+static long s_requests (unsigned long session)
 {
-    return atol (fx_value ("SELECT CAST(SUM(VARIABLE_VALUE) AS INT) FROM information_schema.GLOBAL_STATUS "
-                           "WHERE VARIABLE_NAME REGEXP '^COM_'"));
+    return atol (fx_value ("SELECT COUNT(*) FROM mysql.general_log WHERE thread_id = %lu", session));
 }
 
-/* How many statements a transfer costs, and in how many round trips: XA START goes with the first statement,
- * XA PREPARE with XA END. */
-static void transfer_costs_five_statements (void **state)
+/* XA START travels with the first statement, and the marker shares a request with XA END and XA PREPARE.  The
+ * marker must not make the plugin clean or reset the session. */
+static void transfer_costs_four_requests (void **state)
 {
     (void) state;
     fx_needs_mariadb();
-    fx_branch_t branch;
-    fx_begin (&branch, NULL);
-    assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
-    assert_status (fx_rollback_active (&branch), TXC_RM_OK);
-    assert_status (fx_rm->ping (branch.conn, &branch.error), TXC_RM_OK); /* the session is as new */
-    long before = s_statements();
-    fx_begin (&branch, branch.conn);
-    assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
-    assert_status (fx_prepare (&branch), TXC_RM_OK);
-    assert_status (fx_commit (&branch), TXC_RM_OK);
-    long after = s_statements();
-    assert_int_equal (after - before,
-                      5 + 1); /* XA START, UPDATE, XA END, XA PREPARE, XA COMMIT; and this question */
+    fx_branch_t branch = {0};
+    fx_admin ("TRUNCATE TABLE mysql.general_log");
+    fx_admin ("SET GLOBAL log_output = 'TABLE'");
+    for (int i = 0; i < 4; i++) {
+        if (i == 2) /* the plugin has cleaned the session once, and knows that the statement is harmless */
+            fx_admin ("SET GLOBAL general_log = 1");
+        fx_begin (&branch, branch.conn);
+        assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
+        assert_status (fx_prepare (&branch), TXC_RM_OK);
+        assert_status (fx_commit (&branch), TXC_RM_OK);
+    }
+    fx_admin ("SET GLOBAL general_log = 0");
+    assert_int_equal (s_requests (branch.session), 2 * 4);
     fx_end (&branch);
 }
 
@@ -201,9 +200,9 @@ static void cancelled_statement_votes_no (void **state)
     fx_thread_t thread;
     fx_thread_start (&thread, &waiter, "UPDATE acct SET bal = bal + 1 WHERE id = 2");
     fx_wait ("1", fx_lock_waits);
-    fx_rm->cancel (waiter.conn);
+    fx_rm->connection->cancel (waiter.conn);
     txc_rm_status_t status = fx_thread_join (&thread);
-    assert_true (fx_rm->is_alive (waiter.conn));
+    assert_true (fx_rm->connection->is_alive (waiter.conn));
     s_expect_no (&waiter, status, 1317);
     assert_status (fx_rollback_active (&holder), TXC_RM_OK);
     fx_end (&holder);
@@ -226,7 +225,7 @@ static void first_statement_is_undone_when_start_fails (void **state)
     second = first;
     second.conn = fx_connect (fx_bank);
     txc_rm_branch_options_t options = {0};
-    assert_status (fx_rm->start (second.conn, &second.id.xid, &options, &second.error), TXC_RM_OK);
+    assert_status (fx_rm->branch->start (second.conn, &second.id.xid, &options, &second.error), TXC_RM_OK);
     assert_status (fx_exec (&second, s_give), TXC_RM_ERROR);
     assert_int_equal (second.error.native, 1440);
     assert_balance (1, "100");
@@ -256,7 +255,7 @@ static void s_expect_vote (const char *sql, txc_rm_status_t vote)
     assert_status (status, vote);
     if (vote == TXC_RM_READ_ONLY) {
         assert_false (fx_listed (&branch));
-        assert_status (fx_rm->commit_read_only (branch.conn, &branch.id.xid, &branch.error), TXC_RM_OK);
+        assert_status (fx_commit_read_only (&branch), TXC_RM_OK);
     } else {
         assert_status (fx_commit (&branch), TXC_RM_OK);
     }
@@ -320,7 +319,7 @@ static void nothing_run_is_read_only (void **state)
     fx_branch_t branch;
     fx_begin (&branch, NULL);
     assert_status (fx_prepare (&branch), TXC_RM_READ_ONLY);
-    assert_status (fx_rm->commit_read_only (branch.conn, &branch.id.xid, &branch.error), TXC_RM_OK);
+    assert_status (fx_commit_read_only (&branch), TXC_RM_OK);
     fx_begin (&branch, branch.conn);
     assert_status (fx_rollback_active (&branch), TXC_RM_OK);
     fx_end (&branch);
@@ -338,7 +337,7 @@ static void read_only_branch_stays_open (void **state)
     fx_thread_t thread;
     fx_thread_start (&thread, &writer, s_take);
     fx_wait ("1", fx_lock_waits);
-    assert_status (fx_rm->commit_read_only (reader.conn, &reader.id.xid, &reader.error), TXC_RM_OK);
+    assert_status (fx_commit_read_only (&reader), TXC_RM_OK);
     assert_status (fx_thread_join (&thread), TXC_RM_OK);
     assert_status (fx_rollback_active (&writer), TXC_RM_OK);
     fx_end (&reader);
@@ -353,12 +352,12 @@ static void one_phase (void **state)
     fx_branch_t branch;
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
-    assert_status (fx_rm->commit_one_phase (branch.conn, &branch.id.xid, &branch.error), TXC_RM_OK);
+    assert_status (fx_commit_one_phase (&branch), TXC_RM_OK);
     assert_balance (0, "90");
     fx_begin (&branch, branch.conn);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
     assert_status (fx_exec (&branch, "INSERT INTO acct VALUES (0, 5)"), TXC_RM_ERROR);
-    assert_status (fx_rm->commit_one_phase (branch.conn, &branch.id.xid, &branch.error), TXC_RM_ROLLED_BACK);
+    assert_status (fx_commit_one_phase (&branch), TXC_RM_ROLLED_BACK);
     assert_balance (0, "90");
     fx_end (&branch);
 }
@@ -368,7 +367,7 @@ int my_vote_tests (void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup (yes_then_commit, fx_fresh),
         cmocka_unit_test_setup (last_statement_is_prepared_behind, fx_fresh),
-        cmocka_unit_test_setup (transfer_costs_five_statements, fx_fresh),
+        cmocka_unit_test_setup (transfer_costs_four_requests, fx_fresh),
         cmocka_unit_test_setup (failed_statement_votes_no, fx_fresh),
         cmocka_unit_test_setup (failed_statement_with_parameters_votes_no, fx_fresh),
         cmocka_unit_test_setup (failed_last_statement_is_not_prepared, fx_fresh),

@@ -2,13 +2,13 @@
 if HAVE_PGSQL
 if HAVE_MYSQL
 if HAVE_MICROHTTPD
-PLAIN_TESTS += tests/integration/console tests/integration/monitoring tests/integration/names_tools
+PLAIN_TESTS += tests/integration/http_attacks tests/integration/console tests/integration/monitoring tests/integration/names_tools
 endif
-PLAIN_TESTS += tests/integration/deadlocks tests/integration/waits
-TESTS += tests/integration/cooperative tests/integration/left_behind tests/integration/operators tests/integration/old_logs tests/integration/bad_input tests/integration/three_phase tests/integration/last_resource
+PLAIN_TESTS += tests/integration/bad_input tests/integration/deadlocks tests/integration/prepared_branches tests/integration/waits
+TESTS += tests/integration/left_behind tests/integration/operators tests/integration/old_logs tests/integration/three_phase tests/integration/last_resource
 endif
 endif
-EXTRA_DIST += tests/integration/console tests/integration/monitoring tests/integration/names_tools tests/integration/deadlocks tests/integration/cooperative tests/integration/left_behind tests/integration/operators tests/integration/waits tests/integration/old_logs tests/integration/bad_input tests/integration/three_phase tests/integration/last_resource tests/lib/cases.py
+EXTRA_DIST += tests/integration/http_attacks tests/integration/console tests/integration/monitoring tests/integration/names_tools tests/integration/deadlocks tests/integration/prepared_branches tests/integration/left_behind tests/integration/operators tests/integration/waits tests/integration/old_logs tests/integration/bad_input tests/integration/three_phase tests/integration/last_resource tests/lib/cases.py
 
 # These have the suite "http" of contrib/check.
 EXTRA_DIST += tests/integration/http_api tests/integration/http_examples tests/integration/sagas tests/integration/services \

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
-#include <unistd.h>
 
 const txc_rm_switch_t *plugin;
 txc_rm_t *rm;
@@ -105,6 +104,57 @@ int prepared (void)
     return atoi (s_value ("SELECT count(*) FROM pg_prepared_xacts"));
 }
 
+void assert_balance (const char *wanted)
+{
+    assert_string_equal (s_value ("SELECT bal FROM acct WHERE id = 1"), wanted);
+}
+
+const char *markers (void)
+{
+    return s_value ("SELECT string_agg(state, ' ' ORDER BY n) FROM txcoord.branch");
+}
+
+void install (const char *database, const char *user, const char *arguments)
+{
+    char command[1024];
+    snprintf (command, sizeof command, "%s/psql -X -q -o /dev/null -h %s -U %s -d %s %s -f %s/roles.sql",
+              s_env ("TXC_TEST_BIN"), cluster(), user, database, arguments, s_env ("TXC_TEST_SQL"));
+    if (system (command) != 0)
+        fail_msg ("failed: %s", command);
+}
+
+/* The checkpointer tells the sessions about the setting, a moment after they can show it.  It does so before
+ * it begins the next checkpoint. */
+void await_standby (bool wait)
+{
+    admin (wait ? "ALTER SYSTEM SET synchronous_standby_names = 'nobody'"
+                : "ALTER SYSTEM RESET synchronous_standby_names",
+           "SELECT pg_reload_conf()", NULL);
+    admin_wait ("SELECT current_setting('synchronous_standby_names')", wait ? "nobody" : "");
+    admin ("CHECKPOINT", NULL);
+}
+
+void serve (bool held)
+{
+    static PGconn *holder;
+    PQclear (PQexec (holder, "")); /* notices a server that has gone */
+    if (held && PQstatus (holder) == CONNECTION_OK)
+        return;
+    PQclear (PQexec (holder, "SELECT pg_advisory_unlock_all()"));
+    PQfinish (holder);
+    holder = NULL;
+    if (!held)
+        return;
+    char text[256];
+    snprintf (text, sizeof text, "host=%s user=txagent_recovery dbname=bank application_name=holder",
+              cluster());
+    holder = PQconnectdb (text);
+    snprintf (text, sizeof text, "SELECT pg_advisory_lock(%lld)", (long long) AGENT_LOCK);
+    PGresult *result = PQexec (holder, text);
+    assert_int_equal (PQresultStatus (result), PGRES_TUPLES_OK);
+    PQclear (result);
+}
+
 /* --- the plugin -------------------------------------------------------------- */
 
 static const char *s_setting (void *arg, const char *key)
@@ -119,28 +169,56 @@ static const char *s_setting (void *arg, const char *key)
 
 txc_rm_status_t open_rm (const config_t *settings, txc_rm_t **opened, txc_rm_error_t *error)
 {
-    return plugin->open ("bank_pg", s_setting, (void *) settings, opened, error);
+    return plugin->connection->open ("bank_pg", s_setting, (void *) settings, opened, error);
+}
+
+static txc_rm_conn_t *s_connect (txc_rm_account_t account)
+{
+    txc_rm_conn_t *conn = NULL;
+    txc_rm_error_t error = {0};
+    if (plugin->connection->connect (rm, account, &conn, &error) != TXC_RM_OK)
+        fail_msg ("connect: %s", error.text);
+    assert_true (plugin->connection->is_alive (conn));
+    return conn;
 }
 
 txc_rm_conn_t *connected (void)
 {
-    txc_rm_conn_t *conn = NULL;
-    txc_rm_error_t error = {0};
-    if (plugin->connect (rm, &conn, &error) != TXC_RM_OK)
-        fail_msg ("connect: %s", error.text);
-    assert_true (plugin->is_alive (conn));
+    serve (true);
+    txc_rm_conn_t *conn = s_connect (TXC_RM_WORK);
+    txc_rm_error_t error;
+    assert_status (plugin->connection->ping (conn, AGENT_LOCK, &error), TXC_RM_OK);
     return conn;
+}
+
+txc_rm_conn_t *recovering (void)
+{
+    return s_connect (TXC_RM_RECOVERY);
+}
+
+void configure (const config_t *settings)
+{
+    txc_rm_error_t error;
+    plugin->connection->close (&rm);
+    if (open_rm (settings, &rm, &error) != TXC_RM_OK)
+        fail_msg ("open: %s", error.text);
+}
+
+void identify (branch_t *branch)
+{
+    static unsigned number;
+    number++;
+    snprintf (branch->gtrid, sizeof branch->gtrid, "txc-00000000000000aa.5.%xp", number);
+    snprintf (branch->bqual, sizeof branch->bqual, "bank_pg.ffffffff%08x", number);
+    txc_rm_key_t key = {RM_KEY, 5, number, UINT64_C (0xffffffff00000000) | number, 'p'};
+    branch->xid = (txc_rm_xid_t){1, branch->gtrid, branch->bqual, key, NULL};
 }
 
 void begin_again (branch_t *branch, int isolation, uint32_t lock_timeout_ms)
 {
-    static int number;
-    snprintf (branch->gtrid, sizeof branch->gtrid, "txc-00000000000000aa.%x.%xp", (unsigned) getpid(),
-              ++number);
-    snprintf (branch->bqual, sizeof branch->bqual, "bank_pg.%016x", (unsigned) number);
-    branch->xid = (txc_rm_xid_t){1, branch->gtrid, branch->bqual};
+    identify (branch);
     txc_rm_branch_options_t options = {isolation, lock_timeout_ms};
-    assert_status (plugin->start (branch->conn, &branch->xid, &options, &branch->error), TXC_RM_OK);
+    assert_status (plugin->branch->start (branch->conn, &branch->xid, &options, &branch->error), TXC_RM_OK);
 }
 
 void begin_with (branch_t *branch, int isolation, uint32_t lock_timeout_ms)
@@ -157,7 +235,7 @@ void begin (branch_t *branch)
 
 void done (branch_t *branch)
 {
-    plugin->disconnect (&branch->conn);
+    plugin->connection->disconnect (&branch->conn);
     assert_null (branch->conn);
 }
 
@@ -209,9 +287,8 @@ static txc_rm_status_t s_run (branch_t *branch, const char *sql, int n, const ch
     int limit = branch->output.limit;
     branch->output = (output_t){.limit = limit, .affected = -2};
     branch->error = (txc_rm_error_t){0};
-    txc_rm_sink_t sink = {&branch->output, s_columns, s_row, s_done};
-    return plugin->execute (branch->conn, &statement, &sink, branch->evidence, prepare_status,
-                            &branch->error);
+    txc_rm_sink_t sink = {.arg = &branch->output, .columns = s_columns, .row = s_row, .done = s_done};
+    return plugin->branch->execute (branch->conn, &statement, &sink, prepare_status, &branch->error);
 }
 
 txc_rm_status_t run (branch_t *branch, const char *sql)
@@ -232,7 +309,30 @@ txc_rm_status_t run_last (branch_t *branch, const char *sql, txc_rm_status_t *pr
 txc_rm_status_t vote (branch_t *branch)
 {
     branch->error = (txc_rm_error_t){0};
-    return plugin->prepare (branch->conn, &branch->xid, branch->evidence, &branch->error);
+    return plugin->branch->prepare (branch->conn, &branch->xid, &branch->error);
+}
+
+txc_rm_status_t end (branch_t *branch, txc_rm_end_t how)
+{
+    return plugin->branch->end (branch->conn, &branch->xid, how, &branch->error);
+}
+
+txc_rm_status_t commit_prepared (branch_t *branch)
+{
+    return plugin->recovery->finish (branch->conn, &branch->xid, true, &branch->error);
+}
+
+txc_rm_status_t roll_back_prepared (branch_t *branch)
+{
+    return plugin->recovery->finish (branch->conn, &branch->xid, false, &branch->error);
+}
+
+txc_rm_status_t settle (branch_t *branch, bool refuse)
+{
+    txc_rm_conn_t *conn = recovering();
+    txc_rm_status_t status = plugin->markers->settle (conn, &branch->xid.key, refuse, &branch->error);
+    plugin->connection->disconnect (&conn);
+    return status;
 }
 
 /* --- fixtures ------------------------------------------------------------ */
@@ -261,9 +361,12 @@ int fresh_bank (void **state)
 {
     nothing_left (state);
     /* A test that failed left its connections open. */
-    admin ("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'txagent'",
-           "TRUNCATE acct, ledger", "INSERT INTO acct SELECT id, 1000 FROM generate_series(0, 9) AS id",
-           NULL);
+    admin ("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity"
+           " WHERE usename <> 'postgres' AND application_name <> 'holder'",
+           "TRUNCATE acct, ledger, txcoord.branch, txcoord.swept",
+           "INSERT INTO acct SELECT id, 1000 FROM generate_series(0, 9) AS id", NULL);
+    configure (NULL);
+    serve (true);
     return 0;
 }
 
@@ -278,11 +381,6 @@ int main (int argc, char **argv)
         (const txc_rm_switch_t *(*) (void) ) dlsym (object, "txc_rm_switch");
     if (entry == NULL || (plugin = entry())->abi != TXC_RM_ABI)
         return 1;
-    txc_rm_error_t error;
-    if (open_rm (NULL, &rm, &error) != TXC_RM_OK) {
-        fprintf (stderr, "%s\n", error.text);
-        return 1;
-    }
     if (argc > 1)
         cmocka_set_test_filter (argv[1]);
     int failed = 0;
@@ -291,7 +389,9 @@ int main (int argc, char **argv)
     failed += _cmocka_run_group_tests ("statement", pgsql_statement_tests, pgsql_statement_count, NULL, NULL);
     failed += _cmocka_run_group_tests ("session", pgsql_session_tests, pgsql_session_count, NULL, NULL);
     failed += _cmocka_run_group_tests ("recovery", pgsql_recovery_tests, pgsql_recovery_count, NULL, NULL);
+    failed += _cmocka_run_group_tests ("markers", pgsql_markers_tests, pgsql_markers_count, NULL, NULL);
+    failed += _cmocka_run_group_tests ("enlisted", pgsql_enlisted_tests, pgsql_enlisted_count, NULL, NULL);
     failed += _cmocka_run_group_tests ("setup", pgsql_setup_tests, pgsql_setup_count, NULL, NULL);
-    plugin->close (&rm);
+    plugin->connection->close (&rm);
     return failed != 0;
 }

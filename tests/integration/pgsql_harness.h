@@ -35,7 +35,6 @@ typedef struct branch {
     txc_rm_conn_t *conn;
     char gtrid[65], bqual[65];
     txc_rm_xid_t xid;
-    char evidence[TXC_RM_EVIDENCE_SIZE];
     txc_rm_error_t error;
     output_t output;
 } branch_t;
@@ -43,6 +42,12 @@ typedef struct branch {
 typedef struct config {
     const char *key, *value;
 } config_t;
+
+/* Both have their highest bit set, which makes them negative in the database. */
+#define AGENT_LOCK UINT64_C (0x8000000000000077)
+#define RM_KEY     UINT64_C (0xfedcba9876543210)
+
+#define DEBIT "UPDATE acct SET bal = bal - 5 WHERE id = 1"
 
 extern const txc_rm_switch_t *plugin;
 extern txc_rm_t *rm; /* opened with the role txagent on the database bank */
@@ -61,12 +66,29 @@ PGconn *admin_connect (void);
 void admin_wait (const char *query, const char *value);
 /* How many branches are prepared. */
 int prepared (void);
+void assert_balance (const char *wanted); /* of the account that DEBIT changes */
+/* The states of all markers, in the order of n, separated by spaces; static, as for admin_value. */
+const char *markers (void);
+/* Runs sql/postgresql/roles.sql in this database as this role, with these arguments of psql. */
+void install (const char *database, const char *user, const char *arguments);
+/* Makes commits wait for a synchronous standby that never comes, or no longer. */
+void await_standby (bool wait);
+/* Makes a session of the recovery role hold AGENT_LOCK, as that of a running agent does; or ends that
+ * session. */
+void serve (bool held);
 
 /* --- the plugin -------------------------------------------------------------- */
 
 /* A resource manager with these settings in front of the usual ones. */
 txc_rm_status_t open_rm (const config_t *settings, txc_rm_t **opened, txc_rm_error_t *error);
+/* A connection of rm with the work role, which has seen AGENT_LOCK; and one with the recovery role. */
 txc_rm_conn_t *connected (void);
+txc_rm_conn_t *recovering (void);
+/* Makes rm one with these settings, until the end of the test. */
+void configure (const config_t *settings);
+
+/* Gives the branch an id of its own. */
+void identify (branch_t *branch);
 
 /* Starts a branch with a gtrid of its own on a fresh connection. */
 void begin (branch_t *branch);
@@ -78,6 +100,11 @@ txc_rm_status_t run_params (branch_t *branch, const char *sql, int n, const char
 /* As the branch's last statement. */
 txc_rm_status_t run_last (branch_t *branch, const char *sql, txc_rm_status_t *vote);
 txc_rm_status_t vote (branch_t *branch);
+txc_rm_status_t end (branch_t *branch, txc_rm_end_t how);
+txc_rm_status_t commit_prepared (branch_t *branch);
+txc_rm_status_t roll_back_prepared (branch_t *branch);
+/* Asks the branch's marker, on a new connection of the recovery role. */
+txc_rm_status_t settle (branch_t *branch, bool refuse);
 void done (branch_t *branch);
 
 /* The fixture of every test: the bank as it was, nothing prepared. */
@@ -94,8 +121,9 @@ int nothing_left (void **state);
     } while (0)
 
 extern const struct CMUnitTest pgsql_vote_tests[], pgsql_sql_tests[], pgsql_statement_tests[],
-    pgsql_recovery_tests[], pgsql_session_tests[], pgsql_setup_tests[];
+    pgsql_recovery_tests[], pgsql_session_tests[], pgsql_setup_tests[], pgsql_markers_tests[],
+    pgsql_enlisted_tests[];
 extern const size_t pgsql_vote_count, pgsql_sql_count, pgsql_statement_count, pgsql_recovery_count,
-    pgsql_session_count, pgsql_setup_count;
+    pgsql_session_count, pgsql_setup_count, pgsql_markers_count, pgsql_enlisted_count;
 
 #endif

@@ -15,7 +15,7 @@ static const char s_setup[] =
     "DROP SCHEMA IF EXISTS watch CASCADE; CREATE SCHEMA watch; GRANT USAGE ON SCHEMA watch TO txagent;"
     "CREATE TABLE watch.as_new (has text); CREATE SEQUENCE watch.numbers;"
     "CREATE FUNCTION watch.session () RETURNS SETOF text LANGUAGE sql AS $$"
-    "  SELECT concat_ws(' ', name, CASE name WHEN 'application_name' THEN left(setting, 24) ELSE setting END,"
+    "  SELECT concat_ws(' ', name, CASE name WHEN 'application_name' THEN left(setting, 28) ELSE setting END,"
     "    source) FROM pg_catalog.pg_settings" /* behind the agent's name it has the transaction's */
     "  UNION ALL SELECT 'prepared ' || name FROM pg_catalog.pg_prepared_statements WHERE name !~ '^txc_'"
     "  UNION ALL SELECT 'cursor ' || name FROM pg_catalog.pg_cursors"
@@ -67,41 +67,40 @@ static const char *const s_hostile[] = {
 
 /* --- the ends of a branch ---------------------------------------------------------- */
 
-static void s_prepare (branch_t *b, txc_rm_status_t (*end) (txc_rm_conn_t *, const txc_rm_xid_t *,
-                                                            const char *, txc_rm_error_t *))
+static void s_prepare (branch_t *b, txc_rm_status_t (*finish) (branch_t *))
 {
     txc_rm_status_t answer = vote (b);
     if (answer == TXC_RM_OK)
-        assert_status (end (b->conn, &b->xid, b->evidence, &b->error), TXC_RM_OK);
+        assert_status (finish (b), TXC_RM_OK);
     else if (answer == TXC_RM_READ_ONLY)
-        assert_status (plugin->commit_read_only (b->conn, &b->xid, &b->error), TXC_RM_OK);
+        assert_status (end (b, TXC_RM_END_READ_ONLY), TXC_RM_OK);
     else
         assert_status (answer, TXC_RM_ROLLED_BACK);
 }
 
 static void s_prepare_and_commit (branch_t *b)
 {
-    s_prepare (b, plugin->commit);
+    s_prepare (b, commit_prepared);
 }
 
 static void s_prepare_and_roll_back (branch_t *b)
 {
-    s_prepare (b, plugin->rollback);
+    s_prepare (b, roll_back_prepared);
 }
 
 static void s_commit_in_one_phase (branch_t *b)
 {
-    plugin->commit_one_phase (b->conn, &b->xid, &b->error);
+    end (b, TXC_RM_END_ONE_PHASE);
 }
 
 static void s_commit_what_was_only_read (branch_t *b)
 {
-    plugin->commit_read_only (b->conn, &b->xid, &b->error);
+    end (b, TXC_RM_END_READ_ONLY);
 }
 
 static void s_roll_back (branch_t *b)
 {
-    assert_status (plugin->rollback_active (b->conn, &b->xid, &b->error), TXC_RM_OK);
+    assert_status (end (b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
 }
 
 static void s_fail (branch_t *b)
@@ -146,16 +145,16 @@ static void test_whatever_a_branch_did_the_next_session_is_as_new (void **state)
     (void) state;
     branch_t b;
     s_begin_watched (&b);
-    for (size_t end = 0; end < sizeof s_ends / sizeof *s_ends; end++)
+    for (size_t how = 0; how < sizeof s_ends / sizeof *s_ends; how++)
         for (size_t i = 0; i < sizeof s_hostile / sizeof *s_hostile; i++) {
             bool good = run (&b, s_hostile[i]) == TXC_RM_OK;
             if (!good && strcmp (b.error.sqlstate, "26000") != 0) /* DEALLOCATE ALL costs the branch */
                 fail_msg ("%s: %s", s_hostile[i], b.error.text);
             if (b.output.n_rows)
                 assert_string_equal (b.output.cells, "t");
-            (good ? s_ends[end] : s_roll_back) (&b);
-            assert_string_equal (admin_value ("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'"),
-                                 "0");
+            (good ? s_ends[how] : s_roll_back) (&b);
+            assert_string_equal (
+                admin_value ("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid < 9"), "0");
             s_assert_as_new (&b, s_hostile[i]);
         }
     done (&b);
@@ -189,7 +188,7 @@ static void test_no_function_takes_the_durability_from_a_commit (void **state)
         if (i == 1)
             assert_status (run (&b, "DO $$BEGIN SET synchronous_commit = off; END$$"), TXC_RM_OK);
         assert_status (run (&b, "UPDATE acct SET bal = bal - 1 WHERE id = 1"), TXC_RM_OK);
-        assert_status (plugin->commit_one_phase (b.conn, &b.xid, &b.error), TXC_RM_OK);
+        assert_status (end (&b, TXC_RM_END_ONE_PHASE), TXC_RM_OK);
         if (i == 1)
             begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     }

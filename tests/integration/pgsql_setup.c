@@ -17,7 +17,7 @@ static void test_a_wrong_configuration_is_refused_with_its_key (void **state)
 {
     (void) state;
     static const struct {
-        config_t settings[2];
+        config_t settings[3];
         const char *says;
     } cases[] = {
         {{{"conninfo", NULL}}, "conninfo is missing"},
@@ -30,6 +30,8 @@ static void test_a_wrong_configuration_is_refused_with_its_key (void **state)
         {{{"fence_timeout_ms", "0"}}, "fence_timeout_ms"},
         {{{"fence_timeout_ms", "5s"}}, "fence_timeout_ms"},
         {{{"fence_timeout_ms", ""}}, "fence_timeout_ms"},
+        {{{"last_resource", "1"}, {"markers", "0"}}, "markers = 1"},
+        {{{"conninfo", "service=bank"}}, "recovery_user"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         txc_rm_t *opened = NULL;
@@ -42,16 +44,22 @@ static void test_a_wrong_configuration_is_refused_with_its_key (void **state)
     }
 }
 
-static txc_rm_status_t s_connect (const config_t *settings, txc_rm_error_t *error)
+static txc_rm_status_t s_connect_as (txc_rm_account_t account, const config_t *settings,
+                                     txc_rm_error_t *error)
 {
     txc_rm_t *opened;
     txc_rm_conn_t *conn = NULL;
     assert_status (open_rm (settings, &opened, error), TXC_RM_OK);
-    txc_rm_status_t status = plugin->connect (opened, &conn, error);
+    txc_rm_status_t status = plugin->connection->connect (opened, account, &conn, error);
     assert_int_equal (conn != NULL, status == TXC_RM_OK);
-    plugin->disconnect (&conn);
-    plugin->close (&opened);
+    plugin->connection->disconnect (&conn);
+    plugin->connection->close (&opened);
     return status;
+}
+
+static txc_rm_status_t s_connect (const config_t *settings, txc_rm_error_t *error)
+{
+    return s_connect_as (TXC_RM_WORK, settings, error);
 }
 
 static void test_a_server_that_is_not_there_is_lost_and_not_an_error_of_the_branch (void **state)
@@ -64,7 +72,19 @@ static void test_a_server_that_is_not_there_is_lost_and_not_an_error_of_the_bran
     assert_int_equal (error.code, TXC_ERMFAIL);
     snprintf (conninfo, sizeof conninfo, "host=%s user=nobody_here dbname=bank", cluster());
     assert_status (s_connect ((config_t[]){{"conninfo", conninfo}, {NULL, NULL}}, &error), TXC_RM_LOST);
+    assert_int_equal (error.code, TXC_ECONFIG);
     assert_non_null (strstr (error.text, "nobody_here"));
+    assert_status (s_connect_as (TXC_RM_RECOVERY, (config_t[]){{"conninfo", conninfo}, {NULL, NULL}}, &error),
+                   TXC_RM_LOST);
+    assert_int_equal (error.code, TXC_ECONFIG);
+    assert_non_null (strstr (error.text, "nobody_here_recovery"));
+    assert_non_null (strstr (error.text, "roles.sql"));
+    /* Without dbname, both roles go to the database with the name of the work role. */
+    snprintf (conninfo, sizeof conninfo, "host=%s user=txagent", cluster());
+    assert_status (s_connect_as (TXC_RM_RECOVERY, (config_t[]){{"conninfo", conninfo}, {NULL, NULL}}, &error),
+                   TXC_RM_LOST);
+    assert_int_equal (error.code, TXC_ECONFIG);
+    assert_non_null (strstr (error.text, "database \"txagent\""));
 }
 
 static void s_write_password (const char *path, const char *text, mode_t mode)
@@ -97,6 +117,13 @@ static void test_a_password_file_that_others_can_read_is_refused (void **state)
     assert_null (strstr (error.text, "barley"));
     s_write_password (path, "open sesame\n", 0600);
     assert_status (s_connect (settings, &error), TXC_RM_OK);
+    /* Each role has its own file. */
+    const config_t shared[] = {{"recovery_user", "locked"}, {"password_file", path}, {NULL, NULL}};
+    assert_status (s_connect_as (TXC_RM_RECOVERY, shared, &error), TXC_RM_LOST);
+    assert_int_equal (error.code, TXC_ECONFIG);
+    assert_non_null (strstr (error.text, "recovery_password_file"));
+    const config_t own[] = {{"recovery_user", "locked"}, {"recovery_password_file", path}, {NULL, NULL}};
+    assert_status (s_connect_as (TXC_RM_RECOVERY, own, &error), TXC_RM_OK);
     unlink (path);
     rmdir (folder);
 }
@@ -123,34 +150,43 @@ static txc_rm_status_t s_check (const config_t *settings, warnings_t *warnings, 
     *warnings = (warnings_t){0};
     *error = (txc_rm_error_t){0};
     assert_status (open_rm (settings, &opened, error), TXC_RM_OK);
-    assert_status (plugin->connect (opened, &conn, error), TXC_RM_OK);
-    txc_rm_status_t status = plugin->check (conn, "agent-2", s_warn, warnings, error);
-    plugin->disconnect (&conn);
-    plugin->close (&opened);
+    assert_status (plugin->connection->connect (opened, TXC_RM_RECOVERY, &conn, error), TXC_RM_OK);
+    txc_rm_status_t status = plugin->connection->check (conn, "agent-2", 2, s_warn, warnings, error);
+    plugin->connection->disconnect (&conn);
+    plugin->connection->close (&opened);
     return status;
 }
 
-static void test_the_check_refuses_what_would_lose_data (void **state)
+static void test_the_check_names_the_script_that_repairs_what_is_missing (void **state)
 {
     (void) state;
     static const struct {
-        const char *set, *says;
+        const char *spoil, *says;
     } cases[] = {
         {"ALTER ROLE txagent SET default_transaction_read_only = on", "default_transaction_read_only"},
         {"ALTER ROLE txagent SET synchronous_commit = off", "synchronous_commit"},
+        {"ALTER ROLE txagent_recovery SET synchronous_commit = off", "txagent_recovery"},
+        {"ALTER ROLE txagent NOLOGIN", "log in"},
+        {"REVOKE txagent FROM txagent_recovery", "could not finish"},
+        {"REVOKE EXECUTE ON FUNCTION txcoord.mark FROM txagent", "txcoord.mark"},
+        {"REVOKE DELETE ON txcoord.branch FROM txagent_recovery", "may not change"},
+        {"REVOKE USAGE ON SCHEMA txcoord FROM PUBLIC", "schema txcoord"},
+        {"DROP FUNCTION txcoord.mark", "txcoord.mark"},
+        {"DROP TABLE txcoord.swept", "txcoord.swept"},
+        {"DELETE FROM txcoord.identity", "txcoord.identity"},
     };
     warnings_t warnings;
     txc_rm_error_t error;
-    assert_status (s_check (NULL, &warnings, &error), TXC_RM_OK);
-    assert_int_equal (warnings.n, 0);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        admin (cases[i].set, NULL);
-        assert_status (s_check (NULL, &warnings, &error), TXC_RM_ERROR);
+        admin (cases[i].spoil, NULL);
+        txc_rm_status_t status = s_check (NULL, &warnings, &error);
+        install ("bank", "postgres", "");
+        assert_status (status, TXC_RM_ERROR);
         assert_int_equal (error.code, TXC_ECONFIG);
-        assert_non_null (strstr (error.text, cases[i].says));
-        assert_non_null (strstr (error.text, "ALTER ROLE"));
-        admin ("ALTER ROLE txagent SET default_transaction_read_only = off",
-               "ALTER ROLE txagent SET synchronous_commit = on", NULL);
+        if (!strstr (error.text, cases[i].says) || !strstr (error.text, "sql/postgresql/roles.sql"))
+            fail_msg ("%s: %s", cases[i].spoil, error.text);
+        assert_status (s_check (NULL, &warnings, &error), TXC_RM_OK);
+        assert_int_equal (warnings.n, 0);
     }
 }
 
@@ -179,43 +215,144 @@ static void test_the_check_warns_of_what_may_go_wrong (void **state)
     assert_int_equal (warnings.n, 0);
     char conninfo[256];
     snprintf (conninfo, sizeof conninfo, "host=%s user=postgres dbname=bank", cluster());
-    assert_status (s_check ((config_t[]){{"conninfo", conninfo}, {NULL, NULL}}, &warnings, &error),
-                   TXC_RM_OK);
+    assert_status (s_check ((config_t[]){{"conninfo", conninfo}, {"recovery_user", "postgres"}, {NULL, NULL}},
+                            &warnings, &error),
+                   TXC_RM_ERROR);
+    assert_non_null (strstr (error.text, "as the recovery role"));
+    admin ("ALTER ROLE txagent SUPERUSER", NULL);
+    txc_rm_status_t superuser = s_check (NULL, &warnings, &error);
+    admin ("ALTER ROLE txagent NOSUPERUSER", NULL);
+    assert_status (superuser, TXC_RM_OK);
     assert_non_null (strstr (warnings.text, "superuser"));
 }
 
-static void test_a_second_agent_of_the_same_database_is_refused (void **state)
+static void test_a_second_agent_of_the_same_resource_manager_is_refused (void **state)
 {
     (void) state;
-    const config_t impatient[] = {{"fence_timeout_ms", "200"}, {NULL, NULL}};
-    txc_rm_conn_t *first = connected();
+    txc_rm_conn_t *first = recovering();
     warnings_t warnings = {0};
     txc_rm_error_t error;
-    assert_status (plugin->check (first, "agent-1", s_warn, &warnings, &error), TXC_RM_OK);
-    assert_status (plugin->check (first, "agent-1", s_warn, &warnings, &error), TXC_RM_OK); /* again */
-    assert_status (s_check (impatient, &warnings, &error), TXC_RM_ERROR);
+    assert_status (plugin->connection->check (first, "agent-1", 1, s_warn, &warnings, &error), TXC_RM_OK);
+    assert_status (s_check (NULL, &warnings, &error), TXC_RM_ERROR);
     assert_int_equal (error.code, TXC_ELOCKED);
     assert_non_null (strstr (error.text, "agent-2"));
-    /* the lock goes with its session, once */
-    plugin->disconnect (&first);
+    assert_status (plugin->connection->ping (first, 1, &error), TXC_RM_OK);
+    assert_status (plugin->connection->ping (first, 2, &error), TXC_RM_ERROR);
+    plugin->connection->disconnect (&first);
     assert_status (s_check (NULL, &warnings, &error), TXC_RM_OK);
 }
 
-static void test_the_identity_is_the_servers_and_stays (void **state)
+/* The standby asks again and again, as its agent does.  Each attempt takes a second. */
+static void test_only_a_silent_agent_loses_its_lock_and_all_its_sessions (void **state)
 {
     (void) state;
-    txc_rm_conn_t *a = connected(), *b = connected();
-    char one[TXC_RM_EVIDENCE_SIZE], other[TXC_RM_EVIDENCE_SIZE];
+    txc_rm_conn_t *first = recovering(), *second;
+    txc_rm_t *standby;
+    warnings_t warnings = {0};
     txc_rm_error_t error;
-    assert_status (plugin->identity (a, one, &error), TXC_RM_OK);
-    assert_status (plugin->identity (b, other, &error), TXC_RM_OK);
-    assert_string_equal (one, other);
-    assert_string_equal (one,
-                         admin_value ("SELECT system_identifier || '/1/' || oid FROM pg_control_system(),"
-                                      " pg_database WHERE datname = current_database()"));
-    assert_status (plugin->ping (a, &error), TXC_RM_OK);
-    plugin->disconnect (&a);
-    plugin->disconnect (&b);
+    assert_status (plugin->connection->check (first, "agent-1", 1, NULL, NULL, &error), TXC_RM_OK);
+    branch_t b;
+    begin (&b);
+    assert_status (run (&b, DEBIT), TXC_RM_OK);
+    assert_status (open_rm ((config_t[]){{"takeover_ms", "3000"}, {NULL, NULL}}, &standby, &error),
+                   TXC_RM_OK);
+    assert_status (plugin->connection->connect (standby, TXC_RM_RECOVERY, &second, &error), TXC_RM_OK);
+    for (int i = 0; i < 5; i++) {
+        assert_status (plugin->connection->ping (first, 1, &error), TXC_RM_OK);
+        assert_status (plugin->connection->check (second, "agent-2", 2, NULL, NULL, &error), TXC_RM_ERROR);
+    }
+    int attempts = 1;
+    while (plugin->connection->check (second, "agent-2", 2, s_warn, &warnings, &error) != TXC_RM_OK)
+        assert_true (++attempts <= 3);
+    assert_non_null (strstr (warnings.text, "took over"));
+    assert_status (plugin->connection->ping (first, 1, &error), TXC_RM_LOST);
+    assert_status (vote (&b), TXC_RM_LOST);
+    done (&b);
+    plugin->connection->disconnect (&first);
+    plugin->connection->disconnect (&second);
+    plugin->connection->close (&standby);
+}
+
+static const char *s_database_setting (void *arg, const char *key)
+{
+    return strcmp (key, "conninfo") == 0 ? arg : NULL;
+}
+
+static void test_the_check_spares_the_agents_of_other_databases_and_resource_managers (void **state)
+{
+    (void) state;
+    static const char *const others[][2] = {{"bank_pg", "postgres"}, {"other_pg", "bank"}};
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
+        char conninfo[256];
+        txc_rm_t *other;
+        txc_rm_conn_t *conn;
+        txc_rm_error_t error;
+        warnings_t warnings;
+        install (others[i][1], "postgres", "");
+        snprintf (conninfo, sizeof conninfo, "host=%s user=txagent dbname=%s", cluster(), others[i][1]);
+        assert_status (plugin->connection->open (others[i][0], s_database_setting, conninfo, &other, &error),
+                       TXC_RM_OK);
+        assert_status (plugin->connection->connect (other, TXC_RM_RECOVERY, &conn, &error), TXC_RM_OK);
+        assert_status (plugin->connection->check (conn, "agent-1", 1, NULL, NULL, &error), TXC_RM_OK);
+        assert_status (s_check (NULL, &warnings, &error), TXC_RM_OK);
+        assert_status (plugin->connection->ping (conn, 1, &error), TXC_RM_OK);
+        plugin->connection->disconnect (&conn);
+        plugin->connection->close (&other);
+    }
+}
+
+static uint64_t s_identity (const char *database, const char *markers_key)
+{
+    char conninfo[256];
+    snprintf (conninfo, sizeof conninfo, "host=%s user=txagent dbname=%s", cluster(), database);
+    configure ((config_t[]){{"conninfo", conninfo}, {"markers", markers_key}, {NULL, NULL}});
+    txc_rm_conn_t *conn = recovering();
+    txc_rm_identity_t identity;
+    txc_rm_error_t error;
+    assert_status (plugin->connection->identify (conn, &identity, &error), TXC_RM_OK);
+    assert_int_not_equal (identity.database, 0);
+    plugin->connection->disconnect (&conn);
+    return identity.database;
+}
+
+static void test_each_database_has_an_identity_that_the_script_keeps (void **state)
+{
+    (void) state;
+    uint64_t bank = s_identity ("bank", "1");
+    install ("bank", "postgres", "");
+    install ("postgres", "postgres", "");
+    assert_int_equal (s_identity ("bank", "1"), bank);
+    assert_int_not_equal (s_identity ("postgres", "1"), bank);
+    assert_int_not_equal (s_identity ("postgres", "0"), s_identity ("bank", "0"));
+    admin ("REVOKE EXECUTE ON FUNCTION pg_control_system FROM PUBLIC", NULL);
+    assert_int_equal (s_identity ("bank", "0"), s_identity ("bank", "0"));
+    admin ("GRANT EXECUTE ON FUNCTION pg_control_system TO PUBLIC", NULL);
+}
+
+/* The administrator of a managed service may create roles, and owns the database. */
+static void test_nothing_needs_a_superuser (void **state)
+{
+    (void) state;
+    admin ("CREATE ROLE manager LOGIN CREATEROLE", "GRANT pg_read_all_stats TO manager WITH ADMIN OPTION",
+           "CREATE DATABASE managed OWNER manager", NULL);
+    install ("managed", "manager", "-v agent=worker");
+    char conninfo[256];
+    snprintf (conninfo, sizeof conninfo, "host=%s user=worker dbname=managed", cluster());
+    configure ((config_t[]){{"conninfo", conninfo}, {NULL, NULL}});
+    txc_rm_conn_t *recovery = recovering();
+    branch_t b = {0};
+    assert_status (plugin->connection->check (recovery, "agent", 1, NULL, NULL, &b.error), TXC_RM_OK);
+    assert_status (plugin->connection->connect (rm, TXC_RM_WORK, &b.conn, &b.error), TXC_RM_OK);
+    assert_status (plugin->connection->ping (b.conn, 1, &b.error), TXC_RM_OK);
+    begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
+    assert_status (run (&b, "SELECT lo_create(0)"), TXC_RM_OK);
+    assert_status (vote (&b), TXC_RM_OK);
+    assert_status (plugin->connection->fence (recovery, b.conn, &b.error), TXC_RM_OK);
+    assert_status (plugin->recovery->finish (recovery, &b.xid, true, &b.error), TXC_RM_OK);
+    assert_status (settle (&b, false), TXC_RM_OK);
+    plugin->connection->disconnect (&recovery);
+    done (&b);
+    admin ("DROP DATABASE managed (FORCE)", "DROP ROLE worker_recovery, worker, manager", NULL);
 }
 
 /* --- scripts ---------------------------------------------------------------- */
@@ -227,7 +364,37 @@ static void *s_wait_behind (void *arg)
     return NULL;
 }
 
-static void test_the_in_doubt_view_tells_who_waits_behind_a_branch (void **state)
+typedef struct waits {
+    int n;
+    uint64_t waiter;
+    char gtrid[65], waiter_is[256];
+} waits_t;
+
+static void s_found_wait (void *arg, const txc_rm_wait_t *wait)
+{
+    waits_t *waits = arg;
+    waits->n++;
+    waits->waiter = wait->waiter;
+    assert_int_equal (wait->blocker, 0);
+    assert_non_null (wait->prepared);
+    strcpy (waits->gtrid, wait->prepared->gtrid);
+    snprintf (waits->waiter_is, sizeof waits->waiter_is, "%s", wait->waiter_is ? wait->waiter_is : "");
+}
+
+static void s_assert_waits_for (const branch_t *waiter, const branch_t *holder, bool describe)
+{
+    txc_rm_conn_t *conn = recovering();
+    txc_rm_error_t error;
+    waits_t waits = {0};
+    assert_status (plugin->sessions->lock_waits (conn, describe, s_found_wait, &waits, &error), TXC_RM_OK);
+    assert_int_equal (waits.n, 1);
+    assert_int_equal (waits.waiter, plugin->sessions->session (waiter->conn));
+    assert_string_equal (waits.gtrid, holder->gtrid);
+    assert_int_equal (strstr (waits.waiter_is, "UPDATE acct") != NULL, describe);
+    plugin->connection->disconnect (&conn);
+}
+
+static void test_the_view_and_the_plugin_tell_who_waits_behind_a_branch (void **state)
 {
     (void) state;
     branch_t b, waiter;
@@ -246,10 +413,12 @@ static void test_the_in_doubt_view_tells_who_waits_behind_a_branch (void **state
     snprintf (wanted, sizeof wanted, "%s|%s|txagent|t", b.gtrid, b.bqual);
     assert_string_equal (
         admin_value ("SELECT concat_ws('|', gtrid, bqual, owner, age > '0') FROM txcoord.in_doubt"), wanted);
-    plugin->cancel (waiter.conn);
+    s_assert_waits_for (&waiter, &b, false);
+    s_assert_waits_for (&waiter, &b, true);
+    plugin->connection->cancel (waiter.conn);
     assert_int_equal (pthread_join (thread, NULL), 0);
     assert_error (waiter, TXC_ERM, "57014");
-    assert_status (plugin->rollback (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+    assert_status (roll_back_prepared (&b), TXC_RM_OK);
     done (&b);
     done (&waiter);
 }
@@ -277,11 +446,14 @@ static void test_the_scripts_can_be_run_again_and_give_the_agent_little (void **
         admin_value ("SELECT concat_ws('|', rolsuper, rolcreatedb, rolcreaterole, rolreplication,"
                      " rolbypassrls, rolcanlogin) FROM pg_roles WHERE rolname = 'txagent'"),
         "f|f|f|f|f|t");
+    assert_string_equal (admin_value ("SELECT count(*) FROM pg_auth_members WHERE member = 'txagent'::regrole"
+                                      " AND starts_with(roleid::regrole::text, 'pg_')"),
+                         "0");
     assert_string_equal (
         admin_value (
-            "SELECT string_agg(r.rolname, ' ') FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid"
-            " WHERE m.member = 'txagent'::regrole AND r.rolname LIKE 'pg\\_%%'"),
-        "pg_read_all_stats"); /* for txctl waits */
+            "SELECT has_table_privilege('txagent', 'txcoord.branch', 'SELECT, INSERT, UPDATE, DELETE')"
+            " OR has_table_privilege('txagent', 'txcoord.swept', 'SELECT, INSERT, UPDATE, DELETE')"),
+        "f");
     assert_string_equal (admin_value ("SELECT count(*) || '/' || sum(bal) FROM acct"), "10/10000");
     branch_t b;
     begin (&b);
@@ -291,7 +463,7 @@ static void test_the_scripts_can_be_run_again_and_give_the_agent_little (void **
         TXC_RM_OK);
     assert_status (run (&b, "UPDATE acct SET bal = bal - 1001 WHERE id = 1"), TXC_RM_ERROR);
     assert_error (b, TXC_ERM, "23514"); /* a balance never falls below zero */
-    assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     done (&b);
 }
 
@@ -300,11 +472,14 @@ const struct CMUnitTest pgsql_setup_tests[] = {
     TEST (test_a_wrong_configuration_is_refused_with_its_key),
     TEST (test_a_server_that_is_not_there_is_lost_and_not_an_error_of_the_branch),
     TEST (test_a_password_file_that_others_can_read_is_refused),
-    TEST (test_the_check_refuses_what_would_lose_data),
+    TEST (test_the_check_names_the_script_that_repairs_what_is_missing),
     TEST (test_the_check_warns_of_what_may_go_wrong),
-    TEST (test_a_second_agent_of_the_same_database_is_refused),
-    TEST (test_the_identity_is_the_servers_and_stays),
-    TEST (test_the_in_doubt_view_tells_who_waits_behind_a_branch),
+    TEST (test_a_second_agent_of_the_same_resource_manager_is_refused),
+    TEST (test_only_a_silent_agent_loses_its_lock_and_all_its_sessions),
+    TEST (test_the_check_spares_the_agents_of_other_databases_and_resource_managers),
+    TEST (test_each_database_has_an_identity_that_the_script_keeps),
+    TEST (test_nothing_needs_a_superuser),
+    TEST (test_the_view_and_the_plugin_tell_who_waits_behind_a_branch),
     TEST (test_the_scripts_can_be_run_again_and_give_the_agent_little),
 };
 const size_t pgsql_setup_count = sizeof pgsql_setup_tests / sizeof pgsql_setup_tests[0];

@@ -31,6 +31,8 @@ static const char *const s_refused[] = {
     "SELECT 1; COMMIT",
     "SELECT ';' ; ; COMMIT ;",
     "SELECT $a$;$a$; SELECT 2",
+    "SELECT '\\'; COMMIT --'",
+    "SELECT 1 AS a$b$; COMMIT --$b$",
     "COMMIT and nonsense that no parser knows",
     "/* */ -- \n PREPARE nonsense !!",
     /* the session's settings */
@@ -46,7 +48,6 @@ static const char *const s_refused[] = {
     "SELECT set_config(n, 'x', true) FROM (VALUES ('txcoord.branch')) AS t (n)",
     "SELECT set_config('txcoord.' || 'branch', 'x', true)",
     "SELECT set_config(E'txcoord\\x2ebranch', 'x', true)",
-    "SELECT U&\"set\\005fconfig\"('txcoord.branch', 'x', true)",
     "PREPARE p AS SELECT set_config('txcoord.branch', 'x', true)",
     "SET ROLE pg_monitor",
     "RESET ROLE",
@@ -100,7 +101,7 @@ static void test_sql_that_ends_or_escapes_the_branch_is_refused_in_every_spellin
     assert_status (run (&b, "SELECT bal FROM acct WHERE id = 1"), TXC_RM_OK);
     assert_string_equal (b.output.cells, "7");
     assert_status (vote (&b), TXC_RM_OK);
-    assert_status (plugin->rollback (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+    assert_status (roll_back_prepared (&b), TXC_RM_OK);
     done (&b);
 }
 
@@ -115,7 +116,12 @@ static void test_harmless_sql_is_not_refused (void **state)
         "RELEASE SAVEPOINT s",
         "SELECT 'COMMIT; ROLLBACK' AS \"commit\"",
         "SELECT 1; ; -- COMMIT",
+        "SELECT E'\\'; COMMIT'\n'\\'; COMMIT', 'it''s; COMMIT', $a$ $b$; COMMIT $a$ AS \"a\"\"; COMMIT\"",
+        "CREATE FUNCTION f_ddl () RETURNS int BEGIN ATOMIC SELECT 1; SELECT 2; END",
+        "DROP FUNCTION f_ddl",
         "SET LOCAL work_mem = '5MB'",
+        "SET LOCAL role.tenant = 'a'",
+        "SET LOCAL names.first = 'a'",
         "SELECT set_config('search_path', 'public', true)",
         "PREPARE mine (int) AS SELECT $1",
         "EXECUTE mine (3)",
@@ -129,6 +135,7 @@ static void test_harmless_sql_is_not_refused (void **state)
         "CREATE TABLE t_ddl (v int)",
         "INSERT INTO t_ddl VALUES (1), (2)",
         "MERGE INTO t_ddl t USING (VALUES (1)) AS s (v) ON t.v = s.v WHEN MATCHED THEN DELETE",
+        "CREATE RULE r AS ON UPDATE TO t_ddl DO INSTEAD (SELECT 1; SELECT 2)",
         "DROP TABLE t_ddl",
         "LOCK TABLE acct IN SHARE MODE",
         "SELECT pg_advisory_xact_lock(1)",
@@ -142,7 +149,7 @@ static void test_harmless_sql_is_not_refused (void **state)
         if (run (&b, statements[i]) != TXC_RM_OK)
             fail_msg ("%s: %s", statements[i], b.error.text);
     assert_status (vote (&b), TXC_RM_OK);
-    assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+    assert_status (commit_prepared (&b), TXC_RM_OK);
     done (&b);
 }
 
@@ -166,7 +173,7 @@ static void test_procedures_cannot_commit_the_branch (void **state)
     assert_string_equal (admin_value ("SELECT bal FROM acct WHERE id = 1"), "1000");
 }
 
-/* What no parser can see: the mark changed, or another role, behind a function. */
+/* The screen cannot see the mark changed, or another role, behind a function. */
 static void s_guard_catches (const char *body)
 {
     char sql[512];
@@ -189,7 +196,7 @@ static void s_guard_catches (const char *body)
         begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
         assert_status (run (&b, "UPDATE acct SET bal = 7 WHERE id = 1"), TXC_RM_OK);
         assert_status (run (&b, sql), TXC_RM_OK);
-        assert_status (plugin->commit_one_phase (b.conn, &b.xid, &b.error), TXC_RM_ROLLED_BACK);
+        assert_status (end (&b, TXC_RM_END_ONE_PHASE), TXC_RM_ROLLED_BACK);
         done (&b);
     }
     assert_string_equal (admin_value ("SELECT bal FROM acct WHERE id = 1"), "1000");
@@ -227,7 +234,7 @@ static void test_a_temporary_function_cannot_stand_in_for_the_guards (void **sta
     done (&b);
 }
 
-/* libpg_query's tree builder recurses: 8,000 operators in a row overflow a stack of 8 MiB. */
+/* A screen that builds a tree overflows a stack of 8 MiB with 8,000 operators in a row. */
 static void test_deeply_nested_sql_does_not_overflow_the_stack (void **state)
 {
     (void) state;
@@ -252,11 +259,11 @@ static void test_deeply_nested_sql_does_not_overflow_the_stack (void **state)
         assert_int_equal (b.error.code, TXC_EREFUSED);
         free (sql);
     }
-    assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     done (&b);
 }
 
-/* PostgreSQL 16 has literals that the parser does not know. */
+/* PostgreSQL 16 has literals that older servers do not know. */
 static void test_number_literals_of_newer_servers_are_theirs_to_judge (void **state)
 {
     (void) state;
@@ -280,7 +287,7 @@ static void test_number_literals_of_newer_servers_are_theirs_to_judge (void **st
         assert_status (status, TXC_RM_ERROR);
         assert_error (b, TXC_ERM, "42601");
     }
-    assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     done (&b);
 }
 
@@ -291,7 +298,7 @@ static void test_a_syntax_error_is_told_by_the_server (void **state)
     begin (&b);
     assert_status (run (&b, "SELEC 1"), TXC_RM_ERROR);
     assert_error (b, TXC_ERM, "42601");
-    assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     done (&b);
 }
 

@@ -53,7 +53,7 @@ static void test_results_have_names_types_nulls_and_affected_rows (void **state)
     assert_status (run (&b, "DELETE FROM acct WHERE id = 9 RETURNING id"), TXC_RM_OK);
     assert_int_equal (b.output.affected, 1);
     assert_string_equal (b.output.cells, "9");
-    assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     done (&b);
 }
 
@@ -69,7 +69,7 @@ static void test_parameters_are_data_and_never_sql (void **state)
     }
     txc_rm_param_t nul = {"a\0b", 3, TXC_TEXT};
     txc_rm_statement_t statement = {"SELECT $1::text", 15, 1, &nul};
-    assert_status (plugin->execute (b.conn, &statement, NULL, b.evidence, NULL, &b.error), TXC_RM_ERROR);
+    assert_status (plugin->branch->execute (b.conn, &statement, NULL, NULL, &b.error), TXC_RM_ERROR);
     assert_int_equal (b.error.code, TXC_EINVAL);
     assert_status (run_params (&b, "SELECT $1::int", 1, (const char *[]){"1"}),
                    TXC_RM_OK); /* nothing was sent */
@@ -77,7 +77,7 @@ static void test_parameters_are_data_and_never_sql (void **state)
      */
     assert_status (run (&b, "SELECT $1::int"), TXC_RM_ERROR);
     assert_error (b, TXC_ERM, "08P01");
-    assert_true (plugin->is_alive (b.conn));
+    assert_true (plugin->connection->is_alive (b.conn));
     done (&b);
 }
 
@@ -90,10 +90,10 @@ static void test_bytes_are_no_text (void **state)
     static const char same[] = "SELECT 1 / (length ($1) = 4 AND $1 = '\\x61005c62')::int";
     txc_rm_statement_t whole = {same, sizeof same - 1, 1, &bytes};
     for (int i = 0; i < 3; i++) /* unnamed, then prepared, then from the cache */
-        assert_status (plugin->execute (b.conn, &whole, NULL, b.evidence, NULL, &b.error), TXC_RM_OK);
+        assert_status (plugin->branch->execute (b.conn, &whole, NULL, NULL, &b.error), TXC_RM_OK);
     /* Four bytes are no number. */
     txc_rm_statement_t number = {"UPDATE acct SET bal = $1", 24, 1, &bytes};
-    assert_status (plugin->execute (b.conn, &number, NULL, b.evidence, NULL, &b.error), TXC_RM_ERROR);
+    assert_status (plugin->branch->execute (b.conn, &number, NULL, NULL, &b.error), TXC_RM_ERROR);
     assert_error (b, TXC_ERM, "42804");
     done (&b);
 }
@@ -168,7 +168,7 @@ static void test_a_result_that_is_cut_off_dooms_its_branch (void **state)
         if (i < 2)
             assert_status (vote (&b), TXC_RM_ROLLED_BACK);
         else
-            assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
+            assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
         begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
         assert_status (run (&b, "SELECT bal FROM acct WHERE id = 3"), TXC_RM_OK);
         assert_string_equal (b.output.cells, "1000");
@@ -187,13 +187,13 @@ static const char *s_one (branch_t *b, const char *sql)
 
 static void s_next (branch_t *b)
 {
-    assert_status (plugin->rollback_active (b->conn, &b->xid, &b->error), TXC_RM_OK);
+    assert_status (end (b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     begin_again (b, TXC_ISOLATION_DEFAULT, 0);
 }
 
 static void s_commit_and_next (branch_t *b)
 {
-    assert_status (plugin->commit_one_phase (b->conn, &b->xid, &b->error), TXC_RM_OK);
+    assert_status (end (b, TXC_RM_END_ONE_PHASE), TXC_RM_OK);
     begin_again (b, TXC_ISOLATION_DEFAULT, 0);
 }
 
@@ -250,7 +250,7 @@ static void test_savepoints_bring_a_branch_back_to_life (void **state)
     assert_error (b, TXC_ERM, "25P02");
     s_one (&b, "ROLLBACK TO SAVEPOINT s");
     assert_status (vote (&b), TXC_RM_OK);
-    assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+    assert_status (commit_prepared (&b), TXC_RM_OK);
     assert_string_equal (
         admin_value ("SELECT string_agg(bal::text, ',' ORDER BY id) FROM acct WHERE id IN (1, 2)"),
         "11,1000");
@@ -260,7 +260,7 @@ static void test_savepoints_bring_a_branch_back_to_life (void **state)
 static void *s_cancel_when_sleeping (void *arg)
 {
     admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1");
-    plugin->cancel (arg);
+    plugin->connection->cancel (arg);
     return NULL;
 }
 
@@ -285,13 +285,9 @@ static void test_a_statement_can_be_cancelled_from_another_thread (void **state)
 static void test_hot_statements_are_prepared_once_and_given_up_again (void **state)
 {
     (void) state;
-    const config_t settings[] = {{"statement_cache", "3"}, {NULL, NULL}};
-    txc_rm_t *small;
+    configure ((config_t[]){{"statement_cache", "3"}, {NULL, NULL}});
     branch_t b;
-    memset (&b, 0, sizeof b);
-    assert_status (open_rm (settings, &small, &b.error), TXC_RM_OK);
-    assert_status (plugin->connect (small, &b.conn, &b.error), TXC_RM_OK);
-    begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
+    begin (&b);
     for (int i = 0; i < 3; i++) {
         s_one (&b, "SELECT 1");
         s_one (&b, "SELECT 2");
@@ -306,7 +302,6 @@ static void test_hot_statements_are_prepared_once_and_given_up_again (void **sta
     s_next (&b); /* what was pushed out goes before the next branch */
     assert_true (atoi (s_one (&b, S_CACHED)) <= 4);
     done (&b);
-    plugin->close (&small);
 }
 
 static void test_statements_that_the_server_forgot_are_prepared_again (void **state)
@@ -317,12 +312,12 @@ static void test_statements_that_the_server_forgot_are_prepared_again (void **st
     for (int i = 0; i < 3; i++)
         assert_string_equal (s_one (&b, "SELECT bal FROM acct WHERE id = 1"), "1000");
     s_one (&b, "DO $$BEGIN EXECUTE 'DEALLOCATE ALL'; END$$"); /* no parser sees it */
-    s_commit_and_next (&b);
+    s_next (&b);
     assert_string_equal (s_one (&b, "SELECT bal FROM acct WHERE id = 1"), "1000");
     s_commit_and_next (&b);
     s_one (&b, "UPDATE acct SET bal = 4 WHERE id = 1");
     assert_status (vote (&b), TXC_RM_OK);
-    assert_status (plugin->rollback (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+    assert_status (roll_back_prepared (&b), TXC_RM_OK);
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     /* the same in the middle of a branch costs that branch, never its truth */
     s_one (&b, "UPDATE acct SET bal = 5 WHERE id = 1");
@@ -332,7 +327,7 @@ static void test_statements_that_the_server_forgot_are_prepared_again (void **st
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     s_one (&b, "UPDATE acct SET bal = 5 WHERE id = 1");
     assert_status (vote (&b), TXC_RM_OK);
-    assert_status (plugin->rollback (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+    assert_status (roll_back_prepared (&b), TXC_RM_OK);
     done (&b);
 }
 
@@ -392,20 +387,37 @@ static void test_a_transfer_costs_three_round_trips_and_two_with_the_hint (void 
         const char *params[] = {"5", "1"};
         s_sends = 0;
         assert_status (run_params (&b, "UPDATE acct SET bal = bal - $1 WHERE id = $2", 2, params), TXC_RM_OK);
-        assert_int_equal (s_sends, 1); /* BEGIN, mark, statement */
+        assert_int_equal (s_sends, 1); /* BEGIN and the statement */
         assert_status (vote (&b), TXC_RM_OK);
-        assert_int_equal (s_sends, 2); /* guard, PREPARE */
-        assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+        assert_int_equal (s_sends, 2); /* the marker and PREPARE */
+        assert_status (commit_prepared (&b), TXC_RM_OK);
         assert_int_equal (s_sends, 3);
         begin_again (&b, TXC_ISOLATION_DEFAULT, 10000);
         assert_int_equal (s_sends, 3); /* start costs nothing */
         txc_rm_status_t answer;
         assert_status (run_last (&b, "UPDATE acct SET bal = bal - 1 WHERE id = 1", &answer), TXC_RM_OK);
         assert_status (answer, TXC_RM_OK);
-        assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+        assert_status (commit_prepared (&b), TXC_RM_OK);
         assert_int_equal (s_sends, 5);
         begin_again (&b, TXC_ISOLATION_DEFAULT, 10000);
     }
+    done (&b);
+}
+
+/* The session keeps its prepared statements, too: it is not reset with DISCARD ALL. */
+static void test_a_one_phase_commit_costs_one_round_trip_with_its_marker (void **state)
+{
+    (void) state;
+    branch_t b;
+    begin (&b);
+    for (int i = 0; i < 4; i++) {
+        s_sends = 0;
+        assert_status (run (&b, DEBIT), TXC_RM_OK);
+        s_commit_and_next (&b);
+        assert_int_equal (s_sends, 2);
+    }
+    assert_string_equal (markers(), "one-phase one-phase one-phase one-phase");
+    assert_string_equal (s_one (&b, S_CACHED), "1");
     done (&b);
 }
 
@@ -426,5 +438,6 @@ const struct CMUnitTest pgsql_statement_tests[] = {
     TEST (test_a_table_that_changed_under_a_cached_statement_is_read_anew),
     TEST (test_columns_that_differ_by_schema_cost_one_branch),
     TEST (test_a_transfer_costs_three_round_trips_and_two_with_the_hint),
+    TEST (test_a_one_phase_commit_costs_one_round_trip_with_its_marker),
 };
 const size_t pgsql_statement_count = sizeof pgsql_statement_tests / sizeof pgsql_statement_tests[0];

@@ -10,13 +10,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define DEBIT "UPDATE acct SET bal = bal - 5 WHERE id = 1"
-
-static void s_balance (const char *wanted)
-{
-    assert_string_equal (admin_value ("SELECT bal FROM acct WHERE id = 1"), wanted);
-}
-
 static void test_a_branch_is_prepared_and_committed (void **state)
 {
     (void) state;
@@ -25,15 +18,15 @@ static void test_a_branch_is_prepared_and_committed (void **state)
     assert_status (run (&b, DEBIT), TXC_RM_OK);
     assert_status (vote (&b), TXC_RM_OK);
     assert_int_equal (prepared(), 1);
-    s_balance ("1000");
-    assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
-    s_balance ("995");
+    assert_balance ("1000");
+    assert_status (commit_prepared (&b), TXC_RM_OK);
+    assert_balance ("995");
     /* and the connection takes the next one */
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     assert_status (run (&b, DEBIT), TXC_RM_OK);
     assert_status (vote (&b), TXC_RM_OK);
-    assert_status (plugin->rollback (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
-    s_balance ("995");
+    assert_status (roll_back_prepared (&b), TXC_RM_OK);
+    assert_balance ("995");
     done (&b);
 }
 
@@ -47,14 +40,14 @@ static void test_the_prepare_travels_with_the_last_statement (void **state)
     assert_status (answer, TXC_RM_OK);
     assert_int_equal (b.output.affected, 1);
     assert_int_equal (prepared(), 1);
-    assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
-    s_balance ("995");
+    assert_status (commit_prepared (&b), TXC_RM_OK);
+    assert_balance ("995");
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     assert_status (run (&b, "SELECT bal FROM acct WHERE id = 1"), TXC_RM_OK);
     assert_status (run_last (&b, DEBIT, &answer), TXC_RM_OK);
     assert_status (answer, TXC_RM_OK);
-    assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
-    s_balance ("990");
+    assert_status (commit_prepared (&b), TXC_RM_OK);
+    assert_balance ("990");
     done (&b);
 }
 
@@ -70,7 +63,7 @@ static void test_a_failed_statement_is_never_a_yes (void **state)
     assert_status (vote (&b), TXC_RM_ROLLED_BACK);
     assert_int_equal (b.error.code, TXC_EBRANCH);
     assert_int_equal (prepared(), 0);
-    s_balance ("1000");
+    assert_balance ("1000");
     done (&b);
 }
 
@@ -85,8 +78,8 @@ static void test_a_failed_last_statement_leaves_the_branch_to_its_rollback (void
     assert_error (b, TXC_ERM, "23514");
     assert_status (answer, TXC_RM_ERROR);
     assert_int_equal (prepared(), 0);
-    assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
-    s_balance ("1000");
+    assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
+    assert_balance ("1000");
     done (&b);
 }
 
@@ -109,7 +102,7 @@ static void test_a_deferred_constraint_fails_at_prepare (void **state)
     /* and in one phase */
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     assert_status (run (&b, "INSERT INTO def VALUES (1)"), TXC_RM_OK);
-    assert_status (plugin->commit_one_phase (b.conn, &b.xid, &b.error), TXC_RM_ROLLED_BACK);
+    assert_status (end (&b, TXC_RM_END_ONE_PHASE), TXC_RM_ROLLED_BACK);
     assert_error (b, TXC_EBRANCH, "23505");
     done (&b);
 }
@@ -127,7 +120,7 @@ static void test_a_serialization_failure_at_prepare_is_a_no (void **state)
     assert_status (vote (&a), TXC_RM_OK);
     assert_status (vote (&b), TXC_RM_ROLLED_BACK);
     assert_error (b, TXC_EBRANCH, "40001");
-    assert_status (plugin->commit (a.conn, &a.xid, a.evidence, &a.error), TXC_RM_OK);
+    assert_status (commit_prepared (&a), TXC_RM_OK);
     done (&a);
     done (&b);
 }
@@ -152,7 +145,7 @@ static void test_what_cannot_be_prepared_is_a_no (void **state)
         assert_error (b, TXC_EBRANCH, "0A000");
         assert_int_equal (prepared(), 0);
     }
-    s_balance ("1000");
+    assert_balance ("1000");
     done (&b);
 }
 
@@ -170,7 +163,7 @@ static void test_no_slot_for_prepared_transactions_is_a_no_that_says_what_to_cha
     assert_status (vote (&b), TXC_RM_ROLLED_BACK);
     assert_string_equal (b.error.sqlstate, "53200");
     assert_non_null (strstr (b.error.text, "max_prepared_transactions"));
-    assert_status (plugin->rollback (a.conn, &a.xid, a.evidence, &a.error), TXC_RM_OK);
+    assert_status (roll_back_prepared (&a), TXC_RM_OK);
     done (&a);
     done (&b);
 
@@ -181,13 +174,15 @@ static void test_no_slot_for_prepared_transactions_is_a_no_that_says_what_to_cha
     assert_status (vote (&a), TXC_RM_ROLLED_BACK);
     assert_string_equal (a.error.sqlstate, "55000");
     assert_non_null (strstr (a.error.text, "max_prepared_transactions"));
-    assert_status (plugin->check (a.conn, "agent", NULL, NULL, &a.error), TXC_RM_ERROR);
+    done (&a);
+    a.conn = recovering();
+    assert_status (plugin->connection->check (a.conn, "agent", 1, NULL, NULL, &a.error), TXC_RM_ERROR);
     assert_int_equal (a.error.code, TXC_ECONFIG);
     assert_non_null (strstr (a.error.text, "max_prepared_transactions"));
     done (&a);
     server ("set %s 'max_prepared_transactions = 100'", cluster());
     server ("restart %s", cluster());
-    s_balance ("1000");
+    assert_balance ("1000");
 }
 
 /* --- read-only ----------------------------------------------------------- */
@@ -201,15 +196,15 @@ static void test_a_branch_that_only_reads_is_not_prepared (void **state)
     assert_status (run (&b, "SELECT count(*) FROM acct"), TXC_RM_OK);
     assert_status (vote (&b), TXC_RM_READ_ONLY);
     assert_int_equal (prepared(), 0);
-    assert_status (plugin->commit_read_only (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_READ_ONLY), TXC_RM_OK);
     txc_rm_status_t answer;
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     assert_status (run_last (&b, "SELECT bal FROM acct WHERE id = 1", &answer), TXC_RM_OK);
     assert_status (answer, TXC_RM_READ_ONLY);
-    assert_status (plugin->rollback_active (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     assert_status (vote (&b), TXC_RM_READ_ONLY); /* no statement at all */
-    assert_status (plugin->commit_read_only (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_READ_ONLY), TXC_RM_OK);
     done (&b);
 }
 
@@ -227,7 +222,7 @@ static void test_a_read_only_vote_keeps_its_locks_until_its_end (void **state)
         admin_value (
             "SELECT count(*) FROM pg_locks WHERE mode = 'ShareLock' AND relation = 'acct'::regclass"),
         "1");
-    assert_status (plugin->commit_read_only (b.conn, &b.xid, &b.error), TXC_RM_OK);
+    assert_status (end (&b, TXC_RM_END_READ_ONLY), TXC_RM_OK);
     assert_string_equal (
         admin_value ("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 77"), "0");
     done (&b);
@@ -265,47 +260,47 @@ static void test_hidden_writes_are_not_taken_for_reads (void **state)
             }
             assert_status (answer, TXC_RM_OK);
             assert_int_equal (prepared(), 1);
-            assert_status (plugin->rollback (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
+            assert_status (roll_back_prepared (&b), TXC_RM_OK);
             done (&b);
         }
-    s_balance ("1000");
+    assert_balance ("1000");
 }
 
-static void test_a_serializable_reader_is_prepared_so_that_it_can_fail_in_time (void **state)
+/* The three branches cannot be serialized.  PostgreSQL must refuse the writer, since the reader has already
+ * voted. */
+static void test_a_serializable_reader_that_has_voted_is_never_the_one_to_fail (void **state)
 {
     (void) state;
-    branch_t b;
-    begin_with (&b, TXC_ISOLATION_SERIALIZABLE, 0);
-    assert_status (run (&b, "SELECT bal FROM acct"), TXC_RM_OK);
-    assert_status (vote (&b), TXC_RM_OK);
-    assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
-    done (&b);
+    branch_t writer, first, reader;
+    begin_with (&writer, TXC_ISOLATION_SERIALIZABLE, 0);
+    begin_with (&first, TXC_ISOLATION_SERIALIZABLE, 0);
+    begin_with (&reader, TXC_ISOLATION_SERIALIZABLE, 0);
+    assert_status (run (&writer, "SELECT bal FROM acct WHERE id = 1"), TXC_RM_OK);
+    assert_status (run (&first, DEBIT), TXC_RM_OK);
+    assert_status (end (&first, TXC_RM_END_ONE_PHASE), TXC_RM_OK);
+    assert_status (run (&reader, "SELECT sum(bal) FROM acct"), TXC_RM_OK);
+    assert_status (vote (&reader), TXC_RM_READ_ONLY);
+    assert_status (run (&writer, "UPDATE acct SET bal = 0 WHERE id = 2"), TXC_RM_ERROR);
+    assert_error (writer, TXC_ERM, "40001");
+    assert_status (run (&reader, "SELECT 1"), TXC_RM_OK);
+    assert_status (end (&reader, TXC_RM_END_READ_ONLY), TXC_RM_OK);
+    done (&writer);
+    done (&first);
+    done (&reader);
 }
 
 /* --- one phase ----------------------------------------------------------- */
 
-static void test_one_phase_commits_and_its_evidence_proves_it (void **state)
+static void test_a_failed_branch_does_not_commit_in_one_phase (void **state)
 {
     (void) state;
     branch_t b;
     begin (&b);
     assert_status (run (&b, DEBIT), TXC_RM_OK);
-    char evidence[TXC_RM_EVIDENCE_SIZE];
-    strcpy (evidence, b.evidence); /* as the statement's reply carried it */
-    txc_rm_conn_t *other = connected();
-    assert_status (plugin->evidence (other, &b.xid, evidence, &b.error), TXC_RM_RETRY);
-    assert_status (plugin->commit_one_phase (b.conn, &b.xid, &b.error), TXC_RM_OK);
-    s_balance ("995");
-    assert_status (plugin->evidence (other, &b.xid, evidence, &b.error), TXC_RM_OK);
-    /* a failed branch is told as rolled back, never as committed */
-    begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
-    assert_status (run (&b, DEBIT), TXC_RM_OK);
-    strcpy (evidence, b.evidence);
     assert_status (run (&b, "SELECT 1/0"), TXC_RM_ERROR);
-    assert_status (plugin->commit_one_phase (b.conn, &b.xid, &b.error), TXC_RM_ROLLED_BACK);
-    assert_status (plugin->evidence (other, &b.xid, evidence, &b.error), TXC_RM_ROLLED_BACK);
-    s_balance ("995");
-    plugin->disconnect (&other);
+    assert_status (end (&b, TXC_RM_END_ONE_PHASE), TXC_RM_ROLLED_BACK);
+    assert_status (settle (&b, false), TXC_RM_ABSENT);
+    assert_balance ("1000");
     done (&b);
 }
 
@@ -319,7 +314,7 @@ static void *s_cancel_when_waiting (void *arg)
 {
     canceler_t *self = arg;
     admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'", "1");
-    plugin->cancel (self->conn);
+    plugin->connection->cancel (self->conn);
     return NULL;
 }
 
@@ -341,49 +336,42 @@ static void s_vote_without_its_standby (bool last)
     assert_status (answer, TXC_RM_ROLLED_BACK);
     assert_non_null (strstr (b.error.text, "standby"));
     assert_int_equal (prepared(), 0);
-    assert_true (plugin->is_alive (b.conn));
+    assert_true (plugin->connection->is_alive (b.conn));
     done (&b);
 }
 
 static void test_a_cancelled_wait_for_the_synchronous_standby_is_a_no (void **state)
 {
     (void) state;
-    admin ("ALTER SYSTEM SET synchronous_standby_names = 'nobody'", "SELECT pg_reload_conf()", NULL);
-    admin_wait ("SELECT current_setting('synchronous_standby_names')", "nobody");
+    await_standby (true);
     s_vote_without_its_standby (false);
     s_vote_without_its_standby (true);
-    admin ("ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()", NULL);
-    admin_wait ("SELECT current_setting('synchronous_standby_names')", "");
-    s_balance ("1000");
+    await_standby (false);
+    assert_balance ("1000");
 }
 
-/* Its commit is the decision, and PostgreSQL forces that only if it is told to: whatever the role says since
- * its agent was started, or a function of the application's. */
+/* Its commit is the decision, so it must be forced, even if the role's setting has changed since the check.
+ */
 static void test_the_commit_of_a_last_resource_is_on_disk (void **state)
 {
     (void) state;
-    admin ("CREATE TABLE seen (setting text)",
-           "CREATE FUNCTION see () RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS"
-           " 'BEGIN INSERT INTO seen VALUES (current_setting(''synchronous_commit'')); RETURN NULL; END'",
-           "CREATE TRIGGER see AFTER INSERT ON txcoord.last_resource FOR EACH ROW EXECUTE FUNCTION see ()",
-           "ALTER ROLE txagent SET synchronous_commit = off", NULL);
-    static const config_t last[] = {{"last_resource", "1"}, {NULL, NULL}};
-    txc_rm_t *usual = rm;
-    txc_rm_error_t error = {0};
-    assert_status (open_rm (last, &rm, &error), TXC_RM_OK);
+    admin ("ALTER ROLE txagent SET synchronous_commit = off", "ALTER SYSTEM SET wal_writer_delay = '10s'",
+           "SELECT pg_reload_conf()", NULL);
+    admin_wait ("SELECT current_setting('wal_writer_delay')", "10s");
+    configure ((config_t[]){{"last_resource", "1"}, {NULL, NULL}});
     branch_t b;
+    txc_rm_status_t answer;
     begin (&b);
-    assert_status (run (&b, DEBIT), TXC_RM_OK);
-    assert_status (vote (&b), TXC_RM_OK);
-    s_balance ("995");
-    assert_string_equal (admin_value ("SELECT string_agg(setting, ' ') FROM seen"), "local");
-    assert_status (plugin->commit (b.conn, &b.xid, b.evidence, &b.error), TXC_RM_OK);
-    assert_string_equal (admin_value ("SELECT count(*) FROM txcoord.last_resource"), "0");
+    assert_status (run_last (&b, DEBIT, &answer), TXC_RM_OK);
+    assert_status (answer, TXC_RM_OK);
+    assert_status (commit_prepared (&b), TXC_RM_ABSENT);
+    server ("kill %s", cluster());
     done (&b);
-    plugin->close (&rm);
-    rm = usual;
-    admin ("ALTER ROLE txagent SET synchronous_commit = on", "DROP FUNCTION see CASCADE", "DROP TABLE seen",
-           NULL);
+    server ("start %s", cluster());
+    admin ("ALTER ROLE txagent SET synchronous_commit = on", "ALTER SYSTEM RESET wal_writer_delay",
+           "SELECT pg_reload_conf()", NULL);
+    assert_balance ("995");
+    assert_string_equal (markers(), "committed");
 }
 
 const struct CMUnitTest pgsql_vote_tests[] = {
@@ -399,8 +387,8 @@ const struct CMUnitTest pgsql_vote_tests[] = {
     TEST (test_a_branch_that_only_reads_is_not_prepared),
     TEST (test_a_read_only_vote_keeps_its_locks_until_its_end),
     TEST (test_hidden_writes_are_not_taken_for_reads),
-    TEST (test_a_serializable_reader_is_prepared_so_that_it_can_fail_in_time),
-    TEST (test_one_phase_commits_and_its_evidence_proves_it),
+    TEST (test_a_serializable_reader_that_has_voted_is_never_the_one_to_fail),
+    TEST (test_a_failed_branch_does_not_commit_in_one_phase),
     TEST (test_a_cancelled_wait_for_the_synchronous_standby_is_a_no),
     TEST (test_the_commit_of_a_last_resource_is_on_disk),
 };

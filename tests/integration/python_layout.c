@@ -61,7 +61,6 @@ static void s_enlisting (void)
     MEMBER (txc_enlist_driver_t, receive);
     MEMBER (txc_enlist_driver_t, release);
     MEMBER (txc_enlist_driver_t, failed);
-    MEMBER (txc_enlist_driver_t, affected);
     MEMBER (txc_enlist_driver_t, several);
     MEMBER (txc_enlist_driver_t, session);
     MEMBER (txc_enlist_driver_t, call);

@@ -2,10 +2,11 @@
 PLAIN_TESTS += tests/integration/security
 EXTRA_DIST += tests/integration/security
 
-# Agents that reach real databases over TLS.
+# Real databases: agents that reach them over TLS, their accounts as the boundary between clients, and the limits of keys.
 if HAVE_PGSQL
 if HAVE_MYSQL
 TESTS += tests/integration/tls
+PLAIN_TESTS += tests/integration/accounts tests/integration/boundaries
 endif
 endif
-EXTRA_DIST += tests/integration/tls
+EXTRA_DIST += tests/integration/tls tests/integration/accounts tests/integration/boundaries tests/lib/curve.py

@@ -30,6 +30,12 @@ static _Noreturn void s_fail (const char *function, int line, const char *what)
     _exit (1);
 }
 
+/* Asks every 10 ms, and fails after a minute. */
+#define AWAIT(condition)                                                                                     \
+    for (int tries = 0; !(condition); usleep (10000))                                                        \
+        if (++tries > 6000)                                                                                  \
+    s_fail (__func__, __LINE__, #condition)
+
 /* --- both databases, from outside --------------------------------------------------------- */
 
 static PGconn *s_admin_pg;
@@ -137,8 +143,8 @@ static void a_session_lost_before_the_commit (bool pg)
     CHECK (work.committed == TX_ROLLBACK && s_balance (pg) == before + 1);
 }
 
-/* PostgreSQL knows what became of it. */
-static void a_session_lost_in_the_commit (void)
+/* In both databases, the missing marker tells that the commit was not done. */
+static void a_session_of_postgresql_lost_in_the_commit (void)
 {
     s_at_pg (s_admin_pg, "CREATE TABLE slow (id int); GRANT ALL ON slow TO PUBLIC;"
                          "CREATE FUNCTION slowly() RETURNS trigger LANGUAGE plpgsql AS"
@@ -149,30 +155,36 @@ static void a_session_lost_in_the_commit (void)
     long before = s_balance (true);
     pthread_t thread = s_begin (&work);
     pthread_barrier_wait (&work.go_on);
-    while (s_at_pg (s_admin_pg, "SELECT count(*) FROM pg_stat_activity WHERE query = 'COMMIT' AND"
-                                " wait_event = 'PgSleep'") != 1)
-        usleep (10000);
+    AWAIT (s_at_pg (s_admin_pg, "SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%COMMIT' AND"
+                                " wait_event = 'PgSleep'") == 1);
     s_end_session (&work);
     CHECK (pthread_join (thread, NULL) == 0);
     CHECK (work.committed == TX_ROLLBACK && s_balance (true) == before + 1);
     s_at_pg (s_admin_pg, "DROP TABLE slow; DROP FUNCTION slowly()");
 }
 
-/* MariaDB does not. */
-static void nobody_can_tell (void)
+static void a_session_of_mariadb_lost_in_the_commit (void)
 {
     work_t work = {.pg = false};
+    long before = s_balance (false);
     pthread_t thread = s_begin (&work);
-    s_at_my (s_admin_my, "FLUSH TABLES WITH READ LOCK");
+    s_at_my (s_admin_my, "BACKUP STAGE START");
+    s_at_my (s_admin_my, "BACKUP STAGE BLOCK_COMMIT");
     pthread_barrier_wait (&work.go_on);
-    while (s_at_my (s_admin_my,
-                    "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'XA COMMIT%' AND"
-                    " STATE LIKE 'Waiting%'") != 1)
-        usleep (10000);
+    AWAIT (s_at_my (s_admin_my,
+                    "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE '%XA COMMIT%' AND"
+                    " STATE LIKE 'Waiting%'") == 1);
     s_end_session (&work);
-    s_at_my (s_admin_my, "UNLOCK TABLES");
+    /* KILL does not wait.  If the backup ended first, the session could still commit. */
+    char alive[160];
+    snprintf (
+        alive, sizeof alive,
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %s AND INFO LIKE '%%XA COMMIT%%'",
+        work.session);
+    AWAIT (s_at_my (s_admin_my, alive) == 0);
+    s_at_my (s_admin_my, "BACKUP STAGE END");
     CHECK (pthread_join (thread, NULL) == 0);
-    CHECK (work.committed == TX_HAZARD);
+    CHECK (work.committed == TX_ROLLBACK && s_balance (false) == before + 1);
 }
 
 int main (void)
@@ -183,8 +195,8 @@ int main (void)
     CHECK (mysql_real_connect (s_admin_my, NULL, "root", NULL, "bank", 0, getenv ("ADMIN_SOCKET"), 0));
     a_session_lost_before_the_commit (true);
     a_session_lost_before_the_commit (false);
-    a_session_lost_in_the_commit();
-    nobody_can_tell();
+    a_session_of_postgresql_lost_in_the_commit();
+    a_session_of_mariadb_lost_in_the_commit();
     PQfinish (s_admin_pg);
     mysql_close (s_admin_my);
     printf ("ok\n");

@@ -2,7 +2,7 @@
 check_PROGRAMS += tests/integration/txcoord_next
 tests_integration_txcoord_next_SOURCES = $(src_txcoord_txcoord_SOURCES) \
 	src/wire/frame.c src/wire/rows.c src/log/format.c src/log/segment.c
-tests_integration_txcoord_next_CPPFLAGS = $(AM_CPPFLAGS) -DVERSION_READS=2
+tests_integration_txcoord_next_CPPFLAGS = $(AM_CPPFLAGS) -DVERSION_READS=3
 tests_integration_txcoord_next_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS) $(PROTOBUF_C_CFLAGS)
 tests_integration_txcoord_next_LDADD = $(src_txcoord_txcoord_LDADD)
 TESTS += tests/integration/rolling_upgrade

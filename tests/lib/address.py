@@ -73,7 +73,7 @@ class Address:
     def close(self):
         """Nobody is there any more: whoever connects is refused."""
         os.remove(self.path)
-        self.move(None)
+        self.move(self.path)  # a client that has just been accepted is refused, too
 
     @staticmethod
     def cut(links):

@@ -102,16 +102,23 @@ class Bank:
         self._check_money()
         return took
 
-    def _check_history(self, row):
-        """What was said is what happened."""
+    def _ledgers(self):
+        sql = "SELECT gtrid, from_id, to_id, amount FROM ledger"
+        return dict(zip(BANKS, (self.cluster.postgres.rows(sql), self.cluster.mariadb.rows(sql))))
+
+    def violations(self, ledgers=None):
+        """Compares all that the clients were told with the ledgers.  The load must have ended."""
         for run in range(1, self.runs):
             self.read_history(run)  # what those that were killed had written at last
         self.read_history()
         self._ask()
         self.read_history()
-        sql = "SELECT gtrid, from_id, to_id, amount FROM ledger"
-        ledgers = dict(zip(BANKS, (self.cluster.postgres.rows(sql), self.cluster.mariadb.rows(sql))))
-        violations = self.history.check(ledgers)
+        return self.history.check(ledgers or self._ledgers())
+
+    def _check_history(self, row):
+        """What was said is what happened."""
+        ledgers = self._ledgers()
+        violations = self.violations(ledgers)
         row["operations"] = row.get("operations", 0) + self.history.operations - self.checked
         self.checked = self.history.operations
         row["torn"] = sum(violation.kind == "torn" for violation in violations)

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from databases import MYSQLD, MariaDb, Postgres
+from databases import MariaDb, Postgres
 from group import Group
 from processes import Failure, Process, poll
 
@@ -103,19 +103,18 @@ class Cluster:
         self.mariadb.start()
         self.postgres.psql("-c", "CREATE DATABASE bank", database="postgres")
         sql = os.path.join(self.source, "sql")
-        self.postgres.psql("-f", f"{sql}/postgresql/roles.sql")
-        if last:
-            self.postgres.psql("-f", f"{sql}/postgresql/last_resource.sql")
+        self.postgres.install(managed=bool(self.settings.get("managed")))
         self.postgres.psql("-v", "agent=txagent", "-v", f"rows={rows}", "-v", f"balance={balance}",
                            "-f", f"{sql}/postgresql/bank.sql")
         with open(f"{sql}/mariadb/bank.sql", encoding="utf-8") as file:
             self.mariadb.sql(file.read(), database=None)
         self.mariadb.sql(f"CALL bank_fill ({rows}, {balance})")
-        self.mariadb.sql("CREATE USER txagent@localhost; GRANT ALL ON bank.* TO txagent@localhost;"
-                         "GRANT PROCESS ON *.* TO txagent@localhost", database=None)
-        if MYSQLD:
-            self.mariadb.sql("GRANT XA_RECOVER_ADMIN ON *.* TO txagent@localhost;"
-                             "GRANT SELECT ON performance_schema.* TO txagent@localhost", database=None)
+        self.mariadb.install(whole_database=self.settings.get("whole_database", True))
+
+    def allow_enlisting(self, app, database="bank"):
+        """Lets the existing accounts with this name enlist their connections to both databases."""
+        self.postgres.install(database, app=app)
+        self.mariadb.install(database, app=app)
 
     # --- daemons
 
@@ -157,6 +156,7 @@ class Cluster:
         rms |= self.sections
         plugins = ":".join(os.path.join(self.build, name, ".libs")
                            for name in ("plugins/pgsql", "plugins/mysql", "plugins/xa", "plugins/http", "tests/lib/mem"))
+        journal = f'journal\n    folder = "{self.journal(kind)}"' if self.settings.get("journal", True) else ""
         return f"""agent
     name = agent_{kind}
 {self.agent_listens(kind)}
@@ -167,8 +167,7 @@ class Cluster:
     scan = {self.settings.get("scan", "1s")}
 {self.settings.get("agent", "")}
 {self.settings.get(f"agent_{kind}", "")}
-journal
-    folder = "{self.journal(kind)}"
+{journal}
 rm
 {rms[kind]}"""
 
@@ -231,22 +230,20 @@ rm
         code, out, _ = self.txctl("--agent", self.agent_endpoint(kind), "--json", *words)
         return json.loads(out) if code == 0 else {}
 
-    def noted_slot(self, kind):
-        """How far the coordinator's log goes that an agent has seen, as its journal has it."""
-        _, out, _ = self.txctl("--json", "--journal", "log", "dump", self.path(f"journal_{kind}"))
-        return max(int(entry.get("slot", 0)) for entry in map(json.loads, out.splitlines()) if entry["type"] == "EPOCH")
+    def rms(self):
+        """What the leader says about each resource manager, by name; {} while nobody leads."""
+        leader = self.group.find_leader()
+        return {rm["rm"]: rm for rm in self.group.status(leader).get("rms", [])} if leader else {}
 
     def wait_ready(self, seconds=60):
-        """Until the coordinator leads and every agent's resource managers are up."""
+        """Until the coordinator leads and every agent's resource managers are up and have accepted its log."""
         expected = sum(2 if kind in ("mem", "both") else 1 for kind in self.agents)
 
         def ready():
             for name, process in self.processes.items():
                 if name.startswith(("txcoord", "agent_")) and name not in self.group.dead and not process.running():
                     raise Failure(f"{name} ended at start: see {process.log}:\n" + self.tail(name))
-            leader = self.group.find_leader()
-            rms = self.group.status(leader).get("rms", []) if leader else []
-            return len([rm for rm in rms if rm["up"]]) >= expected
+            return len([rm for rm in self.rms().values() if rm["up"] and rm["standing"] == "accepted"]) >= expected
 
         poll(ready, seconds, "the cluster is ready")
 

@@ -112,7 +112,7 @@ class Template:
     """Both databases of the bank, stopped.  Use as a context manager."""
 
     def __init__(self, rows=10, balance=1000):
-        self.cluster = Cluster(settings={"mariadb": SMALL})
+        self.cluster = Cluster(settings={"mariadb": SMALL, "managed": True})
         self.rows, self.balance = rows, balance
 
     def __enter__(self):
@@ -142,8 +142,6 @@ class Case:
     replicas = 1
     side = "pg"  # the database that has not heard of the decision to commit when the copy is put back
     loses = ()  # fates of transactions that a database may lack then
-    unsure = False  # nobody can tell what it lacks: txctl lost names all
-    unproved = False  # what proves that MariaDB has committed went back
     all_went_back = False
     fates = tuple(FATES)
     log_elsewhere = False  # MariaDB's binary log is not in its data folder
@@ -161,11 +159,17 @@ class Case:
         parts = parts_of(self.cluster)
         self.copy = Copy([parts[name] for name in parts if name in self.parts], self.cluster.path("copy"))
 
-    def go_on(self):
-        """The last of them has committed."""
-
     def put_back(self):
         self.copy.put_back()
+
+
+def lose_agent(cluster, kind):
+    """The agent's machine is gone.  Another agent, with another name and an empty disk, serves its databases."""
+    cluster.processes.pop(f"agent_{kind}").kill()
+    successor = f"{kind}2"
+    cluster.sections[successor] = cluster.agent_config(kind).split("\nrm\n")[1]
+    cluster.agents = tuple(successor if one == kind else one for one in cluster.agents)
+    cluster.start_agent(successor)
 
 
 def lead_to_mariadb(cluster):
@@ -202,7 +206,6 @@ def play(cluster, case, age="new"):
     payments["then committed"].end("commit")
     payments["then rolled back"].end("rollback")
     more = go_on(application, GOES_ON if age == "old" else 0)
-    case.go_on()
     leave_unfinished(cluster, case.side, payments)
     if age == "alone":
         application.kill()
@@ -234,17 +237,31 @@ def go_on(application, seconds):
 
 
 def leave_unfinished(cluster, side, payments):
-    """Decisions are on record that one agent does not hear, since it sleeps, or has carried out and not reported."""
-    agent = f"agent_{side}"
+    """Decisions are on record that one agent does not hear, since it sleeps.  The test carries one of them out, as the agent
+    would have done if it had fallen asleep just before its report.  (An agent that is restarted for this would have a new
+    lock, under which the votes of the other payments no longer count.)"""
+    other = cluster.mariadb if side == "pg" else cluster.postgres
+    for fate in ("unreported", "half committed"):
+        if fate in payments:
+            cluster.processes[f"agent_{side}"].signal(signal.SIGSTOP)
+            payments[fate].end("commit")
+            gtrid = payments[fate].gtrid
+            poll(lambda gtrid=gtrid: [gtrid] in other.rows("SELECT gtrid FROM ledger"), 30, "the other database commits")
     if "unreported" in payments:
-        cluster.processes[agent].kill()
-        cluster.start_agent(side, "--stop-at", "send.before.PHASE2_DONE")
-        cluster.wait_ready()
-        payments["unreported"].end("commit")
-        poll(lambda: stands_still(cluster.processes[agent].pid), 30, "the agent sleeps before it reports")
-    if "half committed" in payments:
-        cluster.processes[agent].signal(signal.SIGSTOP)
-        payments["half committed"].end("commit")
-        other = cluster.mariadb if side == "pg" else cluster.postgres
-        gtrid = payments["half committed"].gtrid
-        poll(lambda: [gtrid] in other.rows("SELECT gtrid FROM ledger"), 30, "the other database commits")
+        commit = commit_in_postgres if side == "pg" else commit_in_mariadb
+        commit(cluster, payments["unreported"].gtrid)
+
+
+def commit_in_postgres(cluster, gtrid):
+    gid = cluster.postgres.psql("-c", f"SELECT gid FROM pg_prepared_xacts WHERE gid LIKE '{gtrid}:%'")
+    cluster.postgres.psql("-c", f"COMMIT PREPARED '{gid}'")
+
+
+def commit_in_mariadb(cluster, gtrid):
+    """Only the session that has prepared a branch can commit it, until this session has ended."""
+    server = cluster.mariadb
+    server.sql("KILL USER txagent")
+    sessions = "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'txagent'"
+    poll(lambda: not server.rows(sessions), 30, "the agent's sessions have ended")
+    (format_id, _, _, xid), = [row for row in server.rows("XA RECOVER") if row[3].startswith(gtrid)]
+    server.sql(f"XA COMMIT '{gtrid}', '{xid.removeprefix(gtrid)}', {format_id}")

@@ -13,6 +13,7 @@ import subprocess
 from processes import Failure, Process, as_user, has_ended, poll
 
 MYSQLD = os.environ.get("TXC_MYSQLD")
+SQL = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))), "sql")
 
 
 def free_port():
@@ -24,7 +25,7 @@ def free_port():
 
 def fill(data, make, template):
     """Makes a new server's data, or copies what was made before: the environment names a folder for it, TXC_TEMPLATES.
-    template: its name there, if any.  Servers from one template have one identity: two of them are never in one cluster."""
+    template: its name there, if any."""
     templates = os.environ.get("TXC_TEMPLATES")
     if not templates or not template:
         make()
@@ -98,6 +99,26 @@ class Postgres:
             raise Failure("PostgreSQL ended at start: see postgres.log")
         return subprocess.run([f"{self.bin}/pg_isready", "-q", "-h", self.folder, "-U", "postgres"],
                               check=False).returncode == 0
+
+    # --- txcoord's roles and markers
+
+    def install(self, database="bank", agent="txagent", app=None, managed=False, account=None):
+        """Runs roles.sql in this database.  app: an existing role that may enlist its connections.  managed: as the
+        administrator of a managed service, who is no superuser.  account: the role of a key, to set up instead of agent."""
+        options = ["-v", f"agent={agent}", *(["-v", f"app={app}"] if app else [])]
+        options += ["-v", f"account={account}"] if account else []
+        if managed:
+            self.psql("-c", "CREATE ROLE administrator CREATEROLE", "-c", f"ALTER DATABASE {database} OWNER TO administrator")
+            options += ["-c", "SET SESSION AUTHORIZATION administrator"]
+        self.psql(*options, "-f", f"{SQL}/postgresql/roles.sql", database=database)
+
+    def markers(self, state):
+        """How many markers have this state: committed, one-phase, refused, lost or unsure."""
+        return int(self.psql("-c", f"SELECT count(*) FROM txcoord.branch WHERE state = '{state}'"))
+
+    def swept_slot(self):
+        """The slot of the coordinator's log up to which the markers have been swept."""
+        return int(self.psql("-c", "SELECT coalesce(max(slot), 0) FROM txcoord.swept"))
 
     # --- standbys
 
@@ -189,9 +210,6 @@ class Postgres:
         return [line.split("|") for line in self.psql("-c", sql).splitlines()]
 
     def prepared(self):
-        """Branches that wait for their outcome; those of a last resource have committed, and wait with their markers."""
-        if self.psql("-c", "SELECT to_regclass ('txcoord.last_resource') IS NOT NULL") == "t":
-            return int(self.psql("-c", "SELECT count(*) FROM txcoord.last_resource WHERE outcome = 'committed'"))
         return int(self.psql("-c", "SELECT count(*) FROM pg_prepared_xacts"))
 
 
@@ -239,6 +257,27 @@ class MariaDb:
         return subprocess.run(["mariadb-admin", "--no-defaults", "-u", "root", "-S", self.socket, "ping"],
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=False).returncode == 0
 
+    # --- txcoord's accounts and markers
+
+    def install(self, database="bank", agent="txagent", app=None, host="localhost", account=None, whole_database=True):
+        """Runs roles.sql in this database.  The agent's two accounts get no passwords, unless they exist already.
+        app: an existing account that may enlist its connections.  account: that of a key, to set up instead of agent.
+        whole_database: the work account also gets the tables that a test creates later, and so those of the markers."""
+        work, recovery = f"{agent}@'{host}'", f"{agent}_recovery@'{host}'"
+        accounts = {name: f"{user}@'{host}'" for name, user in {"work": agent, "app": app, "account": account}.items() if user}
+        variables = "SET " + ", ".join(f'@{name} = "{value}"' for name, value in accounts.items())
+        more = f"GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON * TO {work};" if whole_database else ""
+        with open(f"{SQL}/{'mysql' if MYSQLD else 'mariadb'}/roles.sql", encoding="utf-8") as file:
+            self.sql(f"CREATE USER IF NOT EXISTS {work}, {recovery}; {variables};\n{file.read()}{more}", database=database)
+
+    def markers(self, state):
+        """How many markers have this state: committed, one-phase, refused, lost or unsure."""
+        return int(self.sql(f"SELECT count(*) FROM txcoord_branch WHERE state = '{state}'"))
+
+    def swept_slot(self):
+        """The slot of the coordinator's log up to which the markers have been swept."""
+        return int(self.sql("SELECT coalesce(max(slot), 0) FROM txcoord_swept"))
+
     # --- replicas
 
     def replica(self, folder):
@@ -246,7 +285,6 @@ class MariaDb:
         by TCP then, which replication needs."""
         port = free_port()
         self.sql("CREATE USER IF NOT EXISTS replica; GRANT REPLICATION SLAVE ON *.* TO replica", database=None)
-        position = self.sql("SELECT @@gtid_binlog_pos", database=None)
         number = self.sql("SELECT @@server_id + 1", database=None)
         self.stop()
         other = twin(self, folder)
@@ -254,7 +292,7 @@ class MariaDb:
         self.options += ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}"]
         self.start()
         other.start()
-        other.sql(f"SET GLOBAL gtid_slave_pos = '{position}'; CHANGE MASTER TO master_host = '127.0.0.1', "
+        other.sql("SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos; CHANGE MASTER TO master_host = '127.0.0.1', "
                   f"master_port = {port}, master_user = 'replica', master_use_gtid = slave_pos; START SLAVE", database=None)
         return other
 

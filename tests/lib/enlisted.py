@@ -7,7 +7,6 @@ import time
 
 from bank import ACCOUNTS, Bank
 from cluster import poll
-from databases import MYSQLD
 from processes import Process
 
 LOADS = ("executed", "enlisted", "mixed")
@@ -36,8 +35,8 @@ rm
 class EnlistBank(Bank):
     """The load of bank_enlist, or of bank_tx, instead of bank_load's."""
 
-    def __init__(self, cluster, threads, program="bank_enlist", mode="2pc", mix="any", role="app"):
-        super().__init__(cluster, threads, mode)
+    def __init__(self, cluster, threads, program="bank_enlist", mix="any", role="app"):
+        super().__init__(cluster, threads)
         self.program = program
         self.mix = "my" if cluster.settings.get("last_resource") else mix
         self.role = role
@@ -50,7 +49,7 @@ class EnlistBank(Bank):
         if self.program == "bank_tx":
             return common, configuration(self.cluster)
         return [self.cluster.endpoint, *common, self.cluster.postgres.conninfo(self.role), self.cluster.mariadb.socket, "app",
-                self.mix, self.mode], {}
+                self.mix], {}
 
     def start_program(self, threads):
         """A run of it; its process."""
@@ -123,13 +122,12 @@ class MixedBank(EnlistBank):
 
 def accounts(cluster):
     """The application's accounts are its own, and the agents' may do no more than sql/ says."""
-    sql = os.path.join(cluster.source, "sql/postgresql/roles.sql")
     cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; CREATE ROLE member LOGIN NOINHERIT; CREATE ROLE stranger LOGIN;"
                           "CREATE ROLE tenant; GRANT txagent TO member; GRANT tenant TO app, member;"
                           "GRANT SELECT, INSERT, UPDATE, DELETE ON acct, ledger TO app, member, stranger, tenant")
-    cluster.postgres.psql("-v", "enlist=1", "-v", "app=app", "-f", sql)
-    cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, INSERT, UPDATE, DELETE ON bank.* TO app@localhost;"
-                        f"GRANT CONNECTION{'_' if MYSQLD else ' '}ADMIN ON *.* TO txagent@localhost", database=None)
+    cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, INSERT, UPDATE, DELETE ON bank.* TO app@localhost", database=None)
+    cluster.allow_enlisting("app")
+    cluster.postgres.install(app="member")
 
 
 def bank_for(cluster, threads, mode="2pc", load="executed"):
@@ -137,8 +135,10 @@ def bank_for(cluster, threads, mode="2pc", load="executed"):
     enlisted (bank_enlist), mixed (both, and transactions with both kinds of branches)."""
     if load == "executed":
         return Bank(cluster, threads, mode)
+    if mode != "2pc":
+        raise SystemExit(f"--load {load} needs --mode 2pc: the other modes allow no enlisted connections")
     accounts(cluster)
-    return (EnlistBank if load == "enlisted" else MixedBank)(cluster, threads, mode=mode)
+    return (EnlistBank if load == "enlisted" else MixedBank)(cluster, threads)
 
 
 def is_stopped(pid):
@@ -181,18 +181,14 @@ def kill(bank, cell, rng):
 
 
 def asleep(bank, _cell, _rng):
-    """The application stops between its votes and their outcomes, and an agent is started anew meanwhile: only the agent's journal
-    says whose session holds the branches that MariaDB lists."""
+    """The application stops between its votes and their outcomes, and an agent is started anew meanwhile: only the markers
+    say whose session holds the branches that MariaDB lists."""
     cluster = bank.cluster
     bank.start_load()
     bank.await_progress(10)
     cluster.processes["txcoord"].signal(signal.SIGSTOP)  # every thread comes to a commit that nobody answers
 
-    def is_known():
-        listed = cluster.mariadb.prepared()
-        return listed > 0 and cluster.ask_agent("my", "status").get("counters", {}).get("prepared", 0) >= listed
-
-    poll(is_known, 60, "the agent hears of branches that their owner has prepared")
+    poll(lambda: cluster.mariadb.prepared() > 0, 60, "the application has prepared branches")
     bank.load.signal(signal.SIGSTOP)
     prepared = cluster.mariadb.prepared()
     cluster.processes["agent_my"].kill()

@@ -78,9 +78,11 @@ static void s_session_alive (fake_peer_t *self, const msg_t *request)
     self->counts.closed += close;
     self->counts.keepalives += !close;
     msg_t reply = {.type = MSG_SESSION_ALIVE,
+                   .epoch = {1, 1},
                    .session_alive = {.session = session,
                                      .cluster = CLUSTER,
                                      .low = close ? 0 : request->session_keepalive.low,
+                                     .probe = close ? 0 : request->session_keepalive.probe,
                                      .lease_ms = LEASE_MS,
                                      .members = self->members,
                                      .n_members = self->n_members,
@@ -90,11 +92,13 @@ static void s_session_alive (fake_peer_t *self, const msg_t *request)
 
 static void s_directory (fake_peer_t *self, const msg_t *request)
 {
-    rm_entry_t entries[2] = {{.rm = "a", .agent = "fake", .incarnation = INCARNATION, .up = true},
-                             {.rm = "b", .agent = "fake", .incarnation = INCARNATION, .up = true}};
+    rm_entry_t entries[2] = {{.rm = "a", .agent = "fake", .incarnation = INCARNATION, .up = true, .lock = 1},
+                             {.rm = "b", .agent = "fake", .incarnation = INCARNATION, .up = true, .lock = 1}};
     for (int i = 0; i < 2; i++)
         copy_text (entries[i].endpoint, sizeof entries[i].endpoint, self->endpoint);
-    msg_t reply = {.type = MSG_DIRECTORY_REPLY, .directory_reply = {.entries = entries, .n_entries = 2}};
+    msg_t reply = {.type = MSG_DIRECTORY_REPLY,
+                   .epoch = {1, 1},
+                   .directory_reply = {.entries = entries, .n_entries = 2}};
     s_send (self, request, &reply);
 }
 

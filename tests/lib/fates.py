@@ -1,6 +1,7 @@
 """Transactions that are at different points when a copy is taken, and what became of each when the copy was put back."""
 import collections
 import contextlib
+import json
 import multiprocessing
 import queue
 import re
@@ -25,18 +26,18 @@ FATES = {
 # What may come of it.  Those in capitals are faults.
 WHOLE = "whole"  # both databases have it or neither has, and the application was told so
 BACK = "back"  # all went back together: neither has it any more, though it had been told to be committed
-TOLD = "told"  # torn: the copy lacks what had been committed, and an operator sees it
+TOLD = "told"  # torn: the copy lacks what had been committed, and txctl lost lists it for exactly this database
 WAITS = "waits"  # prepared; an operator sees it, and the command that ends it
-UNCERTAIN = "uncertain"  # both databases have it, but nothing proves that: an operator is asked to compare them
 TORN = "TORN"  # told, too, but nothing was lost that would have made it necessary
+UNLISTED = "UNLISTED"  # torn, and mentioned somewhere, but txctl lost does not list it for the database that lacks it
 SILENT_TEAR = "SILENT TEAR"
 WAITS_UNSEEN = "WAITS UNSEEN"
-FALSE = "FALSE"  # both databases agree, and the application was told otherwise
+FALSE = "FALSE"  # both databases agree, and the application or txctl lost says otherwise
 EARLY = ("half committed", "unreported")  # whose applications are told as soon as it is decided
 BEGUN = "begun"
 SENDS = threading.Lock()  # of an application
 BROKEN = "BROKEN"  # the run itself
-VERDICTS = (WHOLE, BACK, UNCERTAIN, TOLD, WAITS, FALSE, TORN, WAITS_UNSEEN, SILENT_TEAR, BROKEN)  # the worst comes last
+VERDICTS = (WHOLE, BACK, TOLD, WAITS, FALSE, TORN, UNLISTED, WAITS_UNSEEN, SILENT_TEAR, BROKEN)  # the worst comes last
 
 
 class Application:
@@ -105,7 +106,7 @@ def _run_application(endpoint, pipe):
 def _begin(client, transactions, fate):
     """It is prepared when this returns its gtrid; otherwise what went wrong."""
     returns = txcoord.CommitReturn.DECISION_LOGGED if fate in EARLY else txcoord.CommitReturn.COMPLETED
-    tx = client.begin(timeout=30, commit_return=returns)
+    tx = client.begin(timeout=30, commit_return=returns, recorded=True)  # so that others get definite answers
     transactions[tx.gtrid] = tx
     try:
         for rm, place in (("bank_pg", "$1"), ("bank_my", "?")):
@@ -138,12 +139,12 @@ class Seen:
         self.ledgers = [{row[0] for row in server.rows(sql)} for server in (cluster.postgres, cluster.mariadb)]
         self.prepared = prepared(cluster)
         self.in_doubt = said(cluster, "in-doubt", "--older", "0")
-        self.lost = said(cluster, "lost", "bank_pg") + said(cluster, "lost", "bank_my")
+        self.lost = [lost(cluster, rm) for rm in ("bank_pg", "bank_my")]
         self.warnings = warnings(cluster)
 
     def named(self, gtrid):
         """An operator is told of it."""
-        return gtrid in self.in_doubt or gtrid in self.lost or gtrid in self.warnings
+        return any(gtrid in where for where in (self.in_doubt, *self.lost, self.warnings))
 
     def remedied(self, gtrid):
         """An operator who asks what is in doubt is told of it, and what to do."""
@@ -154,6 +155,12 @@ def said(cluster, *words):
     """What txctl says."""
     _, out, err = cluster.txctl("--timeout", "1000", *words)
     return out + err
+
+
+def lost(cluster, rm):
+    """The transactions that txctl lost lists for this database; none while it gets no answer."""
+    code, out, _ = cluster.txctl("--json", "lost", rm)
+    return {one["gtrid"] for one in json.loads(out)["lost"]} if code in (0, 3) else set()
 
 
 def warnings(cluster):
@@ -187,8 +194,8 @@ def asked(cluster, payments):
     return answers
 
 
-# text: one of VERDICTS; told: to its application; called_lost: by txctl; seen: all of it, as text
-Found = collections.namedtuple("Found", "text told called_lost seen")
+# text: one of VERDICTS; told: to its application; seen: all of it, as text
+Found = collections.namedtuple("Found", "text told seen")
 
 
 class Verdict:
@@ -202,7 +209,7 @@ class Verdict:
         self.named = seen.named(payment.gtrid)
         self.remedied = seen.remedied(payment.gtrid)
         self.lines = [line for line in seen.warnings.splitlines() if payment.gtrid in line]
-        self.called_lost = payment.gtrid in seen.lost
+        self.called_lost = [payment.gtrid in listed for listed in seen.lost]
         self.is_lost = payment.fate in case.loses
         self.text = self._judge()
 
@@ -212,13 +219,13 @@ class Verdict:
         if self.there[0] != self.there[1]:
             if not self.named:
                 return SILENT_TEAR
+            if self.called_lost != [not there for there in self.there]:
+                return UNLISTED
             return TOLD if self.is_lost else TORN
+        if any(self.called_lost):
+            return FALSE
         if self.case.all_went_back and not self.there[0] and self.payment.told != "ROLLED_BACK":
             return BACK
-        if self.case.unproved and self.there[0] and self.answer == "HAZARD" and self.named:
-            return UNCERTAIN
-        if self.called_lost and not self.case.unsure:
-            return FALSE
         truth = ("OK",) if self.there[0] else ("ROLLED_BACK",)
         vague = (None, "UNKNOWN", "PENDING", "FORGOTTEN")
         return WHOLE if all(word in truth + vague for word in (self.payment.told, self.answer)) else FALSE
@@ -227,7 +234,8 @@ class Verdict:
         states = ["prepared" if waits else "committed" if there else "absent" for waits, there in zip(self.waits, self.there)]
         return (f"{self.payment.fate}: {self.text}: {self.payment.gtrid}: PostgreSQL {states[0]}, MariaDB {states[1]}; "
                 f"the application was told {self.payment.told}, somebody else {self.answer}; an operator is told "
-                f"{'how to end it' if self.remedied else 'of it' if self.named else 'nothing'}"
+                f"{'how to end it' if self.remedied else 'of it' if self.named else 'nothing'}; "
+                f"txctl lost lists it: {self.called_lost}"
                 + "".join(f"\n        {line}" for line in self.lines))
 
 
@@ -253,5 +261,5 @@ def judge(cluster, payments, seconds, case):
 
 def worst_of_each(verdicts):
     """fate -> Found: the worst verdict on a transaction of that fate."""
-    return {one.payment.fate: Found(one.text, one.payment.told, one.called_lost, str(one))
+    return {one.payment.fate: Found(one.text, one.payment.told, str(one))
             for one in sorted(verdicts, key=lambda one: VERDICTS.index(one.text))}

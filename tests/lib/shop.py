@@ -111,7 +111,7 @@ class Payment:
 
 
 class Proxy(http.server.ThreadingHTTPServer):
-    """Stands between the agent and the service, and notes the calls of each branch.
+    """Stands between the agent and the service, and notes the calls of each branch and their traceparent headers.
 
     hook(verb, branch, answer) is called before a call is passed on, with None, and again with the service's answer.  If it
     returns an Answer, the agent gets that; if it returns LOST, nothing."""
@@ -121,7 +121,8 @@ class Proxy(http.server.ThreadingHTTPServer):
         def serve(self):
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
             _, _, branch, verb = (self.path.split("/") + [None] * 2)[:4]
-            verb = verb or ("try" if self.command == "PUT" else "ask" if branch else "list")
+            verb = verb or ("try" if self.command == "PUT" else "list")
+            self.server.traces[branch].append(self.headers.get("traceparent"))
             answer = self.server.hook(verb, branch, None) or self.server.pass_on(self, verb, branch, body)
             if answer is Proxy.LOST:
                 return
@@ -139,7 +140,7 @@ class Proxy(http.server.ThreadingHTTPServer):
 
     def __init__(self, port):
         super().__init__(("127.0.0.1", 0), self.Handler)
-        self.target, self.calls = port, collections.defaultdict(list)
+        self.target, self.calls, self.traces = port, collections.defaultdict(list), collections.defaultdict(list)
         self.reset()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 

@@ -10,6 +10,7 @@ from processes import Failure
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 ASK_AGAIN_MS = 500
+VERSION = 2                             # VERSION_WRITES of src/base/version.h
 
 
 def messages_of(folder):
@@ -31,7 +32,7 @@ class Peer:
 
     def say(self, kind, **fields):
         """Sends a message of that kind."""
-        self.socket.send(self.proto.Frame(version=1, messages=[{kind: fields}]).SerializeToString())
+        self.socket.send(self.proto.Frame(version=VERSION, messages=[{kind: fields}]).SerializeToString())
 
     def ask(self, question, answer, **fields):
         """Sends a message of that kind; the answer of the other kind."""

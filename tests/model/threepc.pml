@@ -5,7 +5,8 @@
  * their agents' journals.  Two leaders of the group; the first may be deposed and not know it.  The leader for which both
  * branches voted is terminator 1; the group draws number 2, a branch number 3, in any order and at any time; the highest
  * number is drawn by any member that lives, once faults have stopped.  One member is lost for good at most,
- * or one journal.  doc/model.md says what is left out, and what these actions stand for.
+ * or one journal.  A standby agent has none of the journal, so it is the same as a lost one.  doc/model.md says what is
+ * left out.
  *
  * Messages are sets that only grow: what was sent may be taken at any time, never, or again.  What rests on a write to a
  * log or a journal is one step with it; that it is sent before it is durable is a step that sends and does not write.
@@ -29,6 +30,7 @@
  *   ASKED_MAY_VOTE        a member that was asked before it voted grants, and may vote yes later
  *   LOST_JOURNAL_ANSWERS  a member that lost its journal answers as one that has just voted
  *   LOST_JOURNAL_IS_NO    it takes its prepared branch for one that never voted
+ *   UNVOTED_ROLLS_BACK    an agent rolls a prepared branch back by itself if its journal has no vote for it
  *   ABORTS_AFTER_PRECOMMIT terminator 1 aborts alone though it sent PreCommit
  *   LOG_ALONE_ABORTS      a new leader for which nobody voted aborts alone
  *   OLD_VOTES             a new leader takes votes for an earlier one as cast for itself
@@ -68,6 +70,10 @@ byte attempt[MEMBERS]; /* number, and whether it is a pre-commit */
 bool knows[MEMBERS]; /* the outcome */
 byte lost = NOBODY;  /* its journal is */
 byte dead = NOBODY;
+
+/* The branch is prepared, and the journal has no vote for it.  Either the agent died before it wrote the vote.  Or the
+ * branch had ended and was forgotten, and then its database was restored.  The agent cannot tell which. */
+byte unvoted = NOBODY;
 
 byte outcome; /* that anyone ever came to */
 
@@ -111,7 +117,7 @@ inline conclude (kind)
 #endif
 #define ANSWERS(m)    (IS_UP (m) && HAS_VOTED (m) && IN_DOUBT (m))
 
-/* --- terminators ---------------------------------------------------------------------------------------------------------- */
+/* --- terminators -------------------------------------------------------------------------------------------------- */
 
 #define SENT(t)     (precommit[t] || preabort[t])
 #define TOLD(t, m)  told[AT (t, m)]
@@ -182,7 +188,7 @@ end:
     od
 }
 
-/* --- a member -------------------------------------------------------------------------------------------------------------- */
+/* --- a member ----------------------------------------------------------------------------------------------------- */
 
 /* The state goes to who waits for it. */
 inline tell_state (m, t)
@@ -239,11 +245,13 @@ inline say_no (m)
        } \
     GRANT_IS_LOST (t)
 
-/* Asked before it voted: it never will. */
+/* A member that is asked before it has voted refuses for good.  Only a member that is still in doubt asks. */
+#define ALL_OTHERS_KNOW(m) (knows[GROUP] && knows[MEMBERS - (m)])
 #ifdef ASKED_MAY_VOTE
 #define REFUSES(t) :: d_step { IS_UP (m) && !HAS_VOTED (m) && !knows[m] && started[t] && !TOLD (t, m) -> tell_state (m, t); skip }
 #else
-#define REFUSES(t) :: d_step { IS_UP (m) && !HAS_VOTED (m) && !knows[m] && started[t] -> say_no (m); skip }
+#define REFUSES(t) \
+    :: d_step { IS_UP (m) && !HAS_VOTED (m) && !knows[m] && started[t] && !ALL_OTHERS_KNOW (m) -> say_no (m); skip }
 #endif
 
 #ifdef ANY_NUMBER_ATTEMPTS
@@ -280,14 +288,27 @@ inline say_no (m)
     (TELLS (0) || TELLS (1) || TELLS (2) || ENDED (LAST) || \
      ((m) == GROUP && (ENDED (FIRST) || ENDED (2))) || ((m) == 1 && ENDED (3)))
 
+#define IS_OPEN(m) (IS_BRANCH (m) && IS_UP (m) && !HAS_VOTED (m) && !knows[m] && unvoted != (m))
+
 proctype member (byte m)
 {
 end:
     do
     /* A branch votes, for any leader. */
-    :: d_step { IS_BRANCH (m) && IS_UP (m) && !HAS_VOTED (m) && !knows[m] -> voted_for[m] = 1 }
-    :: d_step { IS_BRANCH (m) && IS_UP (m) && !HAS_VOTED (m) && !knows[m] && deposed -> voted_for[m] = 2 }
-    :: d_step { IS_BRANCH (m) && IS_UP (m) && !HAS_VOTED (m) && !knows[m] -> say_no (m); skip }
+    :: d_step { IS_OPEN (m) -> voted_for[m] = 1 }
+    :: d_step { IS_OPEN (m) && deposed -> voted_for[m] = 2 }
+    :: d_step { IS_OPEN (m) -> say_no (m); skip }
+
+    /* One of the branches is found prepared without a vote, for one of the two reasons. */
+    :: d_step { m == 2 && unvoted == NOBODY && IS_OPEN (m) -> unvoted = m }
+    :: d_step { m == 2 && unvoted == NOBODY && IS_UP (m) && knows[m] && ALL_OTHERS_KNOW (m) ->
+        unvoted = m;
+        knows[m] = false;
+        voted_for[m] = 0
+       }
+#ifdef UNVOTED_ROLLS_BACK
+    :: d_step { unvoted == m && IS_UP (m) && !knows[m] -> say_no (m); skip }
+#endif
 #ifdef VOTE_NOT_FORCED
     :: d_step { IS_BRANCH (m) && IS_UP (m) && HAS_VOTED (m) && !knows[m] && attempt[m] == 0 -> k = voted_for[m]; say_no (m); voted_for[m] = k; k = 0 }
 #endif
@@ -336,7 +357,7 @@ end:
     od
 }
 
-/* --- leaders: terminator 1 -------------------------------------------------------------------------------------------------- */
+/* --- leaders: terminator 1 ---------------------------------------------------------------------------------------- */
 
 #ifdef OLD_VOTES
 #define COUNTS(l, m) (voted_for[m] == (l) || ((l) == 2 && voted_for[m] == 1))
@@ -379,7 +400,7 @@ end:
     od
 }
 
-/* --- the other rule: timers ----------------------------------------------------------------------------------------------------- */
+/* --- the other rule: timers --------------------------------------------------------------------------------------- */
 
 #ifdef TIMEOUT
 

@@ -1,61 +1,59 @@
 /*
  * twopc.pml - two-phase commit with presumed abort over an agreed log, through a change of leader.
  *
- * One transaction with two branches, each with an agent; two leaders, of epochs 1 and 2.  The first may die, or go on
- * without knowing that it was deposed.  doc/model.md says what is left out, and which functions these actions stand for.
+ * One transaction has two branches, each with an agent.  There are two leaders, of the epochs 1 and 2.  The first one
+ * may die, or continue without knowing that it was replaced.  doc/model.md says what is left out.
  *
- * The log is atomic here; that it may be, log.pml shows.  What a leader proposed is chosen in any order, at any time, also
- * when it is dead or deposed.  The first leader applies what was chosen when it comes to it, in order.  Messages are sets
- * that only grow: what was sent may be taken at any time, never, or again; so what can be said is said at once.  Every
- * option of a process is one atomic step; what a timer, a question or a failure sets off is left to chance.
+ * The log is atomic here, which log.pml justifies.  The records that a leader has proposed are chosen in any order and
+ * at any time, also when the leader is dead or replaced.  Messages are sets that only grow: a message may arrive at any
+ * time, never, or again.  So each message is sent as soon as it is allowed.  Each option of a process is one atomic
+ * step.  Timers, questions and failures can happen at any time.
  *
  * Properties
- *   - the branches never end differently;
- *   - nobody is told commit if anybody is told rolled back, before or after; rolled back is for ever;
- *   - commit is never asked of a branch that is not prepared, nor of one that committed when nothing proves it any more;
- *   - when faults have stopped and there is nothing left to do, no branch is in doubt, and what was decided is done.
+ *   - The branches never end differently.
+ *   - Nobody is told "commit" if anybody is told "rolled back", before or afterwards.
+ *   - Only a prepared branch is asked to commit.
+ *   - A leader that waits for a committed branch never hears that its marker is missing.
+ *   - In the end no branch is in doubt, a commit is done in both branches, and its markers are deleted.
  *
- * Each of these macros takes one rule away, and must be found out:
+ * Each of these macros removes one rule.  The checker must then find an error:
  *
- *   PRESUMES               a leader that finds nothing on record says rolled back, without an Abort record
- *   STALE_PRESUMES         so does one that was deposed and has not noticed
+ *   PRESUMES               a leader that has no record says "rolled back" without an Abort record
+ *   STALE_PRESUMES         a leader that was replaced, and has not noticed it, does the same
  *   TIMEOUT_NOT_LOGGED     a time-out rolls back without an Abort record
- *   COMMIT_BEFORE_APPLIED  commit is said when its record is proposed
- *   CLOSED_BEFORE_APPLIED  rolled back is said when SessionClose is proposed
- *   ENDED_BEFORE_APPLIED   an agent is told to forget when End is proposed
- *   END_BEFORE_ACKS        End is proposed when one branch has acknowledged
+ *   COMMIT_BEFORE_APPLIED  the leader says "commit" when it proposes the record
+ *   CLOSED_BEFORE_APPLIED  the leader says "rolled back" when it proposes SessionClose
+ *   SWEPT_BEFORE_APPLIED   the leader orders the sweep when it proposes End
+ *   END_BEFORE_ACKS        End is proposed when one branch has acknowledged the commit
  *   SERVES_BEFORE_BARRIER  a new leader serves before its barrier is applied (with SMALL, or the search is long)
- *   COMMIT_AFTER_CLOSE     a Commit behind its SessionClose is valid
- *   MARK_PASSES_COMMITTED  a mark passes a transaction that is committed and has not ended
- *   STALE_COUNTS           a value of an epoch below a barrier before it counts
- *   VOID_IS_ROLLED_BACK    a record that is void because of its epoch is taken for one that came too late
- *   DEPOSED_GOES_ON        a leader that has applied a higher barrier goes on, and does the same
+ *   COMMIT_AFTER_CLOSE     a Commit is valid after its SessionClose
+ *   MARK_PASSES_COMMITTED  a mark removes a commit that has not ended
+ *   STALE_COUNTS           a value counts although its epoch is below that of an earlier barrier
+ *   VOID_IS_ROLLED_BACK    a record that is void because of its epoch is taken as a rollback
+ *   DEPOSED_GOES_ON        a leader that has applied a higher barrier continues, and does the same
  *   ONE_YES                one yes is enough
- *   ABSENT_IS_FINAL_NO     an agent that does not know a branch says a final no
- *   LOST_IS_FINAL_NO       so does one that lost its connection during PREPARE and found nothing
- *   PREPARED_IS_FINAL_NO   so does one whose branch is prepared
- *   TIMER_ENDS_PREPARED    an agent rolls back on a timer what voted yes
- *   UNFENCED               agents obey leaders of earlier epochs
+ *   ABSENT_IS_FINAL_NO     an agent that does not know a branch gives a final no
+ *   LOST_IS_FINAL_NO       an agent that has lost its connection during PREPARE, and finds nothing, gives a final no
+ *   PREPARED_IS_FINAL_NO   an agent whose branch is prepared gives a final no
+ *   TIMER_ENDS_PREPARED    an agent rolls a branch back on a timer after it has voted yes
+ *   UNFENCED               the first leader counts the answers of a database whose cursor has the second epoch
  *   NEVER_ASKS             agents do not ask about branches in doubt
- *   CLIENT_GIVES_UP        a client that waited for its commit too long says rolled back
+ *   CLIENT_GIVES_UP        a client that has waited too long for its commit says "rolled back"
  *
- * Each of these takes away a rule that others back up; alone it does no harm here, which is checked too:
+ * Each of these macros removes a rule that other rules replace.  The checker must find no error:
  *
  *   OLD_VOTES              votes of an earlier epoch count
  *   COMMIT_BELOW_MARK      a Commit below its session's low-water mark is valid
- *   LAST_OUTCOME_WINS      of several outcome records the last one counts
- *   UNFENCED HAZARD_ALLOWED  the branches do not differ without fencing either: it saves from false alarms
+ *   LAST_OUTCOME_WINS      the last of several outcome records counts
  *
- * SMALL leaves out hints, closes and marks.
+ * SMALL leaves out the last-statement hint, the close of the session, and its mark.
  *
- * With ENLISTED the second branch is on a registered connection of the application: its agent may never have heard of it, its
- * library prepares it, votes in the epoch of the registration, and commits it on the word of any leader.  These must be found
- * out there:
+ * With ENLISTED, the second branch is on a connection of the application, and its agent knows nothing about it.  The
+ * library prepares the branch, votes, and obeys the outcome from any leader.  These macros must cause an error there:
  *
  *   ABSENT_IS_FINAL_NO     as above
- *   OWNER_COMMITS_EARLY    the library commits what it has prepared when it has asked for the commit
- *   OWNER_GIVES_UP         the library rolls back what it has prepared when no answer comes
- *   OWNER_NEEDS_JOURNAL    only its agent's journal proves that the branch has committed, not the Commit record
+ *   OWNER_COMMITS_EARLY    the library commits its prepared branch as soon as it has requested the commit
+ *   OWNER_GIVES_UP         the library rolls its prepared branch back when no answer comes
  */
 #define AGENTS  2
 #define LEADERS 2
@@ -70,18 +68,20 @@
 mtype:client = { WORKING, HINTED, ASKED, GONE_BACK };
 mtype:client client = WORKING;
 
-/* A branch in its resource manager; ROLLED: it is not there any more. */
+/* The state of a branch in its resource manager.  ROLLED: the branch was rolled back. */
 mtype:rm = { ACTIVE, PREPARED, COMMITTED, ROLLED };
 mtype:rm rm[AGENTS] = ACTIVE;
-bool preparing[AGENTS]; /* PREPARE is on its way, or running; nobody can call it back */
+bool preparing[AGENTS]; /* PREPARE is on its way or running, and cannot be cancelled */
 
-/* What its agent knows of it, and what the agent's journal holds. */
+/* The state of the branch in its agent's memory. */
 mtype:known = { OWN, PREPARE_SENT, YES, FINAL_NO, NOTHING };
 mtype:known known[AGENTS] = OWN;
-bool proof[AGENTS];   /* it was told to commit, and nobody said yet that this may be forgotten */
-bool fenced[AGENTS];  /* it obeys epoch 2 */
 
-/* What a log comes to when it is applied. */
+/* The database.  A committed branch has a marker until it is swept. */
+bool swept[AGENTS];
+bool fenced[AGENTS]; /* the cursor has epoch 2, so the database has accepted the second leader */
+
+/* The kinds of records, and the applied state of a log. */
 #define NONE    0
 #define BARRIER 1
 #define COMMIT  2
@@ -105,7 +105,7 @@ bool elected;              /* the second one; the first is from the start */
 bool serving[LEADERS];
 registry_t registry[LEADERS];
 mtype:gtx gtx[LEADERS] = ABSENT;
-bool closing[LEADERS], marking[LEADERS]; /* it proposed that */
+bool closing[LEADERS], marking[LEADERS]; /* the leader has proposed this record */
 bool proposed[LEADERS * RECORDS];        /* and not chosen */
 chan unapplied[LEADERS] = [8] of { byte }; /* chosen, and not applied yet */
 
@@ -115,7 +115,7 @@ bool yes[LEADERS * AGENTS], no[LEADERS * AGENTS], done[LEADERS * AGENTS];
 
 bool said_rolled_back; /* to anyone */
 
-/* --- what must stay true ---------------------------------------------------------------------------------------------------- */
+/* --- what must stay true ------------------------------------------------------------------------------------------ */
 
 inline check ()
 {
@@ -123,7 +123,7 @@ inline check ()
     assert (!(rm[0] == COMMITTED && rm[1] == ROLLED) && !(rm[0] == ROLLED && rm[1] == COMMITTED))
 }
 
-/* --- applied state ---------------------------------------------------------------------------------------------------------- */
+/* --- applied state ------------------------------------------------------------------------------------------------ */
 
 #ifdef COMMIT_AFTER_CLOSE
 #define IS_CLOSED(r) false
@@ -157,8 +157,7 @@ inline apply (r, what)
     :: what == END && r.outcome == COMMIT -> r.ended = true
     :: what == MARK && !HOLDS_MARK (r) ->
         r.marked = true;
-        r.outcome = NONE; /* off the record */
-        r.ended = false
+        r.outcome = NONE /* only the history still has the branches of an ended commit */
     :: else
     fi
 }
@@ -179,7 +178,7 @@ inline clear_registry (r)
     r.marked = false
 }
 
-/* --- what a leader does ----------------------------------------------------------------------------------------------------- */
+/* --- what a leader does ------------------------------------------------------------------------------------------- */
 
 #define PROPOSED(l, what) proposed[(l) * RECORDS + what]
 
@@ -207,8 +206,8 @@ inline abort_now (l)
     say_rolled_back (l)
 }
 
-/* Whoever asks is told what is on record.  Below the mark a branch that is still prepared is rolled back; one that was
- * committed and forgotten is not there any more. */
+/* The leader answers questions from its records.  Below the mark, a branch that is still prepared is rolled back,
+ * because the branches of a commit have all ended by then. */
 inline answer (l)
 {
     if
@@ -231,7 +230,7 @@ inline applied (l, what)
     :: (what == COMMIT || what == ABORT) && gtx[l] == LOGGING && registry[l].outcome != COMMIT -> abort_now (l)
     :: what == VOID && gtx[l] == LOGGING -> abort_now (l)
     :: what == CLOSE && gtx[l] == VOTING -> abort_now (l)
-    /* The client is told that its session is closed: whatever is not decided is rolled back. */
+    /* The client is told that its session is closed, so its undecided transactions are rolled back. */
     :: what == CLOSE && gtx[l] != VOTING && registry[l].outcome == NONE && !registry[l].marked -> said_rolled_back = true
     :: what == END && gtx[l] == ENDING -> gtx[l] = ABSENT
     :: else
@@ -239,7 +238,7 @@ inline applied (l, what)
     answer (l)
 }
 
-/* It died, or learnt that it was deposed: it never says anything again. */
+/* The leader has died, or has learned that it was replaced.  It sends nothing from now on. */
 inline stop_leading (l)
 {
     serving[l] = false;
@@ -269,10 +268,10 @@ inline take_applied (l)
     check ()
 }
 
-/* --- the log ---------------------------------------------------------------------------------------------------------------- */
+/* --- the log ------------------------------------------------------------------------------------------------------ */
 
-/* The first leader is deposed by the barrier of the second, and what lies behind it is nothing to it; the second has
- * applied everything before its barrier when it begins to serve. */
+/* The barrier of the second leader deposes the first one, which ignores all later records.  The second leader has
+ * applied all records before its barrier when it begins to serve. */
 #ifdef DEPOSED_GOES_ON
 #define HEARS(l, what) serving[l]
 #elif defined (SERVES_BEFORE_BARRIER)
@@ -350,7 +349,7 @@ end:
     od
 }
 
-/* --- a leader ---------------------------------------------------------------------------------------------------------------- */
+/* --- a leader ----------------------------------------------------------------------------------------------------- */
 
 #ifdef OLD_VOTES
 #define SAYS_YES(l, i) (yes[FROM (l, i)] || yes[FROM (0, i)])
@@ -374,7 +373,7 @@ proctype leader (byte l)
 
 end:
     do
-    /* A new one takes over; it serves nobody before its barrier is applied. */
+    /* A new leader takes over.  It serves nobody before its barrier is applied. */
     :: d_step { l == 1 && !elected ->
         elected = true;
         PROPOSED (1, BARRIER) = true;
@@ -434,7 +433,7 @@ end:
        }
 
 #ifndef SMALL
-    /* The session's lease lapses, or its client closes it. */
+    /* The session's lease ends, or the client closes the session. */
     :: d_step { serving[l] && !closing[l] && !registry[l].closed ->
         closing[l] = true;
         PROPOSED (l, CLOSE) = true;
@@ -454,13 +453,17 @@ end:
     od
 }
 
-/* --- an agent and its resource manager ---------------------------------------------------------------------------------------- */
+/* --- an agent and its resource manager ---------------------------------------------------------------------------- */
 
+/* An agent that was restarted has forgotten the epoch, so it may carry out the orders of any leader.  But a leader
+ * counts answers only from a database whose cursor has this leader's epoch. */
 #ifdef UNFENCED
-#define OBEYS(i, l) (l == 0 || fenced[i])
+#define ACCEPTS(i, l) (l == 0 || fenced[i])
 #else
-#define OBEYS(i, l) (fenced[i] == (l == 1))
+#define ACCEPTS(i, l) (fenced[i] == (l == 1))
 #endif
+
+#define HAS_MARKER(i) (rm[i] == COMMITTED && !swept[i])
 
 #ifdef ABSENT_IS_FINAL_NO
 #define SAYS_NO(i) (known[i] == FINAL_NO || known[i] == NOTHING)
@@ -470,21 +473,14 @@ end:
 #define SAYS_NO(i) (known[i] == FINAL_NO)
 #endif
 
-/* A branch of the application that is not there has committed if the Commit record carries its vote. */
-#ifdef OWNER_NEEDS_JOURNAL
-#define IS_PROVED(i) proof[i]
-#else
-#define IS_PROVED(i) (proof[i] || IS_OWNED (i))
-#endif
-
 inline tell_to (i, l)
 {
-    yes[FROM (l, i)] = yes[FROM (l, i)] || (OBEYS (i, l) && known[i] == YES);
-    no[FROM (l, i)] = no[FROM (l, i)] || (OBEYS (i, l) && SAYS_NO (i));
-    done[FROM (l, i)] = done[FROM (l, i)] || (OBEYS (i, l) && commit[l] && rm[i] == COMMITTED && IS_PROVED (i))
+    yes[FROM (l, i)] = yes[FROM (l, i)] || (ACCEPTS (i, l) && (known[i] == YES || HAS_MARKER (i)));
+    no[FROM (l, i)] = no[FROM (l, i)] || (ACCEPTS (i, l) && SAYS_NO (i));
+    done[FROM (l, i)] = done[FROM (l, i)] || (ACCEPTS (i, l) && commit[l] && HAS_MARKER (i))
 }
 
-/* Votes and acknowledgements, to every leader that it obeys. */
+/* Votes and acknowledgements, to every leader that counts them. */
 inline tell (i)
 {
     tell_to (i, 0);
@@ -499,47 +495,35 @@ inline become (i, as, knowing)
     tell (i)
 }
 
-#define IS_TOLD(what, i, l) (what[l] && OBEYS (i, l))
-
 #define COMMITS(l) \
-    :: d_step { IS_TOLD (commit, i, l) && rm[i] != COMMITTED -> \
+    :: d_step { commit[l] && rm[i] != COMMITTED -> \
         assert (rm[i] == PREPARED); \
-        proof[i] = true; \
         become (i, COMMITTED, NOTHING); \
         skip \
        } \
-    :: d_step { IS_TOLD (commit, i, l) && rm[i] == COMMITTED && IS_PROVED (i) && !done[FROM (l, i)] -> tell (i); skip }
+    :: d_step { commit[l] && ACCEPTS (i, l) && HAS_MARKER (i) && !done[FROM (l, i)] -> tell (i); skip }
 
-#ifdef HAZARD_ALLOWED
-#define IS_HAZARD_ALLOWED true
-#else
-#define IS_HAZARD_ALLOWED false
-#endif
-/* It asks its leader, and the leader still waits for it: nobody can tell any more what became of the branch. */
-#define LACKS_PROOF(l) \
-    :: d_step { gtx[l] == COMMITTING && IS_TOLD (commit, i, l) && rm[i] == COMMITTED && !IS_PROVED (i) && !done[FROM (l, i)] && \
-                !IS_HAZARD_ALLOWED -> \
-        assert (false) \
-       }
+/* The leader still waits for the branch, and the agent finds no marker: the application would be told "mixed". */
+#define MISSES_MARKER(l) \
+    :: d_step { gtx[l] == COMMITTING && ACCEPTS (i, l) && swept[i] && !done[FROM (l, i)] -> assert (false) }
 
 #define ROLLS_BACK(l) \
-    :: d_step { IS_TOLD (rollback, i, l) && known[i] == OWN -> become (i, ROLLED, FINAL_NO); skip } \
-    :: d_step { IS_TOLD (rollback, i, l) && rm[i] == PREPARED -> become (i, ROLLED, NOTHING); skip }
+    :: d_step { rollback[l] && known[i] == OWN -> become (i, ROLLED, FINAL_NO); skip } \
+    :: d_step { rollback[l] && rm[i] == PREPARED -> become (i, ROLLED, NOTHING); skip }
 
-/* It asks whether it may forget that it committed: yes, if the commit is not on record, or ended. */
-#ifdef ENDED_BEFORE_APPLIED
-#define MAY_FORGET(l) (gtx[l] == ENDING || (gtx[l] == ABSENT && !IS_OWED (registry[l])))
+/* The markers of a commit are due when its End record is applied.  The history keeps them when the mark has passed. */
+#ifdef SWEPT_BEFORE_APPLIED
+#define IS_DUE(l) (registry[l].ended || gtx[l] == ENDING)
 #else
-#define MAY_FORGET(l) (gtx[l] == ABSENT && !IS_OWED (registry[l]))
+#define IS_DUE(l) registry[l].ended
 #endif
-#define FORGETS(l) \
-    :: d_step { proof[i] && serving[l] && OBEYS (i, l) && MAY_FORGET (l) -> proof[i] = false }
+#define SWEEPS(l) :: d_step { HAS_MARKER (i) && serving[l] && ACCEPTS (i, l) && IS_DUE (l) -> swept[i] = true }
 
 proctype agent (byte i)
 {
 end:
     do
-    /* The new leader welcomes it. */
+    /* The first sweep of the new leader moves the cursor into its epoch. */
     :: d_step { serving[1] && !fenced[i] -> fenced[i] = true; tell (i); skip }
 
     /* A failed statement, an idle timer, the application's own rollback. */
@@ -550,19 +534,19 @@ end:
         known[i] = PREPARE_SENT;
         preparing[i] = true
        }
-    /* It runs; the agent hears so, or finds the branch when it looks, or scans. */
+    /* PREPARE succeeds.  The agent gets the answer, or finds the branch later. */
     :: d_step { preparing[i] ->
         preparing[i] = false;
         become (i, PREPARED, (known[i] == FINAL_NO -> FINAL_NO : YES));
         skip
        }
-    /* It is refused, and the agent hears so. */
+    /* The database refuses PREPARE, and the agent gets the answer. */
     :: d_step { preparing[i] && known[i] == PREPARE_SENT ->
         preparing[i] = false;
         become (i, ROLLED, FINAL_NO);
         skip
        }
-    /* It is lost with its session. */
+    /* PREPARE is lost together with its session. */
     :: d_step { preparing[i] ->
         preparing[i] = false;
         become (i, ROLLED, (known[i] == FINAL_NO -> FINAL_NO : NOTHING));
@@ -583,16 +567,16 @@ end:
 
     COMMITS (0)
     COMMITS (1)
-    LACKS_PROOF (0)
-    LACKS_PROOF (1)
+    MISSES_MARKER (0)
+    MISSES_MARKER (1)
     ROLLS_BACK (0)
     ROLLS_BACK (1)
-    FORGETS (0)
-    FORGETS (1)
+    SWEEPS (0)
+    SWEEPS (1)
 
-    /* It dies and is started again.  A session with PREPARE in it may live on; what is prepared is found again. */
+    /* The agent dies, and a new one starts.  A session that runs PREPARE may live on.  A scan finds a prepared branch. */
     :: d_step { known[i] == OWN -> become (i, ROLLED, NOTHING); skip }
-    /* It ends the session of an application that is silent; or it hears of the prepared branch, or finds it. */
+    /* The agent ends the session of a silent application, or finds the prepared branch. */
     :: d_step { IS_OWNED (i) && rm[i] == ACTIVE -> become (i, ROLLED, NOTHING); skip }
     :: d_step { IS_OWNED (i) && rm[i] == PREPARED && known[i] == NOTHING -> become (i, PREPARED, YES); skip }
     :: d_step { known[i] == PREPARE_SENT || known[i] == FINAL_NO ->
@@ -602,7 +586,7 @@ end:
     od
 }
 
-/* --- the client, and the end ------------------------------------------------------------------------------------------------------ */
+/* --- the client, and the end -------------------------------------------------------------------------------------- */
 
 proctype application ()
 {
@@ -613,17 +597,18 @@ end:
 #endif
     :: d_step { client == WORKING || client == HINTED -> client = ASKED }
 #ifdef ENLISTED
-    /* The library prepares without being asked.  The registration is of the epoch that its agent obeys, or of the one before. */
+    /* The library prepares the branch without being asked.  Its vote has the epoch of its directory, which may be old. */
     :: d_step { client == ASKED && rm[1] == ACTIVE -> rm[1] = PREPARED; yes[FROM (0, 1)] = true }
     :: d_step { client == ASKED && rm[1] == ACTIVE && fenced[1] -> rm[1] = PREPARED; yes[FROM (1, 1)] = true }
     :: d_step { client == ASKED && rm[1] == ACTIVE -> become (1, ROLLED, FINAL_NO); skip }
-    /* Its agent hears of the commit later. */
+    /* The library obeys the outcome, and reports the commit to the leader by itself. */
     :: d_step { (commit[0] || commit[1]) && rm[1] != COMMITTED ->
         assert (rm[1] == PREPARED);
-        rm[1] = COMMITTED;
-        check ();
-        skip
+        become (1, COMMITTED, NOTHING);
+        done[FROM (0, 1)] = commit[0];
+        done[FROM (1, 1)] = commit[1]
        }
+    :: d_step { (rollback[0] || rollback[1]) && rm[1] == PREPARED -> become (1, ROLLED, NOTHING); skip }
 #ifdef OWNER_COMMITS_EARLY
     :: d_step { rm[1] == PREPARED -> rm[1] = COMMITTED; check (); skip }
 #endif
@@ -645,7 +630,8 @@ proctype world ()
     timeout ->
     d_step {
         assert (rm[0] != PREPARED && rm[1] != PREPARED);
-        assert (!decided || (rm[0] == COMMITTED && rm[1] == COMMITTED))
+        assert (!decided || (rm[0] == COMMITTED && rm[1] == COMMITTED));
+        assert (!HAS_MARKER (0) && !HAS_MARKER (1))
     }
 }
 

@@ -11,7 +11,7 @@
 #include "base/check.h"
 
 /* clang-format off */
-#define MUTANT_MAP(X)                                                                                            \
+#define MUTANT_MAP(X)                                                                                                \
     X (SESSION_NOT_LOGGED, "a session is told to its client before SessionOpen is durable")                          \
     X (CLOSE_NOT_LOGGED, "a session is told closed before SessionClose is durable")                                  \
     X (COMMIT_BEFORE_DURABLE, "phase 2 begins before the Commit record is durable")                                  \
@@ -20,7 +20,7 @@
     X (TIMEOUT_WITHOUT_RECORD, "a time-out rolls back without an Abort record")                                      \
     X (ANY_NO_IS_FINAL, "a no that is not final is taken for a final one")                                           \
     X (COMMIT_AFTER_CLOSE, "a Commit behind its SessionClose is valid")                                              \
-    X (MARK_PASSES_UNENDED, "a low-water mark takes commits off the record that have not ended")                 \
+    X (MARK_PASSES_UNENDED, "a low-water mark takes commits off the record that have not ended")                     \
     X (HEURISTIC_LET_GO, "an agent may forget a heuristic that is not on record")                                    \
     X (FORGOTTEN_IS_ROLLED_BACK, "what is off the record is answered rolled back")                                   \
     X (ONE_YES_IS_ENOUGH, "a transaction commits when one branch voted yes")                                         \
@@ -28,8 +28,8 @@
     X (INTENT_NOT_RESUMED, "a new leader does not know whose last resource was asked")                               \
     X (LAST_TIMES_OUT, "a time-out rolls back although the last resource was asked")                                 \
     X (LAST_NOT_LAST, "a last resource is asked together with all others")                                           \
-    X (LAST_ABSENT_IS_NO, "an agent takes a last resource's branch that it does not know for one that never commits") \
-    X (LOST_TRY_IS_UNDONE, "a try whose answer was lost needs no cancel if the service does not list it")            \
+    X (LAST_ABSENT_IS_NO, "a last resource votes no without a marker that refuses the branch")                       \
+    X (LOST_TRY_IS_UNDONE, "a try whose answer was lost is not cancelled")                                           \
     X (TRY_WITHOUT_DEADLINE, "a service carries out a try however late it comes")                                    \
     X (CANCEL_LEAVES_NO_ROW, "a service forgets a cancel that comes before its try")                                 \
     X (LAPSED_IS_CONFIRMED, "a hold that has lapsed at the service counts as confirmed")                             \
@@ -43,75 +43,65 @@
     X (ONE_BRANCH_PRESUMED, "a closed session answers for one-branch transactions")                                  \
     X (FOREIGN_CLUSTER_TOUCHED, "branches of another cluster are taken for ours")                                    \
     X (OPEN_BRANCH_UNASKED, "a branch that has not voted is left to its time-out")                                   \
-    X (SCAN_ONCE, "an agent scans at its start only")                                                                \
+    X (SCAN_ONCE, "an agent looks for prepared branches only when it takes its database")                            \
     X (NEVER_ASKS, "an agent does not ask about branches in doubt")                                                  \
     X (STALE_LEADER_OBEYED, "an agent obeys the leader of an older epoch")                                           \
-    X (LOG_LOSS_IGNORED, "a log that was restored from an old copy is accepted")                                     \
-    X (SLOT_ALONE_PROVES, "a log is whole if it goes as far as an agent has seen, whatever it holds there")          \
+    X (LOG_LOSS_IGNORED, "a database accepts a log that lacks its cursor")                                           \
+    X (SLOT_ALONE_PROVES, "a log has a cursor if it has the cursor's slot, under whichever epoch")                   \
     X (SESSION_IS_SLOT, "a session's number is its slot, which a restored log gives out again")                      \
-    X (PRESUMED_UNACCEPTED, "a new leader presumes before every agent has accepted its log")                         \
-    X (LOSS_IS_ROLLED_BACK, "what a restored log lacks is presumed to be rolled back, once an operator accepted it")  \
-    X (OVERTAKEN_WELCOME_LATCHES, "a welcome that was overtaken is taken for a lost log")                            \
+    X (PRESUMED_UNACCEPTED, "a new leader presumes before every database has accepted its log")                      \
+    X (LOSS_IS_ROLLED_BACK, "what a restored log lacks is presumed to be rolled back, once an operator accepted it") \
     X (OTHER_INCARNATION_ACCEPTED, "a first statement addressed to another incarnation begins a branch")             \
     X (REPEATED_RUNS_AGAIN, "a repeated statement is run again")                                                     \
     X (FAILED_STATEMENT_FORGIVEN, "a branch stays good after a failed statement")                                    \
-    X (COUNT_IGNORED, "a branch whose statements are not those the commit names votes yes (and failed ones are forgiven)")                                                    \
+    X (COUNT_IGNORED, "a branch votes yes although it has run other statements than the commit names")               \
     X (ABSENT_IS_FINAL_NO, "a branch that is not known here is a final no")                                          \
     X (VOTE_BEFORE_PREPARED, "the vote is sent when PREPARE is sent")                                                \
     X (READ_ONLY_ENDS_EARLY, "a read-only branch ends with its vote")                                                \
     X (LOST_PREPARE_IS_FINAL_NO, "a connection lost during PREPARE is a final no, without a look")                   \
     X (LOST_PREPARE_IS_YES, "a connection lost during PREPARE is a yes")                                             \
     X (TIMER_ENDS_PREPARED, "a branch that voted yes is rolled back on a timer")                                     \
-    X (COMMITTING_NOT_JOURNALED, "phase 2 begins without the journal saying so")                                     \
     X (LOST_COMMIT_IS_DONE, "a commit whose answer was lost counts as done")                                         \
     X (LOST_ROLLBACK_IS_DONE, "a rollback whose answer was lost counts as done")                                     \
-    X (UNPROVED_IS_DONE, "a branch that is not listed counts as committed, without a proof")                         \
-    X (EVIDENCE_IGNORED, "a branch that the RM says it rolled back counts as committed")                             \
-    X (ONE_PHASE_INTENT_IS_PROOF, "a one-phase commit that was asked for counts as done")                            \
-    X (ALWAYS_FIRST, "a one-phase commit that is asked for again looks like the first time")                       \
-    X (ONE_PHASE_UNKNOWN_IS_NO, "a one-phase commit without evidence is answered rolled back")                       \
-    X (PROOF_FORGOTTEN_AT_ACK, "the journal forgets a commit when it was acknowledged, not when it ended")           \
+    X (UNPROVED_IS_DONE, "a branch that is not listed counts as ended as decided, without a look at its marker")     \
+    X (ALWAYS_FIRST, "a one-phase commit that is asked for again looks like the first time")                         \
+    X (ONE_PHASE_UNKNOWN_IS_NO, "a one-phase commit is answered rolled back if the database has no markers")         \
     X (PHASE2_NOT_REPEATED, "phase 2 is not tried again when the RM was busy")                                       \
     X (WAIT_OVER_IS_ROLLED_BACK, "an application that has waited long enough is told rolled back")                   \
     X (SILENT_OWNER_IS_NO, "an enlisted branch whose owner is silent is a final no, without a look")                 \
     X (SILENT_OWNER_OVERRULED, "an enlisted branch whose owner is silent is rolled back though it is prepared")      \
-    X (OWN_COMMIT_HIDDEN, "what an application committed by its own SQL is told as rolled back")                    \
-    X (OWNER_OBEYS_A_TIMER, "the application rolls a prepared branch back because its agent's time is over")         \
-    X (OWNER_OBEYS_THE_LEADER, "the application rolls prepared branches back as the leader says, whatever log it has") \
-    X (OWNER_COMMITS_EARLY, "the application commits its enlisted branches when they are prepared")                   \
+    X (OWN_COMMIT_HIDDEN, "what an application committed by its own SQL is told as rolled back")                     \
+    X (OWNER_OBEYS_A_TIMER, "the application rolls a prepared branch back because the leader is silent")             \
+    X (OWNER_COMMITS_EARLY, "the application commits its enlisted branches when they are prepared")                  \
     X (OWNER_FAILURE_IS_YES, "an enlisted branch that the resource manager refused to prepare is told prepared")     \
     X (OWNER_ANY_ANSWER_ENDS, "the application is told committed whatever its connections have answered to the commit") \
-    X (REGISTERED_IS_UNKNOWN, "an agent that is asked for the vote of a branch on a registered connection says no") \
-    X (STALLED_NOT_ENDED, "an agent leaves the registered connections of a closed session alone") \
-    X (REGISTRATION_NOT_JOURNALED, "a restarted agent does not know which connections are registered") \
-    X (ANY_DATABASE_ENLISTED, "a connection is enlisted although it leads to another database than its agent's") \
-    X (OWNER_VOTE_ALWAYS_COUNTS, "a vote of a library counts before its agent has accepted this leader's log") \
-    X (ENDED_WITHOUT_A_LOOK, "an agent ends an owner's session although its branch may have committed long ago") \
+    X (STALLED_NOT_ENDED, "an agent leaves the enlisted branches of a closed session open")                          \
+    X (OWNER_VOTE_ALWAYS_COUNTS, "a library's vote counts whatever its epoch, its lock and the database's standing are") \
     X (ATTACHED_IGNORED, "a transaction commits while another process is attached")                                  \
     X (SHARED_ONE_PHASE, "a transaction of several branches commits its first in one phase")                         \
     X (ORIGIN_IS_SESSION, "statements carry the number of the session that is open now")                             \
-    X (COMMIT_GIVEN_UP, "a commit that was not answered is given up after a while and rolled back")              \
+    X (COMMIT_GIVEN_UP, "a commit that was not answered is given up after a while and rolled back")                  \
     X (PROMISE_NOT_FORCED, "a promise is sent before it is durable")                                                 \
     X (ACCEPT_BELOW_PROMISE, "a value is accepted below the promise")                                                \
-    X (LEADER_COUNTS_EARLY, "acceptances are counted before they are durable")                                      \
+    X (LEADER_COUNTS_EARLY, "acceptances are counted before they are durable")                                       \
     X (LOWEST_BALLOT_WINS, "a gap is filled with the value of the lowest ballot")                                    \
     X (FOUND_IGNORED, "values that only others accepted are not proposed again")                                     \
-    X (LEARNER_IGNORES_BALLOT, "a commit index is taken for values that were accepted under another ballot")        \
+    X (LEARNER_IGNORES_BALLOT, "a commit index is taken for values that were accepted under another ballot")         \
     X (LEASE_RESTART_SKIPPED, "a replica that was restarted promises at once")                                       \
     X (LEASE_NOT_KEPT, "a replica promises although it granted somebody a lease")                                    \
     X (LEASE_WITHOUT_MARGIN, "the leader counts on its lease for longer than it was granted")                        \
     X (LEASE_PRESUMED, "a leader answers without a lease")                                                           \
     X (CONFIRMED_BEFORE_ASKED, "an answer without a lease rests on a majority that was asked before the question came") \
-    X (STAMPS_NOT_MERGED, "stamps do not heed what other processes have sent") \
-    X (JOINS_WITHOUT_DISK, "a replica asks to join before its disk's number is durable") \
-    X (JOINER_NOT_CAUGHT_UP, "a replica becomes a member before it was heard of") \
-    X (MEMBERS_NOT_AWAITED, "values are proposed behind a membership that is not chosen yet") \
-    X (FOUND_MEMBERS_NOT_ASKED, "a candidate passes over the memberships that it finds in phase 1") \
-    X (VOID_MEMBERS_GOVERN, "a membership that is void governs") \
-    X (SNAPSHOT_SLOT_HIDDEN, "a promise does not say up to where a snapshot took the values' place") \
-    X (SNAPSHOT_LOWERS_PROMISE, "installing a snapshot forgets the promise") \
-    X (BOUND_BEFORE_NAMED, "a majority is enough for the first value, which names the group") \
-    X (SNAPSHOT_WITHOUT_BARRIER, "a snapshot does not say which barrier was applied last") \
+    X (STAMPS_NOT_MERGED, "stamps do not heed what other processes have sent")                                       \
+    X (JOINS_WITHOUT_DISK, "a replica asks to join before its disk's number is durable")                             \
+    X (JOINER_NOT_CAUGHT_UP, "a replica becomes a member before it was heard of")                                    \
+    X (MEMBERS_NOT_AWAITED, "values are proposed behind a membership that is not chosen yet")                        \
+    X (FOUND_MEMBERS_NOT_ASKED, "a candidate passes over the memberships that it finds in phase 1")                  \
+    X (VOID_MEMBERS_GOVERN, "a membership that is void governs")                                                     \
+    X (SNAPSHOT_SLOT_HIDDEN, "a promise does not say up to where a snapshot took the values' place")                 \
+    X (SNAPSHOT_LOWERS_PROMISE, "installing a snapshot forgets the promise")                                         \
+    X (BOUND_BEFORE_NAMED, "a majority is enough for the first value, which names the group")                        \
+    X (SNAPSHOT_WITHOUT_BARRIER, "a snapshot does not say which barrier was applied last")                           \
     X (AMNESIA_VOTES, "a member whose disk is a new one votes")                                                      \
     X (OLD_ORIGIN_VALID, "a value of an earlier leadership behind a barrier is valid")                               \
     X (SERVES_BEFORE_BARRIER, "a new leader serves before its barrier is applied")                                   \
@@ -128,65 +118,79 @@
     X (MEMBERS_CHANGE_OPEN_VOTES, "members change while votes are open")                                             \
     X (CLOSED_VOTES_TAKEN, "votes for decided or closed transactions are taken")                                     \
     X (LAST_ATTEMPT_IGNORED, "an elected terminator pre-commits if any member is pre-committed, under whatever number") \
-    X (ONE_ACK_DECIDES, "one member's pre-commit decides a three-phase commit") \
-    X (LOWER_NUMBER_GRANTED, "a member grants a terminator's number below one that it granted") \
-    X (GRANT_NOT_FORCED, "a member tells its state to a terminator before its grant is durable") \
-    X (ANY_NUMBER_ATTEMPTS, "a member pre-commits under a number that it did not grant last") \
-    X (PRECOMMIT_ACKED_EARLY, "a pre-commit is acknowledged before it is durable") \
-    X (VOTE_NOT_FORCED, "the yes-vote of a three-phase commit is sent before the journal has it") \
-    X (LOST_JOURNAL_VOTES, "a member whose journal is lost takes a prepared branch for one that never voted") \
-    X (LOST_JOURNAL_IS_NO, "a member whose journal is lost refuses for branches that it may have voted for") \
-    X (PEER_UNKNOWN_IS_ABORT, "a participant that does not know what became of a transaction tells its peers that it is aborted") \
-    X (LOG_ALONE_ABORTS, "a leader that may not be the first aborts a three-phase commit by itself") \
-    X (CLOSE_ENDS_3PC, "the session's end rolls three-phase commits back") \
-    X (LEARNED_IS_VOID, "a final state that the log learns behind the session's end is void") \
+    X (ONE_ACK_DECIDES, "one member's pre-commit decides a three-phase commit")                                      \
+    X (LOWER_NUMBER_GRANTED, "a member grants a terminator's number below one that it granted")                      \
+    X (GRANT_NOT_FORCED, "a member tells its state to a terminator before its grant is durable")                     \
+    X (ANY_NUMBER_ATTEMPTS, "a member pre-commits under a number that it did not grant last")                        \
+    X (PRECOMMIT_ACKED_EARLY, "a pre-commit is acknowledged before it is durable")                                   \
+    X (VOTE_NOT_FORCED, "the yes-vote of a three-phase commit is sent before the journal has it")                    \
+    X (LOST_JOURNAL_VOTES, "a member whose journal is lost takes a prepared branch for one that never voted")        \
+    X (LOST_JOURNAL_IS_NO, "a member whose journal is lost refuses for branches that it may have voted for")         \
+    X (LOG_ALONE_ABORTS, "a leader that may not be the first aborts a three-phase commit by itself")                 \
+    X (CLOSE_ENDS_3PC, "the session's end rolls three-phase commits back")                                           \
+    X (LEARNED_IS_VOID, "a final state that the log learns behind the session's end is void")                        \
     X (PENDING_3PC_IS_ROLLBACK, "an inquiry about a three-phase commit of which nothing is on record is answered rolled back") \
-    X (CHECKPOINT_KEEPS_OLD_END, "a checkpoint keeps a member's older pre-decision as its end, though the outcome came meanwhile") \
-    X (CHECKPOINT_KEEPS_OLD_EPOCH, "a checkpoint of an agent's journal drops the epoch that is on its way to the disk") \
-    X (TOKEN_BEFORE_BIRTH, "a token of a three-phase commit is given out before the journal has its number") \
-    X (OLD_JOURNAL_TRUSTED, "members go on from an older copy of their agent's journal") \
-    X (TIMERS_END, "a timer commits what is pre-committed, and rolls everything else back") \
-    X (COPY_NOT_VERIFIED, "that an earlier state was put back is noticed only if its log ends before the last scan") \
-    X (OTHER_COPY_PROVES, "the journal proves a commit that was begun at another copy of the data") \
-    X (LISTED_MAY_BE_COMMITTED, "the journal proves the commit of a branch that was listed after it was written") \
-    X (WINDOW_PASSED, "what lies beyond its session's window is settled and rolled back on record") \
-    X (GUARD_UNCHECKED, "a Commit is applied although its lock was released") \
-    X (GUARDED_ONE_PHASE, "a guarded transaction with one branch commits in one phase") \
-    X (GUARDED_READS_UNLOGGED, "a guarded transaction that only reads commits without a record") \
-    X (GUARDED_ANY_MODE, "guards are taken in mode paxos") \
-    X (GUARDED_LAST_DECIDES, "a last resource decides a guarded transaction") \
+    X (CHECKPOINT_KEEPS_OLD_END, "the journal keeps a member's older pre-decision as its end, although the outcome has come") \
+    X (TOKEN_BEFORE_BIRTH, "a token of a three-phase commit is given out before the journal has its number")         \
+    X (OLD_JOURNAL_TRUSTED, "members go on from an older copy of their agent's journal")                             \
+    X (TIMERS_END, "a timer commits what is pre-committed, and rolls everything else back")                          \
+    X (WINDOW_PASSED, "what lies beyond its session's window is settled and rolled back on record")                  \
+    X (GUARD_UNCHECKED, "a Commit is applied although its lock was released")                                        \
+    X (GUARDED_ONE_PHASE, "a guarded transaction with one branch commits in one phase")                              \
+    X (GUARDED_READS_UNLOGGED, "a guarded transaction that only reads commits without a record")                     \
+    X (GUARDED_ANY_MODE, "guards are taken in mode paxos")                                                           \
+    X (GUARDED_LAST_DECIDES, "a last resource decides a guarded transaction")                                        \
     X (GUARDED_NOTHING_IS_DONE, "a guarded transaction without branches counts as committed whatever the leader says") \
-    X (LOCK_PASSES_BEFORE_END, "a lock passes on while a transaction that it has guarded is in phase 2") \
-    X (LOCK_WAITS_FOR_CLOSE, "a lapsed session keeps its locks while its SessionClose waits") \
-    X (LOCK_RENEWED_WHILE_CLOSING, "a lease is renewed although the session's end has been proposed") \
-    X (LOCK_LEASE_FROM_ANSWER, "a library counts the lease of its locks from the answer") \
-    X (LOCK_LEASE_WITHOUT_MARGIN, "a library's lease is not shortened by the drift of clocks") \
-    X (LOCK_HELD_UNTIL_TOLD, "a library says \"held\" until it hears otherwise") \
-    X (LOCK_OVERTAKEN_STAYS, "a request for a lock counts although its unlock came first") \
-    X (CACHE_LEASE_FROM_ANSWER, "a library counts the lease of its cache from the answer") \
-    X (CACHE_OUTLIVES_LEASE, "a cache is used beyond its lease") \
-    X (CACHE_OUTLIVES_EPOCH, "the first word of a new leader does not empty the cache") \
-    X (CACHE_FILLED_BY_OLD_LEADER, "what an older leader still says is kept") \
-    X (CACHE_KEEPS_CHANGING, "a node may be kept between its invalidation and its change") \
-    X (CACHE_KEEPS_OVERTAKEN, "an answer is kept although a later invalidation has come") \
-    X (CACHE_ACK_UNNUMBERED, "any acknowledgement counts for all invalidations") \
-    X (CACHE_UNKNOWN_TO_NEW_LEADER, "a new leader does not wait for the caches of an earlier one") \
-    X (CACHE_RENEWED_UNTOLD, "a renewal does not repeat the open invalidations") \
-    X (CACHE_RENEWAL_DELAYS, "a change waits for a lease that was renewed without an acknowledgement") \
-    X (NAMES_REQUEST_TWICE, "a repeated request is applied again") \
-    X (NAMES_WATCH_ONE_LEVEL, "a change wakes only the watches of its whole name") \
-    X (HISTORY_OLD_READ, "history: a read returns the nodes as they were before the last change that was told") \
-    X (HISTORY_TORN_LIST, "history: one node of an answer is from another moment than the others") \
-    X (HISTORY_CONFLICT_IS_OK, "history: a put whose comparison has failed is told done") \
-    X (PREPARED_UNDER_ANY_ROLE, "shell: the library prepares under the role that the application has set") \
+    X (LOCK_PASSES_BEFORE_END, "a lock passes on while a transaction that it has guarded is in phase 2")             \
+    X (LOCK_WAITS_FOR_CLOSE, "a lapsed session keeps its locks while its SessionClose waits")                        \
+    X (LOCK_RENEWED_WHILE_CLOSING, "a lease is renewed although the session's end has been proposed")                \
+    X (LOCK_LEASE_FROM_ANSWER, "a library counts the lease of its locks from the answer")                            \
+    X (LOCK_LEASE_WITHOUT_MARGIN, "a library's lease is not shortened by the drift of clocks")                       \
+    X (LOCK_HELD_UNTIL_TOLD, "a library says \"held\" until it hears otherwise")                                     \
+    X (LOCK_OVERTAKEN_STAYS, "a request for a lock counts although its unlock came first")                           \
+    X (CACHE_LEASE_FROM_ANSWER, "a library counts the lease of its cache from the answer")                           \
+    X (CACHE_OUTLIVES_LEASE, "a cache is used beyond its lease")                                                     \
+    X (CACHE_OUTLIVES_EPOCH, "the first word of a new leader does not empty the cache")                              \
+    X (CACHE_FILLED_BY_OLD_LEADER, "what an older leader still says is kept")                                        \
+    X (CACHE_KEEPS_CHANGING, "a node may be kept between its invalidation and its change")                           \
+    X (CACHE_KEEPS_OVERTAKEN, "an answer is kept although a later invalidation has come")                            \
+    X (CACHE_ACK_UNNUMBERED, "any acknowledgement counts for all invalidations")                                     \
+    X (CACHE_UNKNOWN_TO_NEW_LEADER, "a new leader does not wait for the caches of an earlier one")                   \
+    X (CACHE_RENEWED_UNTOLD, "a renewal does not repeat the open invalidations")                                     \
+    X (CACHE_RENEWAL_DELAYS, "a change waits for a lease that was renewed without an acknowledgement")               \
+    X (NAMES_REQUEST_TWICE, "a repeated request is applied again")                                                   \
+    X (NAMES_WATCH_ONE_LEVEL, "a change wakes only the watches of its whole name")                                   \
+    X (HISTORY_OLD_READ, "history: a read returns the nodes as they were before the last change that was told")      \
+    X (HISTORY_TORN_LIST, "history: one node of an answer is from another moment than the others")                   \
+    X (HISTORY_CONFLICT_IS_OK, "history: a put whose comparison has failed is told done")                            \
+    X (ANY_LOCK_COUNTS, "a vote or an acknowledgement counts whichever lock of an agent it names")                   \
+    X (EVERY_HOLDER_SERVES, "the leader lets every agent serve that holds a lock of the database")                   \
+    X (NEVER_IS_DONE, "a branch whose marker is missing at its commit counts as committed")                          \
+    X (LOST_ONE_PHASE_IS_DONE, "a one-phase commit whose answer was lost counts as done")                            \
+    X (NEVER_BELIEVED_AT_ONCE, "a library believes 'never' without asking whether the marker can have been swept")   \
+    X (ONE_PHASE_SWEPT_EARLY, "the marker of a one-phase commit is swept before the session's mark has passed it")   \
+    X (NEVER_COUNTS_AFTER_END, "a marker that is missing after End is recorded as a heuristic rollback")             \
+    X (SWEPT_BEFORE_END, "markers are swept as soon as Commit is applied")                                           \
+    X (SWEEP_FOR_ANY_CURSOR, "a sweep uses a list that was made for another cursor")                                 \
+    X (DUE_TWICE, "a commit is swept again when its outcome leaves the table")                                       \
+    X (UNSWEPT_FORGOTTEN, "the history forgets commits that their database has not swept")                           \
+    X (GAP_NOT_SET, "a cursor gets no gap although commits after it are forgotten")                                  \
+    X (PRESUMED_BEHIND_GAP, "a branch is presumed to be rolled back although its commit may be forgotten")           \
+    X (STRAY_MARKER_IGNORED, "a marker of a commit by hand is not recorded as a heuristic")                          \
+    X (TIMEOUT_ASKS_NO_ABORT, "a library does not ask for an Abort when an enlisted transaction times out")          \
+    X (UNEXPLAINED_ACCEPTED, "a database accepts a log that cannot explain one of its markers")                      \
+    X (MARKER_COMMITS_THE_REST, "a marker without an outcome commits the other prepared branches")                   \
+    X (UNSURE_IS_LOST, "after accept-log, a missing marker of an older session is called lost")                      \
+    X (UNVOTED_IS_ROLLED_BACK, "an agent rolls back a three-phase branch for which its journal has no vote")         \
     X (SYNC_SKIPPED, "shell: what was only written is reported durable")                                             \
     X (DURABLE_TOLD_EARLY, "shell: entries are reported durable when they are written")                              \
-    X (WORK_BEFORE_JOURNAL, "shell: work begins before entries are written to the journal")                          \
     X (LISTED_IS_DONE, "plugin: phase 2 that was refused although the branch is listed counts as done")              \
-    X (NO_FENCE, "plugin: a lost session is not ended before its branch is looked up, and absence is a final no")    \
-    X (REUSED_ID_PROVES, "plugin: a transaction's id proves a commit though it may have been given out again")         \
     X (ABSENT_IS_OK, "plugin: ending a branch that is not listed counts as done")                                    \
-    X (LOST_IS_ROLLED_BACK, "plugin: a connection lost during PREPARE is reported as rolled back")
+    X (LOST_IS_ROLLED_BACK, "plugin: a connection lost during PREPARE is reported as rolled back")                   \
+    X (MARK_WITHOUT_LOCK, "plugin: a marker is inserted without a test of the agent's lock")                         \
+    X (BUSY_IS_NEVER, "plugin: the marker of an open transaction counts as missing")                                 \
+    X (NEVER_WITHOUT_REFUSAL, "plugin: 'never' is answered without a marker that refuses the branch")                \
+    X (SWEEP_WRITES_NO_LOST, "plugin: the sweep passes over a marker that is missing")
 /* clang-format on */
 
 #define MUTANT_ENUM(name, text) MUTANT_##name,

@@ -1,5 +1,5 @@
 # Builds the copy of the core whose rules can be switched off.  tests/sim/local.mk calls it in the build folder, with COMPILE and AR.
-sources := $(wildcard tests/sim/mutated-core/core/*/*.c)
+sources := $(wildcard tests/sim/mutated-core/core/*/*.c tests/sim/mutated-core/core/*/*/*.c)
 
 tests/sim/libcoremutants.a: $(sources:.c=.o)
 	$(AR) rc $@ $^

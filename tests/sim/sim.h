@@ -17,6 +17,7 @@
 #include "base/list.h"
 #include "core/common/message.h"
 #include "mutant.h"
+#include "sim_waiver.h"
 
 typedef struct sim sim_t;
 typedef struct sim_proc sim_proc_t;
@@ -25,16 +26,16 @@ typedef struct sim_coordinator sim_coordinator_t;
 typedef struct sim_agent sim_agent_t;
 typedef struct sim_client sim_client_t;
 typedef struct sim_rm sim_rm_t;
+typedef struct sim_server sim_server_t;
 typedef struct sim_tx sim_tx_t;
 typedef struct sim_branch sim_branch_t;
 
 enum {
     SIM_REPLICAS_MAX = 9, /* with those that join */
-    SIM_AGENTS_MAX = 3,
+    SIM_AGENTS_MAX = 4,   /* with one that only stands by */
     SIM_RMS_MAX = 4,
     SIM_CLIENTS_MAX = 5,
     SIM_PROCS_MAX = SIM_REPLICAS_MAX + SIM_AGENTS_MAX + SIM_RMS_MAX + SIM_CLIENTS_MAX,
-    SIM_EPOCHS_MAX = 32,
     SIM_GIVEN_MAX = 256,
     SIM_MS = 1000, /* virtual time runs in microseconds */
     SIM_S = 1000 * 1000,
@@ -44,60 +45,63 @@ enum {
 /* Every kind of fault, with the rate (per million chances) that a seed which enables it draws at most.  0:
  * the fault is not drawn at chances but placed on the seed's time line. */
 /* clang-format off */
-#define SIM_FAULT_MAP(X)                                                                  \
-    X (MESSAGE_LOST, 100000, "messages lost")                                             \
-    X (MESSAGE_DUPLICATED, 100000, "messages duplicated")                                 \
-    X (MESSAGE_DELAYED, 100000, "messages delayed, overtaken by others")                  \
-    X (PARTITION, 0, "two processes cut off from each other for a while")                 \
-    X (LINK_CLOGGED, 0, "link that held everything back for a while, then let it all go")  \
-    X (CRASH_BEFORE_LOG, 8000, "crash before an update's entries reach the log")          \
-    X (CRASH_BEFORE_DURABLE, 12000, "crash between handing over an entry and its sync")   \
-    X (CRASH_BEFORE_TOLD, 12000, "crash when entries are durable but nobody was told")    \
-    X (CRASH_BEFORE_SEND, 8000, "crash before a message or work item of an update leaves") \
-    X (CRASH_AT_TIME, 0, "crash of a process at any time")                                \
-    X (MACHINE_CRASH, 500000, "crashes that took the machine and its page cache")         \
-    X (WRITES_LOST, 0, "crashes that lost writes that were not forced")                   \
-    X (WRITE_TORN, 0, "crashes that tore a write")                                        \
-    X (PROCESS_PAUSED, 0, "process stopped, woken up late")                               \
-    X (CLOCK_JUMPED, 0, "clock jumped forward")                                           \
-    X (CLOCK_DRIFT, 0, "clock ran fast or slow")                                          \
-    X (DISK_LOST, 0, "replica came back with an empty disk")                              \
-    X (GROUP_SPLIT, 0, "replicas split into two parts")                                   \
-    X (LEADER_CRASH, 0, "leader killed")                                                  \
-    X (LEADER_PAUSED, 0, "leader stopped until another one leads")                        \
-    X (LEADER_ISOLATED, 0, "leader cut off from the group, its successor killed")         \
-    X (GRANTOR_RESTARTED, 0, "replica restarted within the lease that it had granted")    \
-    X (TRANSFER, 0, "leadership handed over")                                             \
-    X (MEMBERS_CHANGED, 0, "operator began to add or remove a replica")                   \
-    X (MEMBER_MISTYPED, 0, "operator tried to add a replica that is not there")           \
-    X (DISK_FULL, 0, "log nearly full for a while")                                       \
-    X (CHECKPOINT, 0, "log or journal checkpointed and cut")                              \
-    X (RESTORED_BACKUP, 0, "coordinator restored from an old copy of its disk")           \
-    X (CLIENT_CRASH, 0, "application process killed")                                     \
-    X (CLIENT_ABANDON, 60000, "application forgot a transaction")                         \
-    X (SESSION_LAPSE, 0, "client silent beyond its lease")                                \
-    X (RM_CRASH, 0, "resource manager killed and restarted")                              \
-    X (RM_CRASH_AT_COMMIT, 300000, "resource manager killed in front of a one-phase commit") \
-    X (RM_IDENTITY_CHANGED, 0, "resource manager came back as a promoted standby")        \
-    X (RM_PUT_BACK, 0, "resource manager came back with an earlier state of its data")    \
-    X (STATEMENT_ERROR, 30000, "statement failed")                                        \
-    X (STATEMENT_ROLLED_BACK, 20000, "statement failed and took its branch along")        \
-    X (STATEMENT_SLOW, 30000, "statement waited long for a lock")                         \
-    X (PREPARE_REFUSED, 40000, "resource manager refused to prepare")                     \
-    X (RM_RETRY, 60000, "resource manager was busy: try again")                           \
-    X (CONNECTION_LOST_BEFORE, 30000, "connection lost before the request arrived")       \
-    X (CONNECTION_LOST_AFTER, 30000, "connection lost after it was done")                 \
-    X (CONNECTION_LOST_LATE, 30000, "connection lost, and it was done later")             \
-    X (OWN_COMMIT, 40000, "an application has committed an enlisted branch by itself")    \
-    X (LATE_PREPARE, 0, "prepare that ran after its connection was reported lost")        \
-    X (ROLLBACK_REAPPEARED, 0, "rolled back branch prepared again after a crash")         \
-    X (STRANGER, 20000, "prepared branch ended by somebody else, behind our back")            \
-    X (FOREIGN_BRANCH, 0, "branch of somebody else planted in a resource manager")        \
-    X (WINDOW_OUTRUN, 0, "transaction far beyond its session's window settled")          \
-    X (OPERATOR_TRANSACTION, 0, "operator resolved a transaction")                        \
-    X (OPERATOR_BRANCH, 0, "operator resolved a branch at its agent")                     \
-    X (OPERATOR_WAITING, 0, "operator resolved a commit that waited for a database")       \
-    X (JOURNAL_PUT_BACK, 0, "agent got an older copy of its journal (modes 2pc, paxos)")    \
+#define SIM_FAULT_MAP(X)                                                                        \
+    X (MESSAGE_LOST, 100000, "messages lost")                                                   \
+    X (MESSAGE_DUPLICATED, 100000, "messages duplicated")                                       \
+    X (MESSAGE_DELAYED, 100000, "messages delayed, overtaken by others")                        \
+    X (PARTITION, 0, "two processes cut off from each other for a while")                       \
+    X (LINK_CLOGGED, 0, "link that held everything back for a while, then let it all go")       \
+    X (CRASH_BEFORE_LOG, 8000, "crash before an update's entries reach the log")                \
+    X (CRASH_BEFORE_DURABLE, 12000, "crash between handing over an entry and its sync")         \
+    X (CRASH_BEFORE_TOLD, 12000, "crash when entries are durable but nobody was told")          \
+    X (CRASH_BEFORE_SEND, 8000, "crash before a message or work item of an update leaves")      \
+    X (CRASH_AT_TIME, 0, "crash of a process at any time")                                      \
+    X (MACHINE_CRASH, 500000, "crashes that took the machine and its page cache")               \
+    X (WRITES_LOST, 0, "crashes that lost writes that were not forced")                         \
+    X (WRITE_TORN, 0, "crashes that tore a write")                                              \
+    X (PROCESS_PAUSED, 0, "process stopped, woken up late")                                     \
+    X (CLOCK_JUMPED, 0, "clock jumped forward")                                                 \
+    X (CLOCK_DRIFT, 0, "clock ran fast or slow")                                                \
+    X (DISK_LOST, 0, "replica came back with an empty disk")                                    \
+    X (GROUP_SPLIT, 0, "replicas split into two parts")                                         \
+    X (LEADER_CRASH, 0, "leader killed")                                                        \
+    X (LEADER_PAUSED, 0, "leader stopped until another one leads")                              \
+    X (LEADER_ISOLATED, 0, "leader cut off from the group, its successor killed")               \
+    X (GRANTOR_RESTARTED, 0, "replica restarted within the lease that it had granted")          \
+    X (TRANSFER, 0, "leadership handed over")                                                   \
+    X (MEMBERS_CHANGED, 0, "operator began to add or remove a replica")                         \
+    X (MEMBER_MISTYPED, 0, "operator tried to add a replica that is not there")                 \
+    X (DISK_FULL, 0, "log nearly full for a while")                                             \
+    X (CHECKPOINT, 0, "log or journal checkpointed and cut")                                    \
+    X (RESTORED_BACKUP, 0, "all replicas restored from old copies of their disks")              \
+    X (CLIENT_CRASH, 0, "application process killed")                                           \
+    X (CLIENT_ABANDON, 60000, "application forgot a transaction")                               \
+    X (SESSION_LAPSE, 0, "client silent beyond its lease")                                      \
+    X (RM_CRASH, 0, "resource manager killed and restarted")                                    \
+    X (RM_CRASH_AT_COMMIT, 300000, "resource manager killed in front of a one-phase commit")    \
+    X (RM_FAILOVER, 0, "resource manager came back as a promoted standby")                      \
+    X (RM_PUT_BACK, 0, "resource manager came back with an earlier state of its data")          \
+    X (RM_LOST_WITH_AGENT, 0, "agent died together with its databases, which failed over")      \
+    X (RM_TWO_PRIMARIES, 0, "standby promoted while the old primary kept running")              \
+    X (AGENT_REPLACED, 0, "another agent took the lock of a database")                          \
+    X (STATEMENT_ERROR, 30000, "statement failed")                                              \
+    X (STATEMENT_ROLLED_BACK, 20000, "statement failed and took its branch along")              \
+    X (STATEMENT_SLOW, 30000, "statement waited long for a lock")                               \
+    X (PREPARE_REFUSED, 40000, "resource manager refused to prepare")                           \
+    X (RM_RETRY, 60000, "resource manager was busy: try again")                                 \
+    X (CONNECTION_LOST_BEFORE, 30000, "connection lost before the request arrived")             \
+    X (CONNECTION_LOST_AFTER, 30000, "connection lost after it was done")                       \
+    X (CONNECTION_LOST_LATE, 30000, "connection lost, and it was done later")                   \
+    X (OWN_COMMIT, 40000, "an application has committed an enlisted branch by itself")          \
+    X (LATE_PREPARE, 0, "prepare that ran after its connection was reported lost")              \
+    X (ROLLBACK_REAPPEARED, 0, "rolled back branch prepared again after a crash")               \
+    X (STRANGER, 20000, "prepared branch ended by somebody else, behind our back")              \
+    X (FOREIGN_BRANCH, 0, "branch of somebody else planted in a resource manager")              \
+    X (WINDOW_OUTRUN, 0, "transaction far beyond its session's window settled")                 \
+    X (OPERATOR_TRANSACTION, 0, "operator resolved a transaction")                              \
+    X (OPERATOR_BRANCH, 0, "operator resolved a branch at its agent")                           \
+    X (OPERATOR_WAITING, 0, "operator resolved a commit that waited for a database")            \
+    X (OPERATOR_REPAIRED, 0, "operator said that lost commits are repaired")                    \
     X (JOURNAL_LOST, 0, "agent lost its journal while others were in doubt (mode 3pc)")
 /* clang-format on */
 
@@ -141,7 +145,9 @@ struct sim_event {
 typedef struct sim_stats {
     uint64_t seeds, violations, commits, aborts, one_phase, read_only, heuristic, unknown, steps, messages,
         records;
+    uint64_t lost_named, tears_reported; /* by a LOST marker; by a Heuristic record or an unlogged marker */
     uint64_t faults[SIM_FAULTS];
+    uint64_t waivers[SIM_WAIVERS];
     uint64_t stopped;                              /* applications, with --stopped */
     uint64_t tries, repeated_calls, expired_tries; /* at services */
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
@@ -162,21 +168,19 @@ struct sim {
     bool enabled[SIM_FAULTS];
     uint32_t delay_us;      /* of a message, typically */
     uint32_t enlisting;     /* percent of the transactions that use their application's own connections */
+    bool has_standby;       /* some resource manager has two agents */
     bool stable_routes;     /* a restarted agent is reached under its old route */
-    bool journals_lost;     /* an agent lost entries that it had not forced: a hazard can be honest */
-    bool journal_gone;      /* an agent lost all of its journal */
-    bool unnoticed;         /* an agent has an older copy of it, and nobody could tell */
-    bool rm_history_lost;   /* a promoted standby: branches of that RM end by an operator */
-    bool restored;          /* an old backup is in place: only agents are protected from it */
-    uint64_t restored_slot; /* where the copy ends */
+    bool journal_gone;      /* an agent has lost its journal, or a part of it */
+    bool restored;          /* the coordinator's log was restored from an old copy */
+    bool hand_committed;    /* a branch was committed by hand, so a marker can lack an outcome */
+    sim_waiver_t rejection; /* why a database has first rejected the log */
+    bool lied;              /* with --hostile: a lie has broken an invariant */
+    uint64_t healed_at;     /* us */
     struct {
         uint64_t number, nonce;
     } given[SIM_GIVEN_MAX]; /* numbers of sessions that clients were told */
     uint32_t n_given;
-    bool seen_lost;      /* an agent crashed before it had noted how far the coordinator's log went */
-    uint64_t awaited_at; /* us: a leader said pending, since an agent has yet to look at its log */
-    uint32_t n_restored_epochs;
-    epoch_t restored_epochs[SIM_EPOCHS_MAX];        /* under which it led */
+    uint64_t awaited_at; /* us: a leader said "pending" because a database had not accepted its log */
     uint8_t cut[SIM_PROCS_MAX][SIM_PROCS_MAX];      /* partitions that separate two processes */
     uint64_t clogged[SIM_PROCS_MAX][SIM_PROCS_MAX]; /* us: nothing from one arrives at the other before */
 
@@ -242,7 +246,6 @@ void sim_proc_begin (sim_t *sim, sim_proc_t *proc);
 
 /* --- a run ------------------------------------------------------------------ */
 
-/* Runs one seed to its end.  True: no invariant was broken. */
 extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
 extern bool sim_services;     /* some resource managers are services */
@@ -251,7 +254,11 @@ extern bool sim_hostile;      /* applications and agents lie: no process may die
 extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */
 extern bool sim_enlisted;     /* most branches are enlisted, and their connections have faults of their own */
 extern bool sim_stopped;      /* no fault but one: an application stops for good while it has a branch open */
-extern unsigned sim_mode;     /* of every transaction, commit_mode_t; 0: drawn from those that are served */
+/* Outcomes are kept for seconds only, and databases are restored from backups that are older than that. */
+extern bool sim_forgets;
+extern unsigned sim_mode; /* of every transaction, commit_mode_t; 0: drawn from those that are served */
+
+/* Runs one seed to its end.  True: no invariant was broken. */
 bool sim_run (uint64_t seed, bool trace, sim_stats_t *stats, char *text, size_t size);
 
 /* Records the first broken invariant and ends the run after this event. */

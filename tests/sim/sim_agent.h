@@ -1,5 +1,5 @@
 /*
- * sim_agent.h - the shell around agent, with its worker threads.
+ * sim_agent.h - the shell around an agent's core, with its worker threads.
  */
 #ifndef SIM_SIM_AGENT_H
 #define SIM_SIM_AGENT_H
@@ -12,44 +12,38 @@
 struct sim_agent {
     sim_proc_t proc;
     agent_t *core;
-    sim_log_t *log;
+    sim_log_t *log; /* NULL: the agent has no journal */
     agent_config_t config;
     update_t update;
-    epoch_t epoch;       /* the highest that its journal holds durably */
-    uint64_t slot;       /* how far it saw the coordinator's log go under that epoch, as the journal has it */
-    uint64_t seen;       /* likewise, as it knew when it crashed */
-    uint64_t heard_slot; /* how far it has seen the log go, before an older copy was restored */
-    uint64_t said;       /* entries of three-phase commits that its journal ever held */
-    uint64_t held;       /* ... as it was found at the start */
-    bool older;          /* ... which is less, and no leader has told the agent yet */
+    uint64_t answers;      /* the highest count of its members' answers that its journal ever had */
+    uint64_t answers_kept; /* the count that it found in its journal when it started */
+    bool older;            /* its journal is an old copy, and no replica has told it so yet */
     uint64_t started_ms;
     uint32_t birth;  /* the number of its journal, once that is durable */
-    uint32_t former; /* the one before: a repeated answer still names it */
-    struct {
-        epoch_t epoch;
-        uint64_t slot;
-    } kept;      /* the highest that its journal ever held durably; an operator may have reset the slot */
-    list_t jobs; /* requests of its workers that are under way */
+    uint32_t former; /* the number before, which a repeated answer can still have */
+    list_t jobs;     /* work items that are under way */
     sim_rm_t *rms[SIM_RMS_MAX];
+    sim_link_t links[SIM_RMS_MAX]; /* the connections that hold its locks */
 };
 
 void sim_agent_new (sim_t *sim, uint32_t index);
 void sim_agent_destroy (sim_t *sim, uint32_t index);
 void sim_agent_start (sim_t *sim, sim_agent_t *self);
 void sim_agent_crash (sim_t *sim, sim_agent_t *self, bool machine);
-/* Its machine goes down, and its disk with it. */
+/* The agent's machine is lost with its disk. */
 void sim_agent_lose_journal (sim_t *sim, sim_agent_t *self);
-/* A copy of its journal is put back that lacks the last n entries. */
+/* The agent is stopped, and gets a copy of its journal that lacks the last n entries. */
 void sim_agent_put_back_journal (sim_t *sim, sim_agent_t *self, uint32_t n);
-/* How many entries it has, from the first one on that is about a three-phase commit; 0: none is. */
+/* Counts the entries of its journal from the first one about this three-phase commit on. */
 uint32_t sim_agent_entries_from (const sim_agent_t *self, const gtrid_t *gtrid);
 void sim_agent_receive (sim_t *sim, sim_agent_t *self, const msg_t *message);
 void sim_agent_checkpoint (sim_t *sim, sim_agent_t *self);
-/* An operator ends a branch by hand, or accepts the coordinator's log as it is. */
-void sim_agent_resolve (sim_t *sim, sim_agent_t *self, sim_branch_t *branch, bool commit);
-/* Whether operators are told that the copy of its data may lack this commit. */
-bool sim_agent_names_lost (const sim_t *sim, const sim_branch_t *branch);
-void sim_agent_accept_log (sim_t *sim, sim_agent_t *self);
+
+/* Returns a running agent that serves this resource manager, and its index there; NULL: there is none. */
+sim_agent_t *sim_agent_serving (const sim_t *sim, const sim_rm_t *rm, uint8_t *place);
+
+/* Gives an operator's command to the core, and returns its answer. */
+int sim_agent_command (sim_t *sim, sim_agent_t *self, agent_event_t *event);
 
 /* --- for its worker threads (sim_worker.c) */
 void sim_worker_start (sim_t *sim, sim_agent_t *self, const work_t *work);

@@ -44,7 +44,7 @@ typedef struct s_entry {
 typedef struct s_peer {
     agent_t *core;
     agent_config_t config;
-    uint64_t now_ms, token;
+    uint64_t now_ms, token, lock;
     bool cut, prepared;
     uint8_t ended; /* VOTE_YES: committed; VOTE_NO: rolled back */
     s_entry_t *journal;
@@ -128,8 +128,9 @@ static void s_end (s_alone_t *self, s_peer_t *peer, uint8_t how)
 
 static void s_work (s_alone_t *self, s_peer_t *peer, const work_t *work)
 {
-    work_done_t done = {.op = work->op, .rm = work->rm, .branch = work->branch, .scan = work->scan};
+    work_done_t done = {.op = work->op, .id = work->id, .branch = work->branch, .lock = work->lock};
     found_t found = {.gtrid = self->gtrid, .token = peer->token};
+    bool is_prepared = peer->prepared && !peer->ended;
     switch (work->op) {
     case WORK_UNPIN:
     case WORK_CANCEL:
@@ -139,20 +140,18 @@ static void s_work (s_alone_t *self, s_peer_t *peer, const work_t *work)
         break;
     case WORK_RECOVER:
     case WORK_SCAN:
-        strcpy (done.identity, "1 1");
-        done.found = &found;
-        done.n_found = peer->prepared && !peer->ended;
+        peer->lock = work->lock;
+        done.scan = (scan_t){.database = 1, .prepared = &found, .n_prepared = is_prepared};
         break;
     case WORK_COMMIT:
     case WORK_ROLLBACK:
-        if (!peer->ended)
+        if (is_prepared)
             s_end (self, peer, work->op == WORK_COMMIT ? VOTE_YES : VOTE_NO);
+        else
+            done.status = WORK_ABSENT;
         break;
-    case WORK_FENCE_AND_LOOK:
-        done.status = peer->prepared && !peer->ended ? WORK_OK : WORK_ABSENT;
-        break;
-    case WORK_EVIDENCE:
-        done.status = peer->ended == VOTE_YES ? WORK_OK : WORK_ROLLED_BACK;
+    case WORK_SETTLE:
+        done.status = is_prepared ? WORK_PREPARED : WORK_UNKNOWN;
         break;
     default:
         break;
@@ -170,8 +169,8 @@ static void s_write (s_alone_t *self, s_peer_t *peer, const entry_t *entry)
     journal_codec.decode (entry->bytes, entry->size, &place->record);
     place->slot = entry->number;
     for (uint32_t i = 0; i < self->n; i++)
-        if (place->record.kind == JOURNAL_MEMBER && place->record.flags & MEMBER_FINAL &&
-            self->peers[i].ended && self->peers[i].ended != place->record.vote)
+        if (place->record.kind == JOURNAL_MEMBER && place->record.member.final && self->peers[i].ended &&
+            self->peers[i].ended != place->record.member.final)
             s_violation (self, "torn: one member has ended, the journal of another one says the contrary");
 }
 
@@ -276,7 +275,7 @@ static void s_restart (s_alone_t *self, s_peer_t *peer)
 /* Registers at a leader, runs a statement, prepares and votes. */
 static void s_take_part (s_alone_t *self, s_peer_t *peer)
 {
-    msg_t welcome = {.type = MSG_AGENT_WELCOME, .agent_welcome = {.cluster = CLUSTER, .high_slot = 10}};
+    msg_t welcome = {.type = MSG_AGENT_WELCOME, .agent_welcome = {.cluster = CLUSTER}};
     s_start (self, peer);
     welcome.agent_welcome.incarnation = peer->config.incarnation;
     for (int i = 0; i < 2; i++) {
@@ -284,6 +283,9 @@ static void s_take_part (s_alone_t *self, s_peer_t *peer)
         s_sync (self, peer);
     }
     s_tick (self, peer, 0);
+    msg_t sweep = {.type = MSG_SWEEP, .sweep = {.lock = peer->lock, .standing = STANDING_ACCEPTED}};
+    memcpy (sweep.rm, peer->config.rms[0].name, sizeof sweep.rm);
+    s_tell (self, peer, sweep);
     msg_t exec = {.type = MSG_EXEC, .gtrid = self->gtrid, .exec = {.origin = 1, .seq = 1}};
     exec.exec.incarnation = peer->config.incarnation;
     exec.exec.timeout_ms = 1000;

@@ -4,13 +4,12 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "core/common/numbers.h"
 #include "sim_agent.h"
-#include "sim_check_private.h"
 #include "sim_coordinator.h"
 #include "sim_names.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
-#include "sim_votes.h"
 
 static const char *s_gtrid (const gtrid_t *gtrid)
 {
@@ -29,9 +28,9 @@ bool sim_check_is_listed (const sim_tx_t *tx, uint64_t token)
     return false;
 }
 
-/* A three-phase commit in which the group has attempted nothing; it cannot any more, since it has forgotten
- * the session.  Nobody decides without it: it is of every majority where there is one branch only, and no
- * branch does anything before it was told who the members are. */
+/* True if the group has attempted nothing in this three-phase commit, and never will, because it has
+ * forgotten the session.  If there is only one branch, the group belongs to every majority.  And no branch
+ * acts before it was told who the members are. */
 static bool s_is_forgotten (const sim_t *sim, const sim_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_attempts; i++)
@@ -41,38 +40,63 @@ static bool s_is_forgotten (const sim_t *sim, const sim_tx_t *tx)
            sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
 }
 
-/* Rolled back may be said only if nothing can make the transaction commit any more: an Abort or the session's
- * end is durable, a branch cast a final no, the AP itself rolled back what only it could commit, or the mark
- * has passed it. */
-static bool s_is_irrevocably_rolled_back (const sim_t *sim, const sim_tx_t *tx)
+bool sim_check_is_rolled_back (const sim_t *sim, const sim_tx_t *tx)
 {
-    if (tx->gtrid.mode == MODE_3PC) /* neither a session's end nor a mark decides for its members */
-        return tx->logged == SIM_OUTCOME_ABORT || tx->final_no || sim_check_decided (tx) == VOTE_NO ||
-               !tx->commit_sent /* the AP itself rolls back what nobody has asked to commit */ ||
-               s_is_forgotten (sim, tx);
-    return tx->logged == SIM_OUTCOME_ABORT || tx->final_no ||
-           sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED ||
+    if (tx->logged != SIM_OUTCOME_NONE)
+        return tx->logged == SIM_OUTCOME_ABORT;
+    if (tx->final_no)
+        return true;
+    bool has_members = tx->gtrid.mode == MODE_3PC && !tx->is_empty;
+    if (has_members) /* neither a session's end nor a mark decides for them */
+        return sim_check_decided (tx) == VOTE_NO || !tx->commit_sent || s_is_forgotten (sim, tx);
+    return sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED ||
            sim_reflog_passed (sim->reflog, &tx->gtrid);
 }
 
-/* By a record, or by votes; somebody is told so now. */
+/* True if a branch has committed on one primary, after the agent of the other one had ruled that out. */
+static bool s_is_split (const sim_tx_t *tx)
+{
+    return tx->waived & 1u << SIM_WAIVER_TWO_PRIMARIES;
+}
+
+bool sim_check_may_be_heuristic (const sim_t *sim, const sim_tx_t *tx)
+{
+    if (s_is_split (tx))
+        return true;
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->vanished || (!branch->wrote && sim_check_is_away (sim, branch)))
+            return true;
+    return tx->by_hand || tx->operated || tx->limit || tx->gtrid.session < sim->reflog->lost;
+}
+
+/* Like sim_check_is_committed, for a message that says so.  From then on, votes that have decided are final.
+ */
 static bool s_is_committed (const sim_t *sim, sim_tx_t *tx)
 {
-    bool is = sim_votes_is_committed (sim, tx);
-    tx->decided = tx->decided || (is && tx->logged == SIM_OUTCOME_NONE);
-    return is;
+    if (!sim_check_is_committed (sim, tx))
+        return false;
+    tx->decided |= tx->logged == SIM_OUTCOME_NONE;
+    SIM_EACH_BRANCH (branch, tx)
+        branch->was_listed |= sim_check_is_listed (tx, branch->token);
+    return true;
+}
+
+static sim_branch_t *s_branch (const sim_t *sim, const msg_t *message)
+{
+    return sim_branch_find (sim, &message->gtrid, message->rm, message->token);
 }
 
 /* --- the coordinator ----------------------------------------------------------- */
 
 static void s_phase2_commit (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
-    sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
-    uint32_t wrote, committed, rolled_back;
-    sim_tx_count (tx, &wrote, &committed, &rolled_back);
+    sim_branch_t *branch = s_branch (sim, message);
     bool is_committed = s_is_committed (sim, tx);
-    if (branch && branch->voted_read_only && (wrote == 0 || is_committed))
-        return; /* its locks may go */
+    if (branch && !branch->wrote && !sim_check_is_listed (tx, branch->token) &&
+        (is_committed || !sim_tx_wrote (tx))) {
+        branch->told_commit = true; /* a branch that only read may release its locks */
+        return;
+    }
     if (!is_committed)
         sim_violation (sim, "commit-sent-not-durable",
                        "PHASE2_COMMIT of %s leaves, no valid Commit is durable", s_gtrid (&message->gtrid));
@@ -85,100 +109,106 @@ static void s_phase2_commit (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 
 static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
-    sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
-    uint32_t wrote, committed, rolled_back;
-    sim_tx_count (tx, &wrote, &committed, &rolled_back);
-    if (branch)
+    sim_branch_t *branch = s_branch (sim, message);
+    if (branch) {
         branch->told_rollback = true;
-    if (branch && branch->voted_read_only && wrote == 0 && !sim_check_is_listed (tx, message->token))
+        if (message->phase2.marked && branch->voted_yes)
+            branch->awaited_by = message->epoch;
+    }
+    if (branch && branch->voted_read_only && !sim_tx_wrote (tx) && !sim_check_is_listed (tx, message->token))
         return; /* a stray branch of a transaction that only reads */
     if (tx->logged == SIM_OUTCOME_COMMIT || tx->decided) {
-        /* Once it has ended and is off the record an old question may be answered so: nothing is left to roll
-         * back.  Or it is what an operator said of this branch. */
-        bool over = tx->struck ||
-                    (tx->logged_end && branch && (branch->state != SIM_BRANCH_PREPARED || branch->operated));
-        /* In another copy of its RM it may be prepared again, but there the agent does not believe an answer
-         * that could have been presumed; if it does, the branch is torn. */
-        if (branch && branch->identity_lost && branch->reappeared && !message->phase2.record_only)
-            over = tx->struck || tx->logged_end;
-        if (sim_check_is_listed (tx, message->token) && !over)
+        /* An old question can be answered so after the commit is forgotten.  If an agent then rolls the
+         * branch back, sim_check_rolled_back reports that. */
+        bool is_allowed = tx->operated || sim_reflog_forgotten (sim->reflog, sim, tx);
+        if (sim_check_is_listed (tx, message->token) && !is_allowed)
             sim_violation (sim, "rollback-sent-of-committed", "PHASE2_ROLLBACK of %s, a Commit is durable",
                            s_gtrid (&message->gtrid));
         return; /* a stray branch of a committed transaction */
     }
     if (branch && branch->one_phase)
-        return; /* committed by its application, whose word to the agent was lost: nothing is rolled back */
-    if (!s_is_irrevocably_rolled_back (sim, tx))
+        return; /* the question is older than the commit, and nothing is left to roll back */
+    if (!sim_check_is_rolled_back (sim, tx) && tx->n_members) /* members decide without the log */
+        sim_contradiction (sim, tx, "rollback-sent-revocable",
+                           "PHASE2_ROLLBACK of %s, which its members may commit", s_gtrid (&message->gtrid));
+    else if (!sim_check_is_rolled_back (sim, tx))
         sim_violation (sim, "rollback-sent-revocable", "PHASE2_ROLLBACK of %s, which could still commit",
                        s_gtrid (&message->gtrid));
     tx->rollback_sent = true;
 }
 
+/* An application is told, so its library ends the branches on its own connections now. */
 static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
-    uint32_t wrote, committed, rolled_back;
-    sim_tx_count (tx, &wrote, &committed, &rolled_back);
-    if (message->outcome.code == TXC_OK && wrote > 0 && sim_tx_is_global (tx) && !s_is_committed (sim, tx))
+    int code = message->outcome.code;
+    if (code == TXC_OK && sim_tx_wrote (tx) && tx->commit_sent && !s_is_committed (sim, tx))
         sim_violation (sim, "committed-told-not-durable", "%s is told committed, no valid Commit is durable",
                        s_gtrid (&message->gtrid));
-    if (message->outcome.code != TXC_ROLLED_BACK)
+    SIM_EACH_BRANCH (branch, tx) {
+        branch->told_commit |= branch->owned && code == TXC_OK && sim_check_is_listed (tx, branch->token);
+        branch->told_rollback |= branch->owned && code == TXC_ROLLED_BACK;
+    }
+    if (code != TXC_ROLLED_BACK)
         return;
     if (tx->logged == SIM_OUTCOME_COMMIT || tx->decided)
         sim_violation (sim, "rolled-back-told-of-committed", "%s is told rolled back, a Commit is durable",
                        s_gtrid (&message->gtrid));
-    else if (!s_is_irrevocably_rolled_back (sim, tx))
+    else if (!sim_check_is_rolled_back (sim, tx))
         sim_violation (sim, "rolled-back-told-revocable", "%s is told rolled back, it could still commit",
                        s_gtrid (&message->gtrid));
-    tx->told_rolled_back = true;
+    tx->rollback_sent = true;
 }
 
-/* Outcomes are linearizable: once one is told, whoever asks afterwards is not told "pending". */
-static void s_pending (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message, const sim_tx_t *tx)
+/* True if the leader may answer "pending" although the transaction's outcome was told before. */
+static bool s_may_be_pending (const sim_t *sim, const sim_tx_t *tx)
 {
-    const sim_branch_t *branch =
-        message->rm[0] ? sim_branch_find (sim, &message->gtrid, message->rm, message->token) : NULL;
-    /* An agent that has done its part, or for which an operator has, and waits for the others; or whose
-     * resource manager is another copy. */
-    bool to_agent = message->type == MSG_INQUIRY_PENDING;
-    int code = to_agent ? message->inquiry_pending.code : message->outcome.code;
-    bool of_course = branch && (branch->told_commit || tx->operated);
-    if (to_agent) /* what is finished may not be forgotten yet */
-        of_course |= message->inquiry_pending.finished || (branch && message->inquiry_pending.record_only);
-    /* Nothing is presumed before every agent has looked at this leader's log. */
-    bool awaits = replica->awaited || !replica_is_accepted (replica->core);
-    of_course |= awaits;
-    if (awaits && code == TXC_PENDING)
-        sim->awaited_at = sim->now;
-    /* Behind the horizon members find out by themselves what an Abort had said. */
-    of_course |= tx->gtrid.mode == MODE_3PC && tx->logged == SIM_OUTCOME_ABORT &&
-                 sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED;
-    /* So they do when it is forgotten; and a COMMIT that was forgotten may be learned once more, from a
-     * member that had not heard of its End. */
-    of_course |= tx->gtrid.mode == MODE_3PC && sim_reflog_forgotten (sim->reflog, sim, tx);
-    if (code == TXC_PENDING && tx->told_at && tx->told_at < replica->asked && !of_course)
+    if (tx->gtrid.mode != MODE_3PC)
+        return false;
+    /* After the horizon, the members find out by themselves what an Abort has said.  A commit that was
+     * forgotten can be learned once more, from a member that has not heard of its End. */
+    bool is_closed = sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED;
+    return (tx->logged == SIM_OUTCOME_ABORT && is_closed) || sim_reflog_forgotten (sim->reflog, sim, tx);
+}
+
+/* Outcomes are linearizable: a question that is asked after an outcome was told is not answered "pending". */
+static void s_pending (sim_t *sim, const sim_coordinator_t *replica, const sim_tx_t *tx)
+{
+    if (replica->awaited || !replica_is_accepted (replica->core)) {
+        sim->awaited_at = sim->now; /* nothing is presumed before every database has accepted the log */
+        return;
+    }
+    if (tx->told_at && tx->told_at < replica->asked && !s_may_be_pending (sim, tx))
         sim_violation (sim, "stale-read",
                        "%s says that %s is pending, its outcome was told %" PRIu64 " us before it was asked",
-                       replica->proc.name, s_gtrid (&message->gtrid), replica->asked - tx->told_at);
+                       replica->proc.name, sim_tx_name (tx), replica->asked - tx->told_at);
 }
 
-/* An application is told: its library commits on its own connections now. */
-static void s_told (sim_t *sim, const msg_t *message, sim_tx_t *tx)
+/* An agent also asks about a branch that has ended, and is then told to wait for the others. */
+static void s_inquiry_pending (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message)
 {
-    s_outcome (sim, message, tx);
-    if (message->outcome.code != TXC_OK)
+    const sim_branch_t *branch = s_branch (sim, message);
+    if (message->inquiry_pending.code != TXC_PENDING || !branch || branch->told_commit || branch->ended_at)
         return;
-    LIST_EACH (&tx->branches, link)
-    {
-        sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        branch->told_commit |= branch->owned && sim_check_is_listed (tx, branch->token);
-    }
+    if (branch->prepared_at && !branch->tx->operated && !branch->by_hand)
+        s_pending (sim, replica, branch->tx);
+}
+
+/* A two-phase commit counts no vote from a clone or a former primary.  (After a restore, the harness cannot
+ * tell which leader is the newest one.) */
+static void s_check_servers (sim_t *sim, const sim_tx_t *tx)
+{
+    if (tx->gtrid.mode != MODE_2PC || tx->logged != SIM_OUTCOME_COMMIT || sim->restored)
+        return;
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->unserved && sim_check_is_listed (tx, branch->token))
+            sim_violation (sim, "vote-from-clone", "%s is in a Commit, it was prepared on another server",
+                           sim_branch_name (branch));
 }
 
 /* An outcome on record leaves for the first time. */
 static void s_note_told (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message, sim_tx_t *tx)
 {
-    /* That it rolls back is told to branches first: the whole is pending until they have said how they ended.
-     */
+    /* A rollback is told to the branches first, and is pending until they have said how they ended. */
     bool tells = message->type == MSG_PHASE2_COMMIT ||
                  (message->type == MSG_DECISION && message->outcome.code == TXC_OK) ||
                  (message->type == MSG_OUTCOME &&
@@ -190,10 +220,11 @@ static void s_note_told (sim_t *sim, const sim_coordinator_t *replica, const msg
     if (tx->final_no && tx->gtrid.mode == MODE_PAXOS)
         return;
     tx->told_at = sim->now;
+    s_check_servers (sim, tx);
     sim_coordinator_ask_others (sim, replica, &tx->gtrid);
 }
 
-/* The group is a member like the others: what it says of itself is on record. */
+/* The group is a member like the others, so its log must have the state that it tells. */
 static void s_group_speaks (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
 {
     bool found = tx->n_attempts == SIM_ATTEMPTS_MAX;
@@ -209,40 +240,105 @@ static void s_group_speaks (sim_t *sim, const msg_t *message, const sim_tx_t *tx
                        s_gtrid (&message->gtrid));
 }
 
-bool sim_check_is_restored_epoch (const sim_t *sim, epoch_t epoch)
+/* An order of a leader with an older epoch changes nothing. */
+void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, epoch_t known, const msg_t *message)
 {
-    for (uint32_t i = 0; i < sim->n_restored_epochs; i++)
-        if (epoch_compare (sim->restored_epochs[i], epoch) == 0)
-            return true;
-    return false;
-}
-
-/* What a leader of an older epoch says changes nothing. */
-void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, const msg_t *message)
-{
-    bool order = message->type == MSG_PREPARE || message->type == MSG_PHASE2_COMMIT ||
-                 message->type == MSG_PHASE2_ROLLBACK;
-    if (order && epoch_compare (message->epoch, agent->epoch) < 0 &&
-        agent->update.n_work + agent->update.n_entries + agent->update.n_messages > 0)
+    bool is_order = message->type == MSG_PREPARE || message->type == MSG_PHASE2_COMMIT ||
+                    message->type == MSG_PHASE2_ROLLBACK || message->type == MSG_SWEEP;
+    if (is_order && epoch_compare (message->epoch, known) < 0 &&
+        agent->update.n_work + agent->update.n_entries > 0)
         sim_violation (sim, "stale-leader-obeyed", "%s obeys %s of epoch %" PRIu64 ", it knows %" PRIu64,
-                       agent->proc.name, msg_name (message->type), message->epoch.round, agent->epoch.round);
+                       agent->proc.name, msg_name (message->type), message->epoch.round, known.round);
 }
 
-/* The agent may forget the branch now. */
+/* ENDED lets the agent forget the branch. */
 static void s_ended (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
 {
-    const sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
+    const sim_branch_t *branch = s_branch (sim, message);
     bool commit = tx->logged == SIM_OUTCOME_COMMIT && sim_check_is_listed (tx, message->token);
-    if (tx->logged == SIM_OUTCOME_COMMIT && !tx->logged_end)
+    if (commit && !tx->logged_end)
         sim_violation (sim, "ended-not-durable", "ENDED of %s, no End is durable", s_gtrid (&message->gtrid));
-    bool kept = branch && branch->by_hand && !sim->journals_lost && !sim->journal_gone;
-    if (!commit && message->ended.code != TXC_FORGOTTEN && message->ended.heur && kept &&
-        !tx->logged_heuristic)
-        sim_violation (sim, "heuristic-lost", "%s was committed by hand at %s, which is not on record",
-                       s_gtrid (&message->gtrid), message->rm);
+    bool is_kept = branch && branch->journaled && !sim->journal_gone;
+    if (!commit && message->ended.code != TXC_FORGOTTEN && message->ended.heur && is_kept && !tx->reported)
+        sim_violation (sim, "heuristic-lost", "%s was committed by hand, which is not on record",
+                       sim_branch_name (branch));
 }
 
-/* A number is one session's, whatever the log has lost. */
+/* Returns why a database can reject the log, as the waiver for accepting it; SIM_WAIVER_NONE: it cannot. */
+static sim_waiver_t s_why_rejected (const sim_t *sim)
+{
+    if (sim->restored)
+        return SIM_WAIVER_ACCEPTED_OLD_LOG;
+    if (sim->hand_committed)
+        return SIM_WAIVER_ACCEPTED_BY_HAND;
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx)
+            if (tx->logged == SIM_OUTCOME_NONE && branch->committed && sim_check_is_away (sim, branch))
+                return SIM_WAIVER_ACCEPTED_MEMBER;
+    return SIM_WAIVER_NONE;
+}
+
+void sim_check_chosen (sim_t *sim, const rec_t *record)
+{
+    sim_rm_t *rm = sim_rm_named (sim, record->rm);
+    for (uint32_t i = 0; rm && i < sim->n_agents; i++)
+        if (strcmp (sim->agents[i]->proc.name, record->agent.name) == 0)
+            rm->chosen |= 1u << i;
+    if (rm)
+        rm->is_on_record = true;
+}
+
+/* The leader lets the holder of a lock serve.  From now on, the branches on that server can vote. */
+static void s_served (sim_t *sim, const msg_t *message)
+{
+    sim_rm_t *rm = sim_rm_named (sim, message->rm);
+    if (!rm || epoch_compare (message->epoch, rm->served_by) < 0)
+        return;
+    const sim_server_t *server = NULL;
+    for (uint32_t i = 0; i < SIM_SERVERS; i++)
+        if (rm->servers[i].lock == message->sweep.lock)
+            server = &rm->servers[i];
+    if (server && !(rm->chosen & 1u << server->agent->proc.index))
+        sim_violation (sim, "served-unchosen", "%s serves %s, no Agent record has chosen it",
+                       server->agent->proc.name, rm->proc.name);
+
+    rm->served = server;
+    rm->served_by = message->epoch;
+    SIM_EACH_RM_BRANCH (branch, rm) {
+        if (!server || branch->server == server) {
+            branch->unserved = false;
+            continue;
+        }
+        sim_branch_state_t state = branch->rows[server->index].state;
+        if (state == SIM_BRANCH_PREPARED || state == SIM_BRANCH_COMMITTED)
+            branch->unserved = false;
+    }
+}
+
+/* A database accepts a log exactly if the log has everything that the database shows. */
+static void s_sweep (sim_t *sim, const msg_t *message)
+{
+    bool is_explained = sim_reflog_explains (sim->reflog, &message->sweep.from);
+    standing_t standing = (standing_t) message->sweep.standing;
+    if (!is_explained && (standing == STANDING_CHECKING || standing == STANDING_ACCEPTED))
+        sim_violation (sim, "lost-log-accepted", "%s is swept, the log lacks slot %" PRIu64 " of its cursor",
+                       message->rm, message->sweep.from.slot);
+    if (standing == STANDING_CHECKING || standing == STANDING_ACCEPTED)
+        s_served (sim, message);
+    if (standing == STANDING_REJECTED && sim->rejection == SIM_WAIVER_NONE)
+        sim->rejection = s_why_rejected (sim);
+    if (standing == STANDING_REJECTED && sim->rejection == SIM_WAIVER_NONE)
+        sim_violation (sim, "needless-rejection", "%s rejects a log that has lost nothing", message->rm);
+}
+
+static void s_welcome (sim_t *sim, const msg_t *message)
+{
+    for (size_t i = 0; i < numbers_count (message->body); i++)
+        SIM_EACH_TX (tx, sim)
+            tx->lease_over |= tx->gtrid.session == numbers_at (message->body, i);
+}
+
+/* No number is given to two sessions, whatever the log has lost. */
 static void s_given (sim_t *sim, const msg_t *message)
 {
     if (message->type != MSG_SESSION_OPENED || message->session_opened.code != TXC_OK)
@@ -261,12 +357,7 @@ static void s_given (sim_t *sim, const msg_t *message)
 
 void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message)
 {
-    if (sim->restored && message->epoch.round && sim->n_restored_epochs < SIM_EPOCHS_MAX &&
-        !sim_check_is_restored_epoch (sim, message->epoch))
-        sim->restored_epochs[sim->n_restored_epochs++] = message->epoch;
     s_given (sim, message);
-    if (sim->restored)
-        return; /* what an old copy of the log says is wrong by itself: it is up to the agents to refuse it */
     sim_tx_t *tx = gtrid_is_none (&message->gtrid) ? NULL : sim_tx_get (sim, &message->gtrid);
     switch (message->type) {
     case MSG_PHASE2_COMMIT:
@@ -286,15 +377,21 @@ void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, c
         s_group_speaks (sim, message, tx);
         break;
     case MSG_OUTCOME:
-        s_told (sim, message, tx);
-        s_pending (sim, replica, message, tx);
+        s_outcome (sim, message, tx);
+        if (message->outcome.code == TXC_PENDING)
+            s_pending (sim, replica, tx);
         break;
     case MSG_DECISION:
-        s_told (sim, message, tx);
+        s_outcome (sim, message, tx);
         break;
     case MSG_INQUIRY_PENDING:
-        tx->said_forgotten |= message->inquiry_pending.code == TXC_FORGOTTEN;
-        s_pending (sim, replica, message, tx);
+        s_inquiry_pending (sim, replica, message);
+        break;
+    case MSG_AGENT_WELCOME:
+        s_welcome (sim, message);
+        break;
+    case MSG_SWEEP:
+        s_sweep (sim, message);
         break;
     case MSG_ENDED:
         s_ended (sim, message, tx);
@@ -322,166 +419,173 @@ void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, c
 
 /* --- agents --------------------------------------------------------------------- */
 
-/* What a vote claims must be true in the RM when it leaves. */
-static void s_vote (sim_t *sim, const msg_t *message, uint8_t vote, sim_tx_t *tx)
+static void s_yes (sim_t *sim, const msg_t *message, bool marked, sim_branch_t *branch)
 {
-    sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
-    bool over = branch && (branch->told_rollback || branch->ap_rollback || branch->operated);
-    switch (vote) {
-    case VOTE_YES:
-        if (branch && tx->gtrid.mode == MODE_3PC && !branch->wrote)
-            break; /* a member like the others, with nothing to prepare */
-        if (!branch || branch->state == SIM_BRANCH_ACTIVE ||
-            (branch->state == SIM_BRANCH_ROLLED_BACK && !over && !branch->vanished))
-            sim_violation (sim, "yes-not-prepared", "yes for %s at %s, which is not prepared",
-                           s_gtrid (&message->gtrid), message->rm);
-        else
-            branch->voted_yes = true;
-        if (branch && tx->gtrid.mode == MODE_3PC && !branch->member_durable)
-            sim_violation (sim, "vote-not-durable", "yes for %s at %s, the journal does not say so",
-                           s_gtrid (&message->gtrid), message->rm);
-        break;
-    case VOTE_READ_ONLY:
-        if (!branch || branch->wrote)
-            sim_violation (sim, "read-only-wrote", "read-only for %s at %s, which wrote",
-                           s_gtrid (&message->gtrid), message->rm);
-        else
-            branch->voted_read_only = true;
-        break;
-    case VOTE_NO:
-        /* A question that comes when all is over finds no marker any more: nobody counts the answer. */
-        if (branch && branch->rm->last && tx->logged == SIM_OUTCOME_COMMIT)
-            break;
-        tx->final_no = true;
-        if (!branch || over)
-            break;
-        /* A last resource that wrote nothing may have been lost meanwhile; its word counts when it is on
-         * record. */
-        if (branch->voted_yes || (branch->voted_read_only && !branch->rm->last))
-            sim_violation (sim, "no-after-yes", "final no for %s at %s, which had voted",
-                           s_gtrid (&message->gtrid), message->rm);
-        /* A member whose yes is in no journal is rolled back, whatever happens to its agent. */
-        if (branch->state == SIM_BRANCH_PREPARED && (tx->gtrid.mode != MODE_3PC || branch->member_durable))
-            sim_violation (sim, "final-no-prepared", "final no for %s at %s, which is prepared",
-                           s_gtrid (&message->gtrid), message->rm);
-        branch->voted_no = true;
-        break;
-    default:
-        break;
-    }
-}
-
-static void s_phase2_done (sim_t *sim, const sim_agent_t *agent, const msg_t *message, sim_tx_t *tx)
-{
-    const sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
-    if (message->phase2_done.heur != HEUR_NONE) {
-        tx->hazard = true;
-        const sim_rm_t *rm = sim_rm_named (sim, message->rm);
-        bool excused = tx->operated || (branch && branch->identity_lost) || !branch ||
-                       (rm && rm->kind == SIM_RM_MYSQL && sim->journals_lost) ||
-                       (sim->journal_gone && branch->rm->agent == sim->loser); /* the proof was in it */
-        if (!excused)
-            sim_violation (sim, "needless-heuristic",
-                           "%s at %s is reported %s, its end could have been proved",
-                           s_gtrid (&message->gtrid), message->rm, heur_name (message->phase2_done.heur));
+    bool is_member = message->gtrid.mode == MODE_3PC;
+    if (branch && is_member && !branch->member_durable)
+        sim_violation (sim, "vote-not-durable", "yes for %s, the journal does not say so",
+                       sim_branch_name (branch));
+    if (branch && is_member && branch->voted_no)
+        sim_violation (sim, "yes-after-no", "yes for %s, which has refused to vote",
+                       sim_branch_name (branch));
+    if (branch && is_member && !branch->wrote)
+        return; /* such a member has nothing to prepare */
+    if (!branch || !(branch->rm->last ? branch->committed : branch->prepared_at != 0)) {
+        sim_violation (sim, "yes-not-prepared", "yes for %s at %s, which was never prepared",
+                       s_gtrid (&message->gtrid), message->rm);
         return;
     }
-    if (!branch || sim->restored)
-        return;
-    /* A member of a three-phase commit, or a last resource for which an operator decided, may have written
-     * nothing. */
-    bool wrote_nothing = !branch->wrote && (tx->gtrid.mode == MODE_3PC || branch->voted_read_only);
-    bool commit =
-        sim_votes_is_committed (sim, tx) && sim_check_is_listed (tx, message->token) && !wrote_nothing;
-    /* Where only the journal can tell, a commit that was tried before counts; but what was tried in an
-     * earlier life did not come about if this one has found the branch prepared. */
-    uint64_t life = agent->proc.life;
-    bool earlier = branch->session_life != life && branch->listed_life != life;
-    bool tried = branch->rm->kind == SIM_RM_MYSQL && branch->operated &&
-                 (branch->tried_life == life || earlier ||
-                  (branch->owned && (!branch->resolved || sim->journals_lost)));
-    /* What an operator had rolled back is to be rolled back, and so acknowledged. */
-    bool over = tx->struck || (branch->operated && tx->logged_end);
-    /* It was committed, then the server fell back to a standby that had not seen it.  Nobody was wrong; the
-     * scan will find the branch, and in-doubt-for-ever sees to it that it ends. */
-    bool fell_back = branch->identity_lost && branch->reappeared;
-    if (commit && branch->state != SIM_BRANCH_COMMITTED && !tried && !over && !fell_back && !branch->vanished)
-        sim_violation (sim, "done-not-committed", "%s at %s is acknowledged, it is not committed",
-                       s_gtrid (&message->gtrid), message->rm);
-    /* An enlisted one of which a restarted agent knows nothing yet: the scan will find it. */
-    if (!commit && branch->state == SIM_BRANCH_PREPARED && !branch->reappeared && !branch->op_pending &&
-        !branch->owned)
-        sim_violation (sim, "done-not-rolled-back", "%s at %s is acknowledged, it is still prepared",
-                       s_gtrid (&message->gtrid), message->rm);
+    bool may_have_ended = branch->told_rollback || branch->ap_rollback || branch->by_hand ||
+                          branch->vanished || branch->reappeared ||
+                          sim_check_is_rolled_back (sim, branch->tx);
+    if (sim_branch_state (branch) == SIM_BRANCH_ROLLED_BACK && !may_have_ended && !branch->owned)
+        sim_violation (sim, "yes-not-prepared", "yes for %s, which is rolled back", sim_branch_name (branch));
+    if (marked != branch->marked)
+        sim_violation (sim, "yes-marker-wrong", "the yes for %s is wrong about its marker",
+                       sim_branch_name (branch));
+    branch->voted_yes = true;
 }
 
-static void s_branch_ended (sim_t *sim, const msg_t *message, sim_tx_t *tx)
+static void s_no (sim_t *sim, sim_tx_t *tx, sim_branch_t *branch)
 {
-    const sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
-    if (message->branch_ended.code == TXC_OK && branch && branch->ap_commit &&
-        branch->state != SIM_BRANCH_COMMITTED && !branch->vanished)
-        sim_violation (sim, "one-phase-not-committed", "%s at %s is told committed, it is not",
-                       s_gtrid (&message->gtrid), message->rm);
-    if (message->branch_ended.code == TXC_ROLLED_BACK && branch && branch->state == SIM_BRANCH_COMMITTED &&
-        branch->wrote)
-        sim_violation (sim, "rolled-back-told-of-committed", "%s at %s is told rolled back, it is committed",
-                       s_gtrid (&message->gtrid), message->rm);
-    if (message->branch_ended.code == TXC_ROLLED_BACK && tx->one_phase_sent)
-        tx->told_rolled_back = true;
+    /* The answer of a last resource counts only when it is on record.  A question that comes after the sweep
+     * finds no marker. */
+    if (branch && branch->rm->last) {
+        bool is_explained = tx->logged != SIM_OUTCOME_NONE || branch->vanished || tx->limit;
+        if (branch->committed && branch->wrote && !is_explained)
+            sim_violation (sim, "no-after-yes", "no for %s, which has committed", sim_branch_name (branch));
+        tx->final_no |= !branch->committed;
+        branch->voted_no = !branch->committed;
+        return;
+    }
+    if (branch && (branch->told_rollback || branch->ap_rollback || branch->by_hand)) {
+        tx->final_no |= !sim_check_is_committed (sim, tx);
+        return;
+    }
+    tx->final_no = true;
+    if (!branch)
+        return;
+    if (branch->voted_yes || branch->voted_read_only)
+        sim_contradiction (sim, tx, "no-after-yes", "final no for %s, which had voted",
+                           sim_branch_name (branch));
+    /* A member whose yes is in no journal is rolled back, whatever happens to its agent. */
+    bool can_commit = tx->gtrid.mode != MODE_3PC || branch->member_durable;
+    if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && can_commit)
+        sim_contradiction (sim, tx, "final-no-prepared", "final no for %s, which is prepared",
+                           sim_branch_name (branch));
+    branch->voted_no = can_commit;
 }
 
-/* What a member says was decided is what a majority holds. */
+/* A vote must be true in the database when it leaves. */
+static void s_vote (sim_t *sim, const msg_t *message, uint8_t vote, bool marked, sim_tx_t *tx)
+{
+    sim_branch_t *branch = s_branch (sim, message);
+    if (vote == VOTE_YES)
+        s_yes (sim, message, marked, branch);
+    else if (vote == VOTE_NO)
+        s_no (sim, tx, branch);
+    else if (vote == VOTE_READ_ONLY && (!branch || branch->wrote))
+        sim_violation (sim, "read-only-wrote", "read-only for %s at %s, which wrote",
+                       s_gtrid (&message->gtrid), message->rm);
+    else if (vote == VOTE_READ_ONLY)
+        branch->voted_read_only = true;
+}
+
+/* Somebody says that this branch is committed.  Without markers, X/Open's rule allows that for any branch
+ * that is missing. */
+static void s_said_committed (sim_t *sim, sim_branch_t *branch, const char *name)
+{
+    if (!branch->wrote || branch->committed)
+        return;
+    /* A service keeps its row, and so says by itself that a hold has lapsed. */
+    bool is_hidden = (branch->by_hand && !branch->rm->service) || branch->vanished;
+    if (!branch->rm->markers && (is_hidden || branch->tx->operated || branch->tx->limit))
+        sim_waive (sim, branch->tx, SIM_WAIVER_NO_MARKERS);
+    else
+        sim_violation (sim, name, "%s is said to be committed, it never was", sim_branch_name (branch));
+}
+
+/* An agent, or the library of an enlisted branch, says that the branch has ended. */
+static void s_phase2_done (sim_t *sim, const msg_t *message)
+{
+    sim_branch_t *branch = s_branch (sim, message);
+    uint8_t heur = message->phase2_done.heur, outcome = message->phase2_done.outcome;
+    if (!branch)
+        return;
+    if (heur == HEUR_COMMITTED || (heur == HEUR_NONE && outcome == VOTE_YES && !branch->tx->logged_end))
+        s_said_committed (sim, branch, "done-not-committed");
+    bool is_still_prepared =
+        sim_branch_state (branch) == SIM_BRANCH_PREPARED && !branch->reappeared && !branch->vanished;
+    /* Without markers, a branch can be prepared just after the agent has looked for it.  A scan finds it. */
+    if (heur == HEUR_NONE && outcome == VOTE_NO && is_still_prepared && branch->voted_yes)
+        sim_violation (sim, "done-not-rolled-back", "%s is acknowledged, it is still prepared",
+                       sim_branch_name (branch));
+}
+
+static void s_branch_ended (sim_t *sim, const msg_t *message)
+{
+    sim_branch_t *branch = s_branch (sim, message);
+    if (!branch)
+        return;
+    if (message->branch_ended.code == TXC_OK)
+        s_said_committed (sim, branch, "one-phase-not-committed");
+    /* The library must check an answer that rests on a missing marker, and sim_check_told sees the result. */
+    bool is_final = message->branch_ended.code == TXC_ROLLED_BACK && !message->branch_ended.unmarked;
+    if (is_final && branch->wrote && branch->committed && !branch->vanished && !branch->by_hand)
+        sim_violation (sim, "rolled-back-told-of-committed", "%s is told rolled back, it is committed",
+                       sim_branch_name (branch));
+}
+
+/* An agent says that a prepared branch has never voted.  The leader may take this for a final no.  After End
+ * the journal has forgotten the vote, and the leader must answer from its log. */
+static void s_unvoted (sim_t *sim, const msg_t *message, sim_tx_t *tx)
+{
+    sim_branch_t *branch = s_branch (sim, message);
+    if (!branch)
+        return;
+    if (!branch->member_durable)
+        tx->final_no = branch->voted_no = true;
+    else if (!tx->had_end && !sim_check_is_rolled_back (sim, tx))
+        sim_contradiction (sim, tx, "no-after-yes", "%s is called unvoted, a journal had its yes-vote",
+                           sim_branch_name (branch));
+}
+
+/* A member tells a final state only if a majority has it. */
 static void s_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     if (message->member.vote == VOTE_YES && sim_check_decided (tx) != VOTE_YES)
-        sim_violation (sim, "commit-sent-undecided", "COMMIT of %s leaves, no majority has pre-committed",
-                       s_gtrid (&message->gtrid));
-    if (message->member.vote == VOTE_NO && !tx->logged_end && !s_is_irrevocably_rolled_back (sim, tx))
-        sim_violation (sim, "abort-sent-undecided", "ABORT of %s leaves, it could still commit",
-                       s_gtrid (&message->gtrid));
+        sim_contradiction (sim, tx, "commit-sent-undecided",
+                           "COMMIT of %s leaves, no majority has pre-committed", s_gtrid (&message->gtrid));
+
+    /* An operator's rollback at the coordinator is an order for all branches that are left.  A member repeats
+     * it, also if a crash has lost the End that followed. */
+    bool has_ended = tx->logged_end || tx->operated;
+    if (message->member.vote == VOTE_NO && !has_ended && !sim_check_is_rolled_back (sim, tx))
+        sim_contradiction (sim, tx, "abort-sent-undecided", "ABORT of %s leaves, it could still commit",
+                           s_gtrid (&message->gtrid));
 }
 
-/* "ABORT" of a single member: it is decided, or this member never voted and never will. */
+/* A member answers ABORT: either that is decided, or this member has never voted and never will. */
 static void s_refused (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
-    const sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
-    if (tx->gtrid.mode == MODE_2PC) /* to its peers it is as if the coordinator said so */
-        LIST_EACH (&tx->branches, link)
-    CONTAINER (link, sim_branch_t, node)->told_rollback = true;
-    if (s_is_irrevocably_rolled_back (sim, tx) || tx->logged_end || sim->restored)
-        return; /* after End nobody is in doubt any more: whoever asks, asked long ago */
-    bool voted = branch && tx->gtrid.mode == MODE_2PC && (branch->voted_yes || branch->voted_read_only);
-    if (voted || !branch)
-        sim_violation (sim, "abort-unproved", "%s at %s tells a peer of an abort that could still commit",
-                       s_gtrid (&message->gtrid), message->rm);
-    if (branch && branch->member_durable && !branch->operated)
-        sim_violation (sim, "no-after-yes", "%s at %s refuses, a journal had its yes-vote",
-                       s_gtrid (&message->gtrid), message->rm);
+    const sim_branch_t *branch = s_branch (sim, message);
+    if (sim_check_is_rolled_back (sim, tx) || tx->had_end)
+        return; /* after End nobody is in doubt, so the question is an old one */
+    if (!branch || branch->member_durable)
+        sim_contradiction (sim, tx, "no-after-yes", "%s at %s refuses, a journal had its yes-vote",
+                           s_gtrid (&message->gtrid), message->rm);
     tx->final_no = true;
-}
-
-/* One participant of a two-phase commit tells another one: to that one it is as if the coordinator had. */
-static void s_peer_commits (sim_t *sim, const msg_t *message, sim_tx_t *tx)
-{
-    if (!s_is_committed (sim, tx) && !sim->restored)
-        sim_violation (sim, "commit-unproved", "%s at %s tells a peer of a commit, no Commit is durable",
-                       s_gtrid (&message->gtrid), message->rm);
-    LIST_EACH (&tx->branches, link)
-    {
-        sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        branch->told_commit |= sim_check_is_listed (tx, branch->token);
-    }
 }
 
 static void s_granted (sim_t *sim, const msg_t *message)
 {
-    const sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, message->rm, message->token);
+    const sim_branch_t *branch = s_branch (sim, message);
     if (branch && branch->granted < message->member.number)
-        sim_violation (sim, "grant-not-durable", "%s at %s grants a number that is in no journal",
-                       s_gtrid (&message->gtrid), message->rm);
+        sim_violation (sim, "grant-not-durable", "%s grants a number that is in no journal",
+                       sim_branch_name (branch));
 }
 
-/* An acknowledgement rests on what is durable. */
+/* A member acknowledges an attempt only after its journal has it. */
 static void s_pre_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     bool found = false;
@@ -498,7 +602,7 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
     sim_tx_t *tx = gtrid_is_none (&message->gtrid) ? NULL : sim_tx_get (sim, &message->gtrid);
     switch (message->type) {
     case MSG_VOTE:
-        s_vote (sim, message, message->vote.vote, tx);
+        s_vote (sim, message, message->vote.vote, message->vote.marked, tx);
         break;
     case MSG_EXEC_REPLY:
         if (message->exec_reply.code == TXC_OK && message->token && message->gtrid.mode == MODE_3PC &&
@@ -507,10 +611,10 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
                            "%s is given a token of a journal that has no number yet",
                            s_gtrid (&message->gtrid));
         if (message->exec_reply.vote != VOTE_NONE)
-            s_vote (sim, message, message->exec_reply.vote, tx);
+            s_vote (sim, message, message->exec_reply.vote, message->exec_reply.marked, tx);
         break;
     case MSG_PHASE2_DONE:
-        s_phase2_done (sim, agent, message, tx);
+        s_phase2_done (sim, message);
         break;
     case MSG_DECIDED:
         s_decided (sim, message, tx);
@@ -521,13 +625,15 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
     case MSG_MEMBER_STATE:
         if (message->member.final && message->member.vote == VOTE_NO)
             s_refused (sim, message, tx);
-        if (message->member.final && message->member.vote == VOTE_YES && tx->gtrid.mode == MODE_2PC)
-            s_peer_commits (sim, message, tx);
         if (!message->member.final && message->member.elected == message->member.number)
             s_granted (sim, message);
         break;
+    case MSG_INQUIRY:
+        if (message->inquiry.unvoted)
+            s_unvoted (sim, message, tx);
+        break;
     case MSG_BRANCH_ENDED:
-        s_branch_ended (sim, message, tx);
+        s_branch_ended (sim, message);
         break;
     default:
         break;
@@ -536,21 +642,46 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
 
 /* --- clients ---------------------------------------------------------------------- */
 
+/* The library repeats the votes of agents, and casts those of its enlisted branches. */
+static void s_owner_votes (sim_t *sim, const msg_t *message, const branch_ref_t *refs, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, refs[i].rm, refs[i].token);
+        if (!branch || !branch->owned)
+            continue;
+        if (refs[i].vote == VOTE_YES && (!branch->prepared_at || refs[i].marked != branch->marked))
+            sim_violation (sim, "yes-not-prepared", "the owner's yes for %s is false",
+                           sim_branch_name (branch));
+        if (refs[i].vote == VOTE_READ_ONLY && branch->wrote)
+            sim_violation (sim, "read-only-wrote", "read-only for %s, which wrote", sim_branch_name (branch));
+        branch->awaited |= refs[i].vote == VOTE_YES;
+        branch->voted_read_only |= refs[i].vote == VOTE_READ_ONLY;
+        branch->tx->final_no |= refs[i].vote == VOTE_NO;
+    }
+}
+
 void sim_check_from_client (sim_t *sim, const msg_t *message)
 {
     if (gtrid_is_none (&message->gtrid))
         return;
     sim_tx_t *tx = sim_tx_get (sim, &message->gtrid);
-    sim_branch_t *branch =
-        message->rm[0] ? sim_branch_find (sim, &message->gtrid, message->rm, message->token) : NULL;
+    sim_branch_t *branch = s_branch (sim, message);
     switch (message->type) {
     case MSG_COMMIT:
-        if (tx->ap_rollback && !sim->restored) /* a restored copy gives session numbers again */
+        if (tx->ap_rollback)
             sim_violation (sim, "commit-after-own-rollback", "%s is sent for commit after it was rolled back",
                            s_gtrid (&message->gtrid));
         if (!tx->commit_sent)
             tx->commit_clock = message->clock;
         tx->commit_sent = true;
+        tx->is_empty = message->commit.n_branches == 0;
+        s_owner_votes (sim, message, message->commit.branches, message->commit.n_branches);
+        break;
+    case MSG_ROLLBACK:
+        s_owner_votes (sim, message, message->rollback.branches, message->rollback.n_branches);
+        break;
+    case MSG_OWNER_DONE:
+        s_phase2_done (sim, message);
         break;
     case MSG_BRANCH_COMMIT:
         tx->one_phase_sent = true;
@@ -558,67 +689,121 @@ void sim_check_from_client (sim_t *sim, const msg_t *message)
             branch->ap_commit = true;
         break;
     case MSG_BRANCH_ROLLBACK:
-        if (tx->commit_sent && tx->logged != SIM_OUTCOME_ABORT && !sim_tx_is_told_rolled_back (tx) &&
-            !sim->restored)
+        if (tx->commit_sent && !sim_check_is_rolled_back (sim, tx) && !sim_tx_is_told_rolled_back (tx))
             sim_violation (sim, "own-rollback-after-commit",
-                           "%s is rolled back by the AP after a commit was sent", s_gtrid (&message->gtrid));
-        if (branch)
-            branch->ap_rollback = true;
+                           "%s is rolled back by its application after a commit was sent",
+                           s_gtrid (&message->gtrid));
+        SIM_EACH_BRANCH (other, tx) /* token 0 stands for the branch whose first statement is not answered */
+            if (other == branch || (message->token == 0 && strcmp (other->rm->proc.name, message->rm) == 0))
+                other->ap_rollback = true;
         break;
     default:
         break;
     }
 }
 
-/* What was committed when it was said may be lost with a copy of the data since. */
-static bool s_has_vanished (const sim_tx_t *tx)
+/* --- answers to applications --------------------------------------------------------- */
+
+static bool s_was_decided (const sim_tx_t *tx)
 {
-    LIST_EACH ((list_t *) &tx->branches, link)
-    if (CONTAINER (link, sim_branch_t, node)->vanished)
-        return true;
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->was_listed || branch->one_phase)
+            return true;
     return false;
 }
 
-void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, bool completed)
+static void s_told_committed (sim_t *sim, const char *who, sim_tx_t *tx, sim_promise_t promise)
 {
-    uint32_t wrote, committed, rolled_back;
-    sim_tx_count (tx, &wrote, &committed, &rolled_back);
-    const char *gtrid = s_gtrid (&tx->gtrid);
-    if (sim->restored)
-        return;
-    if (code == TXC_OK) {
-        if (sim_tx_is_told_rolled_back (tx) && wrote > 0)
-            sim_violation (sim, "told-twice", "%s is told committed to %s, it was told rolled back before",
-                           gtrid, who);
-        if (wrote > 0 && !sim_votes_is_committed (sim, tx) && committed == 0 && tx->n_members == 0 &&
-            !s_has_vanished (tx))
-            sim_violation (sim, "committed-told-not-durable", "%s is told committed to %s, nothing says so",
-                           gtrid, who);
-        if (completed && !tx->operated && !tx->hazard && tx->logged == SIM_OUTCOME_COMMIT)
-            LIST_EACH (&tx->branches, link)
-            {
-                const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-                bool idle = tx->gtrid.mode == MODE_3PC && !branch->wrote;
-                if (sim_check_is_listed (tx, branch->token) && branch->state != SIM_BRANCH_COMMITTED &&
-                    !branch->reappeared && !branch->vanished && !idle)
-                    sim_violation (sim, "completed-not-applied", "%s is told completed to %s, not at %s",
-                                   gtrid, who, branch->rm->proc.name);
-            }
-        if (tx->items_size && sim_names_are_checked (sim))
-            sim_names_check_committed (sim, tx);
-        tx->told_committed = true;
-    } else if (code == TXC_ROLLED_BACK) {
-        if (tx->told_committed && wrote > 0)
-            sim_violation (sim, "told-twice", "%s is told rolled back to %s, it was told committed before",
-                           gtrid, who);
-        if (committed > 0 && !tx->operated)
-            sim_violation (sim, "rolled-back-told-of-committed",
-                           "%s is told rolled back to %s, a branch is committed", gtrid, who);
-        tx->told_rolled_back = true;
-    } else if ((code == TXC_MIXED || code == TXC_HAZARD) && !tx->operated && !tx->hazard) {
-        sim_violation (sim, "needless-heuristic", "%s is told %s to %s, no heuristic happened", gtrid,
-                       txc_code_name (code), who);
+    if (sim_tx_is_told_rolled_back (tx) && sim_tx_wrote (tx))
+        sim_contradiction (sim, tx, "told-twice",
+                           "%s is told committed to %s, it was told rolled back before", sim_tx_name (tx),
+                           who);
+    if (sim_tx_wrote (tx) && !s_was_decided (tx))
+        sim_violation (sim, "committed-told-not-durable", "%s is told committed to %s, nothing says so",
+                       sim_tx_name (tx), who);
+    SIM_EACH_BRANCH (branch, tx) {
+        if (promise == SIM_PROMISE_DECISION || !branch->was_listed || !branch->wrote || branch->committed)
+            continue;
+        if (tx->operated)
+            sim_waive (sim, tx, SIM_WAIVER_OPERATOR_WORD);
+        else if (tx->limit ==
+                 SIM_WAIVER_LOST_DECISION) /* the library has the decision, the new leader has not */
+            sim_waive (sim, tx, tx->limit);
+        else
+            s_said_committed (sim, branch, "completed-not-applied");
     }
+    if (tx->items_size && sim_names_are_checked (sim))
+        sim_names_check_committed (sim, tx);
+    tx->told_committed = true;
+}
+
+/* The leader answers "rolled back" only after the branches whose yes it has counted have reported their ends.
+ * A later leader knows only the votes that the library repeats.  Neither waits for other branches, nor for an
+ * application that is considered dead. */
+static bool s_must_have_waited (const sim_t *sim, const sim_branch_t *branch, sim_promise_t promise)
+{
+    if (promise != SIM_PROMISE_ENDED)
+        return promise == SIM_PROMISE_SWEPT;
+    const sim_coordinator_t *leader = sim_coordinator_leader (sim);
+    replica_status_t status = {0};
+    if (leader)
+        replica_status (leader->core, &status);
+    bool has_counted = branch->awaited_by.round != 0 && epoch_compare (status.epoch, branch->awaited_by) == 0;
+    return (branch->awaited || has_counted) &&
+           sim_reflog_session (sim->reflog, branch->tx->gtrid.session) == SIM_REF_OPEN;
+}
+
+/* True if the restored log lacks the Heuristic record of this commit by hand, and the sweep has deleted its
+ * marker because of that record.  Then nothing shows the commit any more. */
+static bool s_has_lost_report (const sim_branch_t *branch)
+{
+    if (!branch->by_hand || !branch->tx->reported || branch->tx->logged_report)
+        return false;
+    return branch->rows[branch->rm->primary->index].marker == SIM_MARKER_NONE;
+}
+
+/* An application is told "rolled back", and this branch is committed. */
+static void s_told_against (sim_t *sim, const char *who, sim_branch_t *branch, sim_promise_t promise)
+{
+    sim_tx_t *tx = branch->tx;
+    if (branch->by_owner)
+        sim_waive (sim, tx, SIM_WAIVER_OWN_COMMIT);
+    else if (branch->by_hand && !branch->marked)
+        sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
+    else if (branch->by_hand && !s_must_have_waited (sim, branch, promise))
+        sim_waive (sim, tx, SIM_WAIVER_EARLY_ANSWER);
+    else if (s_has_lost_report (branch))
+        sim_waive (sim, tx, SIM_WAIVER_LOST_HEURISTIC);
+    else if (tx->operated)
+        sim_waive (sim, tx, SIM_WAIVER_OPERATOR_WORD);
+    else if (!s_is_split (tx))
+        sim_contradiction (sim, tx, "rolled-back-told-of-committed",
+                           "%s is told rolled back, %s is committed", who, sim_branch_name (branch));
+}
+
+static void s_told_rolled_back (sim_t *sim, const char *who, sim_tx_t *tx, sim_promise_t promise)
+{
+    if (tx->told_committed && sim_tx_wrote (tx))
+        sim_contradiction (sim, tx, "told-twice",
+                           "%s is told rolled back to %s, it was told committed before", sim_tx_name (tx),
+                           who);
+    /* If a copy lacks the commit, the answer is true there.  The end of the seed checks the copy that stays.
+     */
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->wrote && branch->committed && !branch->vanished && !branch->reappeared)
+            s_told_against (sim, who, branch, promise);
+    tx->told_rolled_back = true;
+}
+
+void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, sim_promise_t promise)
+{
+    if (code == TXC_OK)
+        s_told_committed (sim, who, tx, promise);
+    else if (code == TXC_ROLLED_BACK)
+        s_told_rolled_back (sim, who, tx, promise);
+    else if (!sim_check_may_be_heuristic (sim, tx))
+        sim_violation (sim, "needless-heuristic", "%s is told %s to %s, no heuristic happened",
+                       sim_tx_name (tx), txc_code_name (code), who);
 }
 
 void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int code)
@@ -632,8 +817,7 @@ void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int 
 void sim_check_answer (sim_t *sim, const char *who, const sim_tx_t *tx, int code, uint64_t since)
 {
     bool forgotten = tx->gtrid.mode == MODE_3PC && sim_reflog_forgotten (sim->reflog, sim, tx);
-    if (code == TXC_PENDING && tx->told_at && tx->told_at < since && !sim->restored && !forgotten &&
-        sim->awaited_at < since)
+    if (code == TXC_PENDING && tx->told_at && tx->told_at < since && !forgotten && sim->awaited_at < since)
         sim_violation (sim, "stale-read",
                        "%s is told that %s is pending, its outcome was told %" PRIu64 " us before it asked",
                        who, s_gtrid (&tx->gtrid), since - tx->told_at);

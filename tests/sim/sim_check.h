@@ -1,9 +1,9 @@
 /*
  * sim_check.h - the invariants, seen from outside.
  *
- * Each function is told of one observable event (a message that leaves, an
- * answer that an application gets, what a resource manager does to a branch)
- * and compares it with the book (sim_truth.h).
+ * Each function is told of one observable event: a message leaves, an
+ * application gets an answer, or a database changes a branch.  It compares this
+ * event with what has really happened (sim_truth.h).
  */
 #ifndef SIM_SIM_CHECK_H
 #define SIM_SIM_CHECK_H
@@ -13,45 +13,97 @@
 #include "sim.h"
 #include "sim_truth.h"
 
-/* A message leaves its process (before the network has its way with it). */
+/* --- waivers, sim_world.c */
+
+/* Counts a waiver, once for each transaction.  With tx NULL, counts each call. */
+void sim_waive (sim_t *sim, sim_tx_t *tx, sim_waiver_t waiver);
+
+/* Reports that something contradicts an earlier outcome or promise of this transaction.  This is a violation,
+ * unless the only copy of that outcome or promise was lost (sim_tx_t.limit). */
+void sim_contradiction (sim_t *sim, sim_tx_t *tx, const char *name, const char *format, ...)
+    __attribute__ ((format (printf, 4, 5)));
+
+/* --- messages and answers, sim_check.c */
+
+/* True if the transaction's decision lists the branch with this token. */
+bool sim_check_is_listed (const sim_tx_t *tx, uint64_t token);
+
+/* True if a record, or the votes of Paxos Commit, say that the transaction is committed. */
+bool sim_check_is_committed (const sim_t *sim, const sim_tx_t *tx);
+
+/* True if nothing can make the transaction commit any more. */
+bool sim_check_is_rolled_back (const sim_t *sim, const sim_tx_t *tx);
+
+/* True if something has happened to the transaction that can make a branch end against its outcome. */
+bool sim_check_may_be_heuristic (const sim_t *sim, const sim_tx_t *tx);
+
+/* A message leaves its process. */
 void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message);
 void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *message);
 void sim_check_from_client (sim_t *sim, const msg_t *message);
 
-/* True if the coordinator led under this epoch from an old copy of its disk. */
-bool sim_check_is_restored_epoch (const sim_t *sim, epoch_t epoch);
+/* An agent that knew this epoch has processed a message. */
+void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, epoch_t known, const msg_t *message);
 
-/* A message of a leader has reached an agent, which asked for this. */
-void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, const msg_t *message);
+/* How much an answer to an application promises. */
+typedef enum sim_promise {
+    SIM_PROMISE_DECISION, /* the answer tells the decision; branches can still be open */
+    SIM_PROMISE_ENDED,    /* the answer tells how the branches that voted yes have ended */
+    SIM_PROMISE_SWEPT     /* all databases were swept before the question, so the log knows every end */
+} sim_promise_t;
+
+/* An application is told the outcome of a transaction. */
+void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, sim_promise_t promise);
+
+/* An application that has committed a branch by its own SQL gets this answer. */
+void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int code);
+
+/* A question that was asked at the time `since` gets this answer. */
+void sim_check_answer (sim_t *sim, const char *who, const sim_tx_t *tx, int code, uint64_t since);
+
+/* --- three-phase commit, sim_check_member.c */
 
 /* A member's state has become durable: in an agent's journal, or (place 0) in the group's log. */
 void sim_check_member (sim_t *sim, const jrec_t *record);
 void sim_check_attempt (sim_t *sim, sim_tx_t *tx, uint32_t place, uint64_t number, uint8_t kind);
-/* What a three-phase commit's members have decided: VOTE_YES, VOTE_NO, or NONE so far. */
+
+/* Returns what the members have decided: VOTE_YES, VOTE_NO, or VOTE_NONE. */
 uint8_t sim_check_decided (const sim_tx_t *tx);
 
-/* An application was told what became of its transaction. */
-void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, bool completed);
-/* What an application has committed by its own SQL is neither committed nor rolled back as a whole. */
-void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int code);
+/* True if this is a member of a three-phase commit, and its database can have an agent without its journal.
+ */
+bool sim_check_is_away (const sim_t *sim, const sim_branch_t *branch);
 
-/* Whoever asked for an outcome since then is given this answer. */
-void sim_check_answer (sim_t *sim, const char *who, const sim_tx_t *tx, int code, uint64_t since);
+/* True if a standby has ended this branch of a three-phase commit on another copy of the database, while the
+ * member was away.  Its peers have forgotten the transaction since, so the member takes it for aborted. */
+bool sim_check_has_missed_end (const sim_t *sim, const sim_branch_t *branch);
 
-/* A resource manager starts, prepares or ends a branch.  by_op: by a request, not by a crash or a lost
- * session. */
+/* True if a member of this three-phase commit, or the group, can have lost its promises. */
+bool sim_check_has_lost_members (const sim_t *sim, const sim_tx_t *tx);
+
+/* --- what databases do, sim_check_branch.c */
+
 void sim_check_statement (sim_t *sim, const sim_branch_t *branch, const sim_statement_t *statement,
                           uint64_t incarnation);
 void sim_check_prepared (sim_t *sim, const sim_branch_t *branch);
-/* A last resource has committed, with its marker. */
-void sim_check_last (sim_t *sim, const sim_branch_t *branch);
 void sim_check_committed (sim_t *sim, sim_branch_t *branch);
+/* by_op: a request has done it, not a crash or a lost session. */
 void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op);
-/* update: what an agent does about this PHASE2_COMMIT. */
-void sim_check_takeover (sim_t *sim, const msg_t *decision, const update_t *update);
 void sim_check_foreign (sim_t *sim, const sim_branch_t *branch, const char *op);
 
-/* Everything was healed and has come to rest. */
+/* An agent is about to end the session of this enlisted branch. */
+void sim_check_session_ended (sim_t *sim, const sim_branch_t *branch);
+
+/* A sweep is about to move the cursor, or to give a marker this state. */
+void sim_check_cursor (sim_t *sim, const sim_server_t *server, const cursor_t *to);
+void sim_check_swept (sim_t *sim, const sim_server_t *server, sim_branch_t *branch, sim_marker_t marker);
+
+/* --- the end of a seed, sim_check_end.c */
+
+/* All faults have stopped, and everything has come to rest. */
 void sim_check_end (sim_t *sim);
+
+/* Notes that this Agent record is durable. */
+void sim_check_chosen (sim_t *sim, const rec_t *record);
 
 #endif

@@ -1,23 +1,10 @@
-/* Invariants of what resource managers do to branches. */
+/* Invariants of what databases do to branches and markers. */
 #include <inttypes.h>
 #include <string.h>
 
-#include "sim_agent.h"
 #include "sim_check.h"
-#include "sim_check_private.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
-
-static const char *s_name (const sim_branch_t *branch)
-{
-    static char text[GTRID_MAX + RM_NAME_MAX + 16];
-    char gtrid[GTRID_MAX + 1], *end = text;
-    copy_text (text, sizeof text, gtrid_format (&branch->tx->gtrid, gtrid));
-    end += strlen (text);
-    *end++ = ':';
-    copy_text (end, sizeof text - (size_t) (end - text), branch->rm->proc.name);
-    return text;
-}
 
 static sim_issued_t *s_issued (sim_tx_t *tx, uint64_t id)
 {
@@ -27,64 +14,55 @@ static sim_issued_t *s_issued (sim_tx_t *tx, uint64_t id)
     return NULL;
 }
 
+static bool s_was_addressed (const sim_issued_t *issued, uint64_t incarnation)
+{
+    for (uint32_t i = 0; i < SIM_AGENTS_MAX; i++)
+        if (issued->incarnations[i] == incarnation)
+            return true;
+    return false;
+}
+
 void sim_check_statement (sim_t *sim, const sim_branch_t *branch, const sim_statement_t *statement,
                           uint64_t incarnation)
 {
     sim_issued_t *issued = s_issued (branch->tx, statement->id);
     if (!issued) {
-        sim_violation (sim, "statement-unknown", "%s runs a statement that nobody issued", s_name (branch));
+        sim_violation (sim, "statement-unknown", "%s runs a statement that nobody issued",
+                       sim_branch_name (branch));
         return;
     }
-    if (issued->incarnation != incarnation)
+    if (!branch->owned && !s_was_addressed (issued, incarnation))
         sim_violation (sim, "statement-other-incarnation",
-                       "%s runs a statement addressed to another incarnation", s_name (branch));
-    /* It may run again in another branch if the first one went down with its agent: that one can never
-     * commit. */
-    if (issued->branch_token == branch->token)
-        sim_violation (sim, "statement-twice", "%s runs statement %" PRIu64 " again", s_name (branch),
-                       statement->id);
-    /* Behind the decision a copy that was long on its way may open a branch of its own, which rolls back. */
-    if (branch->tx->logged != SIM_OUTCOME_COMMIT && !branch->tx->decided)
-        issued->branch_token = branch->token;
-    if (branch->voted_no || branch->voted_yes || branch->voted_read_only)
-        sim_violation (sim, "statement-after-vote", "%s runs a statement after its vote", s_name (branch));
+                       "%s runs a statement addressed to another incarnation", sim_branch_name (branch));
+    /* A statement may run again in another branch if the first one was lost with its agent. */
+    for (uint32_t i = 0; i < branch->n_statements; i++)
+        if (branch->statements[i].id == statement->id)
+            sim_violation (sim, "statement-twice", "%s runs statement %" PRIu64 " again",
+                           sim_branch_name (branch), statement->id);
+    if (branch->voted_yes || branch->voted_read_only)
+        sim_violation (sim, "statement-after-vote", "%s runs a statement after its vote",
+                       sim_branch_name (branch));
 }
 
 void sim_check_prepared (sim_t *sim, const sim_branch_t *branch)
 {
-    if (branch->voted_no && !branch->reappeared)
+    if (branch->voted_no)
         sim_violation (sim, "prepared-after-final-no", "%s becomes prepared after a final no",
-                       s_name (branch));
+                       sim_branch_name (branch));
 }
 
-void sim_check_last (sim_t *sim, const sim_branch_t *branch)
+/* --- commits ----------------------------------------------------------------------------- */
+
+static bool s_has_statement (const sim_branch_t *branch, uint64_t id)
 {
-    const sim_tx_t *tx = branch->tx;
-    if (sim->restored)
-        return;
-    if (!tx->n_intended)
-        sim_violation (sim, "last-before-intent", "%s commits as the last resource, no Intent is durable",
-                       s_name (branch));
-    if (tx->logged == SIM_OUTCOME_ABORT && !tx->operated)
-        sim_violation (sim, "torn", "%s commits as the last resource, Abort is on record", s_name (branch));
-    for (uint32_t i = 0; i < tx->n_intended; i++) {
-        bool alive = false;
-        LIST_EACH (&tx->branches, link)
-        {
-            const sim_branch_t *other = CONTAINER (link, sim_branch_t, node);
-            alive |=
-                other->token == tx->intended[i] && (other == branch || other->state == SIM_BRANCH_PREPARED ||
-                                                    other->operated || other->vanished);
-        }
-        if (!alive)
-            sim_violation (sim, "torn",
-                           "%s commits as the last resource, another branch of it is not prepared",
-                           s_name (branch));
-    }
+    for (uint32_t i = 0; i < branch->n_statements; i++)
+        if (branch->statements[i].id == id)
+            return true;
+    return false;
 }
 
-/* A committed branch holds exactly the statements whose replies the AP has. */
-static void s_statements (sim_t *sim, const sim_branch_t *branch)
+/* A committed branch has exactly the statements whose replies the application has. */
+static void s_check_statements (sim_t *sim, const sim_branch_t *branch)
 {
     uint32_t known = 0;
     for (uint32_t i = 0; i < branch->tx->n_issued; i++) {
@@ -92,165 +70,241 @@ static void s_statements (sim_t *sim, const sim_branch_t *branch)
         if (strcmp (issued->rm, branch->rm->proc.name) != 0 || !issued->ok)
             continue;
         known++;
-        bool found = false;
-        for (uint32_t j = 0; j < branch->n_statements && !found; j++)
-            found = branch->statements[j].id == issued->statement.id;
-        if (!found)
-            sim_violation (sim, "statement-lost", "%s commits without a statement that the AP was told of",
-                           s_name (branch));
+        if (!s_has_statement (branch, issued->statement.id))
+            sim_violation (sim, "statement-lost", "%s commits without a statement that the application knows",
+                           sim_branch_name (branch));
     }
     if (known < branch->n_statements)
-        sim_violation (sim, "statement-unacknowledged", "%s commits with %u statements, the AP knows %u",
-                       s_name (branch), branch->n_statements, known);
+        sim_violation (sim, "statement-unacknowledged",
+                       "%s commits with %u statements, the application knows %u", sim_branch_name (branch),
+                       branch->n_statements, known);
 }
 
-/* Two-phase: nothing of the transaction commits unless every branch that the decision lists can, and no
- * branch's locks went before the last branch had voted. */
-static void s_atomic (sim_t *sim, const sim_branch_t *branch)
+/* True if the branch with this token was prepared, or has nothing to prepare. */
+static bool s_was_ready (const sim_tx_t *tx, uint64_t token)
+{
+    SIM_EACH_BRANCH (branch, tx) {
+        if (branch->token != token)
+            continue;
+        if (branch->rm->last)
+            return branch->committed || !branch->wrote || tx->operated;
+        return branch->prepared_at || (tx->gtrid.mode == MODE_3PC && !branch->wrote);
+    }
+    return false;
+}
+
+static bool s_is_in_decision (const sim_tx_t *tx, uint64_t statement)
+{
+    SIM_EACH_BRANCH (branch, tx)
+        if (s_has_statement (branch, statement) && sim_check_is_listed (tx, branch->token))
+            return true;
+    return false;
+}
+
+/* No branch commits unless all writes are in listed branches, which were all prepared.  No branch has
+ * released its locks before the last one had voted. */
+static void s_check_atomic (sim_t *sim, const sim_branch_t *branch)
 {
     const sim_tx_t *tx = branch->tx;
-    for (uint32_t i = 0; i < tx->n_listed; i++) {
-        bool alive = false;
-        LIST_EACH (&tx->branches, link)
-        {
-            const sim_branch_t *other = CONTAINER (link, sim_branch_t, node);
-            bool idle = tx->gtrid.mode == MODE_3PC && !other->wrote; /* a member with nothing to prepare */
-            alive |= other->token == tx->listed[i] && idle;
-            alive |= other->token == tx->listed[i] && other->state != SIM_BRANCH_ACTIVE &&
-                     (other->state != SIM_BRANCH_ROLLED_BACK || other->operated || other->vanished);
-        }
-        if (!alive)
-            sim_violation (sim, "torn", "%s commits, another branch of it is not prepared", s_name (branch));
-    }
+    for (uint32_t i = 0; i < tx->n_listed; i++)
+        if (!s_was_ready (tx, tx->listed[i]))
+            sim_violation (sim, "torn", "%s commits, another branch was never prepared",
+                           sim_branch_name (branch));
     for (uint32_t i = 0; i < tx->n_issued; i++) {
         const sim_issued_t *issued = &tx->issued[i];
-        /* A restored copy gives session numbers again, and so the name of a transaction that had committed.
-         */
-        if (issued->ok && issued->statement.writes && !sim_check_is_listed (tx, issued->branch_token) &&
-            !sim->restored)
+        if (issued->ok && issued->statement.writes && !s_is_in_decision (tx, issued->statement.id))
             sim_violation (sim, "update-lost", "%s commits, a write at %s is not in the decision",
-                           s_name (branch), issued->rm);
+                           sim_branch_name (branch), issued->rm);
     }
-    LIST_EACH (&tx->branches, link)
-    {
-        const sim_branch_t *other = CONTAINER (link, sim_branch_t, node);
-        if (other->voted_read_only && other->ended_by_op && other->ended_at < branch->prepared_at &&
-            !branch->reappeared)
+    SIM_EACH_BRANCH (other, tx)
+        if (other->voted_read_only && other->ended_by_op && other->ended_at < branch->prepared_at)
             sim_violation (sim, "locks-released-early", "%s was read-only and ended before %s had prepared",
-                           other->rm->proc.name, s_name (branch));
-    }
+                           other->rm->proc.name, sim_branch_name (branch));
 }
 
-/* An owner votes by preparing. */
-static bool s_has_voted (const sim_branch_t *branch)
+/* True if the agent may have asked another primary than the one on which this branch commits. */
+static bool s_has_two_primaries (const sim_branch_t *branch)
 {
-    return branch->voted_yes || (branch->owned && branch->prepared_at);
+    return sim_rm_other (branch->rm) || sim_branch_is_split (branch);
 }
 
-/* The branch's agent has seen more of the log than the restored copy has. */
-static bool s_has_heard (const sim_t *sim, const sim_branch_t *branch)
+/* The commit of a last resource is the decision. */
+static void s_check_last (sim_t *sim, sim_branch_t *branch)
 {
-    return sim->agents[branch->rm->agent]->heard_slot > sim->restored_slot;
+    sim_tx_t *tx = branch->tx;
+    if (!tx->n_intended && !tx->limit)
+        sim_violation (sim, "last-before-intent", "%s commits as the last resource, no Intent is durable",
+                       sim_branch_name (branch));
+    if (tx->logged == SIM_OUTCOME_ABORT && !tx->operated && s_has_two_primaries (branch))
+        sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
+    else if (tx->logged == SIM_OUTCOME_ABORT && !tx->operated)
+        sim_contradiction (sim, tx, "torn", "%s commits as the last resource, Abort is on record",
+                           sim_branch_name (branch));
+    for (uint32_t i = 0; i < tx->n_intended; i++)
+        if (tx->intended[i] != branch->token && !s_was_ready (tx, tx->intended[i]))
+            sim_violation (sim, "torn", "%s commits as the last resource, another branch was never prepared",
+                           sim_branch_name (branch));
+    SIM_EACH_BRANCH (other, tx)
+        for (uint32_t i = 0; i < tx->n_intended; i++)
+            other->was_listed |= other->token == tx->intended[i];
 }
 
-/* Whatever the log has lost: no two branches that voted yes end differently. */
-static void s_split (sim_t *sim, const sim_branch_t *branch, sim_branch_state_t opposite)
+/* An owner commits in one phase without asking.  So a rollback that the leader has told to an agent can come
+ * too late for it.  No application may have been told so. */
+static void s_check_one_phase (sim_t *sim, const sim_branch_t *branch)
 {
-    if (!sim->restored || sim->seen_lost || !s_has_voted (branch) || !branch->wrote || branch->operated ||
-        branch->tx->operated)
-        return;
-    LIST_EACH ((list_t *) &branch->tx->branches, link)
-    {
-        const sim_branch_t *other = CONTAINER (link, sim_branch_t, node);
-        /* Only an owner knew of the lost decision: its agents cannot notice that the log is an older copy. */
-        if ((opposite == SIM_BRANCH_COMMITTED ? other : branch)->owned && !s_has_heard (sim, branch) &&
-            !s_has_heard (sim, other))
-            continue;
-        if (other != branch && s_has_voted (other) && other->wrote && !other->operated && !other->one_phase &&
-            other->state == opposite)
-            sim_violation (sim, "torn-by-old-log", "%s ends, %s has ended otherwise", s_name (branch),
-                           other->rm->proc.name);
-    }
+    sim_tx_t *tx = branch->tx;
+    if (!branch->ap_commit)
+        sim_violation (sim, "commit-unasked", "%s commits in one phase, nobody asked for it",
+                       sim_branch_name (branch));
+    if (tx->commit_sent)
+        sim_violation (sim, "one-phase-of-several",
+                       "%s commits in one phase, the transaction has more branches",
+                       sim_branch_name (branch));
+    tx->rollback_sent = false;
+    if (tx->told_rolled_back && s_has_two_primaries (branch))
+        sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
+    else if (tx->told_rolled_back)
+        sim_violation (sim, "commit-after-rolled-back", "%s commits, it was told rolled back",
+                       sim_branch_name (branch));
+}
+
+static void s_check_second_phase (sim_t *sim, sim_branch_t *branch)
+{
+    sim_tx_t *tx = branch->tx;
+    bool members_decided = sim_check_decided (tx) == VOTE_YES;
+    bool is_decided = members_decided || sim_check_is_committed (sim, tx);
+    if (tx->n_members && !members_decided)
+        sim_contradiction (sim, tx, "commit-undecided", "%s commits, no majority has pre-committed",
+                           sim_branch_name (branch));
+    /* A sweep tells an agent to commit, too: it lists the branches of commits that have ended. */
+    if (!branch->told_commit && !members_decided && !(branch->was_listed && branch->reappeared) &&
+        !tx->operated)
+        sim_violation (sim, "commit-unasked", "%s commits, nobody decided so", sim_branch_name (branch));
+    if (sim_tx_is_told_rolled_back (tx) && !tx->operated)
+        sim_contradiction (sim, tx, "commit-after-rolled-back", "%s commits, it was told rolled back",
+                           sim_branch_name (branch));
+    if (is_decided)
+        s_check_atomic (sim, branch);
 }
 
 void sim_check_committed (sim_t *sim, sim_branch_t *branch)
 {
-    const sim_tx_t *tx = branch->tx;
-    s_split (sim, branch, SIM_BRANCH_ROLLED_BACK);
-    if (!branch->wrote || branch->operated)
+    if (!branch->wrote || branch->by_hand)
         return;
-    uint8_t decided = sim_check_decided (tx);
-    if (tx->n_members && !branch->one_phase && decided != VOTE_YES)
-        sim_violation (sim, "commit-undecided", "%s commits, no majority has pre-committed", s_name (branch));
-    if (!branch->told_commit && !branch->ap_commit && decided != VOTE_YES)
-        sim_violation (sim, "commit-unasked", "%s commits, nobody decided so", s_name (branch));
-    /* An owner commits in one phase without asking.  So a presumed rollback can come too late for it, and is
-     * never told to an application. */
-    if (branch->owned && branch->one_phase && tx->logged != SIM_OUTCOME_ABORT)
-        branch->tx->rollback_sent = false;
-    if (sim_tx_is_told_rolled_back (tx) && !tx->operated)
-        sim_violation (sim, "commit-after-rolled-back", "%s commits, it was told rolled back",
-                       s_name (branch));
     if (branch->failed)
         sim_violation (sim, "failed-branch-committed", "%s commits, a statement of it had failed",
-                       s_name (branch));
-    if (branch->voted_no)
-        sim_violation (sim, "commit-after-final-no", "%s commits after a final no", s_name (branch));
-    s_statements (sim, branch);
-    if (!branch->one_phase && !tx->operated)
-        s_atomic (sim, branch);
-    if (branch->one_phase && tx->commit_sent)
-        sim_violation (sim, "one-phase-of-several",
-                       "%s commits in one phase, the transaction has more branches", s_name (branch));
+                       sim_branch_name (branch));
+    if (branch->voted_no && !s_has_two_primaries (branch))
+        sim_violation (sim, "commit-after-final-no", "%s commits after a final no", sim_branch_name (branch));
+    s_check_statements (sim, branch);
+    if (branch->one_phase)
+        s_check_one_phase (sim, branch);
+    else if (branch->rm->last)
+        s_check_last (sim, branch);
+    else
+        s_check_second_phase (sim, branch);
+}
+
+/* --- rollbacks ----------------------------------------------------------------------------- */
+
+/* True if a branch of this transaction is committed because a decision said so. */
+static bool s_has_obeyed_commit (const sim_tx_t *tx)
+{
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->was_listed && branch->wrote && branch->committed && !branch->by_hand && !branch->rm->last)
+            return true;
+    return false;
 }
 
 void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
 {
-    const sim_tx_t *tx = branch->tx;
-    /* Data and journal went back together, beyond the outcomes that are kept: nobody can notice that. */
-    if (branch->reappeared && sim->journal_gone && tx->logged_end && tx->gtrid.mode != MODE_3PC &&
-        sim_reflog_forgotten (sim->reflog, sim, tx))
-        branch->operated = branch->tx->operated = true;
-    s_split (sim, branch, SIM_BRANCH_COMMITTED);
-    if (branch->operated || !branch->wrote)
+    sim_tx_t *tx = branch->tx;
+    if (!by_op || !branch->prepared_at || branch->by_hand)
         return;
-    bool decided = tx->logged == SIM_OUTCOME_COMMIT || tx->decided;
-    if (decided && sim_check_is_listed (tx, branch->token))
-        sim_violation (sim, "torn", "%s rolls back, its transaction is committed", s_name (branch));
-    if (sim_check_decided (tx) == VOTE_YES && sim_check_is_listed (tx, branch->token))
-        sim_violation (sim, "torn", "%s rolls back, a majority of its members has decided to commit",
-                       s_name (branch));
-    bool stray = decided ? !sim_check_is_listed (tx, branch->token) : !branch->ap_commit;
-    if (tx->told_committed && !stray)
-        sim_violation (sim, "rollback-after-committed", "%s rolls back, it was told committed",
-                       s_name (branch));
-    bool asked = branch->told_rollback || branch->ap_rollback || tx->final_no ||
-                 sim_check_decided (tx) == VOTE_NO || tx->logged == SIM_OUTCOME_ABORT;
-    if (by_op && branch->owned && branch->prepared_at && !asked)
-        sim_violation (sim, "prepared-without-outcome",
-                       "%s was prepared by its owner and rolls back, nobody decided so", s_name (branch));
-    if (by_op && branch->voted_yes && !asked)
-        sim_violation (sim, "yes-without-outcome", "%s rolls back after its yes, nobody decided so",
-                       s_name (branch));
-}
-
-void sim_check_takeover (sim_t *sim, const msg_t *decision, const update_t *update)
-{
-    const sim_branch_t *branch = sim_branch_find (sim, &decision->gtrid, decision->rm, decision->token);
-    if (!branch || !branch->owned || branch->state != SIM_BRANCH_COMMITTED || !decision->phase2.copy)
-        return;
-    if (branch->rm->kind == SIM_RM_MYSQL &&
-        branch->fenced_at) /* the agent has looked, and the session held it */
-        return;
-    for (uint32_t i = 0; i < update->n_work; i++)
-        if (update->work[i].op == WORK_FENCE_AND_LOOK && update->work[i].evidence[0])
-            sim_violation (sim, "other-session-ended",
-                           "%s has committed, and the agent ends its session, which may serve others",
-                           s_name (branch));
+    if (tx->operated && tx->logged == SIM_OUTCOME_COMMIT)
+        return; /* the operator can have said that it rolls back; the end of the seed demands a report */
+    bool is_committed = sim_check_is_committed (sim, tx) || sim_check_decided (tx) == VOTE_YES;
+    bool is_presumed =
+        !branch->rm->markers && branch->reappeared && sim_reflog_forgotten (sim->reflog, sim, tx);
+    if (is_committed && is_presumed) /* without a cursor, nobody notices that the database has gone back */
+        sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
+    else if (is_committed && sim_check_has_missed_end (sim, branch))
+        sim_waive (sim, tx, SIM_WAIVER_MEMBER_STALE); /* the end of the seed demands a LOST marker */
+    else if (is_committed && sim_check_is_listed (tx, branch->token))
+        sim_contradiction (sim, tx, "torn", "%s rolls back, its transaction is committed",
+                           sim_branch_name (branch));
+    else if (branch->was_listed && (tx->told_committed || s_has_obeyed_commit (tx)))
+        sim_contradiction (sim, tx, "torn-by-old-log", "%s rolls back, the log has lost its commit",
+                           sim_branch_name (branch));
+    /* An owner may roll back as long as it has not asked for a commit.  A service's try is cancelled if its
+     * answer was lost. */
+    bool has_voted = branch->owned ? tx->commit_sent : branch->voted_yes;
+    bool is_decided = branch->told_rollback || branch->ap_rollback || sim_check_is_rolled_back (sim, tx);
+    if (has_voted && !is_decided && !sim_check_has_missed_end (sim, branch))
+        sim_contradiction (sim, tx, "yes-without-outcome", "%s rolls back after its yes, nobody decided so",
+                           sim_branch_name (branch));
 }
 
 void sim_check_foreign (sim_t *sim, const sim_branch_t *branch, const char *op)
 {
-    if (!branch->operated)
-        sim_violation (sim, "foreign-touched", "%s of %s, which is not ours", op, s_name (branch));
+    sim_violation (sim, "foreign-touched", "%s of %s, which is not ours", op, sim_branch_name (branch));
+}
+
+void sim_check_session_ended (sim_t *sim, const sim_branch_t *branch)
+{
+    const sim_tx_t *tx = branch->tx;
+    bool is_over = branch->told_commit || branch->told_rollback || branch->by_hand || branch->ap_commit ||
+                   sim_check_is_committed (sim, tx) || sim_check_is_rolled_back (sim, tx);
+    if (!is_over && !tx->lease_over && !tx->limit)
+        sim_violation (sim, "session-ended-early", "the session of %s is ended, its transaction still runs",
+                       sim_branch_name (branch));
+}
+
+/* --- sweeps --------------------------------------------------------------------------------- */
+
+void sim_check_cursor (sim_t *sim, const sim_server_t *server, const cursor_t *to)
+{
+    if (!to->gap || server->cursor.gap)
+        return;
+    bool can_be_behind = server->rm->went_back || sim->restored;
+    if (!can_be_behind || !sim_reflog_has_forgotten (sim->reflog))
+        sim_violation (sim, "needless-gap", "%s gets a gap, but no commit can have escaped its sweeps",
+                       server->rm->proc.name);
+}
+
+/* A library asks for this marker as long as its session is open and its mark has not passed the transaction.
+ * (A restored log can have a closed session as open again.) */
+static void s_check_one_phase_swept (sim_t *sim, const sim_branch_t *branch)
+{
+    const gtrid_t *gtrid = &branch->tx->gtrid;
+    bool is_open = sim_reflog_session (sim->reflog, gtrid->session) == SIM_REF_OPEN;
+    if (is_open && !sim_reflog_passed (sim->reflog, gtrid) && !sim->restored)
+        sim_violation (sim, "swept-early", "the marker of %s is deleted, its library can still ask for it",
+                       sim_branch_name (branch));
+}
+
+void sim_check_swept (sim_t *sim, const sim_server_t *server, sim_branch_t *branch, sim_marker_t marker)
+{
+    if (branch->rows[server->index].marker == SIM_MARKER_ONE_PHASE)
+        s_check_one_phase_swept (sim, branch);
+    if (marker != SIM_MARKER_LOST && marker != SIM_MARKER_UNSURE)
+        return;
+    bool is_here = branch->rows[server->index].state == SIM_BRANCH_COMMITTED;
+    if (branch->was_listed && !branch->wrote && branch->rm->last && branch->tx->operated)
+        sim_waive (sim, branch->tx, SIM_WAIVER_OPERATOR_WORD); /* he has said that it committed something */
+    else if (branch->was_listed && marker == SIM_MARKER_UNSURE && branch->hazard &&
+             !(branch->wrote && is_here))
+        return; /* it is lost, or sim_reflog.c has counted the waiver for a branch that only read */
+    else if (!branch->was_listed || !branch->wrote)
+        sim_violation (sim, "lost-never-committed", "%s is listed as lost, no Commit has a write of it",
+                       sim_branch_name (branch));
+    else if (marker == SIM_MARKER_UNSURE && branch->tx->gtrid.session >= sim->reflog->lost)
+        sim_violation (sim, "needless-unsure", "%s is listed as perhaps lost, no Loss covers it",
+                       sim_branch_name (branch));
+    else if (is_here && marker == SIM_MARKER_UNSURE)
+        sim_waive (sim, branch->tx, SIM_WAIVER_UNSURE);
+    else if (is_here)
+        sim_violation (sim, "lost-but-here", "%s is listed as lost, the database has it",
+                       sim_branch_name (branch));
 }

@@ -1,114 +1,253 @@
-/* Invariants of the end, when everything was healed and has come to rest. */
+/*
+ * Invariants of the end of a seed, when each database has one server and everything has come to rest.
+ *
+ * Each branch must have ended as its transaction was decided.  Otherwise operators must be able to see the
+ * difference: a missing commit by its LOST marker, and a surplus one by a Heuristic record.
+ */
 #include <inttypes.h>
-#include <string.h>
 
 #include "sim_agent.h"
 #include "sim_check.h"
-#include "sim_check_private.h"
 #include "sim_coordinator.h"
-#include "sim_rm.h"
+#include "sim_reflog.h"
 
-/* A member of a three-phase commit may have written nothing. */
-static uint32_t s_listed_that_wrote (const sim_tx_t *tx)
+static const sim_row_t *s_row (const sim_branch_t *branch)
 {
-    uint32_t count = 0;
-    LIST_EACH (&tx->branches, link)
-    {
-        const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        count += branch->wrote && sim_check_is_listed (tx, branch->token);
-    }
-    return count;
+    return &branch->rows[branch->rm->primary->index];
 }
 
-/* Committed, but the copy of the data that its resource manager has now lacks it. */
-static uint32_t s_lost (sim_t *sim, const sim_tx_t *tx)
+static bool s_has_work (const sim_branch_t *branch)
 {
-    char gtrid[GTRID_MAX + 1];
-    uint32_t count = 0;
-    LIST_EACH (&tx->branches, link)
-    {
-        const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        if (!branch->vanished || !branch->wrote || branch->one_phase ||
-            !sim_check_is_listed (tx, branch->token))
+    return branch->wrote && s_row (branch)->state == SIM_BRANCH_COMMITTED;
+}
+
+/* True if the log has lost the transaction's commit, and some branch has carried it out.  A commit by hand
+ * counts only if it was acknowledged as such, or if no branch is missing. */
+static bool s_keeps_lost_commit (const sim_tx_t *tx)
+{
+    bool is_whole = true;
+    if (tx->logged != SIM_OUTCOME_NONE)
+        return false;
+    SIM_EACH_BRANCH (branch, tx) {
+        if (!branch->was_listed || !branch->wrote)
             continue;
-        count++;
-        if (!tx->operated && !tx->hazard && !sim_agent_names_lost (sim, branch))
-            sim_violation (sim, "lost-untold", "%s is committed, %s lacks it, and nobody is told",
-                           gtrid_format (&tx->gtrid, gtrid), branch->rm->proc.name);
+        if (s_has_work (branch) && (!branch->by_hand || tx->had_end))
+            return true;
+        is_whole &= s_has_work (branch);
     }
-    return count;
+    return is_whole;
 }
 
-/* With the only branch that it had in the end: an agent that was started anew begins another one. */
-static bool s_is_lost_as_one (const sim_tx_t *tx)
+static bool s_should_be_committed (const sim_branch_t *branch)
 {
-    LIST_EACH ((list_t *) &tx->branches, link)
-    {
-        const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        if (branch->lost && branch->one_phase)
+    const sim_tx_t *tx = branch->tx;
+    if (branch->one_phase)
+        return true;
+    if (tx->logged == SIM_OUTCOME_COMMIT)
+        return sim_check_is_listed (tx, branch->token);
+    if (tx->logged == SIM_OUTCOME_NONE && sim_check_decided (tx) == VOTE_YES)
+        return sim_check_is_listed (tx, branch->token);
+    return branch->was_listed && s_keeps_lost_commit (tx);
+}
+
+static bool s_is_named (const sim_branch_t *branch)
+{
+    sim_marker_t marker = s_row (branch)->marker;
+    return marker == SIM_MARKER_LOST || marker == SIM_MARKER_UNSURE || marker == SIM_MARKER_REPAIRED;
+}
+
+/* True if operators were shown that a branch of this transaction has committed without an outcome. */
+static bool s_is_shown_unlogged (const sim_tx_t *tx)
+{
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->unlogged)
+            return true;
+    return false;
+}
+
+static bool s_has_unmarked_work (const sim_tx_t *tx)
+{
+    SIM_EACH_BRANCH (branch, tx)
+        if (s_has_work (branch) && !branch->marked)
+            return true;
+    return false;
+}
+
+/* True if nothing of a three-phase commit is committed, nobody was told so, and the log may never learn it.
+ */
+static bool s_stays_pending (const sim_t *sim, const sim_tx_t *tx)
+{
+    if (tx->gtrid.mode != MODE_3PC || tx->logged != SIM_OUTCOME_NONE || tx->told_committed)
+        return false;
+    SIM_EACH_BRANCH (branch, tx)
+        if (s_has_work (branch))
+            return false;
+    return sim_check_has_lost_members (sim, tx) || sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
+}
+
+/* True if the restored log lacks a record of this transaction, or of its session. */
+static bool s_is_lost_by_log (const sim_t *sim, const sim_tx_t *tx)
+{
+    uint64_t session = tx->gtrid.session;
+    if (!sim->restored || tx->logged == SIM_OUTCOME_COMMIT)
+        return false;
+    return tx->limit || session < sim->reflog->lost ||
+           sim_reflog_session (sim->reflog, session) == SIM_REF_NEVER;
+}
+
+/* The transaction is committed, and the database lacks this branch. */
+static void s_missing (sim_t *sim, sim_branch_t *branch)
+{
+    sim_tx_t *tx = branch->tx;
+    bool is_logged = tx->logged == SIM_OUTCOME_COMMIT;
+    if (s_is_named (branch))
+        sim->stats->lost_named++;
+    else if (branch->one_phase)
+        sim_waive (sim, tx, SIM_WAIVER_LOST_ONE_PHASE);
+    else if (tx->reported && (tx->operated || !branch->rm->markers || !is_logged))
+        sim->stats->tears_reported++;
+    else if (!branch->rm->markers)
+        sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
+    else if (s_stays_pending (sim, tx))
+        sim_waive (sim, tx, SIM_WAIVER_MEMBER_UNDECIDED);
+    else if (branch->rm->primary->had_gap && sim_reflog_forgotten (sim->reflog, sim, tx))
+        sim_waive (sim, tx, SIM_WAIVER_BEYOND_HISTORY);
+    else if (!is_logged && s_has_unmarked_work (tx))
+        sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
+    else if (!is_logged && s_is_shown_unlogged (tx))
+        sim->stats->tears_reported++;
+    else if (s_is_lost_by_log (sim, tx) && (branch->rm->went_back || branch->by_hand))
+        sim_waive (sim, tx, SIM_WAIVER_LOG_AND_DATA_LOST);
+    else
+        sim_violation (sim, "lost-untold", "%s is missing, and no marker names it", sim_branch_name (branch));
+}
+
+/* The database has this branch committed, and no decision says so. */
+static void s_surplus (sim_t *sim, sim_branch_t *branch)
+{
+    sim_tx_t *tx = branch->tx;
+    if (tx->reported || branch->unlogged)
+        sim->stats->tears_reported++;
+    else if (branch->by_owner)
+        sim_waive (sim, tx, SIM_WAIVER_OWN_COMMIT);
+    else if (sim_branch_is_split (branch) && sim->restored) /* the database has rejected the log instead */
+        sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
+    else if (!branch->rm->markers)
+        sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
+    else
+        sim_violation (sim, "torn-untold", "%s is committed against the outcome, and nobody is told",
+                       sim_branch_name (branch));
+}
+
+/* Returns true if the branch has ended as its transaction was decided. */
+static bool s_branch (sim_t *sim, sim_branch_t *branch)
+{
+    sim_branch_state_t state = s_row (branch)->state;
+    if (branch->foreign) {
+        if (state != SIM_BRANCH_PREPARED)
+            sim_violation (sim, "foreign-touched", "%s is not prepared any more", sim_branch_name (branch));
+        return true;
+    }
+    if (s_row (branch)->marker == SIM_MARKER_REFUSED)
+        sim_waive (sim, NULL, SIM_WAIVER_REFUSED_STAYS);
+    if (s_row (branch)->marker == SIM_MARKER_COMMITTED && !branch->unlogged)
+        sim_waive (sim, branch->tx, SIM_WAIVER_MEMBER_KEPT); /* sim_run.c has waited for every other marker */
+    if (!branch->wrote || s_has_work (branch) == s_should_be_committed (branch))
+        return true;
+    if (s_has_work (branch))
+        s_surplus (sim, branch);
+    else
+        s_missing (sim, branch);
+    return false;
+}
+
+/* The branches agree with the decision.  The answers to applications must agree with it, too. */
+static void s_check_answers (sim_t *sim, sim_tx_t *tx, const sim_branch_t *committed)
+{
+    if (tx->told_committed && sim_tx_wrote (tx) && !committed)
+        sim_contradiction (sim, tx, "committed-told-not-committed", "%s was told committed, nothing is",
+                           sim_tx_name (tx));
+    if (!tx->told_rolled_back || !committed)
+        return;
+    if (committed->one_phase && committed->vanished)
+        sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
+    else
+        sim_contradiction (sim, tx, "rolled-back-told-not-rolled-back",
+                           "%s was told rolled back, it is committed", sim_branch_name (committed));
+}
+
+static void s_transaction (sim_t *sim, sim_tx_t *tx)
+{
+    const sim_branch_t *committed = NULL;
+    bool is_whole = true;
+    int64_t money = 0;
+    SIM_EACH_BRANCH (branch, tx) {
+        is_whole &= s_branch (sim, branch);
+        if (!s_has_work (branch))
+            continue;
+        committed = branch;
+        for (uint32_t i = 0; i < branch->n_statements; i++)
+            money += branch->statements[i].amount;
+    }
+    if (tx->planted)
+        return;
+    sim->stats->heuristic += tx->reported;
+    if (!is_whole)
+        return;
+    if (money != 0)
+        sim_violation (sim, "money", "%s has changed the sum of all accounts by %" PRId64, sim_tx_name (tx),
+                       money);
+    s_check_answers (sim, tx, committed);
+    if (committed)
+        sim->stats->commits++;
+    else if (sim_tx_wrote (tx))
+        sim->stats->aborts++;
+    else
+        sim->stats->read_only++;
+    sim->stats->one_phase += committed && committed->one_phase;
+}
+
+static bool s_lists (const blob_t *markers, const sim_branch_t *branch, marker_kind_t kind)
+{
+    for (size_t i = 0; i < markers_count (markers); i++) {
+        marker_t marker = markers_at (markers, i);
+        gtrid_t gtrid = marker_gtrid (&marker, branch->tx->gtrid.cluster);
+        if (marker.token == branch->token && marker.kind == kind && gtrid_equal (&gtrid, &branch->tx->gtrid))
             return true;
     }
     return false;
 }
 
-static void s_transaction (sim_t *sim, const sim_tx_t *tx, int64_t *excused)
+/* `txctl lost` must show exactly the LOST and UNSURE markers of the database, and its gap. */
+static void s_check_view (sim_t *sim, const sim_rm_t *rm)
 {
-    char gtrid[GTRID_MAX + 1];
-    uint32_t wrote, committed, rolled_back;
-    gtrid_format (&tx->gtrid, gtrid);
-    sim_tx_count (tx, &wrote, &committed, &rolled_back);
-    uint32_t lost = tx->planted || tx->logged != SIM_OUTCOME_COMMIT ? 0 : s_lost (sim, tx);
-    LIST_EACH (&tx->branches, link)
-    {
-        const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        for (uint32_t i = 0; i < branch->n_statements; i++)
-            if ((tx->operated || lost) && branch->state == SIM_BRANCH_COMMITTED &&
-                branch->statements[i].writes)
-                *excused += branch->statements[i].amount;
-        if (branch->state == SIM_BRANCH_PREPARED && !branch->foreign)
-            sim_violation (sim, "in-doubt-for-ever", "%s is still prepared at %s", gtrid,
-                           branch->rm->proc.name);
-        if (branch->rm->service)
-            sim_service_check_end (sim, branch);
-        if (branch->state == SIM_BRANCH_ACTIVE)
-            sim_violation (sim, "left-open", "%s is still active at %s", gtrid, branch->rm->proc.name);
-        if (branch->foreign && branch->state != SIM_BRANCH_PREPARED)
-            sim_violation (sim, "foreign-touched", "%s is not prepared at %s any more", gtrid,
-                           branch->rm->proc.name);
+    uint8_t place;
+    const sim_agent_t *agent = sim_agent_serving (sim, rm, &place);
+    database_view_t view;
+    size_t count = 0;
+    ASSERT (agent != NULL);
+    agent_database (agent->core, place, &view);
+    SIM_EACH_RM_BRANCH (branch, rm) {
+        sim_marker_t marker = s_row (branch)->marker;
+        if (marker != SIM_MARKER_LOST && marker != SIM_MARKER_UNSURE)
+            continue;
+        count++;
+        if (!s_lists (view.lost, branch, marker == SIM_MARKER_LOST ? MARKER_LOST : MARKER_UNSURE))
+            sim_violation (sim, "lost-not-shown", "%s does not show %s", agent->proc.name,
+                           sim_branch_name (branch));
     }
-    if (tx->operated || tx->planted)
-        return;
-    if (tx->told_committed && wrote && !committed && !lost && !s_is_lost_as_one (tx))
-        sim_violation (sim, "committed-told-not-committed", "%s was told committed, nothing is", gtrid);
-    if (sim_tx_is_told_rolled_back (tx) && committed)
-        sim_violation (sim, "rolled-back-told-not-rolled-back",
-                       "%s was told rolled back, %u branches are committed", gtrid, committed);
-    uint32_t expected = tx->gtrid.mode == MODE_3PC ? s_listed_that_wrote (tx) : tx->n_listed;
-    if (tx->gtrid.mode == MODE_3PC && tx->commit_sent && committed && committed + lost != expected)
-        sim_violation (sim, "torn", "%s: %u of %u branches are committed", gtrid, committed, expected);
-    if (tx->logged == SIM_OUTCOME_COMMIT && expected != committed + lost)
-        sim_violation (sim, "ledger-differs", "%s: %u branches voted yes, %u are committed", gtrid, expected,
-                       committed);
-    if (tx->logged == SIM_OUTCOME_COMMIT && !tx->logged_end)
-        sim_violation (sim, "never-ended", "%s is committed, its End is not on record", gtrid);
-    if (committed)
-        sim->stats->commits++;
-    else if (wrote)
-        sim->stats->aborts++;
-    else
-        sim->stats->read_only++;
-    sim->stats->one_phase += committed && tx->one_phase_sent;
-    sim->stats->heuristic += tx->hazard;
+    if (count != markers_count (view.lost) || view.cursor.gap != rm->primary->cursor.gap)
+        sim_violation (sim, "lost-not-shown", "%s shows other losses than %s has", agent->proc.name,
+                       rm->proc.name);
 }
 
 void sim_check_end (sim_t *sim)
 {
-    int64_t total = 0, excused = 0;
-    LIST_EACH (&sim->tx_list, link)
-    s_transaction (sim, CONTAINER (link, sim_tx_t, list_node), &excused);
+    SIM_EACH_TX (tx, sim)
+        s_transaction (sim, tx);
     for (uint32_t i = 0; i < sim->n_rms; i++)
-        for (uint32_t k = 0; k < SIM_ACCOUNTS; k++)
-            total += sim->rms[i]->accounts[k];
+        if (sim->rms[i]->markers)
+            s_check_view (sim, sim->rms[i]);
     const sim_coordinator_t *leader = sim_coordinator_leader (sim);
     replica_status_t status = {0};
     if (leader)
@@ -116,7 +255,4 @@ void sim_check_end (sim_t *sim)
     if (status.votes)
         sim_violation (sim, "votes-left", "%s holds %u votes, everything has ended", leader->proc.name,
                        status.votes);
-    int64_t expected = (int64_t) sim->n_rms * SIM_ACCOUNTS * SIM_BALANCE + excused;
-    if (total != expected)
-        sim_violation (sim, "money", "%" PRId64 " in all accounts, %" PRId64 " expected", total, expected);
 }

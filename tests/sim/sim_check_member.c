@@ -4,7 +4,8 @@
 
 #include "core/common/quorum.h"
 #include "sim_check.h"
-#include "sim_check_private.h"
+#include "sim_reflog.h"
+#include "sim_rm.h"
 
 static bool s_is_majority (const sim_tx_t *tx, uint64_t members)
 {
@@ -24,7 +25,6 @@ uint8_t sim_check_decided (const sim_tx_t *tx)
 
 void sim_check_attempt (sim_t *sim, sim_tx_t *tx, uint32_t place, uint64_t number, uint8_t kind)
 {
-    char text[GTRID_MAX + 1];
     uint32_t i = 0;
     while (i < tx->n_attempts && (tx->attempts[i].number != number || tx->attempts[i].kind != kind))
         i++;
@@ -39,41 +39,77 @@ void sim_check_attempt (sim_t *sim, sim_tx_t *tx, uint32_t place, uint64_t numbe
     for (uint32_t k = 0; k < tx->n_attempts; k++)
         if (tx->attempts[k].kind != kind && s_is_majority (tx, tx->attempts[k].members) &&
             s_is_majority (tx, tx->attempts[i].members))
-            sim_violation (sim, "decided-twice", "a majority pre-committed and one pre-aborted %s",
-                           gtrid_format (&tx->gtrid, text));
+            sim_contradiction (sim, tx, "decided-twice", "a majority pre-committed and one pre-aborted %s",
+                               sim_tx_name (tx));
+    SIM_EACH_BRANCH (branch, tx)
+        branch->was_listed |= sim_check_decided (tx) == VOTE_YES && sim_check_is_listed (tx, branch->token);
+}
+
+bool sim_check_is_away (const sim_t *sim, const sim_branch_t *branch)
+{
+    if (branch->tx->gtrid.mode != MODE_3PC || !branch->holder)
+        return false;
+    bool has_standby = __builtin_popcount (branch->rm->agents) > 1;
+    if (sim->restored && branch->tx->logged == SIM_OUTCOME_COMMIT && branch->ended_at)
+        return true; /* the member may have left because of an End record that the log has lost */
+    return has_standby || (sim->journal_gone && branch->holder->index == sim->loser);
+}
+
+bool sim_check_has_missed_end (const sim_t *sim, const sim_branch_t *branch)
+{
+    return branch->tx->had_end && branch->rm->went_back && sim_check_is_away (sim, branch);
+}
+
+bool sim_check_has_lost_members (const sim_t *sim, const sim_tx_t *tx)
+{
+    if (tx->gtrid.mode != MODE_3PC)
+        return false;
+    SIM_EACH_BRANCH (branch, tx)
+        if (sim->journal_gone && branch->holder && branch->holder->index == sim->loser)
+            return true;
+    return tx->limit != SIM_WAIVER_NONE || tx->gtrid.session < sim->reflog->lost;
+}
+
+static void s_check_final (sim_t *sim, const sim_branch_t *branch, const jrec_t *record)
+{
+    sim_tx_t *tx = branch->tx;
+    if ((record->member.final == VOTE_YES) == (sim_check_decided (tx) == VOTE_YES) || tx->operated)
+        return;
+    /* After End nobody is in doubt, and the members have forgotten the transaction.  So they refuse an old
+     * question, and a member that has lost its own final state takes these refusals for an abort. */
+    if (tx->had_end && (record->member.refused || sim_branch_state (branch) != SIM_BRANCH_PREPARED))
+        return;
+    if (sim_check_has_missed_end (sim, branch)) {
+        sim_waive (sim, tx, SIM_WAIVER_MEMBER_STALE);
+        return;
+    }
+    sim_contradiction (sim, tx, "final-not-decided", "the journal says %s of %s, its members did not",
+                       record->member.final == VOTE_YES ? "COMMIT" : "ABORT", sim_branch_name (branch));
 }
 
 void sim_check_member (sim_t *sim, const jrec_t *record)
 {
-    if (record->flags & MEMBER_ABSTAINS)
-        return;
     sim_tx_t *tx = sim_tx_get (sim, &record->gtrid);
-    tx->n_members = record->n_branches + 1;
-    for (uint32_t i = 0; i < record->n_branches; i++) {
-        const branch_ref_t *member = &record->branches[i];
-        if (!sim_check_is_listed (tx, member->token) && tx->logged != SIM_OUTCOME_COMMIT)
+    if (record->member.n_branches)
+        tx->n_members = record->member.n_branches + 1;
+    for (uint32_t i = 0; i < record->member.n_branches; i++) {
+        const branch_ref_t *member = &record->member.branches[i];
+        if (!sim_check_is_listed (tx, member->token) && tx->logged != SIM_OUTCOME_COMMIT &&
+            tx->n_listed < BRANCHES_MAX)
             tx->listed[tx->n_listed++] = member->token;
-        if (member->token == record->token && strcmp (member->rm, record->rm) == 0 && record->attempt &&
-            !(record->flags & MEMBER_FINAL))
-            sim_check_attempt (sim, tx, i + 1, record->attempt, record->vote);
+        bool is_itself = member->token == record->token && strcmp (member->rm, record->rm) == 0;
+        if (is_itself && record->member.attempt && record->member.vote != VOTE_NONE)
+            sim_check_attempt (sim, tx, i + 1, record->member.attempt, record->member.vote);
     }
     sim_branch_t *branch = sim_branch_find (sim, &record->gtrid, record->rm, record->token);
     if (!branch)
         return;
-    char text[GTRID_MAX + 1];
-    bool contradicts = (record->vote == VOTE_YES) != (sim_check_decided (tx) == VOTE_YES);
-    /* An old question, of nobody in doubt; or of a member that had lost its own end, has nothing prepared any
-     * more, and takes the others' refusals for an abort, since they have forgotten theirs. */
-    bool over = tx->operated ||
-                (tx->logged_end && (record->flags & MEMBER_REFUSED || branch->state != SIM_BRANCH_PREPARED));
-    if (record->flags & MEMBER_FINAL && contradicts && !over)
-        sim_violation (sim, "final-not-decided", "the journal of %s says %s of %s, its members did not",
-                       record->rm, record->vote == VOTE_YES ? "COMMIT" : "ABORT",
-                       gtrid_format (&tx->gtrid, text));
-    if (record->flags & MEMBER_REFUSED)
-        tx->final_no = tx->final_no || !branch->member_durable;
+    if (record->member.final != VOTE_NONE)
+        s_check_final (sim, branch, record);
+    if (record->member.refused)
+        tx->final_no |= !branch->member_durable;
     else
         branch->member_durable = true;
-    if (record->number > branch->granted)
-        branch->granted = record->number;
+    if (record->member.elected > branch->granted)
+        branch->granted = record->member.elected;
 }

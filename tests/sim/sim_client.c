@@ -27,22 +27,9 @@ static const char *s_op_name (op_t op)
 
 /* --- carrying out an update ------------------------------------------------------ */
 
-static void s_remember_statement (sim_t *sim, const msg_t *message)
-{
-    if (message->type != MSG_EXEC || blob_size (message->body) != sizeof (sim_statement_t))
-        return;
-    sim_statement_t statement;
-    memcpy (&statement, blob_data (message->body), sizeof statement);
-    sim_tx_t *tx = sim_tx_get (sim, &message->gtrid);
-    for (uint32_t i = 0; i < tx->n_issued; i++)
-        if (tx->issued[i].statement.id == statement.id)
-            tx->issued[i].incarnation = message->exec.incarnation;
-}
-
 static void s_send (sim_t *sim, sim_client_t *self, const msg_t *message)
 {
     sim_check_from_client (sim, message);
-    s_remember_statement (sim, message);
     sim_proc_t *to = sim_coordinator_at (sim, session_leader (self->core));
     if (message->route) {
         unsigned agent;

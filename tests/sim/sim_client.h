@@ -10,7 +10,7 @@
 
 #include "core/client/session.h"
 #include "sim.h"
-#include "sim_truth.h"
+#include "sim_rm.h"
 
 enum { SIM_SLOTS = 2, SIM_PENDING_MAX = 512 };
 
@@ -33,6 +33,13 @@ typedef enum sim_slot_state {
     SIM_SLOT_OVER
 } sim_slot_state_t;
 
+/* A branch on a connection of the application's own. */
+typedef struct sim_own {
+    bool wanted; /* the transaction's branch at this resource manager will be enlisted */
+    bool begun, failed;
+    sim_link_t link;
+} sim_own_t;
+
 typedef struct sim_slot {
     sim_slot_state_t state;
     uint32_t left;       /* transactions still to come */
@@ -53,25 +60,13 @@ typedef struct sim_slot {
     uint64_t host_life;
     blob_t *ticket;
     uint32_t asked;
-    struct {
-        bool wanted; /* its branch there is to be on a connection of the application's own */
-        bool enlisted, begun, failed;
-        bool unseen;    /* its agent had not noticed this copy of the data when it was enlisted */
-        bool elsewhere; /* its connection leads to another database than the agent's */
-        uint64_t session;
-    } own[SIM_RMS_MAX];
+    uint32_t timeout_ms; /* of its transaction */
+    bool hangs;          /* its thread never goes on, while the library keeps the session alive */
+    sim_own_t own[SIM_RMS_MAX];
     uint32_t works;       /* pieces of work under way there, for the end */
     op_t end_op;          /* COMMIT or ROLLBACK, */
     uint32_t end_timeout; /* asked again when they are done */
 } sim_slot_t;
-
-/* A connection of the application's own, which serves one transaction after the other. */
-typedef struct sim_connection {
-    uint64_t session;
-    uint64_t server_life;
-    bool unseen; /* when it was opened, the agent had not searched this run of the server */
-    bool idle;   /* it has ended its last branch, and can begin another one */
-} sim_connection_t;
 
 struct sim_client {
     sim_proc_t proc;
@@ -84,7 +79,6 @@ struct sim_client {
     uint32_t audits_left;
     sim_slot_t slots[SIM_SLOTS];
     sim_slot_t guest;
-    sim_connection_t connections[SIM_SLOTS][SIM_RMS_MAX];
     uint32_t n_pending;
     sim_pending_t pending[SIM_PENDING_MAX];
 };
@@ -115,10 +109,13 @@ void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t slot);
 
 /* --- connections of the application's own (sim_owner.c) */
 
+/* Asks the library to enlist a connection for this statement, or to do so again with a newer lock. */
+void sim_owner_enlist (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
+/* Runs a statement.  The first one begins the branch. */
 void sim_owner_exec (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
-/* Does what the session asks for. */
+/* Does the work that the library lists. */
 void sim_owner_work (sim_t *sim, sim_client_t *self, uint32_t slot);
-/* Closes them: those of a slot's transaction, or all (NULL). */
+/* Closes the connections of a slot's transaction, or with NULL all connections. */
 void sim_owner_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *slot);
 
 /* Its session is over: a new one, as a fresh process would. */

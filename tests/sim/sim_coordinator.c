@@ -297,6 +297,11 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
         .clock_skew = sim_percent (sim, 33) ? 1000 : 50,
         .n_members = sim->n_founders,
     };
+    if (sim_forgets)
+        self->config.keep_ms = 6 * (uint32_t) sim_between (sim, 300, 1000);
+    /* A log that may be restored takes no checkpoint, so the replica must not ask for one. */
+    if (sim->enabled[SIM_FAULT_RESTORED_BACKUP])
+        self->config.keep_bytes = 0;
     if (sim_with_names && sim_percent (sim, 20))
         self->config.max_names = (uint32_t) sim_between (sim, 3, 8);
     self->config.election_ms = self->config.heartbeat_ms * (uint32_t) sim_between (sim, 4, 8);
@@ -398,6 +403,9 @@ void sim_coordinator_checkpoint (sim_t *sim, sim_coordinator_t *self)
 
 void sim_coordinator_resolve (sim_t *sim, sim_coordinator_t *self, const gtrid_t *gtrid, bool commit)
 {
+    char text[GTRID_MAX + 1];
+    sim_trace (sim, self->proc.name, "the operator %s %s", commit ? "commits" : "rolls back",
+               gtrid_format (gtrid, text));
     event_t event = {.type = EVENT_RESOLVE,
                      .gtrid = *gtrid,
                      .vote = commit ? VOTE_YES : VOTE_NO,
@@ -410,18 +418,4 @@ void sim_coordinator_full (sim_t *sim, sim_coordinator_t *self, bool full)
     sim_log_set_full (self->log, full);
     if (self->proc.up)
         sim_coordinator_watch_space (sim, self);
-}
-
-void sim_coordinator_restore (sim_t *sim, sim_coordinator_t *self, uint64_t slot)
-{
-    sim_trace (sim, self->proc.name, "is restored from a copy that ends at slot %" PRIu64, slot);
-    sim_count (sim, SIM_FAULT_RESTORED_BACKUP);
-    if (self->proc.up) {
-        self->proc.up = false;
-        replica_destroy (&self->core);
-    }
-    sim_log_restore (self->log, slot);
-    sim->restored = true;
-    sim->restored_slot = slot;
-    sim_group_restored (sim, slot);
 }

@@ -21,8 +21,9 @@ struct sim_coordinator {
     bool checkpoint_wanted; /* and its log was not free for it */
     bool disk_lost;         /* it will never vote again */
     bool formatted_again;   /* by an operator who did not know better: it believes that it votes */
+    uint64_t restored_life; /* its last life before it was restored from a backup; 0: it never was */
     uint64_t applied;       /* the last slot, after its last step */
-    bool awaited;           /* an agent had yet to look at its log, before its last step */
+    bool awaited;           /* before its last step, a database had not accepted its log */
     uint64_t asked; /* us; when the first of the questions came that it keeps, or the one it answers now */
 };
 
@@ -54,7 +55,5 @@ void sim_coordinator_resolve (sim_t *sim, sim_coordinator_t *self, const gtrid_t
 void sim_coordinator_watch_space (sim_t *sim, sim_coordinator_t *self);
 /* The disk fills up, or has room again. */
 void sim_coordinator_full (sim_t *sim, sim_coordinator_t *self, bool full);
-/* Crashes it and puts an old copy of its log in place. */
-void sim_coordinator_restore (sim_t *sim, sim_coordinator_t *self, uint64_t slot);
 
 #endif

@@ -33,7 +33,8 @@ typedef struct disk {
 typedef struct item {
     uint64_t at;
     uint32_t agent;
-    work_t work;
+    work_t work;   /* WORK_NONE: a write to the journal, */
+    uint64_t slot; /* up to this entry */
 } item_t;
 
 static struct {
@@ -42,6 +43,7 @@ static struct {
     replica_t *replicas[REPLICAS];
     disk_t disks[REPLICAS];
     agent_t *agents[AGENTS];
+    cursor_t cursors[AGENTS]; /* of their databases */
     session_t *session;
     mail_t *mail[MAIL];
     uint32_t n_mail;
@@ -53,6 +55,7 @@ static struct {
     bool counting;
     uint64_t began, told_at, commit_at;
     uint32_t committing;
+    bool is_prepared[BRANCHES_MAX];
     uint32_t received, frames, writes;
     uint64_t frame_at[256];
     uint32_t frame_from[256], frame_to[256];
@@ -70,7 +73,7 @@ static bool s_is_background (unsigned type)
 {
     return type == MSG_AGENT_HELLO || type == MSG_AGENT_WELCOME || type == MSG_PAXOS_HEARTBEAT ||
            type == MSG_PAXOS_GRANT || type == MSG_SESSION_KEEPALIVE || type == MSG_SESSION_ALIVE ||
-           type == MSG_NOT_LEADER;
+           type == MSG_NOT_LEADER || type == MSG_SWEEP_REQUEST || type == MSG_SWEEP;
 }
 
 /* Values that nobody waits for. */
@@ -199,11 +202,12 @@ static void s_agent_work (uint32_t i, const work_t *work)
 {
     if (work->op == WORK_UNPIN || work->op == WORK_CANCEL)
         return;
-    bool writes = work->op == WORK_PREPARE || work->op == WORK_COMMIT;
-    if (work->op == WORK_COMMIT && s.counting && ++s.committing == s.n)
+    bool commits = work->op == WORK_COMMIT;
+    bool writes = work->op == WORK_PREPARE || commits;
+    if (commits && s.counting && ++s.committing == s.n)
         s.commit_at = s.now;
     if (writes)
-        s_written (work->op == WORK_COMMIT);
+        s_written (commits);
     ASSERT (s.n_items < sizeof s.items / sizeof *s.items);
     s.items[s.n_items++] = (item_t){.at = s.now + (writes ? WRITE : 0), .agent = i, .work = *work};
 }
@@ -227,18 +231,25 @@ static void s_agent_step (uint32_t i, agent_event_t event)
         return;
     s_written (false);
     ASSERT (s.n_items < sizeof s.items / sizeof *s.items);
-    s.items[s.n_items++] =
-        (item_t){.at = s.now + WRITE, .agent = i, .work = {.op = WORK_NONE, .scan = forced}};
+    s.items[s.n_items++] = (item_t){.at = s.now + WRITE, .agent = i, .slot = forced};
 }
 
 static void s_item_due (const item_t *item)
 {
     if (item->work.op == WORK_NONE) {
-        s_agent_step (item->agent, (agent_event_t){.type = AGENT_JOURNALED, .slot = item->work.scan});
+        s_agent_step (item->agent, (agent_event_t){.type = AGENT_JOURNALED, .slot = item->slot});
         return;
     }
-    work_done_t done = {
-        .op = item->work.op, .rm = item->work.rm, .branch = item->work.branch, .scan = item->work.scan};
+    const work_t *work = &item->work;
+    work_done_t done = {.op = work->op, .id = work->id, .branch = work->branch, .lock = work->lock};
+    if (work->op == WORK_PREPARE || work->op == WORK_COMMIT)
+        s.is_prepared[item->agent] = work->op == WORK_PREPARE;
+    if (work->op == WORK_SETTLE && s.is_prepared[item->agent]) /* a scan has not listed the branch */
+        done.status = WORK_PREPARED;
+    if (work->op == WORK_SWEEP)
+        s.cursors[item->agent] = work->to;
+    done.scan =
+        (scan_t){.database = 0xdb + item->agent, .ends_sessions = true, .cursor = s.cursors[item->agent]};
     s_agent_step (item->agent, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
@@ -420,7 +431,7 @@ static void s_open (uint32_t n, uint32_t f)
         s_name ('a', i, agent.name, sizeof agent.name);
         s_name ('a', i, agent.endpoint, sizeof agent.endpoint);
         s_name ('b', i, agent.rms[0].name, sizeof agent.rms[0].name);
-        agent.rms[0].detaches = true;
+        agent.rms[0].detaches = agent.rms[0].markers = true;
         agent.incarnation = 0xa0 + i;
         agent.seed = 3 + i;
         s.agents[i] = agent_new (&agent);
@@ -465,7 +476,7 @@ static void s_own_work (uint64_t tx)
         s_written (commits);
     s_wait (WRITE);
     for (uint32_t i = 0; i < n; i++) {
-        work_done_t done = {.op = work[i].op};
+        work_done_t done = {.op = work[i].op, .marked = true, .lock = work[i].lock};
         s_session_step ((session_event_t){.op = OP_OWNED, .tx = tx, .rm = work[i].rm, .done = &done});
     }
 }
@@ -492,7 +503,6 @@ static bool s_prepare (unsigned mode, bool own, uint64_t *tx)
         good = s_do ((session_event_t){.op = own ? OP_ENLIST : OP_EXEC,
                                        .tx = *tx,
                                        .rm = s_name ('b', i, rm, sizeof rm),
-                                       .evidence = own ? "x" : NULL,
                                        .body = body},
                      NULL) == TXC_OK;
     blob_destroy (&body);

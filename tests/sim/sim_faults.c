@@ -3,19 +3,17 @@
 #include <string.h>
 
 #include "sim_agent.h"
-#include "sim_check.h"
-#include "sim_check_private.h"
 #include "sim_client.h"
 #include "sim_coordinator.h"
 #include "sim_log.h"
 #include "sim_loss.h"
 #include "sim_members.h"
-#include "sim_reflog.h"
 #include "sim_names.h"
+#include "sim_operator.h"
+#include "sim_reflog.h"
+#include "sim_restore.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
-
-enum { TRIES_MAX = 200 };
 
 #define FAULT_RATE(name, rate, text) rate,
 
@@ -28,35 +26,35 @@ void sim_faults_draw (sim_t *sim)
         share = 0;
     for (int i = 0; i < SIM_FAULTS; i++) {
         if (i == SIM_FAULT_JOURNAL_LOST && (sim_mode != MODE_3PC || sim_gone))
-            continue; /* only its members do without */
-        if (i == SIM_FAULT_JOURNAL_PUT_BACK && sim_mode != MODE_2PC && sim_mode != MODE_PAXOS)
-            continue; /* members have their own way to lose one */
+            continue; /* only members of three-phase commits need a journal */
         sim->enabled[i] = sim_percent (sim, share);
         uint32_t rate = most[i] >> sim_below (sim, 4);
         sim->rate[i] = sim->enabled[i] ? rate : 0;
     }
-    /* What changes the rules for everything else comes seldom. */
-    static const sim_fault_t seldom[] = {SIM_FAULT_RESTORED_BACKUP, SIM_FAULT_RM_IDENTITY_CHANGED,
-                                         SIM_FAULT_RM_PUT_BACK,     SIM_FAULT_OPERATOR_TRANSACTION,
-                                         SIM_FAULT_OPERATOR_BRANCH, SIM_FAULT_OPERATOR_WAITING,
-                                         SIM_FAULT_JOURNAL_PUT_BACK};
+    /* These faults change the rules for everything else, so fewer seeds have them. */
+    static const sim_fault_t seldom[] = {SIM_FAULT_RESTORED_BACKUP,    SIM_FAULT_RM_FAILOVER,
+                                         SIM_FAULT_RM_PUT_BACK,        SIM_FAULT_RM_TWO_PRIMARIES,
+                                         SIM_FAULT_RM_LOST_WITH_AGENT, SIM_FAULT_OPERATOR_TRANSACTION,
+                                         SIM_FAULT_OPERATOR_BRANCH,    SIM_FAULT_OPERATOR_WAITING};
     for (uint32_t i = 0; i < sizeof seldom / sizeof *seldom; i++)
-        sim->enabled[seldom[i]] &= sim_percent (sim, 30);
-    if (sim->enabled[SIM_FAULT_JOURNAL_LOST]) /* often the database went with it */
-        sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] |= sim_percent (sim, 30);
+        sim->enabled[seldom[i]] &= sim_percent (sim, 35);
     if (sim_enlisted && !sim->calm && sim_percent (sim, 30))
-        sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] = true;
-    sim->grows = sim->enabled[SIM_FAULT_MEMBERS_CHANGED] && sim_replicas != 1;
-    if (sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] || sim->enabled[SIM_FAULT_RM_PUT_BACK] ||
-        sim->n_replicas > 1 || sim->grows || sim->enabled[SIM_FAULT_JOURNAL_LOST])
-        sim->enabled[SIM_FAULT_RESTORED_BACKUP] = false;
+        sim->enabled[SIM_FAULT_RM_FAILOVER] = true;
+    if (sim_enlisted && !sim->calm && sim_percent (sim, 15))
+        sim->enabled[SIM_FAULT_RM_TWO_PRIMARIES] = true;
+    if (sim_forgets) {
+        sim->enabled[SIM_FAULT_RM_PUT_BACK] = sim->enabled[SIM_FAULT_CRASH_AT_TIME] = true;
+        sim->calm = false;
+    }
     if (sim_goes_back) {
         sim->enabled[SIM_FAULT_RESTORED_BACKUP] = true;
         sim->enabled[SIM_FAULT_SESSION_LAPSE] |= sim_enlisted;
-        sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] = sim->enabled[SIM_FAULT_RM_PUT_BACK] = false;
-        sim->enabled[SIM_FAULT_JOURNAL_LOST] = sim->enabled[SIM_FAULT_JOURNAL_PUT_BACK] = sim->grows = false;
-        sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->calm = false;
+        sim->calm = false;
     }
+    sim->enabled[SIM_FAULT_RESTORED_BACKUP] &= !sim_gone;
+    if (sim->enabled[SIM_FAULT_RESTORED_BACKUP]) /* a backup of the group has the same members and disks */
+        sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->enabled[SIM_FAULT_DISK_LOST] = false;
+    sim->grows = sim->enabled[SIM_FAULT_MEMBERS_CHANGED] && sim_replicas != 1;
 }
 
 /* --- processes ------------------------------------------------------------------- */
@@ -204,159 +202,6 @@ static void s_checkpoint (sim_t *sim)
         sim_agent_checkpoint (sim, sim->agents[i]);
 }
 
-static void s_on_fault (sim_t *sim, sim_event_t *event);
-
-/* An operator accepts the old log, agent by agent. */
-static void s_on_accept (sim_t *sim, sim_event_t *event)
-{
-    sim_agent_t *agent = sim->agents[sim_below (sim, sim->n_agents)];
-    if (agent->proc.up && agent_is_latched (agent->core))
-        sim_agent_accept_log (sim, agent);
-    sim_after (sim, sim_between (sim, 100, 6000) * SIM_MS, NULL, 0, s_on_accept);
-    (void) event;
-}
-
-/* The agent of a branch that has committed while another one is in doubt; NULL: there is none just now. */
-static sim_agent_t *s_ahead (const sim_t *sim)
-{
-    const list_t *link = sim->tx_list.prev;
-    for (uint32_t i = 0; i < 40 && link != &sim->tx_list; i++, link = link->prev) {
-        const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        const sim_branch_t *committed = NULL, *in_doubt = NULL;
-        LIST_EACH ((list_t *) &tx->branches, node)
-        {
-            const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-            if (branch->state == SIM_BRANCH_COMMITTED)
-                committed = branch;
-            else if (branch->state == SIM_BRANCH_PREPARED && branch->voted_yes)
-                in_doubt = branch;
-        }
-        if (committed && in_doubt && committed->rm->agent != in_doubt->rm->agent)
-            return sim->agents[committed->rm->agent];
-    }
-    return NULL;
-}
-
-static void s_restore (sim_t *sim)
-{
-    sim_coordinator_t *replica = sim->coordinators[0];
-    if (sim->restored || sim->n_replicas > 1 || sim_log_durable (replica->log) < 6 || !replica->proc.up)
-        return;
-    sim_agent_t *ahead = sim_goes_back ? s_ahead (sim) : NULL;
-    if (sim_goes_back && !ahead && sim->n_agents > 1 && sim->now < 5 * SIM_S) {
-        sim_after (sim, 100 + sim_below (sim, 1000), NULL, 0, s_on_fault)->a = SIM_FAULT_RESTORED_BACKUP;
-        return;
-    }
-    if (ahead && sim_percent (sim, 50)) /* it is away when the old log comes */
-        sim_agent_crash (sim, ahead, false);
-    /* Often it lacks hardly anything. */
-    uint64_t last = sim_log_durable (replica->log);
-    uint64_t lacks = sim_percent (sim, 50) ? sim_between (sim, 1, 3) : sim_between (sim, 1, last - 2);
-    sim_coordinator_restore (sim, replica, last - lacks);
-    sim_after (sim, sim_between (sim, 1, 10) * SIM_S, NULL, 0, s_on_accept);
-}
-
-static void s_resolve_transaction (sim_t *sim)
-{
-    sim_coordinator_t *leader = sim_coordinator_leader (sim);
-    LIST_EACH (&sim->tx_list, link)
-    {
-        sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        if (tx->planted || tx->logged != SIM_OUTCOME_NONE || !sim_percent (sim, 20) || !leader)
-            continue;
-        bool any = false;
-        LIST_EACH (&tx->branches, node)
-        {
-            sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-            any |= branch->state == SIM_BRANCH_PREPARED;
-        }
-        if (!any)
-            continue;
-        sim_count (sim, SIM_FAULT_OPERATOR_TRANSACTION);
-        tx->operated = true;
-        LIST_EACH (&tx->branches, node)
-        CONTAINER (node, sim_branch_t, node)->operated = true;
-        sim_coordinator_resolve (sim, leader, &tx->gtrid, sim_percent (sim, 50));
-        return;
-    }
-}
-
-/* Ends prepared branches of one agent by hand.  all: every one that waits for an operator. */
-static void s_resolve_branch (sim_t *sim, sim_agent_t *agent, bool all)
-{
-    LIST_EACH (&sim->tx_list, link)
-    {
-        sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        LIST_EACH (&tx->branches, node)
-        {
-            sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-            if (branch->state != SIM_BRANCH_PREPARED || tx->planted || branch->foreign || !agent->proc.up ||
-                sim->agents[branch->rm->agent] != agent || (!all && !sim_percent (sim, 20)))
-                continue;
-            bool commit = all ? tx->logged == SIM_OUTCOME_COMMIT || tx->told_committed ||
-                                    sim_check_decided (tx) == VOTE_YES
-                              : sim_percent (sim, 50);
-            commit |= branch->rm->last; /* it has committed */
-            if (!all)
-                sim_count (sim, SIM_FAULT_OPERATOR_BRANCH);
-            tx->operated = true;
-            tx->given_up |= all && tx->gtrid.mode == MODE_3PC;
-            branch->operated = true;
-            sim_agent_resolve (sim, agent, branch, commit);
-            if (!all)
-                return;
-        }
-    }
-}
-
-/* The branch of a commit whose database, or agent, is down. */
-static sim_branch_t *s_awaited (const sim_t *sim, const sim_tx_t *tx)
-{
-    LIST_EACH ((list_t *) &tx->branches, node)
-    {
-        sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-        if (branch->state == SIM_BRANCH_PREPARED && sim_check_is_listed (tx, branch->token) &&
-            (!branch->rm->proc.up || !sim->agents[branch->rm->agent]->proc.up))
-            return branch;
-    }
-    return NULL;
-}
-
-/* What the operator says of a branch holds for it when its database is back.  a: tries so far. */
-static void s_on_resolve_waiting (sim_t *sim, sim_event_t *event)
-{
-    sim_coordinator_t *leader = sim_coordinator_leader (sim);
-    if (sim->healed || event->a >= TRIES_MAX)
-        return;
-    LIST_EACH (&sim->tx_list, link)
-    {
-        sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        bool waits = tx->logged == SIM_OUTCOME_COMMIT && !tx->logged_end && !tx->planted && !tx->operated;
-        sim_branch_t *branch = waits && leader ? s_awaited (sim, tx) : NULL;
-        if (!branch)
-            continue;
-        bool commit = sim_percent (sim, 70);
-        sim_count (sim, SIM_FAULT_OPERATOR_WAITING);
-        tx->hazard = true;
-        tx->operated = tx->struck = !commit;
-        for (list_t *node = tx->branches.next; !commit && node != &tx->branches; node = node->next)
-            CONTAINER (node, sim_branch_t, node)->operated = true;
-        sim_coordinator_resolve (sim, leader, &tx->gtrid, commit);
-        return;
-    }
-    sim_after (sim, 20 * SIM_MS, NULL, 0, s_on_resolve_waiting)->a = event->a + 1;
-}
-
-static void s_put_back_journal (sim_t *sim, sim_agent_t *agent)
-{
-    if (!agent->proc.up || (sim->journal_gone && sim->loser != agent->proc.index))
-        return;
-    sim_count (sim, SIM_FAULT_JOURNAL_PUT_BACK);
-    sim->loser = agent->proc.index;
-    sim->seen_lost = true;
-    sim_agent_put_back_journal (sim, agent, 1 + sim_below (sim, 30));
-}
-
 /* --- faults of a group ------------------------------------------------------------------ */
 
 /* Within the bound that the group was told of; without leases there is none. */
@@ -397,30 +242,13 @@ static void s_cut (sim_t *sim, const sim_proc_t *a, const sim_proc_t *b, uint64_
     event->b = b->number;
 }
 
-/* a: the last entry of the older copy; b: an agent that is away then. */
-static void s_on_old_log (sim_t *sim, sim_event_t *event)
-{
-    if (sim->healed || sim->restored || !sim->coordinators[0]->proc.up)
-        return;
-    s_crash (sim, &sim->agents[event->b]->proc);
-    sim_coordinator_restore (sim, sim->coordinators[0], event->a);
-    sim_after (sim, sim_between (sim, 1, 10) * SIM_S, NULL, 0, s_on_accept);
-}
-
 void sim_faults_lapse (sim_t *sim, sim_proc_t *client)
 {
-    sim_coordinator_t *replica = sim->coordinators[0];
-    uint64_t us = (replica->config.lease_ms + sim_between (sim, 100, 6000)) * SIM_MS;
+    uint64_t us = (sim->coordinators[0]->config.lease_ms + sim_between (sim, 100, 6000)) * SIM_MS;
     sim_count (sim, SIM_FAULT_SESSION_LAPSE);
     s_pause (sim, client, us);
-    if (!sim_goes_back || !replica->proc.up)
-        return;
-    /* One agent does not hear that the session is closed.  The application wakes up under a log that lacks
-     * this. */
-    s_cut (sim, &replica->proc, &sim->agents[sim_below (sim, sim->n_agents)]->proc, us);
-    sim_event_t *event = sim_after (sim, us - 50 * SIM_MS, NULL, 0, s_on_old_log);
-    event->a = sim_log_durable (replica->log);
-    event->b = sim_below (sim, sim->n_agents);
+    if (sim_goes_back) /* the application wakes up under a log that lacks the end of its session */
+        sim_restore_later (sim, us - 50 * SIM_MS);
 }
 
 static void s_on_restart (sim_t *sim, sim_event_t *event);
@@ -554,6 +382,20 @@ static void s_split (sim_t *sim)
         }
 }
 
+/* A standby is often promoted because the primary's machine, with its agent, only seems to be dead. */
+static void s_fork (sim_t *sim, sim_rm_t *rm)
+{
+    uint8_t place;
+    sim_agent_t *agent = sim_agent_serving (sim, rm, &place);
+    sim_rm_fork (sim, rm);
+    if (!agent || sim_percent (sim, 30))
+        return;
+    uint64_t duration = sim_between (sim, 1000, 10000) * SIM_MS;
+    sim_trace (sim, "network", "cuts %s off from the group", agent->proc.name);
+    for (uint32_t i = 0; i < sim->n_replicas; i++)
+        s_cut (sim, &agent->proc, &sim->coordinators[i]->proc, duration);
+}
+
 static void s_on_fault (sim_t *sim, sim_event_t *event)
 {
     if (sim->healed)
@@ -637,8 +479,17 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
         s_checkpoint (sim);
         break;
     case SIM_FAULT_RESTORED_BACKUP:
-        if (!sim_goes_back || !sim_enlisted) /* there it comes with sim_faults_lapse */
-            s_restore (sim);
+        if (!sim_goes_back || !sim_enlisted || sim_percent (sim, 10)) /* else sim_faults_lapse does it */
+            sim_restore_soon (sim);
+        break;
+    case SIM_FAULT_RM_FAILOVER:
+        sim_rm_fail_over (sim, sim->rms[sim_below (sim, sim->n_rms)]);
+        break;
+    case SIM_FAULT_RM_PUT_BACK:
+        sim_rm_put_back (sim, sim->rms[sim_below (sim, sim->n_rms)]);
+        break;
+    case SIM_FAULT_RM_TWO_PRIMARIES:
+        s_fork (sim, sim->rms[sim_below (sim, sim->n_rms)]);
         break;
     case SIM_FAULT_WINDOW_OUTRUN:
         sim_client_outrun (sim, sim->clients[sim_below (sim, sim->n_clients)]);
@@ -647,16 +498,10 @@ static void s_on_fault (sim_t *sim, sim_event_t *event)
         sim_rm_plant (sim, sim->rms[sim_below (sim, sim->n_rms)]);
         break;
     case SIM_FAULT_OPERATOR_TRANSACTION:
-        s_resolve_transaction (sim);
-        break;
     case SIM_FAULT_OPERATOR_WAITING:
-        s_on_resolve_waiting (sim, &(sim_event_t){0});
-        break;
-    case SIM_FAULT_JOURNAL_PUT_BACK:
-        s_put_back_journal (sim, sim->agents[sim_below (sim, sim->n_agents)]);
-        break;
     case SIM_FAULT_OPERATOR_BRANCH:
-        s_resolve_branch (sim, sim->agents[sim_below (sim, sim->n_agents)], false);
+    case SIM_FAULT_OPERATOR_REPAIRED:
+        sim_operator_meddle (sim, (sim_fault_t) event->a);
         break;
     default:
         break;
@@ -674,7 +519,8 @@ void sim_faults_plan (sim_t *sim, uint64_t until_us)
         SIM_FAULT_GROUP_SPLIT,     SIM_FAULT_LEADER_CRASH,      SIM_FAULT_TRANSFER,
         SIM_FAULT_LEADER_ISOLATED, SIM_FAULT_GRANTOR_RESTARTED, SIM_FAULT_LEADER_PAUSED,
         SIM_FAULT_MEMBERS_CHANGED, SIM_FAULT_MEMBER_MISTYPED,   SIM_FAULT_LINK_CLOGGED,
-        SIM_FAULT_WINDOW_OUTRUN,   SIM_FAULT_OPERATOR_WAITING,  SIM_FAULT_JOURNAL_PUT_BACK};
+        SIM_FAULT_WINDOW_OUTRUN,   SIM_FAULT_OPERATOR_WAITING,  SIM_FAULT_OPERATOR_REPAIRED,
+        SIM_FAULT_RM_FAILOVER,     SIM_FAULT_RM_PUT_BACK,       SIM_FAULT_RM_TWO_PRIMARIES};
     for (uint32_t i = 0; i < sizeof timed / sizeof *timed; i++) {
         if (!sim->enabled[timed[i]])
             continue;
@@ -687,39 +533,16 @@ void sim_faults_plan (sim_t *sim, uint64_t until_us)
                 ->a = timed[i];
     }
     sim_loss_plan (sim, until_us);
-}
-
-static void s_on_operator (sim_t *sim, sim_event_t *event)
-{
-    (void) event;
-    for (uint32_t i = 0; i < sim->n_agents; i++)
-        s_resolve_branch (sim, sim->agents[i], true);
-}
-
-/* A try that an agent has found, and whose outcome is forgotten, waits for an operator. */
-static void s_on_forgotten_tries (sim_t *sim, sim_event_t *event)
-{
-    (void) event;
-    LIST_EACH (&sim->tx_list, link)
-    {
-        sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        LIST_EACH (&tx->branches, node)
-        {
-            sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-            if (!tx->said_forgotten || !branch->rm->service || branch->state != SIM_BRANCH_PREPARED ||
-                branch->foreign)
-                continue;
-            tx->operated = branch->operated = true;
-            sim_agent_resolve (sim, sim->agents[branch->rm->agent], branch,
-                               tx->logged == SIM_OUTCOME_COMMIT && sim_check_is_listed (tx, branch->token));
-        }
-    }
+    sim_operator_watch (sim);
 }
 
 void sim_faults_heal (sim_t *sim)
 {
     sim_trace (sim, "world", "is healed");
     sim->healed = true;
+    sim->healed_at = sim->now;
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        sim_rm_join (sim, sim->rms[i]);
     memset (sim->cut, 0, sizeof sim->cut);
     memset (sim->clogged, 0, sizeof sim->clogged);
     for (uint32_t i = 0; i < sim->n_replicas; i++)
@@ -728,11 +551,4 @@ void sim_faults_heal (sim_t *sim)
         if (sim->procs[i]->paused_until > sim->now)
             sim->procs[i]->paused_until = sim->now;
     sim_faults_watch (sim);
-    /* What a promoted standby shows is for an operator; and what an agent has voted for in a journal that it
-     * lost, if none but that journal knew who the other members were, or if the group has forgotten what it
-     * knew. */
-    if (sim->rm_history_lost || sim->journal_gone)
-        sim_after (sim, 100 * SIM_S, NULL, 0, s_on_operator);
-    if (sim_services)
-        sim_after (sim, 150 * SIM_S, NULL, 0, s_on_forgotten_tries);
 }

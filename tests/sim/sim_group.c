@@ -22,6 +22,7 @@ typedef struct s_vote {
 typedef struct s_slot {
     s_vote_t *votes;
     bool chosen;
+    uint64_t chosen_at; /* us */
     uint64_t hash;
     uint64_t digest; /* of all values up to it */
     size_t size;
@@ -168,6 +169,7 @@ static void s_chosen (sim_t *sim, uint64_t number, uint64_t hash, const uint8_t 
     if (sim->n_replicas > 1)
         sim_trace (sim, "group", "slot %" PRIu64 " is chosen", number);
     slot->chosen = true;
+    slot->chosen_at = sim->now;
     slot->hash = hash;
     slot->size = size;
     slot->bytes = memcpy (mem_alloc (size), bytes, size);
@@ -278,7 +280,7 @@ void sim_group_opened (sim_t *sim, const sim_coordinator_t *replica)
     replica_status (replica->core, &status);
     epoch_t *promised = &sim->group->promised[replica->proc.index];
     int order = epoch_compare (status.promised, *promised);
-    if (order < 0 && !replica->disk_lost && !sim->restored)
+    if (order < 0 && !replica->disk_lost)
         sim_violation (sim, "promise-forgotten",
                        "%s starts with the promise %" PRIu64 ", it had made %" PRIu64, replica->proc.name,
                        status.promised.round, promised->round);
@@ -419,14 +421,9 @@ void sim_group_stepped (sim_t *sim, sim_coordinator_t *replica)
 
 /* --- disks ---------------------------------------------------------------------------------- */
 
-void sim_group_restored (sim_t *sim, uint64_t slot)
+uint64_t sim_group_chosen_at (const sim_t *sim, uint64_t slot)
 {
-    sim_group_t *self = sim->group;
-    for (uint64_t i = slot + 1; i < self->room; i++)
-        s_forget (&self->slots[i]);
-    memset (self->promised, 0, sizeof self->promised);
-    sim_reflog_init (sim->reflog);
-    sim->reflog->last_slot = slot;
+    return s_slot (sim->group, slot)->chosen_at;
 }
 
 void sim_group_disk_lost (sim_t *sim, const sim_coordinator_t *replica)

@@ -33,8 +33,10 @@ uint32_t sim_group_members (const sim_t *sim);
 uint32_t sim_group_ever_members (const sim_t *sim);
 uint64_t sim_group_members_slot (const sim_t *sim);
 
-/* The disk of a group of one was replaced by a copy that ends at slot; that of a replica is empty. */
-void sim_group_restored (sim_t *sim, uint64_t slot);
+/* Returns the virtual time at which this slot was chosen. */
+uint64_t sim_group_chosen_at (const sim_t *sim, uint64_t slot);
+
+/* The replica's disk is empty now. */
 void sim_group_disk_lost (sim_t *sim, const sim_coordinator_t *replica);
 
 #endif

@@ -3,13 +3,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "log/store.h"
 #include "sim_trace.h"
 #include "tests/lib/fake_disk.h"
 #include "wire/codec.h"
 
-enum { SIM_KIND_CHECKPOINT = 99, SEGMENT = 131072, SEGMENTS_FEW = 4, SEGMENTS_MANY = 64 };
+enum { SIM_KIND_CHECKPOINT = 99, SEGMENT = 131072, SEGMENTS_FEW = 4, SEGMENTS_MANY = 64, SEGMENTS_ALL = 448 };
 
 /* An entry on its way, or on the disk behind the last checkpoint. */
 typedef struct s_place {
@@ -38,6 +39,8 @@ struct sim_log {
     parts_t checkpoint;       /* the engine borrows it */
     uint64_t checkpoint_slot; /* of the one that the owner has not heard of; 0: none */
     uint64_t durable_slot;
+    uint64_t *durable_at; /* us, for each place; only while the log is never cut (sim_log_go_back) */
+    size_t n_times;
     bool blank; /* a new disk that was not opened yet */
     bool cuts;  /* a journal's checkpoint waits for the end of a sync, to cut before cut_at */
     size_t cut_at;
@@ -53,8 +56,9 @@ sim_log_t *sim_log_new (sim_t *sim, sim_proc_t *owner, bool write_through, const
     self->write_through = write_through;
     self->hooks = *hooks;
     self->disk = fake_disk_new();
-    self->max_segments =
-        sim_percent (sim, 30) && !sim->enabled[SIM_FAULT_RESTORED_BACKUP] ? SEGMENTS_FEW : SEGMENTS_MANY;
+    self->max_segments = sim_percent (sim, 30) ? SEGMENTS_FEW : SEGMENTS_MANY;
+    if (sim->enabled[SIM_FAULT_RESTORED_BACKUP]) /* no checkpoint frees space in such a seed */
+        self->max_segments = SEGMENTS_ALL;
     return self;
 }
 
@@ -76,6 +80,7 @@ void sim_log_destroy (sim_log_t **self_p)
     fake_disk_destroy (&self->disk);
     s_forget_places (self, 0);
     free (self->places);
+    free (self->durable_at);
     parts_clear (&self->checkpoint);
     free (self);
 }
@@ -107,6 +112,10 @@ static void s_durable_now (sim_log_t *self, s_place_t *place)
     if (place->durable)
         return;
     place->durable = true;
+    if (self->sim->enabled[SIM_FAULT_RESTORED_BACKUP] && place == &self->places[self->n_times]) {
+        self->durable_at = mem_realloc (self->durable_at, (self->n_times + 1) * sizeof *self->durable_at);
+        self->durable_at[self->n_times++] = self->sim->now;
+    }
     if (place->entry.slot > self->durable_slot)
         self->durable_slot = place->entry.slot;
     if (self->hooks.seen)
@@ -392,10 +401,10 @@ void sim_log_set_full (sim_log_t *self, bool full)
     sim_log_make_room (self);
 }
 
-bool sim_log_crash (sim_log_t *self, bool machine)
+void sim_log_crash (sim_log_t *self, bool machine)
 {
     if (!self->store)
-        return false;
+        return;
     bool dirty = store_is_dirty (self->store);
     store_abandon (&self->store);
     self->forcing = self->lazy = self->cuts = false;
@@ -404,7 +413,7 @@ bool sim_log_crash (sim_log_t *self, bool machine)
     self->n_appended = self->n_durable = self->n_told = 0;
     if (!machine) {
         fake_disk_kill (self->disk);
-        return false;
+        return;
     }
     uint64_t before = fake_disk_counts (self->disk).lost_sectors;
     fake_disk_crash (self->disk, sim_random (self->sim));
@@ -414,11 +423,10 @@ bool sim_log_crash (sim_log_t *self, bool machine)
         if (dirty && lost > 1)
             sim_count (self->sim, SIM_FAULT_WRITE_TORN);
     }
-    return dirty;
 }
 
-/* A copy with those of the first n entries whose slots go up to slot. */
-static void s_restore (sim_log_t *self, size_t n, uint64_t slot)
+/* Replaces the disk by a copy with the first n entries. */
+static void s_restore (sim_log_t *self, size_t n)
 {
     fake_disk_t *old = self->disk;
     s_place_t *places = self->places;
@@ -431,12 +439,11 @@ static void s_restore (sim_log_t *self, size_t n, uint64_t slot)
     self->forcing = self->lazy = self->cuts = false;
     self->checkpoint_slot = 0;
     self->n_appended = self->n_durable = self->n_told = 0;
-    self->durable_slot = slot;
+    self->durable_slot = 0;
     if (s_open_store (self)) {
         uint8_t packed[ENTRY_MAX];
         for (size_t i = 0; i < n; i++)
-            if (places[i].entry.slot <= slot)
-                store_append (self->store, 1, packed, entry_pack (&places[i].entry, packed), NULL);
+            store_append (self->store, 1, packed, entry_pack (&places[i].entry, packed), NULL);
         store_close (&self->store);
     }
     fake_disk_destroy (&old);
@@ -445,9 +452,15 @@ static void s_restore (sim_log_t *self, size_t n, uint64_t slot)
     free (places);
 }
 
-void sim_log_restore (sim_log_t *self, uint64_t slot)
+void sim_log_go_back (sim_log_t *self, uint64_t at_us, void (*visit) (void *arg, const entry_t *entry),
+                      void *arg)
 {
-    s_restore (self, self->n_places, slot);
+    while (self->n_times > 0 && self->durable_at[self->n_times - 1] > at_us)
+        self->n_times--;
+    ASSERT (self->store != NULL && self->n_times <= self->n_places);
+    for (size_t i = 0; i < self->n_times; i++)
+        visit (arg, &self->places[i].entry);
+    s_restore (self, self->n_times);
 }
 
 size_t sim_log_from (const sim_log_t *self, bool (*is) (const entry_t *entry, const void *arg),
@@ -461,8 +474,7 @@ size_t sim_log_from (const sim_log_t *self, bool (*is) (const entry_t *entry, co
 
 void sim_log_put_back (sim_log_t *self, size_t n)
 {
-    s_restore (self, self->n_durable > n ? self->n_durable - n : 0, UINT64_MAX);
-    self->durable_slot = 0;
+    s_restore (self, self->n_durable > n ? self->n_durable - n : 0);
 }
 
 void sim_log_format (sim_log_t *self)
@@ -477,9 +489,4 @@ void sim_log_format (sim_log_t *self)
     self->n_appended = self->n_durable = self->n_told = 0;
     self->durable_slot = 0;
     self->blank = true;
-}
-
-uint64_t sim_log_durable (const sim_log_t *self)
-{
-    return self->durable_slot;
 }

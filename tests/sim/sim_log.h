@@ -68,11 +68,13 @@ bool sim_log_is_low (const sim_log_t *self);
 /* The disk takes no new files until it is told so again. */
 void sim_log_set_full (sim_log_t *self, bool full);
 
-/* The process is gone; machine: and the page cache with it.  True if something that was written is lost. */
-bool sim_log_crash (sim_log_t *self, bool machine);
+/* The process is gone.  machine: the page cache is gone, too. */
+void sim_log_crash (sim_log_t *self, bool machine);
 
-/* Replaces the disk by a copy that holds the entries up to slot. */
-void sim_log_restore (sim_log_t *self, uint64_t slot);
+/* Replaces the disk by a copy that was made at this time, and calls visit for each entry of the copy.  The
+ * log must be open, and must never have had a checkpoint.  It is closed afterwards. */
+void sim_log_go_back (sim_log_t *self, uint64_t at_us, void (*visit) (void *arg, const entry_t *entry),
+                      void *arg);
 
 /* How many durable entries there are, from the first one for which is() is true; 0: it is of none. */
 size_t sim_log_from (const sim_log_t *self, bool (*is) (const entry_t *entry, const void *arg),
@@ -81,8 +83,5 @@ size_t sim_log_from (const sim_log_t *self, bool (*is) (const entry_t *entry, co
 void sim_log_put_back (sim_log_t *self, size_t n);
 /* An empty disk, in place of the one that was. */
 void sim_log_format (sim_log_t *self);
-
-/* The last slot known to be durable. */
-uint64_t sim_log_durable (const sim_log_t *self);
 
 #endif

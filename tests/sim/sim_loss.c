@@ -1,11 +1,11 @@
 /*
- * An agent that loses its journal, in mode 3pc, when it matters most: a branch
- * of it has committed, or voted although nothing is prepared, and another
- * member of the transaction is in doubt and cut off from the group.
+ * An agent loses its machine: with its databases, or at the worst moment for a
+ * three-phase commit.  At this moment one of its branches has committed, or has
+ * voted with nothing prepared, while another member is in doubt and cut off
+ * from the group.
  *
- * What must hold then: of the branches that the lost journal knew the agent
- * says nothing.  It is always the same agent, and never more than a minority
- * of a transaction's members: of them E3PC can spare no more.
+ * It is always the same agent, and it never has more than a minority of a
+ * transaction's members, because the protocol cannot spare more.
  */
 #include "sim_loss.h"
 
@@ -18,7 +18,7 @@ enum { LOOKED_AT = 40 /* of the latest transactions */, HUNTS_MAX = 4000 };
 
 static bool s_is_held_by (const sim_branch_t *branch, const sim_agent_t *agent)
 {
-    return branch->rm->agent == agent->proc.index;
+    return branch->holder == &agent->proc;
 }
 
 /* Would a majority of the members go on without what this agent's journal says of them? */
@@ -52,15 +52,15 @@ static const sim_branch_t *s_in_doubt (const sim_t *sim, const sim_agent_t *agen
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         const sim_branch_t *in_doubt = NULL;
         bool told = false;
-        if (tx->gtrid.mode != MODE_3PC || tx->planted || tx->operated)
+        if (tx->gtrid.mode != MODE_3PC || tx->planted || tx->by_hand)
             continue;
         LIST_EACH ((list_t *) &tx->branches, node)
         {
             const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
             bool idle = branch->member_durable && !branch->wrote;
             if (s_is_held_by (branch, agent))
-                told |= idle || (branch->member_durable && branch->state == SIM_BRANCH_COMMITTED);
-            else if (branch->state == SIM_BRANCH_PREPARED && branch->member_durable)
+                told |= idle || (branch->member_durable && sim_branch_state (branch) == SIM_BRANCH_COMMITTED);
+            else if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && branch->member_durable)
                 in_doubt = branch;
         }
         if (told && in_doubt)
@@ -91,7 +91,7 @@ static void s_cut_off (sim_t *sim, const sim_agent_t *agent, uint64_t duration)
 static bool s_is_in_doubt (const sim_tx_t *tx)
 {
     LIST_EACH ((list_t *) &tx->branches, link)
-    if (CONTAINER (link, sim_branch_t, node)->state == SIM_BRANCH_PREPARED)
+    if (sim_branch_state (CONTAINER (link, sim_branch_t, node)) == SIM_BRANCH_PREPARED)
         return true;
     return false;
 }
@@ -124,7 +124,7 @@ static void s_on_hunt (sim_t *sim, sim_event_t *event)
         sim_after (sim, 500 + sim_below (sim, 4000), NULL, 0, s_on_hunt)->a = event->a + 1;
         return;
     }
-    s_cut_off (sim, sim->agents[in_doubt->rm->agent], sim_between (sim, 500, 12000) * SIM_MS);
+    s_cut_off (sim, sim->agents[in_doubt->holder->index], sim_between (sim, 500, 12000) * SIM_MS);
     if (sim_percent (sim, 50)) {
         sim_after (sim, 2 * sim->delay_us, NULL, 0, s_on_put_back)->data = in_doubt->tx;
         return;
@@ -135,8 +135,8 @@ static void s_on_hunt (sim_t *sim, sim_event_t *event)
         sim_agent_start (sim, agent);
 }
 
-/* The agent's machine is lost, and with it the databases beside it: standbys take their place.  What would
- * tell that they are other copies was in the journal.  a: tries so far. */
+/* The agent's machine is lost with the databases on it, and standbys replace them.  event->a counts the
+ * tries. */
 static void s_on_disaster (sim_t *sim, sim_event_t *event)
 {
     sim_agent_t *agent = sim->agents[sim->loser];
@@ -146,7 +146,7 @@ static void s_on_disaster (sim_t *sim, sim_event_t *event)
         sim_after (sim, 500 + sim_below (sim, 4000), NULL, 0, s_on_disaster)->a = event->a + 1;
         return;
     }
-    sim_count (sim, SIM_FAULT_JOURNAL_LOST);
+    sim_count (sim, SIM_FAULT_RM_LOST_WITH_AGENT);
     sim_agent_lose_journal (sim, agent);
     for (uint32_t i = 0; i < agent->config.n_rms; i++)
         sim_rm_fail_over (sim, agent->rms[i]);
@@ -155,12 +155,10 @@ static void s_on_disaster (sim_t *sim, sim_event_t *event)
 
 void sim_loss_plan (sim_t *sim, uint64_t until_us)
 {
-    if (!sim->enabled[SIM_FAULT_JOURNAL_LOST])
-        return;
     sim->loser = sim_below (sim, sim->n_agents);
-    uint32_t times = 1 + sim_below (sim, 4);
-    for (uint32_t i = 0; i < times; i++)
+    uint32_t hunts = sim->enabled[SIM_FAULT_JOURNAL_LOST] ? 1 + sim_below (sim, 4) : 0;
+    for (uint32_t i = 0; i < hunts; i++)
         sim_after (sim, sim_between (sim, 0, until_us / 4), NULL, 0, s_on_hunt);
-    if (sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED])
-        sim_after (sim, sim_between (sim, 0, until_us), NULL, 0, s_on_disaster);
+    if (sim->enabled[SIM_FAULT_RM_LOST_WITH_AGENT])
+        sim_after (sim, sim_between (sim, 0, until_us / 8), NULL, 0, s_on_disaster);
 }

@@ -46,15 +46,15 @@ static bool s_choose_mutant (const char *name)
 
 static int s_usage (void)
 {
-    fputs (
-        "usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
-        "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--hostile] [--services] [--names] [--mutant "
-        "NAME] [--trace] [--verbose]\n"
-        "       txsim --list-mutants\n"
-        "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
-        "       txsim --schedule partition|leader-dies [--mutant TIMERS_END] [--trace]\n"
-        "       txsim --count\n",
-        stderr);
+    fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
+           "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--hostile] [--services] "
+           "[--names] [--mutant "
+           "NAME] [--trace] [--verbose]\n"
+           "       txsim --list-mutants\n"
+           "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
+           "       txsim --schedule partition|leader-dies [--mutant NAME] [--trace]\n"
+           "       txsim --count\n",
+           stderr);
     return 2;
 }
 
@@ -106,14 +106,27 @@ static bool s_is_possible (int fault)
 {
     if (fault == SIM_FAULT_JOURNAL_LOST && sim_mode != MODE_3PC)
         return false;
-    if (fault == SIM_FAULT_JOURNAL_PUT_BACK && sim_mode != MODE_2PC && sim_mode != MODE_PAXOS)
+    if (fault == SIM_FAULT_OWN_COMMIT && sim_mode != MODE_2PC &&
+        sim_mode != 0) /* it needs an enlisted branch */
         return false;
-    if (fault == SIM_FAULT_OWN_COMMIT && sim_mode == MODE_3PC) /* which enlists no connections */
-        return false;
-    if (sim_replicas == 0)
-        return true;
-    return sim_replicas == 1 ? fault < SIM_FAULT_CLOCK_DRIFT || fault > SIM_FAULT_MEMBER_MISTYPED
-                             : fault != SIM_FAULT_RESTORED_BACKUP;
+    if (fault == SIM_FAULT_DISK_LOST || fault == SIM_FAULT_MEMBERS_CHANGED ||
+        fault == SIM_FAULT_MEMBER_MISTYPED)
+        return sim_replicas != 1 && !sim_goes_back;
+    return sim_replicas != 1 || fault < SIM_FAULT_CLOCK_DRIFT || fault > SIM_FAULT_MEMBER_MISTYPED;
+}
+
+#define WAIVER_NAME(name, text) #name,
+#define WAIVER_TEXT(name, text) text,
+
+static void s_print_waivers (const sim_stats_t *stats)
+{
+    static const char *const names[] = {"", SIM_WAIVER_MAP (WAIVER_NAME)};
+    static const char *const texts[] = {"", SIM_WAIVER_MAP (WAIVER_TEXT)};
+    printf ("%" PRIu64 " lost commits were named by markers, %" PRIu64 " other tears were reported\n",
+            stats->lost_named, stats->tears_reported);
+    printf ("waivers:\n");
+    for (int i = SIM_WAIVER_NONE + 1; i < SIM_WAIVERS; i++)
+        printf ("  %10" PRIu64 "  %-20s %s\n", stats->waivers[i], names[i], texts[i]);
 }
 
 /* Returns how many kinds of faults never struck. */
@@ -141,8 +154,10 @@ static unsigned s_summary (const sim_stats_t *stats)
         missing += stats->faults[i] == 0 && s_is_possible (i);
     }
     s_print_transitions (gtx_transitions());
-    s_print_transitions (branch_transitions());
+    s_print_transitions (open_transitions());
+    s_print_transitions (resolve_transitions());
     s_print_transitions (client_tx_transitions());
+    s_print_transitions (owner_transitions());
     return missing;
 }
 
@@ -200,6 +215,7 @@ int main (int argc, char **argv)
         OPT_ENLISTED,
         OPT_STOPPED,
         OPT_BACK,
+        OPT_FORGETS,
         OPT_ALONE,
         OPT_HOSTILE,
         OPT_SERVICES,
@@ -219,6 +235,7 @@ int main (int argc, char **argv)
                                           {"enlisted", no_argument, NULL, OPT_ENLISTED},
                                           {"stopped", no_argument, NULL, OPT_STOPPED},
                                           {"goes-back", no_argument, NULL, OPT_BACK},
+                                          {"forgets", no_argument, NULL, OPT_FORGETS},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"services", no_argument, NULL, OPT_SERVICES},
                                           {"names", no_argument, NULL, OPT_NAMES},
@@ -264,7 +281,9 @@ int main (int argc, char **argv)
             break;
         case OPT_BACK:
             sim_goes_back = true;
-            sim_replicas = 1;
+            break;
+        case OPT_FORGETS:
+            sim_forgets = true;
             break;
         case OPT_HOSTILE:
             sim_hostile = true;
@@ -306,6 +325,8 @@ int main (int argc, char **argv)
             break;
     }
     unsigned missing = options.quiet || options.alone ? 0 : s_summary (&stats);
+    if (!options.alone)
+        s_print_waivers (&stats);
     /* Other modes have fewer statements with a hint; without a group many faults have nothing to strike. */
     uint64_t enough = sim_mode == MODE_2PC ? SEEDS_FOR_COVERAGE : 10 * SEEDS_FOR_COVERAGE;
     bool covered =

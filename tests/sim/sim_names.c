@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "sim_check.h"
 #include "sim_coordinator.h"
+#include "sim_reflog.h"
 
 enum { OPERATOR_AFTER_S = 120 /* since the start: by then the faults are long over */ };
 
@@ -12,12 +14,12 @@ static void s_on_advance (sim_t *sim, sim_event_t *event);
 
 bool sim_names_are_checked (const sim_t *sim)
 {
-    return sim->names && !sim->restored && !sim_hostile;
+    return sim->names && !sim->restored && !sim->reflog->lost && !sim_hostile;
 }
 
 /* --- the operator ---------------------------------------------------------------------- */
 
-/* Only he can free a lock that waits for a branch for which he has answered himself. */
+/* Only an operator can free a lock that waits for a branch for which an operator has answered. */
 static bool s_has_answered (const sim_t *sim)
 {
     LIST_EACH ((list_t *) &sim->tx_list, link)
@@ -29,6 +31,21 @@ static bool s_has_answered (const sim_t *sim)
     return false;
 }
 
+/* A restored log can have a lock that its library has released since.  Only the end of the session frees it.
+ */
+static void s_on_restart (sim_t *sim, sim_event_t *event)
+{
+    (void) event;
+    if (!sim->restored || sim_names_model_is_at_rest (&sim->names->model))
+        return;
+    sim_waive (sim, NULL, SIM_WAIVER_RESTARTED_HOLDERS);
+    for (uint32_t i = 0; i < sim->n_clients; i++)
+        if (sim->clients[i]->proc.up) {
+            sim_client_crash (sim, sim->clients[i]);
+            sim_client_start (sim, sim->clients[i]);
+        }
+}
+
 static void s_on_operator (sim_t *sim, sim_event_t *event)
 {
     (void) event;
@@ -36,8 +53,12 @@ static void s_on_operator (sim_t *sim, sim_event_t *event)
     bool breaks = sim->healed ? sim->now > OPERATOR_AFTER_S * SIM_S && s_has_answered (sim)
                               : !sim->calm && sim_percent (sim, 20);
     event_t command = {.type = EVENT_LOCK_BREAK, .text = sim_lock_names[sim_below (sim, SIM_LOCKS)]};
-    if (breaks && leader && !sim_proc_stopped (sim, &leader->proc))
-        sim->stats->broken_locks += sim_coordinator_command (sim, leader, &command) == TXC_OK;
+    breaks = breaks && leader && !sim_proc_stopped (sim, &leader->proc);
+    if (breaks && sim_coordinator_command (sim, leader, &command) == TXC_OK) {
+        sim->stats->broken_locks++;
+        if (sim->healed)
+            sim_waive (sim, NULL, SIM_WAIVER_LOCK_BROKEN);
+    }
     sim_after (sim, sim_between (sim, 1, 3) * SIM_S, NULL, 0, s_on_operator);
 }
 
@@ -137,6 +158,7 @@ void sim_names_new (sim_t *sim)
         for (uint32_t k = 0; k < SIM_READER; k++)
             self->actors[i][k].left = (uint32_t) sim_between (sim, 10, 60);
     sim_after (sim, SIM_S, NULL, 0, s_on_operator);
+    sim_after (sim, OPERATOR_AFTER_S * SIM_S, NULL, 0, s_on_restart);
 }
 
 static void s_advance (sim_t *sim, sim_client_t *client, uint32_t index)

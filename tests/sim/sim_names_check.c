@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "sim_check.h"
-#include "sim_check_private.h"
 #include "sim_coordinator.h"
 #include "sim_names.h"
 #include "sim_reflog.h"
@@ -135,7 +134,7 @@ static void s_check_fences (sim_t *sim, const char *who, const sim_asked_t *mine
         LIST_EACH ((list_t *) &tx->branches, node)
         {
             const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-            if (branch->state == SIM_BRANCH_PREPARED && sim_check_is_listed (tx, branch->token) &&
+            if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && sim_check_is_listed (tx, branch->token) &&
                 !branch->reappeared)
                 sim_violation (sim, "lock-before-end", "%s gets %s, and %s is still prepared at %s", who,
                                sim_lock_names[mine->lock], gtrid_format (&tx->gtrid, gtrid),

@@ -203,6 +203,15 @@ static int s_check (const step_t *step, const sim_moment_t *now)
     return code;
 }
 
+/* True if the leader's deletion of this version applies.  A Loss uses up versions in a way that the model
+ * does not follow, so afterwards it is enough that the node's session has ended. */
+static bool s_is_reaped (const step_t *step, const sim_node_t *node, uint64_t version)
+{
+    if (node->version == version)
+        return true;
+    return step->sim->reflog->lost && node->session && s_user (step->model, node->session, true)->lapsed;
+}
+
 /* session 0: the leader's own deletions, each with its own condition. */
 static int s_change (const step_t *step, uint64_t session)
 {
@@ -218,7 +227,7 @@ static int s_change (const step_t *step, uint64_t session)
         if (item.kind == NAME_BREAK)
             s_break (step, item.name);
         if (!name_item_changes_node (&item) || (item.kind == NAME_DELETE && !next.nodes[i].value) ||
-            (!session && item.number != next.nodes[i].version))
+            (!session && !s_is_reaped (step, &next.nodes[i], item.number)))
             continue;
         created += item.kind != NAME_DELETE && !now->nodes[i].value;
         ephemeral |= item.kind == NAME_EPHEMERAL;
@@ -253,10 +262,11 @@ static void s_apply_request (const step_t *step)
         !name_items_next (&(name_items_t){record->items, record->n_items}, &item))
         return;
     sim_user_t *user = s_user (self, record->session, true);
-    if (user->lapsed || record->number < user->low || s_request (self, record->session, record->number))
+    if (user->lapsed || record->names.number < user->low ||
+        s_request (self, record->session, record->names.number))
         return;
-    user->low = record->low > user->low ? record->low : user->low;
-    sim_asked_t *request = s_request_add (self, record->session, record->number);
+    user->low = record->names.low > user->low ? record->names.low : user->low;
+    sim_asked_t *request = s_request_add (self, record->session, record->names.number);
     const sim_node_t *nodes = self->moments[self->n_moments - 1].nodes;
     request->value = sim_names_value (&item);
     if (item.kind == NAME_UNLOCK)
@@ -275,7 +285,7 @@ static void s_heuristic (sim_tx_t *tx, const rec_t *record)
 {
     for (uint32_t i = 0; i < tx->n_listed; i++)
         if (tx->listed[i] == record->token)
-            tx->unseen = record->count ? tx->unseen | 1u << i : tx->unseen & ~(1u << i);
+            tx->unseen = record->heuristic.unseen ? tx->unseen | 1u << i : tx->unseen & ~(1u << i);
 }
 
 static step_t s_step (sim_names_model_t *self, sim_t *sim, uint64_t slot, const rec_t *record)

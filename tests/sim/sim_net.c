@@ -62,20 +62,20 @@ static void s_receive (sim_t *sim, sim_proc_t *to, const msg_t *message)
 
 enum { LIES = 5 /* percent */, SPOILT_MAX = 6 };
 
-typedef struct lie {
+typedef struct s_delivery {
     sim_t *sim;
     sim_proc_t *to;
-    const msg_t *truth;
-} lie_t;
+    const msg_t *original;
+} s_delivery_t;
 
 static void s_tell (void *arg, const msg_t *message)
 {
-    const lie_t *lie = arg;
+    const s_delivery_t *delivery = arg;
     msg_t copy = *message;
-    copy.route = lie->truth->route;
+    copy.route = delivery->original->route;
     if (copy.type == MSG_EXEC) /* what is a statement to the simulated databases is no text */
-        copy.body = lie->truth->body;
-    s_receive (lie->sim, lie->to, &copy);
+        copy.body = delivery->original->body;
+    s_receive (delivery->sim, delivery->to, &copy);
 }
 
 /* What an application or an agent sends arrives once more, with some of its bytes changed. */
@@ -88,7 +88,7 @@ static void s_lie (sim_t *sim, sim_proc_t *to, const msg_t *message)
     size_t size;
     if (frame_add (frame, message) == TXC_OK) {
         uint8_t *bytes = (uint8_t *) (uintptr_t) frame_data (frame, &size);
-        lie_t lie = {sim, to, message};
+        s_delivery_t lie = {sim, to, message};
         for (uint32_t n = sim_below (sim, SPOILT_MAX) + 1; n > 0; n--)
             bytes[sim_below (sim, (uint32_t) size)] ^= (uint8_t) (1u << sim_below (sim, 8));
         frame_read (bytes, size, s_tell, &lie);
@@ -96,28 +96,29 @@ static void s_lie (sim_t *sim, sim_proc_t *to, const msg_t *message)
     frame_destroy (&frame);
 }
 
-static void s_ignore (void *arg, const msg_t *message)
+/* Messages travel as structures here, which is faster.  In some seeds the receiver gets what the codec makes
+ * of them, so that a field which the codec drops is noticed. */
+static void s_receive_decoded (sim_t *sim, sim_proc_t *to, const msg_t *message)
 {
-    (void) arg;
-    (void) message;
-}
-
-/* Messages travel as structures here, which is faster.  A real peer must be able to decode them. */
-static void s_check_wire (sim_t *sim, const msg_t *message)
-{
-    if (message->type == MSG_EXEC ||
-        message->type == MSG_EXEC_REPLY) /* their bodies are no SQL and no rows */
-        return;
     frame_t *frame = frame_new();
     size_t size;
     int rc = frame_add (frame, message);
     if (rc == TXC_OK) {
         const void *bytes = frame_data (frame, &size);
-        rc = frame_read (bytes, size, s_ignore, NULL);
+        rc = frame_read (bytes, size, s_tell, &(s_delivery_t){sim, to, message});
     }
     if (rc)
         sim_violation (sim, "malformed", "%s: %s", msg_name ((msg_type_t) message->type), txc_strerror (rc));
     frame_destroy (&frame);
+}
+
+/* Connections between replicas do not survive a restore of the group. */
+static bool s_is_from_lost_replica (const sim_t *sim, const sim_proc_t *to, const msg_t *message)
+{
+    const sim_proc_t *from = s_at_route (sim, message->route);
+    if (to->kind != SIM_COORDINATOR || from->kind != SIM_COORDINATOR)
+        return false;
+    return message->route >> ROUTE_SHIFT <= sim->coordinators[from->index]->restored_life;
 }
 
 static void s_deliver (sim_t *sim, sim_event_t *event)
@@ -126,11 +127,14 @@ static void s_deliver (sim_t *sim, sim_event_t *event)
     sim_proc_t *to = sim->procs[event->a];
     if (!to->up || (event->b && event->b != sim_net_route (sim, to)))
         return; /* nobody is there, or not who was meant */
+    if (s_is_from_lost_replica (sim, to, message))
+        return;
     if (sim_hostile)
         s_lie (sim, to, message);
-    else if (sim->seed % 16 == 0)
-        s_check_wire (sim, message);
-    if (to->up)
+    bool has_sql = message->type == MSG_EXEC || message->type == MSG_EXEC_REPLY; /* which is no SQL here */
+    if (!sim_hostile && sim->seed % 8 == 0 && !has_sql)
+        s_receive_decoded (sim, to, message);
+    else if (to->up)
         s_receive (sim, to, message);
 }
 

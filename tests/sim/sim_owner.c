@@ -1,5 +1,4 @@
-/* Enlisted branches: an application runs statements on connections of its own, prepares and ends them there.
- */
+/* Enlisted branches: an application begins, prepares and ends them on its own connections. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,25 +6,22 @@
 #include "base/mem.h"
 #include "sim_client.h"
 #include "sim_faults.h"
-#include "sim_rm.h"
 #include "sim_trace.h"
 
-/* Something that the application's connection is asked to do. */
+/* A request on one of the application's connections. */
 typedef struct s_job {
     sim_request_t request;
     sim_client_t *client;
-    sim_rm_t *rm;
-    uint64_t life;
+    work_op_t op; /* as the library has listed it */
     uint32_t slot, generation, issued;
+    bool failed; /* the library knows that a statement of the branch has failed */
     bool lose_answer;
 } s_job_t;
 
 static void s_free (sim_event_t *event)
 {
     s_job_t *job = event->data;
-    blob_destroy (&job->request.work.body);
-    blob_destroy (&job->request.result.body);
-    free (job->request.found);
+    sim_request_fini (&job->request);
     free (job);
 }
 
@@ -42,108 +38,141 @@ static sim_slot_t *s_slot (const s_job_t *job)
     return sim_client_slot (job->client, job->slot);
 }
 
+static sim_own_t *s_own (const s_job_t *job)
+{
+    return &s_slot (job)->own[job->request.rm->proc.index];
+}
+
+/* True if the application has closed the connection on which the request was sent. */
+static bool s_is_gone (const s_job_t *job)
+{
+    const sim_proc_t *proc = &job->client->proc;
+    return !proc->up || proc->life != job->request.sender_life || s_slot (job)->generation != job->generation;
+}
+
 /* --- the way back ------------------------------------------------------------------ */
 
 static void s_tell_core (sim_t *sim, s_job_t *job)
 {
-    sim_client_t *self = job->client;
-    sim_slot_t *slot = s_slot (job);
+    job->request.result.op = (uint8_t) job->op;
     if (job->request.result.status == WORK_HEURISTIC)
-        sim_tx_get (sim, &slot->gtrid)->own_commit = true;
-    bool ended = job->request.work.op != WORK_PREPARE && job->request.result.status == WORK_OK;
-    if (job->slot < SIM_SLOTS &&
-        self->connections[job->slot][job->rm->proc.index].session == job->request.session)
-        self->connections[job->slot][job->rm->proc.index].idle = ended;
-    session_event_t event = {
-        .op = OP_OWNED, .tx = slot->tx, .rm = job->rm->proc.name, .done = &job->request.result};
-    sim_client_do (sim, self, &event, job->slot, 0, NULL);
-    if (!self->proc.up || slot->generation != job->generation)
+        sim_tx_get (sim, &s_slot (job)->gtrid)->own_commit = true;
+    session_event_t event = {.op = OP_OWNED,
+                             .tx = s_slot (job)->tx,
+                             .rm = job->request.rm->proc.name,
+                             .done = &job->request.result};
+    sim_client_do (sim, job->client, &event, job->slot, 0, NULL);
+}
+
+static void s_statement_done (sim_t *sim, s_job_t *job)
+{
+    const work_done_t *result = &job->request.result;
+    if (result->error.code == TXC_ENOTREADY) {
+        sim_owner_enlist (sim, job->client, job->slot, job->request.rm, job->issued);
         return;
-    if (--slot->works == 0)
-        sim_client_end_again (sim, self, job->slot);
+    }
+    bool has_not_begun = result->status == WORK_LOST || result->error.code == TXC_EINVAL;
+    if (job->request.work.first && has_not_begun)
+        s_tell_core (sim, job);
+    if (s_is_gone (job))
+        return;
+    s_own (job)->begun = true;
+    s_own (job)->failed |= result->status != WORK_OK;
+    sim_client_ran (sim, job->client, job->slot, job->issued, result->status == WORK_OK);
 }
 
 static void s_on_answer (sim_t *sim, sim_event_t *event)
 {
     s_job_t *job = event->data;
     sim_client_t *self = job->client;
-    if (!self->proc.up || self->proc.life != job->life || s_slot (job)->generation != job->generation ||
-        !self->core)
+    if (s_is_gone (job))
         return;
     if (sim_proc_stopped (sim, &self->proc)) {
         event->drop = NULL;
         s_later (sim, job, sim_proc_stopped (sim, &self->proc), s_on_answer);
         return;
     }
-    event->drop = s_free;
-    if (job->request.work.op != WORK_EXEC) {
-        s_tell_core (sim, job);
+    if (job->request.result.connection_lost)
+        s_own (job)->link.server = NULL;
+    if (job->op == WORK_EXEC) {
+        s_statement_done (sim, job);
         return;
     }
-    if (job->request.result.status != WORK_OK)
-        s_slot (job)->own[job->rm->proc.index].failed = true;
-    sim_client_ran (sim, self, job->slot, job->issued, job->request.result.status == WORK_OK);
+    s_tell_core (sim, job);
+    if (!s_is_gone (job) && --s_slot (job)->works == 0)
+        sim_client_end_again (sim, self, job->slot);
 }
 
-/* The connection was lost, whatever happened. */
+static void s_answer (sim_t *sim, s_job_t *job)
+{
+    s_later (sim, job, sim_between (sim, 5, 100), s_on_answer);
+}
+
 static void s_lose (sim_t *sim, s_job_t *job)
 {
-    work_done_t *result = &job->request.result;
-    blob_destroy (&result->body);
-    memset (result, 0, sizeof *result);
-    result->op = job->request.work.op;
-    result->status = WORK_LOST;
-    error_set (&result->error, TXC_ERMFAIL, "the connection was lost");
-    sim_branch_t *branch = sim_rm_branch (sim, job->rm, &job->request.work);
-    if (branch && branch->session == job->request.session)
-        sim_rm_lose_client (sim, job->rm, branch);
-    s_later (sim, job, sim_between (sim, 5, 100), s_on_answer);
+    sim_request_lose (&job->request);
+    sim_branch_t *branch = sim_rm_branch (sim, &job->request);
+    if (branch)
+        sim_rm_lose_client (sim, branch);
+    s_answer (sim, job);
 }
 
 /* --- the way there ------------------------------------------------------------------- */
 
-/* The application's own SQL commits what it has done until now.  Its library sees it when it looks. */
-static bool s_has_committed (sim_t *sim, s_job_t *job, bool failed)
+static bool s_ends_work (work_op_t op)
 {
-    const sim_request_t *request = &job->request;
-    sim_branch_t *branch = sim_rm_branch (sim, job->rm, &request->work);
-    bool open = branch && branch->state == SIM_BRANCH_ACTIVE && branch->wrote && !failed;
-    if (!open || job->rm->kind != SIM_RM_PGSQL || !sim_strikes (sim, SIM_FAULT_OWN_COMMIT))
+    return op == WORK_PREPARE || op == WORK_COMMIT_ONE_PHASE;
+}
+
+/* The application's own SQL commits the branch's work, without a marker.  The library notices that. */
+static bool s_commits_by_itself (sim_t *sim, s_job_t *job, sim_branch_t *branch)
+{
+    bool is_possible = branch->rm->kind == SIM_RM_PGSQL && branch->wrote && !job->failed;
+    if (!is_possible || sim_branch_state (branch) != SIM_BRANCH_ACTIVE)
         return false;
-    sim_trace (sim, job->client->proc.name, "has committed its branch at %s by itself", job->rm->proc.name);
-    branch->operated = branch->tx->operated = true;
-    sim_rm_close_session (sim, job->rm, branch);
-    sim_rm_commit (sim, branch);
-    job->request.result = (work_done_t){.op = request->work.op, .status = WORK_HEURISTIC, .heur = HEUR_MIXED};
+    if (!sim_strikes (sim, SIM_FAULT_OWN_COMMIT))
+        return false;
+    sim_trace (sim, job->client->proc.name, "has committed %s by its own SQL", sim_branch_name (branch));
+    branch->by_hand = branch->tx->by_hand = branch->by_owner = true;
+    sim_rm_commit (sim, branch->server, branch);
+    job->request.result = (work_done_t){.status = WORK_HEURISTIC, .heur = HEUR_MIXED};
     return true;
 }
 
-/* What the application's library makes of a branch of which a statement failed. */
-static void s_refuse_failed (sim_t *sim, s_job_t *job)
+static void s_run (sim_t *sim, s_job_t *job, sim_branch_t *branch)
 {
     sim_request_t *request = &job->request;
-    work_op_t op = (work_op_t) request->work.op;
-    bool votes = op == WORK_PREPARE || op == WORK_COMMIT_ONE_PHASE;
-    bool failed =
-        s_slot (job)->generation == job->generation && s_slot (job)->own[job->rm->proc.index].failed;
-    if (votes && s_has_committed (sim, job, failed))
+    if (s_ends_work (job->op) && s_commits_by_itself (sim, job, branch))
         return;
-    if (!votes || !failed) {
-        sim_rm_run (sim, job->rm, request);
-        return;
-    }
-    request->work.op = WORK_ROLLBACK;
-    sim_rm_run (sim, job->rm, request);
-    request->work.op = request->result.op = (uint8_t) op;
-    if (request->result.status == WORK_OK || request->result.status == WORK_ABSENT)
+    bool refuses = s_ends_work (job->op) && job->failed; /* the library never prepares a failed branch */
+    if (refuses)
+        request->work.op = WORK_END;
+    sim_rm_run (sim, request);
+    if (refuses)
         request->result.status = WORK_ROLLED_BACK;
 }
 
-/* Nobody has the connection any more that this was sent on. */
-static bool s_is_gone (const s_job_t *job)
+/* True if the server has ended the session in which the branch began. */
+static bool s_was_disconnected (const sim_branch_t *branch)
 {
-    const sim_client_t *self = job->client;
-    return !self->proc.up || self->proc.life != job->life || s_slot (job)->generation != job->generation;
+    if (!branch || !branch->server)
+        return true;
+    if (branch->server_attached)
+        return false;
+    return sim_branch_state (branch) == SIM_BRANCH_PREPARED || !branch->ended_by_op;
+}
+
+/* With --enlisted, faults often strike between two steps of an owner. */
+static void s_strike (sim_t *sim, const s_job_t *job)
+{
+    if (!sim_enlisted || sim->healed)
+        return;
+    if (job->op == WORK_COMMIT && sim->enabled[SIM_FAULT_RM_FAILOVER] && sim_percent (sim, 3))
+        sim_rm_fail_over (sim, job->request.rm);
+    /* After a lapse, the sweep can delete the marker for which the library is about to ask. */
+    bool will_ask = job->op == WORK_COMMIT_ONE_PHASE && job->lose_answer;
+    if (sim->enabled[SIM_FAULT_SESSION_LAPSE] && sim_percent (sim, will_ask ? 50 : 2))
+        sim_faults_lapse (sim, &job->client->proc);
 }
 
 static void s_on_arrive (sim_t *sim, sim_event_t *event)
@@ -151,80 +180,118 @@ static void s_on_arrive (sim_t *sim, sim_event_t *event)
     s_job_t *job = event->data;
     sim_request_t *request = &job->request;
     event->drop = NULL;
-    if (sim_enlisted && request->work.op == WORK_COMMIT && sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] &&
-        !sim->healed && sim_percent (sim, 5))
-        sim_rm_crash (sim, job->rm); /* a standby may take over that never had the branch */
-    sim_branch_t *branch = sim_rm_branch (sim, job->rm, &request->work);
-    bool gone = !request->work.first && (!branch || branch->session != request->session);
-    if (!job->rm->proc.up || job->rm->cut || gone) {
+    s_strike (sim, job);
+    sim_branch_t *branch = sim_rm_branch (sim, request);
+    if (!sim_rm_is_connected (request) || (!request->work.first && s_was_disconnected (branch))) {
         s_lose (sim, job);
         return;
     }
-    if (branch && request->work.op == WORK_COMMIT_ONE_PHASE)
-        branch->ap_commit = branch->tx->one_phase_sent = true;
-    s_refuse_failed (sim, job);
-    if (sim_enlisted && sim->enabled[SIM_FAULT_SESSION_LAPSE] && !sim->healed && sim_percent (sim, 2))
-        sim_faults_lapse (sim, &job->client->proc);
-    /* What was on its way when its application ended still runs; the server notices behind it. */
-    if (job->lose_answer || s_is_gone (job))
+    s_run (sim, job, branch);
+    /* A request still runs if its application has ended meanwhile.  The server notices that afterwards. */
+    bool gives_up = request->result.status == WORK_LOST;
+    /* If MariaDB refuses to end a prepared branch, the application must close the connection. */
+    if (request->rm->kind == SIM_RM_MYSQL && job->op != WORK_EXEC)
+        gives_up |= request->result.status == WORK_RETRY;
+    if (job->lose_answer || s_is_gone (job) || gives_up)
         s_lose (sim, job);
     else
-        s_later (sim, job, sim_between (sim, 5, 100), s_on_answer);
+        s_answer (sim, job);
+}
+
+/* With --enlisted, a one-phase commit often loses its connection, because few transactions have one. */
+static bool s_loses (sim_t *sim, const s_job_t *job, sim_fault_t fault)
+{
+    bool is_hunted = sim_enlisted && job->op == WORK_COMMIT_ONE_PHASE && sim->enabled[fault] && !sim->healed;
+    if (!is_hunted || !sim_percent (sim, 30))
+        return sim_strikes (sim, fault);
+    sim_count (sim, fault);
+    return true;
 }
 
 static void s_launch (sim_t *sim, s_job_t *job)
 {
-    bool first = job->request.work.first;
-    if (sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_BEFORE)) {
+    sim_request_t *request = &job->request;
+    if (!request->link.server || sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_BEFORE)) {
         s_lose (sim, job);
-        if (job->request.work.op == WORK_COMMIT_ONE_PHASE) /* the library knows that it was never sent */
-            job->request.result.status = WORK_ERROR;
+        if (job->op == WORK_COMMIT_ONE_PHASE) /* the library knows that the commit was never sent */
+            request->result.status = WORK_ERROR;
         return;
     }
-    if (!first && job->request.work.op != WORK_EXEC && sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_LATE)) {
-        sim_branch_t *branch = sim_rm_branch (sim, job->rm, &job->request.work);
-        bool failed = s_slot (job)->own[job->rm->proc.index].failed;
-        if (branch && !failed) {
-            if (job->request.work.op == WORK_COMMIT_ONE_PHASE)
-                branch->ap_commit = branch->tx->one_phase_sent = true;
-            sim_rm_expect_late (sim, job->rm, &job->request);
-        }
+    sim_branch_t *branch = sim_rm_branch (sim, request);
+    if (branch && job->op == WORK_COMMIT_ONE_PHASE)
+        branch->ap_commit = branch->tx->one_phase_sent = true;
+    if (job->op != WORK_EXEC && !job->failed && s_loses (sim, job, SIM_FAULT_CONNECTION_LOST_LATE)) {
+        sim_rm_expect_late (sim, request);
         s_lose (sim, job);
         return;
     }
-    job->lose_answer = sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_AFTER);
-    s_later (sim, job, sim_between (sim, 10, 300), s_on_arrive);
+    job->lose_answer = s_loses (sim, job, SIM_FAULT_CONNECTION_LOST_AFTER);
+    /* A former primary is slow, so that the leader can choose another agent before the branch votes. */
+    bool is_former = request->link.server != request->rm->primary;
+    bool is_slow = sim_enlisted && is_former && job->op == WORK_PREPARE && sim_percent (sim, 50);
+    s_later (sim, job, is_slow ? sim_between (sim, SIM_S, 4 * SIM_S) : sim_between (sim, 10, 300),
+             s_on_arrive);
 }
 
 static s_job_t *s_job (sim_client_t *self, uint32_t index, sim_rm_t *rm, work_op_t op)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
+    const sim_own_t *own = &slot->own[rm->proc.index];
     s_job_t *job = mem_calloc (1, sizeof *job);
-    job->client = self;
-    job->rm = rm;
-    job->life = self->proc.life;
-    job->slot = index;
-    job->generation = slot->generation;
-    job->request.work = (work_t){.op = (uint8_t) op,
-                                 .gtrid = slot->gtrid,
-                                 .token = session_token (self->core, slot->tx, rm->proc.name)};
-    job->request.owner = &self->proc;
-    job->request.agent_life = UINT64_MAX; /* no agent's: fenced by its session only */
-    job->request.session = slot->own[rm->proc.index].session;
-    job->request.unseen = slot->own[rm->proc.index].unseen;
-    job->request.elsewhere = slot->own[rm->proc.index].elsewhere;
+    *job = (s_job_t){.client = self, .op = op, .slot = index, .generation = slot->generation};
+    job->failed = own->failed;
+    job->request.rm = rm;
+    job->request.work.op = (uint8_t) op;
+    job->request.work.id.gtrid = slot->gtrid;
+    job->request.work.id.token = session_token (self->core, slot->tx, rm->proc.name);
+    job->request.sender = &self->proc;
+    job->request.sender_life = self->proc.life;
+    job->request.link = own->link;
+    job->request.pinned = true;
     return job;
+}
+
+void sim_owner_enlist (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm, uint32_t issued)
+{
+    sim_slot_t *slot = sim_client_slot (self, index);
+    session_event_t event = {
+        .op = OP_ENLIST, .tx = slot->tx, .rm = rm->proc.name, .lock = slot->own[rm->proc.index].link.lock};
+    sim_client_do (sim, self, &event, index, issued, NULL);
+}
+
+static bool s_only_reads (const sim_slot_t *slot, const sim_rm_t *rm)
+{
+    for (uint32_t i = 0; i < slot->n_statements; i++)
+        if (slot->plan[i].rm == rm->proc.index && slot->plan[i].statement.writes)
+            return false;
+    return true;
+}
+
+/* While there are two primaries, an application's pool has connections to both. */
+static void s_connect (sim_t *sim, s_job_t *job)
+{
+    sim_rm_t *rm = job->request.rm;
+    sim_server_t *server = sim_rm_other (rm) && sim_percent (sim, 50) ? sim_rm_other (rm) : rm->primary;
+    session_enlistment_t facts = session_enlistment (job->client->core, s_slot (job)->tx, rm->proc.name);
+    job->request.link = s_own (job)->link = sim_rm_connect (server, facts.lock);
+    job->request.work.first = true;
+    job->request.read_only = s_only_reads (s_slot (job), rm) && sim_percent (sim, 70);
 }
 
 void sim_owner_exec (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm, uint32_t issued)
 {
-    sim_slot_t *slot = sim_client_slot (self, index);
     s_job_t *job = s_job (self, index, rm, WORK_EXEC);
-    const sim_statement_t *statement = &sim_tx_get (sim, &slot->gtrid)->issued[issued].statement;
+    const sim_statement_t *statement = &sim_tx_get (sim, &s_slot (job)->gtrid)->issued[issued].statement;
     job->issued = issued;
-    job->request.work.first = !slot->own[rm->proc.index].begun;
     job->request.work.body = blob_new (statement, sizeof *statement);
-    slot->own[rm->proc.index].begun = true;
+    if (!s_own (job)->begun)
+        s_connect (sim, job);
+    if (job->request.work.first && sim_enlisted && !sim->calm && sim_percent (sim, 2)) {
+        job->request.result.status = WORK_ERROR;
+        error_set (&job->request.result.error, TXC_EINVAL, "the connection leads to another database");
+        s_answer (sim, job);
+        return;
+    }
     s_launch (sim, job);
 }
 
@@ -237,30 +304,25 @@ void sim_owner_work (sim_t *sim, sim_client_t *self, uint32_t index)
     if (n == 0)
         sim_violation (sim, "no-work", "%s is told that there is work, there is none", self->proc.name);
     for (uint32_t i = 0; i < n; i++) {
-        sim_rm_t *rm = sim_rm_named (sim, work[i].rm);
-        s_job_t *job = s_job (self, index, rm, (work_op_t) work[i].op);
-        job->request.work.read_only = !work[i].prepared;
-        if (sim->trace)
-            sim_trace (sim, self->proc.name, "does %s at %s", work_name ((work_op_t) work[i].op), work[i].rm);
-        if (slot->own[rm->proc.index].begun)
-            s_launch (sim, job);
-        else { /* enlisted, and nothing ever begun: nothing is there */
-            job->request.result = (work_done_t){.op = work[i].op, .status = WORK_ROLLED_BACK};
-            if (work[i].op == WORK_ROLLBACK)
-                job->request.result.status = WORK_OK;
-            s_later (sim, job, sim_between (sim, 5, 100), s_on_answer);
+        s_job_t *job = s_job (self, index, sim_rm_named (sim, work[i].rm), (work_op_t) work[i].op);
+        sim_trace (sim, self->proc.name, "does %s of %s at %s", work_name (job->op),
+                   sim_tx_name (sim_tx_get (sim, &slot->gtrid)), work[i].rm);
+        job->request.link.lock = work[i].lock;
+        if (!s_ends_work (job->op) && !work[i].prepared) {
+            job->request.work.op = WORK_END;
+            job->request.work.commit = job->op == WORK_COMMIT;
         }
+        s_launch (sim, job);
     }
 }
 
 void sim_owner_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *slot)
 {
     for (uint32_t i = 0; i < sim->n_rms; i++)
-        LIST_EACH (&sim->rms[i]->live, link)
-        {
-            sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-            bool own = branch->session_agent == self->proc.number && branch->session_life == self->proc.life;
-            if (own && branch->client_attached && (!slot || gtrid_equal (&branch->tx->gtrid, &slot->gtrid)))
-                sim_rm_lose_client (sim, sim->rms[i], branch);
+        SIM_EACH_RM_BRANCH (branch, sim->rms[i]) {
+            if (!branch->client_attached || branch->holder != &self->proc)
+                continue;
+            if (!slot || gtrid_equal (&branch->tx->gtrid, &slot->gtrid))
+                sim_rm_lose_client (sim, branch);
         }
 }

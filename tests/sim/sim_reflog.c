@@ -3,11 +3,13 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "core/common/quorum.h"
 #include "core/coordinator/registry.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
 #include "sim_names.h"
+#include "sim_rm.h"
 #include "sim_trace.h"
 #include "sim_truth.h"
 #include "sim_votes.h"
@@ -48,8 +50,26 @@ bool sim_reflog_lapsed (const sim_reflog_t *self, const sim_t *sim, uint64_t num
 
 bool sim_reflog_forgotten (const sim_reflog_t *self, const sim_t *sim, const sim_tx_t *tx)
 {
+    if (tx->logged == SIM_OUTCOME_COMMIT)
+        return tx->logged_end && self->ages + 1 >= tx->ended_age + AGES;
     return sim_reflog_lapsed (self, sim, tx->gtrid.session) ||
            (tx->passed_age && self->ages + 1 > tx->passed_age + AGES);
+}
+
+bool sim_reflog_has_forgotten (const sim_reflog_t *self)
+{
+    return self->ages >= AGES;
+}
+
+bool sim_reflog_explains (const sim_reflog_t *self, const cursor_t *cursor)
+{
+    if (cursor->epoch.round == 0 || epoch_compare (cursor->epoch, self->lost_epoch) < 0)
+        return true;
+    for (uint32_t i = 0; i < self->n_barriers; i++)
+        if (epoch_compare (self->barriers[i].epoch, cursor->epoch) == 0)
+            return cursor->slot <
+                   (i + 1 < self->n_barriers ? self->barriers[i + 1].slot : self->last_slot + 1);
+    return false;
 }
 
 static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t *record)
@@ -59,7 +79,7 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
                                            (sim_reflog_session (self, tx->gtrid.session) != SIM_REF_OPEN ||
                                             sim_reflog_passed (self, &tx->gtrid))))
         return; /* void */
-    if (record->n_items && sim_names_are_checked (sim)) {
+    if (record->n_items && sim->names && !sim_hostile) {
         tx->refused = sim_names_model_commit (&sim->names->model, sim, self->last_slot, record, tx);
         sim->stats->guarded++;
         sim->stats->refused += tx->refused != TXC_OK;
@@ -69,11 +89,14 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
         return;
     }
     tx->logged = SIM_OUTCOME_COMMIT;
-    if (learned && sim_check_decided (tx) != VOTE_YES)
-        sim_violation (sim, "learned-not-decided", "a COMMIT is on record that no majority has decided");
+    if (learned && !tx->is_empty && sim_check_decided (tx) != VOTE_YES)
+        sim_contradiction (sim, tx, "learned-not-decided", "the log commits %s, no majority has decided so",
+                           sim_tx_name (tx));
     tx->n_listed = record->n_branches;
     for (uint32_t i = 0; i < record->n_branches; i++)
         tx->listed[i] = record->branches[i].token;
+    SIM_EACH_BRANCH (branch, tx)
+        branch->was_listed |= sim_check_is_listed (tx, branch->token);
 }
 
 /* A mark may pass what is decided only. */
@@ -82,7 +105,7 @@ static void s_mark (sim_reflog_t *self, sim_t *sim, const rec_t *record)
     int i = s_find (self, record->session);
     if (i < 0)
         return;
-    uint64_t low = record->low;
+    uint64_t low = record->mark.low;
     LIST_EACH (&sim->tx_list, node)
     {
         sim_tx_t *tx = CONTAINER (node, sim_tx_t, list_node);
@@ -100,7 +123,7 @@ static void s_close (sim_reflog_t *self, sim_t *sim, int session)
 {
     LIST_EACH (&sim->tx_list, link)
     {
-        const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
+        sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->gtrid.session == self->sessions[session].number)
             sim_votes_check_kept (sim, tx, "its session is closed");
     }
@@ -109,11 +132,49 @@ static void s_close (sim_reflog_t *self, sim_t *sim, int session)
     self->sessions[session].closed = true;
 }
 
+/* A Loss closes every session of an earlier epoch. */
+static void s_loss (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t *record)
+{
+    static rec_t close;
+    self->lost_epoch = record->epoch;
+    self->lost = record->epoch.round << 28;
+    for (uint32_t i = 0; i < self->n_sessions; i++) {
+        if (self->sessions[i].closed || self->sessions[i].number >= self->lost)
+            continue;
+        s_close (self, sim, (int) i);
+        close.type = REC_SESSION_CLOSE;
+        close.epoch = record->epoch;
+        close.session = self->sessions[i].number;
+        if (sim->names && !sim_hostile)
+            sim_names_model_add (&sim->names->model, sim, slot, &close, NULL);
+    }
+}
+
+static void s_heuristic (sim_t *sim, sim_tx_t *tx, const rec_t *record)
+{
+    sim_branch_t *branch = sim_branch_find (sim, &tx->gtrid, record->rm, record->token);
+    bool agrees = record->heuristic.heur == HEUR_COMMITTED && tx->logged == SIM_OUTCOME_COMMIT &&
+                  sim_check_is_listed (tx, record->token);
+    /* An old copy, or a very late request, can have a marker that no sweep lists any more.  Such a record
+     * only makes it due again. */
+    if (agrees && sim_reflog_has_forgotten (sim->reflog))
+        return;
+    if (!sim_check_may_be_heuristic (sim, tx))
+        sim_violation (sim, "needless-heuristic", "%s gets a Heuristic record, all has ended as decided",
+                       sim_tx_name (tx));
+    if (record->heuristic.heur == HEUR_HAZARD && branch && tx->gtrid.mode == MODE_3PC)
+        branch->hazard = true;
+    if (record->heuristic.heur == HEUR_HAZARD && branch && !branch->wrote && sim_check_is_away (sim, branch))
+        sim_waive (sim, tx, SIM_WAIVER_MEMBER_HAZARD);
+    tx->reported |= !agrees;
+    tx->logged_report |= !agrees;
+}
+
 /* Stamps are in causal order: behind those of the slots before, and of the commit request. */
 static void s_check_clock (sim_reflog_t *self, sim_t *sim, const rec_t *record, const sim_tx_t *tx)
 {
     bool asked = record->type == REC_COMMIT && tx->commit_clock;
-    if (record->type == REC_NOOP || sim->restored)
+    if (record->type == REC_NOOP)
         return;
     if (record->clock <= self->clock || (asked && record->clock <= tx->commit_clock))
         sim_violation (sim, "stamp-backwards",
@@ -146,18 +207,21 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
     s_check_clock (self, sim, record, tx);
     if (record->type == REC_COMMIT || record->type == REC_ABORT)
         s_check_window (self, sim, &record->gtrid);
+    if (tx && record->type != REC_END && record->type != REC_HEURISTIC)
+        tx->last_slot = slot;
     int session;
     switch (record->type) {
     case REC_FORMAT:
-        sim->cluster = record->cluster;
+        sim->cluster = record->format.cluster;
         break;
     case REC_BARRIER:
-        self->barrier = record->epoch;
+        ASSERT (self->n_barriers < SIM_BARRIERS_MAX);
+        self->barrier = self->barriers[self->n_barriers].epoch = record->epoch;
+        self->barriers[self->n_barriers++].slot = slot;
         break;
     case REC_SESSION_OPEN:
         if (self->n_sessions < SIM_SESSIONS_MAX) {
-            self->sessions[self->n_sessions].number =
-                MUTANT (SESSION_IS_SLOT) ? slot : (record->epoch.round << 28) + slot;
+            self->sessions[self->n_sessions].number = (record->epoch.round << 28) + slot;
             self->sessions[self->n_sessions].low = 1;
             self->sessions[self->n_sessions++].closed = false;
         }
@@ -172,14 +236,14 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
         break;
     case REC_PRE_DECIDED: /* taken only under the number that was granted last */
         if (tx->logged == SIM_OUTCOME_NONE &&
-            record->number == (tx->group_elected ? tx->group_elected : NUMBER_FIRST))
-            sim_check_attempt (sim, tx, 0, record->number, record->vote);
+            record->member.number == (tx->group_elected ? tx->group_elected : NUMBER_FIRST))
+            sim_check_attempt (sim, tx, 0, record->member.number, record->member.vote);
         break;
     case REC_ELECTED: /* behind an outcome, forgotten or not, the group grants nothing: is it so? */
         if (tx->logged != SIM_OUTCOME_NONE)
-            sim_coordinator_ask_again (sim, &tx->gtrid, record->number);
-        else if (record->number > tx->group_elected)
-            tx->group_elected = record->number;
+            sim_coordinator_ask_again (sim, &tx->gtrid, record->member.number);
+        else if (record->member.number > tx->group_elected)
+            tx->group_elected = record->member.number;
         break;
     case REC_INTENT:
         session = s_find (self, record->gtrid.session);
@@ -196,7 +260,11 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
             tx->logged = SIM_OUTCOME_ABORT;
         break;
     case REC_END:
-        tx->logged_end = true;
+        if (tx->logged_end)
+            break;
+        tx->logged_end = tx->had_end = true;
+        tx->ended_slot = slot;
+        tx->ended_age = self->ages + 1;
         break;
     case REC_AGE:
         self->ages++;
@@ -205,13 +273,19 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
         s_mark (self, sim, record);
         break;
     case REC_HEURISTIC:
-        tx->logged_heuristic = true;
+        s_heuristic (sim, tx, record);
+        break;
+    case REC_AGENT:
+        sim_check_chosen (sim, record);
+        break;
+    case REC_LOSS:
+        s_loss (self, sim, slot, record);
         break;
     default:
         break;
     }
-    if (!sim_names_are_checked (sim))
-        return;
-    sim_names_model_add (&sim->names->model, sim, slot, record, tx);
-    sim_names_check_record (sim, record, tx);
+    if (sim->names && !sim_hostile)
+        sim_names_model_add (&sim->names->model, sim, slot, record, tx);
+    if (sim_names_are_checked (sim))
+        sim_names_check_record (sim, record, tx);
 }

@@ -12,14 +12,21 @@
 #include "core/common/record.h"
 #include "sim.h"
 
-enum { SIM_SESSIONS_MAX = 256 };
+enum { SIM_SESSIONS_MAX = 1024, SIM_BARRIERS_MAX = 1024 };
 
 typedef struct sim_reflog {
     uint64_t last_slot;
     epoch_t barrier;
-    uint64_t clock;    /* the highest stamp */
-    uint64_t clock_ms; /* the latest time of day */
-    uint32_t ages;     /* records of that type */
+    uint64_t clock;     /* the highest stamp */
+    uint64_t clock_ms;  /* the latest time of day */
+    uint32_t ages;      /* records of that type */
+    uint64_t lost;      /* a Loss record covers the sessions below this number, */
+    epoch_t lost_epoch; /* and the epochs below this one */
+    uint32_t n_barriers;
+    struct {
+        epoch_t epoch;
+        uint64_t slot;
+    } barriers[SIM_BARRIERS_MAX];
     uint32_t n_sessions;
     struct {
         uint64_t number, low, closed_ms;
@@ -39,7 +46,11 @@ sim_ref_session_t sim_reflog_session (const sim_reflog_t *self, uint64_t number)
 bool sim_reflog_passed (const sim_reflog_t *self, const gtrid_t *gtrid);
 /* True if the session was closed longer ago than outcomes are kept. */
 bool sim_reflog_lapsed (const sim_reflog_t *self, const sim_t *sim, uint64_t number);
-/* Likewise, or if a mark has passed this transaction so long ago. */
+/* True if the log may have forgotten the outcome of this transaction. */
 bool sim_reflog_forgotten (const sim_reflog_t *self, const sim_t *sim, const sim_tx_t *tx);
+/* True if the log is old enough to have forgotten any outcome. */
+bool sim_reflog_has_forgotten (const sim_reflog_t *self);
+/* True if a leader of this log can have given out this cursor, or if a Loss record covers it. */
+bool sim_reflog_explains (const sim_reflog_t *self, const cursor_t *cursor);
 
 #endif

@@ -1,14 +1,53 @@
-/* A resource manager's data: branches, their ends, crashes. */
+/* A resource manager's data and sessions, and its crashes. */
 #include "sim_rm.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_trace.h"
+
+static bool s_may_be_last (const sim_t *sim, const sim_rm_t *self)
+{
+    for (uint32_t i = 0; i < self->proc.index; i++)
+        if (sim->rms[i]->last)
+            return false; /* no transaction can have two */
+    return self->kind == SIM_RM_PGSQL && self->markers && sim_mode == MODE_2PC;
+}
+
+void sim_rm_new (sim_t *sim, uint32_t index)
+{
+    sim_rm_t *self = mem_calloc (1, sizeof *self);
+    self->proc = (sim_proc_t){.kind = SIM_RM, .index = (uint8_t) index, .number = (uint8_t) sim->n_procs};
+    self->service = sim_services && (index == 0 || sim_percent (sim, 25));
+    self->kind = self->service || sim_percent (sim, 50) ? SIM_RM_PGSQL : SIM_RM_MYSQL;
+    self->markers = !self->service && sim_percent (sim, 90);
+    self->last = s_may_be_last (sim, self) && sim_percent (sim, 20);
+    const char *kind = self->kind == SIM_RM_PGSQL ? "pg" : "my";
+    snprintf (self->proc.name, sizeof self->proc.name, "%s%u", self->service ? "svc" : kind, index);
+    self->database = sim_random (sim) | 1;
+    self->takeover_us = sim_between (sim, 3, 8) * SIM_S;
+    for (uint32_t i = 0; i < SIM_SERVERS; i++)
+        self->servers[i] = (sim_server_t){.rm = self, .index = i};
+    self->primary = &self->servers[0];
+    self->primary->exists = true;
+    list_init (&self->branches);
+    sim->procs[sim->n_procs++] = &self->proc;
+    sim->rms[index] = self;
+    sim_rm_start (sim, self);
+    sim_trace (sim, self->proc.name, "has %s%s", self->markers ? "markers" : "no markers",
+               self->last ? ", and is a last resource" : "");
+}
+
+void sim_rm_destroy (sim_t *sim, uint32_t index)
+{
+    for (uint32_t i = 0; i < SIM_SERVERS; i++)
+        free (sim->rms[index]->servers[i].undo);
+    free (sim->rms[index]);
+}
 
 sim_rm_t *sim_rm_named (const sim_t *sim, const char *name)
 {
@@ -18,221 +57,277 @@ sim_rm_t *sim_rm_named (const sim_t *sim, const char *name)
     return NULL;
 }
 
-sim_branch_t *sim_rm_branch (const sim_t *sim, const sim_rm_t *self, const work_t *work)
+sim_server_t *sim_rm_other (const sim_rm_t *self)
 {
-    return sim_branch_find (sim, &work->gtrid, self->proc.name, work->token);
+    sim_server_t *other = &self->primary->rm->servers[1 - self->primary->index];
+    return other->exists ? other : NULL;
 }
 
-static void s_trace (sim_t *sim, const sim_branch_t *branch, const char *what)
+sim_branch_t *sim_rm_branch (const sim_t *sim, const sim_request_t *request)
 {
-    char gtrid[GTRID_MAX + 1];
-    sim_trace (sim, branch->rm->proc.name, "%s %s/%04x", what, gtrid_format (&branch->tx->gtrid, gtrid),
-               (unsigned) (branch->token & 0xffff));
+    return sim_branch_find (sim, &request->work.id.gtrid, request->rm->proc.name, request->work.id.token);
 }
 
-static void s_apply (sim_branch_t *branch, int sign)
+static void s_trace (sim_t *sim, const sim_server_t *server, const sim_branch_t *branch, const char *what)
 {
-    for (uint32_t i = 0; i < branch->n_statements; i++)
-        if (branch->statements[i].writes)
-            branch->rm->accounts[branch->statements[i].account] += sign * branch->statements[i].amount;
+    sim_trace (sim, branch->rm->proc.name, "server %u %s %s", server->index, what, sim_branch_name (branch));
 }
 
-/* A forced write of the RM takes along what was written before it. */
-static void s_force (sim_rm_t *self)
+/* --- data ------------------------------------------------------------------------ */
+
+static void s_remember (sim_server_t *server, sim_undo_t undo)
 {
-    LIST_EACH (&self->reverted, link)
-    list_remove (link);
+    if (server->n_undo == server->max_undo) {
+        server->max_undo = server->max_undo ? 2 * server->max_undo : 64;
+        server->undo = mem_realloc (server->undo, server->max_undo * sizeof *server->undo);
+    }
+    server->undo[server->n_undo++] = undo;
+    server->forced = server->n_undo;
 }
 
-static void s_end (sim_t *sim, sim_branch_t *branch, sim_branch_state_t state)
+void sim_rm_set_row (sim_server_t *server, sim_branch_t *branch, sim_row_t row, bool first)
 {
-    list_remove (&branch->rm_node);
-    branch->state = state;
-    branch->ended_at = sim->now;
-    branch->ended_position = sim_rm_write (sim, branch->rm);
-    if (state == SIM_BRANCH_COMMITTED)
-        branch->rm->forced = branch->ended_position;
-    branch->server_attached = branch->client_attached = branch->op_pending = false;
+    sim_row_t old = branch->rows[server->index];
+    if (old.state == SIM_BRANCH_ACTIVE)
+        old.state = SIM_BRANCH_ROLLED_BACK; /* no copy has an open transaction */
+    s_remember (server, (sim_undo_t){.branch = branch, .row = old, .first = first});
+    branch->rows[server->index] = row;
 }
 
-void sim_rm_commit (sim_t *sim, sim_branch_t *branch)
+void sim_rm_set_cursor (sim_server_t *server, cursor_t cursor)
 {
-    s_trace (sim, branch, "commits");
-    s_force (branch->rm);
-    branch->identity_lost |= branch->rm->scanned_life != branch->rm->proc.life;
-    branch->ended_by_op = true;
+    s_remember (server, (sim_undo_t){.cursor = server->cursor, .had_gap = server->had_gap, .first = true});
+    server->cursor = cursor;
+    server->had_gap |= cursor.gap;
+}
+
+static void s_set_state (sim_server_t *server, sim_branch_t *branch, sim_row_t row)
+{
+    if (sim_rm_other (server->rm)) { /* the other primary does not get this change */
+        bool was_active = branch->rows[server->index].state == SIM_BRANCH_ACTIVE;
+        branch->vanished |= was_active;
+        branch->reappeared |= !was_active;
+    }
+    sim_rm_set_row (server, branch, row, true);
+}
+
+static void s_detach (const sim_server_t *server, sim_branch_t *branch)
+{
+    if (branch->server == server)
+        branch->server_attached = branch->client_attached = branch->op_pending = false;
+}
+
+void sim_rm_prepare (sim_t *sim, sim_server_t *server, sim_branch_t *branch)
+{
+    s_trace (sim, server, branch, "prepares");
+    s_set_state (server, branch, (sim_row_t){SIM_BRANCH_PREPARED, branch->rows[server->index].marker});
+    branch->prepared_at = sim->now;
+    branch->unserved = server->rm->served && server->rm->served != server;
+    sim_check_prepared (sim, branch);
+    if (sim_strikes (sim, SIM_FAULT_STRANGER))
+        sim_rm_expect_meddling (sim, server, branch, (sim_percent (sim, 50) ? 1 : 20) * sim->delay_us);
+}
+
+void sim_rm_commit (sim_t *sim, sim_server_t *server, sim_branch_t *branch)
+{
+    s_trace (sim, server, branch, "commits");
     sim_check_committed (sim, branch);
-    s_end (sim, branch, SIM_BRANCH_COMMITTED);
-    s_apply (branch, 1);
-    branch->rm->ledger += branch->wrote;
+    sim_row_t row = {SIM_BRANCH_COMMITTED, branch->rows[server->index].marker};
+    if (branch->marked)
+        row.marker = branch->one_phase ? SIM_MARKER_ONE_PHASE : SIM_MARKER_COMMITTED;
+    if (branch->wrote)
+        s_set_state (server, branch, row);
+    else
+        branch->rows[server->index] = row;
+    branch->committed = branch->ended_by_op = true;
+    branch->ended_at = sim->now;
+    bool defies_operator = branch->rm->last && branch->tx->operated;
+    sim->hand_committed |=
+        branch->marked && (branch->by_hand || defies_operator || sim_branch_is_split (branch));
+    s_detach (server, branch);
 }
 
-void sim_rm_roll_back (sim_t *sim, sim_branch_t *branch, bool by_op)
+void sim_rm_roll_back (sim_t *sim, sim_server_t *server, sim_branch_t *branch, bool by_op)
 {
-    s_trace (sim, branch, by_op ? "rolls back" : "loses");
-    bool was_prepared = branch->state == SIM_BRANCH_PREPARED;
+    s_trace (sim, server, branch, by_op ? "rolls back" : "loses");
+    sim_row_t *row = &branch->rows[server->index];
+    size_t forced = server->forced;
+    if (row->state == SIM_BRANCH_PREPARED)
+        s_set_state (server, branch, (sim_row_t){SIM_BRANCH_ROLLED_BACK, row->marker});
+    else
+        row->state = SIM_BRANCH_ROLLED_BACK;
+    if (server->rm->kind == SIM_RM_MYSQL)
+        server->forced = forced;
     branch->ended_by_op = by_op;
-    s_end (sim, branch, SIM_BRANCH_ROLLED_BACK);
+    branch->ended_at = sim->now;
+    s_detach (server, branch);
     sim_check_rolled_back (sim, branch, by_op);
-    if (branch->rm->kind == SIM_RM_MYSQL && was_prepared)
-        list_append (&branch->rm->reverted, &branch->rm_node);
 }
 
 /* --- sessions -------------------------------------------------------------------- */
 
-void sim_rm_close_session (sim_t *sim, sim_rm_t *self, sim_branch_t *branch)
+sim_link_t sim_rm_connect (sim_server_t *server, uint64_t lock)
 {
-    (void) self;
-    if (!branch->server_attached)
-        return;
-    s_trace (sim, branch, "ends the session of");
-    branch->server_attached = branch->client_attached = branch->op_pending = false;
-    if (branch->state == SIM_BRANCH_ACTIVE)
-        sim_rm_roll_back (sim, branch, false);
+    return (sim_link_t){.server = server, .life = server->life, .takeovers = server->takeovers, .lock = lock};
 }
 
-typedef struct s_closing {
-    sim_branch_t *branch;
-    uint64_t session;
-} s_closing_t;
+bool sim_rm_is_connected (const sim_request_t *request)
+{
+    const sim_link_t *link = &request->link;
+    if (!link->server || !link->server->life)
+        return false;
+    if (request->rm->service)
+        return true;
+    if (link->life != link->server->life)
+        return false;
+    return request->sender->kind == SIM_CLIENT || link->takeovers == link->server->takeovers;
+}
+
+void sim_rm_close_session (sim_t *sim, sim_branch_t *branch)
+{
+    if (!branch->server_attached)
+        return;
+    sim_server_t *server = branch->server;
+    s_trace (sim, server, branch, "ends the session of");
+    s_detach (server, branch);
+    if (branch->rows[server->index].state == SIM_BRANCH_ACTIVE)
+        sim_rm_roll_back (sim, server, branch, false);
+}
+
+/* A server mostly notices a closed connection at once, but a half-open one only when keepalives fail. */
+static uint64_t s_noticed_after (sim_t *sim)
+{
+    if (sim_percent (sim, 70))
+        return sim_between (sim, 10, 5 * SIM_MS);
+    return sim_between (sim, SIM_MS, sim->healed ? 5 * SIM_S : 60 * SIM_S);
+}
 
 static void s_on_close (sim_t *sim, sim_event_t *event)
 {
-    s_closing_t *closing = event->data;
-    sim_branch_t *branch = closing->branch;
-    if (branch->session == closing->session && branch->server_attached && !branch->op_pending)
-        sim_rm_close_session (sim, branch->rm, branch);
+    sim_branch_t *branch = event->data;
+    if (!branch->op_pending)
+        sim_rm_close_session (sim, branch);
 }
 
-static void s_free_data (sim_event_t *event)
-{
-    free (event->data);
-}
-
-void sim_rm_lose_client (sim_t *sim, sim_rm_t *self, sim_branch_t *branch)
+void sim_rm_lose_client (sim_t *sim, sim_branch_t *branch)
 {
     branch->client_attached = false;
-    if (!branch->server_attached)
-        return;
-    /* Mostly at once; a half-open connection only when keepalives give up. */
-    uint64_t delay = sim_percent (sim, 70) ? sim_between (sim, 10, 5 * SIM_MS)
-                                           : sim_between (sim, SIM_MS, sim->healed ? 5 * SIM_S : 60 * SIM_S);
-    s_closing_t *closing = mem_alloc (sizeof *closing);
-    *closing = (s_closing_t){branch, branch->session};
-    sim_event_t *event = sim_after (sim, delay, &self->proc, self->proc.life, s_on_close);
-    event->data = closing;
-    event->drop = s_free_data;
+    if (branch->server_attached)
+        sim_after (sim, s_noticed_after (sim), NULL, 0, s_on_close)->data = branch;
 }
 
-/* --- late requests ------------------------------------------------------------------ */
+static void s_on_lock_closed (sim_t *sim, sim_event_t *event)
+{
+    sim_server_t *server = event->data;
+    if (server->lock != event->a)
+        return;
+    sim_trace (sim, server->rm->proc.name, "server %u releases the agent's lock", server->index);
+    server->lock = 0;
+}
+
+void sim_rm_lose_lock (sim_t *sim, const sim_link_t *link)
+{
+    if (!link->server)
+        return;
+    sim_event_t *event = sim_after (sim, s_noticed_after (sim), NULL, 0, s_on_lock_closed);
+    event->data = link->server;
+    event->a = link->lock;
+}
+
+/* --- requests that were reported lost ------------------------------------------------ */
+
+void sim_request_fini (sim_request_t *request)
+{
+    blob_destroy (&request->work.body);
+    blob_destroy (&request->result.body);
+    free (request->found);
+    free (request->open);
+    free (request->markers);
+}
+
+void sim_request_lose (sim_request_t *request)
+{
+    const work_t *work = &request->work;
+    blob_destroy (&request->result.body);
+    request->result = (work_done_t){.op = work->op,
+                                    .id = work->id,
+                                    .branch = work->branch,
+                                    .lock = work->lock,
+                                    .status = WORK_LOST,
+                                    .prepare_status = WORK_LOST,
+                                    .connection_lost = true};
+    error_set (&request->result.error, TXC_ERMFAIL, "the connection was lost");
+}
+
+static bool s_can_still_run (const sim_request_t *request, const sim_branch_t *branch)
+{
+    if (!sim_rm_is_connected (request))
+        return false;
+    if (request->pinned)
+        return branch && branch->server_attached;
+    return request->rm->service || !branch || branch->fences == request->fences;
+}
 
 static void s_on_late (sim_t *sim, sim_event_t *event)
 {
     sim_request_t *request = event->data;
-    sim_rm_t *self = sim->rms[event->a];
-    sim_branch_t *branch = sim_rm_branch (sim, self, &request->work);
-    if (request->agent_life <= self->fenced_life && !self->service)
-        return;
-    bool fenced =
-        branch && branch->fenced_at >= request->lost_at && branch->fenced_life == request->agent_life;
-    if (fenced && !request->session && !request->owner)
-        return;
-    if (request->session) {
-        if (!branch || branch->session != request->session || !branch->server_attached)
-            return; /* fenced, or the server is a new one */
-        branch->op_pending = false;
-        branch->client_attached = true; /* as the server sees it */
+    sim_branch_t *branch = sim_rm_branch (sim, request);
+    if (s_can_still_run (request, branch)) {
+        if (request->work.op == WORK_PREPARE)
+            sim_count (sim, SIM_FAULT_LATE_PREPARE);
+        sim_trace (sim, request->rm->proc.name, "runs a %s whose connection was reported lost",
+                   work_name (request->work.op));
+        sim_rm_run (sim, request);
     }
-    if (request->work.op == WORK_PREPARE && branch && branch->state == SIM_BRANCH_ACTIVE)
-        sim_count (sim, SIM_FAULT_LATE_PREPARE);
-    sim_trace (sim, self->proc.name, "runs a request whose connection was reported lost");
-    sim_rm_run (sim, self, request);
-    if (request->session && branch) {
-        branch->client_attached = false;
-        sim_rm_close_session (sim, self, branch);
-    }
+    if (request->pinned && branch)
+        sim_rm_close_session (sim, branch);
 }
 
 static void s_free_request (sim_event_t *event)
 {
-    sim_request_t *request = event->data;
-    blob_destroy (&request->work.body);
-    blob_destroy (&request->result.body);
-    free (request->found);
-    free (request);
+    sim_request_fini (event->data);
+    free (event->data);
 }
 
-void sim_rm_expect_late (sim_t *sim, sim_rm_t *self, const sim_request_t *request)
+void sim_rm_expect_late (sim_t *sim, const sim_request_t *request)
 {
+    ASSERT (request->stage == 0);
     sim_request_t *copy = mem_alloc (sizeof *copy);
     *copy = *request;
     copy->work.body = blob_ref (request->work.body);
-    copy->found = NULL;
-    memset (&copy->result, 0, sizeof copy->result);
-    copy->late = true;
-    copy->lost_at = sim->now;
-    sim_branch_t *branch = sim_rm_branch (sim, self, &request->work);
-    if (request->session && branch)
-        branch->op_pending = true;
+    sim_branch_t *branch = sim_rm_branch (sim, request);
+    if (branch) {
+        copy->fences = branch->fences;
+        branch->op_pending |= request->pinned && branch->server_attached;
+    }
     uint64_t delay =
         sim_percent (sim, 60) ? sim_between (sim, 1, 20 * SIM_MS) : sim_between (sim, SIM_MS, 10 * SIM_S);
-    sim_event_t *event = sim_after (sim, delay, &self->proc, self->proc.life, s_on_late);
+    sim_event_t *event = sim_after (sim, delay, NULL, 0, s_on_late);
     event->data = copy;
     event->drop = s_free_request;
-    event->a = self->proc.index;
 }
 
 /* --- crashes -------------------------------------------------------------------------- */
 
-void sim_rm_reappear (sim_t *sim, sim_branch_t *branch)
+void sim_rm_stop_server (sim_t *sim, sim_server_t *server)
 {
-    if (branch->state == SIM_BRANCH_COMMITTED)
-        s_apply (branch, -1);
-    branch->state = SIM_BRANCH_PREPARED;
-    branch->ended_position = 0;
-    branch->reappeared = true;
-    branch->prepared_at = sim->now;
-    list_append (&branch->rm->live, &branch->rm_node);
-    s_trace (sim, branch, "has prepared again");
-}
-
-void sim_rm_vanish (sim_t *sim, sim_branch_t *branch)
-{
-    branch->prepared_position = 0;
-    branch->ended_position = 1; /* for this copy it never was more than begun */
-    if (branch->state == SIM_BRANCH_ROLLED_BACK)
-        return;
-    s_trace (sim, branch, "has nothing any more of");
-    branch->lost = branch->state == SIM_BRANCH_COMMITTED && branch->wrote;
-    branch->vanished = true;
-    if (branch->state == SIM_BRANCH_COMMITTED)
-        s_apply (branch, -1);
-    branch->rm->ledger -= branch->lost;
-    list_remove (&branch->rm_node);
-    branch->state = SIM_BRANCH_ROLLED_BACK;
+    server->life = server->lock = 0;
+    SIM_EACH_RM_BRANCH (branch, server->rm)
+        if (branch->server == server)
+            sim_rm_close_session (sim, branch);
 }
 
 void sim_rm_crash (sim_t *sim, sim_rm_t *self)
 {
     if (!self->proc.up)
         return;
-    sim_trace (sim, self->proc.name, "crashes");
+    sim_server_t *server = self->primary;
+    sim_trace (sim, self->proc.name, "server %u crashes", server->index);
     self->proc.up = false;
-    self->proc.life++;
-    LIST_EACH (&self->live, link)
-    {
-        sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-        branch->server_attached = branch->client_attached = branch->op_pending = false;
-        if (branch->state == SIM_BRANCH_ACTIVE)
-            sim_rm_roll_back (sim, branch, false);
-    }
-    LIST_EACH (&self->reverted, link)
-    {
-        list_remove (link);
-        if (sim_percent (sim, 70) && !sim->healed) {
-            sim_count (sim, SIM_FAULT_ROLLBACK_REAPPEARED);
-            sim_rm_reappear (sim, CONTAINER (link, sim_branch_t, rm_node));
-        }
+    sim_rm_stop_server (sim, server);
+    if (server->forced < server->n_undo && sim_percent (sim, 70)) {
+        sim_count (sim, SIM_FAULT_ROLLBACK_REAPPEARED);
+        sim_rm_undo (sim, server, server->forced);
     }
 }
 
@@ -241,55 +336,34 @@ void sim_rm_start (sim_t *sim, sim_rm_t *self)
     if (self->proc.up)
         return;
     sim_proc_begin (sim, &self->proc);
-    sim_trace (sim, self->proc.name, "is up again");
-    if (!self->unseen) /* put back, and started twice before its agent compares: nobody could tell */
-        self->began = self->position;
-    self->restarted_unseen |= self->unseen && self->put_back;
-    self->wrote_at = sim->now;
-    sim_rm_forget_numbers (sim, self, self->forced);
-    if (self->last || self->service || sim->healed)
-        return;
-    if (sim->enabled[SIM_FAULT_RM_IDENTITY_CHANGED] && sim_percent (sim, 40))
-        sim_rm_promote (sim, self);
-    /* An agent that remembers three commits cannot notice it when as many were made since. */
-    else if (sim->enabled[SIM_FAULT_RM_PUT_BACK] && sim_percent (sim, 40) &&
-             !sim->agents[self->agent]->config.max_ended)
-        sim_rm_put_back (sim, self);
+    self->primary->life = ++self->lives;
+    sim_trace (sim, self->proc.name, "server %u starts", self->primary->index);
 }
 
-void sim_rm_fail_over (sim_t *sim, sim_rm_t *self)
-{
-    if (self->last || self->service)
-        return;
-    sim_rm_crash (sim, self);
-    sim_proc_begin (sim, &self->proc);
-    sim_rm_promote (sim, self);
-}
+/* --- administrators --------------------------------------------------------------------- */
 
 static void s_on_meddle (sim_t *sim, sim_event_t *event)
 {
     sim_branch_t *branch = event->data;
-    if (branch->state != SIM_BRANCH_PREPARED)
+    sim_server_t *server = &branch->rm->servers[event->a];
+    if (!server->life || branch->rows[server->index].state != SIM_BRANCH_PREPARED)
         return;
-    sim_trace (sim, branch->rm->proc.name, "somebody ends a branch by hand");
-    sim_rm_close_session (sim, branch->rm, branch);
-    branch->operated = branch->tx->operated = true;
-    branch->resolved = false;
-    if (sim_percent (sim, 30)) {
-        sim_rm_commit (sim, branch);
-        return;
-    }
-    sim_rm_roll_back (sim, branch, true);
-    list_remove (&branch->rm_node); /* for good */
+    sim_trace (sim, branch->rm->proc.name, "an administrator ends a branch by hand");
+    if (branch->rm->kind == SIM_RM_MYSQL && branch->server == server)
+        sim_rm_close_session (sim, branch);
+    branch->by_hand = branch->tx->by_hand = true;
+    if (sim_percent (sim, 40))
+        sim_rm_commit (sim, server, branch);
+    else
+        sim_rm_roll_back (sim, server, branch, true);
 }
 
-void sim_rm_expect_meddling (sim_t *sim, sim_branch_t *branch, uint64_t within_us)
+void sim_rm_expect_meddling (sim_t *sim, sim_server_t *server, sim_branch_t *branch, uint64_t within_us)
 {
-    sim_rm_t *rm = branch->rm;
-    sim_after (sim, sim_between (sim, 1, within_us), &rm->proc, rm->proc.life, s_on_meddle)->data = branch;
+    sim_event_t *event = sim_after (sim, sim_between (sim, 1, within_us), NULL, 0, s_on_meddle);
+    event->data = branch;
+    event->a = server->index;
 }
-
-/* --- somebody else's branches ------------------------------------------------------------ */
 
 void sim_rm_plant (sim_t *sim, sim_rm_t *self)
 {
@@ -298,19 +372,12 @@ void sim_rm_plant (sim_t *sim, sim_rm_t *self)
         gtrid.cluster = sim->cluster;
         gtrid.session = 1000000000 + sim_below (sim, 1000);
     }
-    sim_tx_t *tx = sim_tx_get (sim, &gtrid);
-    tx->planted = true;
-    sim_branch_t *branch = mem_calloc (1, sizeof *branch);
-    branch->tx = tx;
-    branch->rm = self;
-    branch->token = sim_random (sim) | 1;
-    branch->number = ++self->numbers;
-    branch->state = SIM_BRANCH_PREPARED;
-    branch->foreign = true;
+    sim_branch_t *branch = sim_branch_get (sim, self, &gtrid, sim_random (sim) | 1);
+    branch->tx->planted = branch->foreign = true;
     branch->other_rm = sim_percent (sim, 30);
     branch->prepared_at = sim->now;
-    list_append (&tx->branches, &branch->node);
-    list_append (&self->live, &branch->rm_node);
+    for (uint32_t i = 0; i < SIM_SERVERS; i++)
+        branch->rows[i].state = SIM_BRANCH_PREPARED;
     sim_count (sim, SIM_FAULT_FOREIGN_BRANCH);
-    s_trace (sim, branch, "is given a foreign branch");
+    s_trace (sim, self->primary, branch, "gets the foreign branch");
 }

@@ -1,18 +1,19 @@
 /*
  * sim_rm.h - a simulated resource manager.
  *
- * Two kinds, after what the databases were seen to do:
+ * There are two kinds of databases, which behave as the real ones do:
  *
- *   pgsql-like   a prepared branch belongs to nobody and survives everything; a rollback is durable; evidence
- * tells the truth; after a failed statement PREPARE rolls back. mysql-like   a prepared branch stays attached
- * to its session: another one that wants to end it is told to try again although the branch is listed; a
- * rollback is not forced and comes back prepared after a crash; no evidence; PREPARE goes through after a
- * failed statement.
+ *   PostgreSQL  A prepared branch belongs to no session.  A rollback is durable.  PREPARE rolls a failed
+ *               branch back.  An enlisted branch is found by the name of its session.
+ *   MariaDB     A prepared branch belongs to its session, and no other session can end it.  A rollback is not
+ *               forced, so a crash can undo it.  PREPARE accepts a failed branch.  An enlisted branch inserts
+ *               its marker when it begins, and is found only by this marker.
  *
- * A last resource (pgsql-like) commits where others prepare, with a marker: that is a prepared branch here,
- * too, which cannot be rolled back any more.
+ * In both, a request whose connection was lost can run until its session has been ended.
  *
- * In both a request whose connection was lost may still run, until its session is fenced.
+ * A server is one copy of the database: its branches and markers (sim_row_t), its cursor, and the agent's
+ * lock.  Normally there is one server.  After a failover that has not stopped the old primary, there are two.
+ * Each server keeps the old values of all its transactions, so that it can go back to any earlier state.
  */
 #ifndef SIM_SIM_RM_H
 #define SIM_SIM_RM_H
@@ -23,124 +24,184 @@
 
 typedef enum sim_rm_kind { SIM_RM_PGSQL, SIM_RM_MYSQL } sim_rm_kind_t;
 
-enum { SIM_FOUND_MAX = 256, SIM_BALANCE = 1000, SIM_TIMELINES_MAX = 16 };
+/* The old value of one row, or of the cursor. */
+typedef struct sim_undo {
+    sim_branch_t *branch; /* NULL: the cursor */
+    sim_row_t row;
+    cursor_t cursor;
+    bool had_gap;
+    bool first; /* this change begins a transaction */
+} sim_undo_t;
 
-struct sim_rm {
-    sim_proc_t proc;
-    sim_rm_kind_t kind;
-    bool last;                         /* pgsql-like, but it cannot prepare: a last resource */
-    bool service;                      /* its branches are calls: sim_service.c */
-    uint32_t agent;                    /* index of the agent that serves it */
-    uint32_t place;                    /* its index in that agent's configuration */
-    uint64_t numbers;                  /* of branches */
-    uint64_t first_number;             /* that this run of the server gives out */
-    uint64_t forced;                   /* how far its log survives a crash */
-    uint64_t sessions;                 /* of sessions */
-    uint32_t timeline;                 /* changes with a promoted standby */
-    uint64_t left[SIM_TIMELINES_MAX];  /* how far each had come then */
-    uint64_t position;                 /* how far its log has come, */
-    uint64_t scanned_life, scanned_by; /* of this server, and of its agent, at the last scan */
-    bool unseen;                       /* no agent has compared this copy with what it remembers yet */
-    uint64_t copy_life;                /* the first one of this copy */
-    bool blind;                        /* mysql-like, without a binary log: it cannot tell what it lacks */
-    bool put_back;                     /* an earlier state was restored at some time */
-    bool restarted_unseen;             /* and the server started once more before its agent looked */
-    bool untold;                       /* an agent has said that it cannot tell what this copy lacks */
-    uint64_t began;                    /* from where on this copy wrote it */
-    uint32_t others;                   /* how much of it others write in a millisecond */
-    uint64_t wrote_at;                 /* us: counted up to then */
-    uint64_t fenced_life;              /* requests of the agent's lives up to this one never run any more */
-    list_t live;                       /* branches that are active or prepared */
-    list_t reverted;                   /* mysql-like: rolled back, not forced yet (rm_node of the branch) */
-    int64_t accounts[SIM_ACCOUNTS];
-    uint32_t ledger; /* committed branches that wrote */
-    bool cut;        /* unreachable for now */
+struct sim_server {
+    sim_rm_t *rm;
+    uint32_t index;
+    bool exists;
+    uint64_t life; /* unique within the resource manager; 0: the server is down */
+    cursor_t cursor;
+    bool had_gap; /* the cursor has a gap, or had one until an operator cleared it */
+    sim_undo_t *undo;
+    size_t n_undo, max_undo;
+    size_t forced;            /* so many changes survive a crash */
+    uint64_t lock;            /* the agent's lock; 0: nobody holds one */
+    uint64_t lock_used_at;    /* us; when the connection with the lock last sent something */
+    const sim_agent_t *agent; /* the last agent that took the lock, */
+    uint64_t agent_life;      /* and its life at that time */
+    uint64_t takeovers;       /* how often an agent has ended the sessions of its predecessors */
 };
 
-/* A request on its way: what the agent asked, and for whom. */
+struct sim_rm {
+    sim_proc_t proc; /* of the primary */
+    sim_rm_kind_t kind;
+    bool markers;
+    bool last;            /* a last resource: a PostgreSQL that cannot prepare */
+    bool service;         /* its branches are calls (sim_service.c) */
+    bool went_back;       /* a copy has lacked something, or there were two primaries */
+    uint32_t agents;      /* one bit for each agent that is configured for it */
+    uint64_t database;    /* see rm_entry_t */
+    uint64_t takeover_us; /* a silent holder loses the lock after this time */
+    uint64_t lives;       /* of all its servers so far */
+    sim_server_t servers[SIM_SERVERS];
+    sim_server_t *primary; /* new connections lead to this server */
+    list_t branches;       /* all that it ever had */
+    uint32_t chosen;       /* the agents that an Agent record has ever named, one bit for each */
+    bool is_on_record;     /* the present log has an Agent record of it */
+    /* The server whose lock the newest leader has last accepted, and this leader.  NULL: that is not known.
+     */
+    const sim_server_t *served;
+    epoch_t served_by;
+};
+
+/* The server to which a connection leads, as it was when the connection was made. */
+typedef struct sim_link {
+    sim_server_t *server; /* NULL: there is no connection */
+    uint64_t life, takeovers;
+    uint64_t lock; /* the agent's lock that the connection tests */
+} sim_link_t;
+
+/* A request on its way to a server, and its answer. */
 typedef struct sim_request {
     work_t work;
-    sim_agent_t *agent;
-    const sim_proc_t *owner; /* an application's own connection, instead of an agent's; NULL: none */
-    uint64_t agent_life, incarnation;
-    uint64_t session;  /* of the pinned connection; 0: any */
-    bool unseen;       /* owner: the agent that knows the branch names another copy of the data */
-    bool elsewhere;    /* owner: its connection leads to another database */
-    uint64_t deadline; /* of a try */
-    bool done;         /* it ran */
+    sim_rm_t *rm;
+    sim_link_t link;
+    const sim_proc_t *sender; /* an agent, or an application with an enlisted branch */
+    uint64_t sender_life;
+    uint64_t incarnation; /* of the agent */
+    bool pinned;          /* it travels on the connection of its branch */
+    bool read_only;       /* the first statement of an enlisted branch that is declared READ ONLY */
     bool cancelled;
-    bool late;        /* it was reported lost already, */
-    uint64_t lost_at; /* then */
-    /* its answer */
+    uint32_t stage;    /* how many of its queries have run, if it consists of several */
+    uint64_t deadline; /* of a try at a service */
+    uint64_t fences;   /* of its branch, when it was reported lost */
     work_done_t result;
-    found_t *found;
-    uint64_t server_life; /* of the server that searched or compared */
+    found_t *found; /* the lists of result.scan */
+    marker_t *open, *markers;
 } sim_request_t;
 
+/* --- data and sessions, sim_rm.c */
+
+void sim_rm_new (sim_t *sim, uint32_t index);
+void sim_rm_destroy (sim_t *sim, uint32_t index);
 sim_rm_t *sim_rm_named (const sim_t *sim, const char *name);
 
-/* Runs the request; fills in result. */
-void sim_rm_run (sim_t *sim, sim_rm_t *self, sim_request_t *request);
+/* Returns the old primary if it still runs, or NULL. */
+sim_server_t *sim_rm_other (const sim_rm_t *self);
 
-/* The agent has the answer of a scan. */
-void sim_rm_scanned (sim_rm_t *self, const sim_request_t *request);
-/* ... of a comparison. */
-void sim_rm_compared (sim_rm_t *self, const sim_request_t *request);
+/* Returns a new connection to this server. */
+sim_link_t sim_rm_connect (sim_server_t *server, uint64_t lock);
 
-/* The request of a lost connection will run later, unless the session is fenced first. */
-void sim_rm_expect_late (sim_t *sim, sim_rm_t *self, const sim_request_t *request);
+/* False if the server has crashed since the request's connection was made, or has ended it. */
+bool sim_rm_is_connected (const sim_request_t *request);
 
-/* The server notices that a session's client is gone: what was active rolls back, what was prepared is
- * nobody's. */
-void sim_rm_close_session (sim_t *sim, sim_rm_t *self, sim_branch_t *branch);
+/* Returns the branch that the request is about, or NULL. */
+sim_branch_t *sim_rm_branch (const sim_t *sim, const sim_request_t *request);
 
-/* The client's end of a branch's session went away; the server notices some time later. */
-void sim_rm_lose_client (sim_t *sim, sim_rm_t *self, sim_branch_t *branch);
+/* Changes a row or the cursor.  first: this change begins a new transaction. */
+void sim_rm_set_row (sim_server_t *server, sim_branch_t *branch, sim_row_t row, bool first);
+void sim_rm_set_cursor (sim_server_t *server, cursor_t cursor);
 
-/* The branch that this request's connection is pinned to. */
-sim_branch_t *sim_rm_branch (const sim_t *sim, const sim_rm_t *self, const work_t *work);
+/* Changes the state of a branch, and checks that this is allowed.  by_op: a request does it. */
+void sim_rm_prepare (sim_t *sim, sim_server_t *server, sim_branch_t *branch);
+void sim_rm_commit (sim_t *sim, sim_server_t *server, sim_branch_t *branch);
+void sim_rm_roll_back (sim_t *sim, sim_server_t *server, sim_branch_t *branch, bool by_op);
 
-/* Ends a branch; by_op: a request did it. */
-void sim_rm_commit (sim_t *sim, sim_branch_t *branch);
-void sim_rm_roll_back (sim_t *sim, sim_branch_t *branch, bool by_op);
+/* Ends the session of a branch.  An active branch is rolled back, and a prepared one stays. */
+void sim_rm_close_session (sim_t *sim, sim_branch_t *branch);
 
-/* Something is written to its log: returns the position behind it. */
-uint64_t sim_rm_write (const sim_t *sim, sim_rm_t *self);
+/* The holder has lost its end of the branch's connection.  The server notices this some time later. */
+void sim_rm_lose_client (sim_t *sim, sim_branch_t *branch);
 
-/* --- other copies of its data, sim_rm_copy.c */
-void sim_rm_identity (const sim_rm_t *self, char identity[EVIDENCE_MAX + 1]);
-void sim_rm_evidence (const sim_rm_t *self, const sim_branch_t *branch, uint64_t position,
-                      char evidence[EVIDENCE_MAX + 1]);
-/* The session that it names; 0: none. */
-uint64_t sim_rm_session (const char *evidence);
-uint8_t sim_rm_look_for_evidence (const sim_t *sim, const sim_rm_t *self, sim_request_t *request);
-uint8_t sim_rm_compare (const sim_t *sim, const sim_rm_t *self, sim_request_t *request);
-/* What its log has nothing of up to position never had a number, which is given out again. */
-void sim_rm_forget_numbers (sim_t *sim, sim_rm_t *self, uint64_t position);
-/* A standby takes over, which may not have seen the last of its log. */
-void sim_rm_promote (sim_t *sim, sim_rm_t *self);
-/* An earlier state of the same data is put back. */
-void sim_rm_put_back (sim_t *sim, sim_rm_t *self);
-/* What had ended is prepared again; and what this copy never had. */
-void sim_rm_reappear (sim_t *sim, sim_branch_t *branch);
-void sim_rm_vanish (sim_t *sim, sim_branch_t *branch);
+/* The agent has lost the connection with its lock.  The server notices this some time later. */
+void sim_rm_lose_lock (sim_t *sim, const sim_link_t *link);
 
-/* --- services, sim_service.c */
-/* An agent sends the request. */
-void sim_service_send (sim_t *sim, sim_rm_t *self, sim_request_t *request);
-/* Runs anything but a search; returns the work_status_t. */
-uint8_t sim_service_run (sim_t *sim, sim_rm_t *self, sim_request_t *request);
-void sim_service_check_end (sim_t *sim, const sim_branch_t *branch);
+/* A copy of this request runs later, unless its session is ended first. */
+void sim_rm_expect_late (sim_t *sim, const sim_request_t *request);
 
+/* Makes the request's result "the connection was lost", whatever it was before. */
+void sim_request_lose (sim_request_t *request);
+void sim_request_fini (sim_request_t *request);
+
+void sim_rm_stop_server (sim_t *sim, sim_server_t *server);
 void sim_rm_crash (sim_t *sim, sim_rm_t *self);
 void sim_rm_start (sim_t *sim, sim_rm_t *self);
-/* Its machine is gone; if it has a standby, that is promoted. */
-void sim_rm_fail_over (sim_t *sim, sim_rm_t *self);
 
-/* Somebody with the privileges will end this prepared branch by hand, if it still is prepared then. */
-void sim_rm_expect_meddling (sim_t *sim, sim_branch_t *branch, uint64_t within_us);
+/* An administrator ends this branch by hand within this time, if it is still prepared then. */
+void sim_rm_expect_meddling (sim_t *sim, sim_server_t *server, sim_branch_t *branch, uint64_t within_us);
 
-/* Puts a prepared branch there that no agent of this cluster may touch. */
+/* Adds a prepared branch that no agent of this cluster may touch. */
 void sim_rm_plant (sim_t *sim, sim_rm_t *self);
+
+/* --- requests, sim_rm_run.c */
+
+/* Runs the next query of a request.  True: the request has ended, and `result` is filled in. */
+bool sim_rm_step (sim_t *sim, sim_request_t *request);
+
+/* Runs all queries of a request. */
+void sim_rm_run (sim_t *sim, sim_request_t *request);
+
+/* --- the lock and the marker table, sim_rm_markers.c */
+
+/* The status of a request that has further queries. */
+enum { SIM_GOES_ON = UINT8_MAX };
+
+/* Each of these runs the next query of a work item, and returns a work_status_t or SIM_GOES_ON. */
+uint8_t sim_rm_recover (sim_t *sim, sim_request_t *request);
+uint8_t sim_rm_scan (sim_t *sim, sim_request_t *request);
+uint8_t sim_rm_settle (sim_t *sim, sim_request_t *request);
+uint8_t sim_rm_sweep (sim_t *sim, sim_request_t *request);
+uint8_t sim_rm_end_session (sim_t *sim, sim_request_t *request);
+
+/* Inserts the marker of an open branch.  False: the lock is not held, or the key is taken. */
+bool sim_rm_mark (sim_server_t *server, sim_branch_t *branch, uint64_t lock);
+
+/* True if other sessions can find out which session has this enlisted branch. */
+bool sim_rm_shows_session (const sim_branch_t *branch);
+
+/* --- other copies of the data, sim_rm_copy.c */
+
+/* Takes the server's latest transactions back, until it has only this number of changes. */
+void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo);
+
+/* The primary dies.  A standby is promoted, or an earlier state is restored. */
+void sim_rm_fail_over (sim_t *sim, sim_rm_t *self);
+void sim_rm_put_back (sim_t *sim, sim_rm_t *self);
+
+/* A standby is promoted while the primary keeps running. */
+void sim_rm_fork (sim_t *sim, sim_rm_t *self);
+
+/* If there are two primaries, one of them is switched off for good. */
+void sim_rm_join (sim_t *sim, sim_rm_t *self);
+
+/* --- services, sim_service.c */
+
+/* An agent sends the request. */
+void sim_service_send (sim_t *sim, sim_request_t *request);
+/* Runs a request about one branch, and returns a work_status_t. */
+uint8_t sim_service_run (sim_t *sim, sim_request_t *request);
+/* True if a living agent has sent this try, and the service has neither got it nor a cancel. */
+bool sim_service_is_open (const sim_branch_t *branch);
+
+/* The sender of this RELEASE no longer serves the service. */
+void sim_service_release (const sim_request_t *request);
 
 #endif

@@ -16,6 +16,7 @@
 #include "sim_group.h"
 #include "sim_members.h"
 #include "sim_names.h"
+#include "sim_operator.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
@@ -23,12 +24,15 @@
 #include "sim_world.h"
 
 enum {
-    BOUND_S = 240, /* after healing everything ends within this virtual time */
-    STOPPED_S = 14 /* the longest lease, and the agents' part */
+    BOUND_S = 240,   /* after healing everything ends within this virtual time */
+    STOPPED_S = 14,  /* the longest lease, and the agents' part */
+    TAKEOVER_S = 10, /* a restarted agent waits at most so long for the lock of its earlier run */
+    REPAIRS_MAX = 30
 };
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_names;
+bool sim_forgets;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -43,49 +47,34 @@ static void s_on_assertion (const char *message)
 
 /* --- the world ------------------------------------------------------------------- */
 
-static void s_rm_new (sim_t *sim, uint32_t index)
+/* Each resource manager has one agent.  In some seeds it also has a standby, which is another of these agents
+ * or one that does nothing else. */
+static void s_assign_agents (sim_t *sim)
 {
-    sim_rm_t *self = mem_calloc (1, sizeof *self);
-    self->proc = (sim_proc_t){.kind = SIM_RM, .index = (uint8_t) index, .number = (uint8_t) sim->n_procs};
-    self->kind = sim_percent (sim, 50) ? SIM_RM_PGSQL : SIM_RM_MYSQL;
-    self->service = sim_services && (index == 0 || sim_percent (sim, 25));
-    if (self->service)
-        self->kind = SIM_RM_PGSQL; /* a try belongs to no session, and how it ended is known */
-    bool may_be_last =
-        self->kind == SIM_RM_PGSQL && !self->service && sim_mode == MODE_2PC; /* other modes refuse it */
-    for (uint32_t i = 0; i < index; i++)
-        may_be_last = may_be_last && !sim->rms[i]->last; /* no transaction can have two */
-    self->last = may_be_last && sim_percent (sim, 20);
-    snprintf (self->proc.name, sizeof self->proc.name, "%s%u",
-              self->service                ? "svc"
-              : self->kind == SIM_RM_PGSQL ? "pg"
-                                           : "my",
-              index);
-    self->agent = index < sim->n_agents ? index : sim_below (sim, sim->n_agents);
-    self->timeline = 1;
-    self->blind = self->kind == SIM_RM_MYSQL && sim_percent (sim, 30);
-    self->others = sim_percent (sim, 50) ? 0 : sim_below (sim, 100);
-    list_init (&self->live);
-    list_init (&self->reverted);
-    for (uint32_t i = 0; i < SIM_ACCOUNTS; i++)
-        self->accounts[i] = SIM_BALANCE;
-    sim_proc_begin (sim, &self->proc);
-    sim->procs[sim->n_procs++] = &self->proc;
-    sim->rms[index] = self;
+    uint32_t n_first = sim->n_agents;
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        sim->rms[i]->agents = 1u << (i < n_first ? i : sim_below (sim, n_first));
+    sim->has_standby = sim_percent (sim, sim->enabled[SIM_FAULT_RM_TWO_PRIMARIES] ? 80 : 30);
+    if (!sim->has_standby)
+        return;
+    if (n_first == 1 || sim_percent (sim, 50))
+        sim->n_agents++;
+    sim->rms[0]->agents |= 1u << (sim->n_agents - 1);
+    for (uint32_t i = 1; i < sim->n_rms; i++)
+        sim->rms[i]->agents |= 1u << (sim_percent (sim, 60) ? sim->n_agents - 1 : sim_below (sim, n_first));
 }
 
 static void s_build (sim_t *sim)
 {
     uint32_t size = sim_below (sim, 10);
     sim->n_founders = sim->n_replicas = sim_replicas ? sim_replicas : size < 4 ? 1 : size < 8 ? 3 : 5;
-    sim->n_agents = 1 + sim_below (sim, SIM_AGENTS_MAX);
+    sim->n_agents = 1 + sim_below (sim, SIM_AGENTS_MAX - 1);
     sim->n_rms = sim->n_agents + sim_below (sim, SIM_RMS_MAX - sim->n_agents + 1);
     if (sim->n_rms == 1)
         sim->n_rms = 2;
     sim->n_clients = 1 + sim_below (sim, SIM_CLIENTS_MAX - 1); /* and the auditor */
     sim->delay_us = (uint32_t) sim_between (sim, 100, sim_percent (sim, 80) ? 2000 : 50000);
     sim->stable_routes = sim_percent (sim, 50);
-    /* The more are enlisted, the more begin on registered connections. */
     sim->enlisting = sim_enlisted || sim_stopped || sim_percent (sim, 25) ? 90 : 35;
     sim_faults_draw (sim);
     sim->group = sim_group_new (sim->n_founders);
@@ -95,7 +84,8 @@ static void s_build (sim_t *sim)
     for (uint32_t i = 0; i < sim->n_replicas; i++)
         sim_coordinator_new (sim, i);
     for (uint32_t i = 0; i < sim->n_rms; i++)
-        s_rm_new (sim, i);
+        sim_rm_new (sim, i);
+    s_assign_agents (sim);
     for (uint32_t i = 0; i < sim->n_agents; i++)
         sim_agent_new (sim, i);
     for (uint32_t i = 0; i <= sim->n_clients; i++)
@@ -123,7 +113,7 @@ static void s_demolish (sim_t *sim)
     free (sim->names);
     sim_truth_fini (sim);
     for (uint32_t i = 0; i < sim->n_rms; i++)
-        free (sim->rms[i]);
+        sim_rm_destroy (sim, i);
 }
 
 /* --- rest ---------------------------------------------------------------------------- */
@@ -140,22 +130,100 @@ static bool s_clients_are_over (const sim_t *sim)
 static const sim_branch_t *s_unfinished (const sim_t *sim)
 {
     for (uint32_t i = 0; i < sim->n_rms; i++)
-        LIST_EACH (&sim->rms[i]->live, link)
-        {
-            const sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-            if (!branch->foreign)
+        SIM_EACH_RM_BRANCH (branch, sim->rms[i]) {
+            sim_branch_state_t state = sim_branch_state (branch);
+            if (!branch->foreign && (state == SIM_BRANCH_ACTIVE || state == SIM_BRANCH_PREPARED))
+                return branch;
+            if (sim_service_is_open (branch))
                 return branch;
         }
     return NULL;
 }
 
+/* True if a majority has pre-committed, and the members can still find that out and tell the log.  This goes
+ * on even if no branch is prepared any more. */
+static bool s_is_unlearned (const sim_t *sim, const sim_tx_t *tx)
+{
+    return tx->logged == SIM_OUTCOME_NONE && sim_check_decided (tx) == VOTE_YES && !sim->restored &&
+           !sim_check_has_lost_members (sim, tx) && !sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
+}
+
 static const sim_tx_t *s_unended (const sim_t *sim)
 {
-    LIST_EACH (&sim->tx_list, link)
-    {
-        const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        if (tx->logged == SIM_OUTCOME_COMMIT && !tx->logged_end && !tx->operated)
+    SIM_EACH_TX (tx, sim)
+        if (s_is_unlearned (sim, tx) || (tx->logged == SIM_OUTCOME_COMMIT && !tx->logged_end))
             return tx;
+    return NULL;
+}
+
+/* Returns a resource manager that no agent serves with the standing ACCEPTED, or NULL. */
+static const sim_rm_t *s_unserved (const sim_t *sim)
+{
+    for (uint32_t i = 0; i < sim->n_rms; i++) {
+        uint8_t place;
+        const sim_agent_t *agent = sim_agent_serving (sim, sim->rms[i], &place);
+        database_view_t view = {.standing = STANDING_STANDBY};
+        if (agent)
+            agent_database (agent->core, place, &view);
+        if (view.standing != STANDING_ACCEPTED)
+            return sim->rms[i];
+    }
+    return NULL;
+}
+
+/* True if the log can no longer learn this three-phase commit.  Its members then keep it, since another
+ * member may still ask, and their agents do not report its markers. */
+static bool s_is_kept (const sim_t *sim, const sim_branch_t *branch)
+{
+    const sim_tx_t *tx = branch->tx;
+    if (tx->gtrid.mode != MODE_3PC)
+        return false;
+    if (sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER)
+        return true;
+    bool is_swept = tx->logged == SIM_OUTCOME_COMMIT && !branch->rm->went_back;
+    return !is_swept && sim_reflog_has_forgotten (sim->reflog) && sim_reflog_forgotten (sim->reflog, sim, tx);
+}
+
+/* True if the sweep has to delete this branch's marker, or to notice that it is missing. */
+static bool s_is_due (const sim_t *sim, const sim_branch_t *branch)
+{
+    const sim_server_t *server = branch->rm->primary;
+    sim_marker_t marker = branch->rows[server->index].marker;
+    if (marker == SIM_MARKER_ONE_PHASE)
+        return true;
+    if (marker == SIM_MARKER_COMMITTED && !branch->unlogged && !s_is_kept (sim, branch))
+        return true;
+    bool is_in_this_log = epoch_compare (server->cursor.epoch, sim->reflog->barrier) == 0;
+    return branch->marked && (!is_in_this_log || server->cursor.slot < branch->tx->ended_slot);
+}
+
+static const sim_branch_t *s_unswept (const sim_t *sim)
+{
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        SIM_EACH_RM_BRANCH (branch, sim->rms[i])
+            if (s_is_due (sim, branch))
+                return branch;
+    return NULL;
+}
+
+/* Returns a resource manager that has a gap, or any marker other than `refused`, or NULL. */
+static const sim_rm_t *s_unrepaired (const sim_t *sim)
+{
+    for (uint32_t i = 0; i < sim->n_rms; i++) {
+        const sim_rm_t *rm = sim->rms[i];
+        bool has_waiting = false, has_marker = false;
+        SIM_EACH_RM_BRANCH (branch, rm) {
+            sim_marker_t marker = branch->rows[rm->primary->index].marker;
+            has_waiting |= branch->foreign && branch->tx->gtrid.cluster == sim->cluster;
+            if (marker == SIM_MARKER_COMMITTED && s_is_kept (sim, branch))
+                continue;
+            has_marker |=
+                marker != SIM_MARKER_NONE && marker != SIM_MARKER_REPAIRED && marker != SIM_MARKER_REFUSED;
+        }
+        if (rm->primary->cursor.gap && has_waiting)
+            continue; /* the agent refuses the command until an operator has ended the forged branch */
+        if (has_marker || rm->primary->cursor.gap)
+            return rm;
     }
     return NULL;
 }
@@ -170,6 +238,9 @@ static void s_explain_stuck (sim_t *sim)
     char text[GTRID_MAX + 1];
     const sim_branch_t *branch = s_unfinished (sim);
     const sim_tx_t *tx = s_unended (sim);
+    if (s_unserved (sim))
+        sim_violation (sim, "never-served", "no agent serves %s with an accepted log %u s after healing",
+                       s_unserved (sim)->proc.name, (unsigned) BOUND_S);
     for (uint32_t i = 0; i <= sim->n_clients; i++) {
         const sim_client_t *client = sim->clients[i];
         if (i == sim->n_clients ? client->audits_left > 0 : !sim_client_is_over (client))
@@ -179,12 +250,15 @@ static void s_explain_stuck (sim_t *sim)
                 client->n_pending ? (unsigned) ((sim->now - client->pending[0].since) / SIM_S) : 0);
     }
     if (branch)
-        sim_violation (sim, branch->state == SIM_BRANCH_PREPARED ? "in-doubt-for-ever" : "left-open",
-                       "%s at %s is open %u s after healing", gtrid_format (&branch->tx->gtrid, text),
-                       branch->rm->proc.name, (unsigned) BOUND_S);
+        sim_violation (sim,
+                       sim_branch_state (branch) == SIM_BRANCH_PREPARED ? "in-doubt-for-ever" : "left-open",
+                       "%s is open %u s after healing", sim_branch_name (branch), (unsigned) BOUND_S);
     if (tx)
         sim_violation (sim, "never-ended", "%s is committed, its End is not on record",
                        gtrid_format (&tx->gtrid, text));
+    if (s_unswept (sim))
+        sim_violation (sim, "marker-for-ever", "%s is not swept %u s after healing",
+                       sim_branch_name (s_unswept (sim)), (unsigned) BOUND_S);
     if (!s_names_are_at_rest (sim))
         sim_violation (sim, "name-for-ever", "a lock or an ephemeral node is left %u s after healing",
                        (unsigned) BOUND_S);
@@ -217,7 +291,7 @@ static bool s_run_until (sim_t *sim, uint64_t for_us, bool (*is_done) (const sim
 static bool s_is_at_rest (const sim_t *sim)
 {
     return s_clients_are_over (sim) && !s_unfinished (sim) && !s_unended (sim) && sim_members_is_over (sim) &&
-           s_names_are_at_rest (sim);
+           s_names_are_at_rest (sim) && !s_unserved (sim) && !s_unswept (sim);
 }
 
 static bool s_is_audited (const sim_t *sim)
@@ -231,24 +305,44 @@ static bool s_never (const sim_t *sim)
     return false;
 }
 
-/* A branch that a majority of connected members could have ended, or any of a two-phase commit. */
+/* True for a prepared branch, unless its three-phase commit has no majority without the group. */
+static bool s_is_waiting (const sim_branch_t *branch)
+{
+    const sim_tx_t *tx = branch->tx;
+    bool needs_group = tx->gtrid.mode == MODE_3PC && tx->n_members == 2;
+    return !branch->foreign && !needs_group && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
+}
+
+/* True if no member can end this branch.  A copy of the database has brought it back, or a standby lacks the
+ * member's journal, or the group has logged the abort and released the member. */
+static bool s_has_no_member (const sim_t *sim, const sim_branch_t *branch)
+{
+    if (branch->tx->gtrid.mode != MODE_3PC)
+        return false;
+    return branch->reappeared || sim_check_is_away (sim, branch) || branch->tx->logged == SIM_OUTCOME_ABORT;
+}
+
 static const sim_branch_t *s_abandoned (const sim_t *sim)
 {
-    for (uint32_t i = 0; i < sim->n_rms; i++)
-        LIST_EACH (&sim->rms[i]->live, link)
-        {
-            const sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-            bool alone =
-                branch->tx->gtrid.mode == MODE_3PC && branch->tx->n_members == 2; /* it and the group */
-            if (!branch->foreign && !branch->tx->operated && !alone && branch->state == SIM_BRANCH_PREPARED)
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx)
+            if (s_is_waiting (branch) && !s_has_no_member (sim, branch))
                 return branch;
-        }
     return NULL;
 }
 
 static bool s_is_abandoned (const sim_t *sim)
 {
     return !s_abandoned (sim);
+}
+
+static bool s_is_nothing_waiting (const sim_t *sim)
+{
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx)
+            if (s_is_waiting (branch))
+                return false;
+    return true;
 }
 
 /* A member attempts what the group has granted it the number for, and nothing is decided yet. */
@@ -266,30 +360,40 @@ static bool s_is_attempting (const sim_t *sim)
     return false;
 }
 
+static void s_count_memberless (sim_t *sim)
+{
+    s_run_until (sim, BOUND_S * SIM_S, s_is_nothing_waiting);
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx)
+            if (s_is_waiting (branch))
+                sim_waive (sim, tx, SIM_WAIVER_MEMBER_BLOCKED);
+}
+
 /* The whole group is gone for good: the agents are left to themselves. */
 static void s_live_on (sim_t *sim)
 {
-    char text[GTRID_MAX + 1];
     for (uint32_t i = 0; i < sim->n_replicas; i++)
         sim_coordinator_crash (sim, sim->coordinators[i], true);
     sim_faults_heal (sim);
-    if (s_run_until (sim, BOUND_S * SIM_S, s_is_abandoned) || sim->violation || sim->rm_history_lost)
+    bool has_ended = s_run_until (sim, BOUND_S * SIM_S, s_is_abandoned);
+    if (sim->violation)
         return;
-    const sim_branch_t *branch = s_abandoned (sim);
-    sim_violation (sim, "blocked", "%s at %s waits for a group that is gone",
-                   gtrid_format (&branch->tx->gtrid, text), branch->rm->proc.name);
+    if (has_ended) {
+        s_count_memberless (sim);
+        return;
+    }
+    sim_violation (sim, "blocked", "%s waits for a group that is gone", sim_branch_name (s_abandoned (sim)));
 }
 
-/* A branch that the first application holds on a connection of its own.  PostgreSQL ends one that is not
- * prepared by itself, later, if its agent was restarted. */
-static const sim_branch_t *s_held (const sim_t *sim, bool restarted)
+/* Returns a branch that the first application has open or prepared.  seen: only if agents can find it. */
+static const sim_branch_t *s_held (const sim_t *sim, bool seen)
 {
-    for (uint32_t i = 0; i < sim->n_rms; i++)
-        LIST_EACH (&sim->rms[i]->live, link)
-        {
-            const sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-            bool idles = restarted && branch->rm->kind == SIM_RM_PGSQL && branch->state == SIM_BRANCH_ACTIVE;
-            if (branch->owned && branch->session_agent == sim->clients[0]->proc.number && !idles)
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx) {
+            sim_branch_state_t state = sim_branch_state (branch);
+            if (branch->holder != &sim->clients[0]->proc || (seen && !sim_rm_shows_session (branch)))
+                continue;
+            if (state == SIM_BRANCH_ACTIVE || state == SIM_BRANCH_PREPARED)
                 return branch;
         }
     return NULL;
@@ -303,14 +407,13 @@ static bool s_holds (const sim_t *sim)
 static bool s_holds_prepared (const sim_t *sim)
 {
     const sim_branch_t *branch = s_held (sim, false);
-    return branch && branch->state == SIM_BRANCH_PREPARED;
+    return branch && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
 }
 
 /* The first application stops for good, with or without a restart of the agents: its locks end with its
  * lease. */
 static void s_live_stopped (sim_t *sim)
 {
-    char text[GTRID_MAX + 1];
     s_run_until (sim, sim_between (sim, 100, 3000) * SIM_MS, s_never);
     if (!s_run_until_at (sim, 10 * SIM_S, sim_between (sim, 1, 2000),
                          sim->seed % 3 ? s_holds : s_holds_prepared))
@@ -324,16 +427,110 @@ static void s_live_stopped (sim_t *sim)
         sim_agent_crash (sim, sim->agents[i], false);
         sim_agent_start (sim, sim->agents[i]);
     }
-    s_run_until (sim, STOPPED_S * SIM_S, s_never);
-    const sim_branch_t *branch = s_held (sim, restarted);
-    if (branch && !sim->violation)
-        sim_violation (sim, "held-by-stopped", "%s at %s is open %u s after its application has stopped",
-                       gtrid_format (&branch->tx->gtrid, text), branch->rm->proc.name, (unsigned) STOPPED_S);
+    s_run_until (sim, (restarted ? STOPPED_S + TAKEOVER_S : STOPPED_S) * SIM_S, s_never);
+    const sim_branch_t *branch = s_held (sim, true);
+    if (branch)
+        sim_violation (sim, "held-by-stopped", "%s is open long after its application has stopped",
+                       sim_branch_name (branch));
+    else if (s_held (sim, false))
+        sim_waive (sim, NULL, SIM_WAIVER_UNSEEN_SESSION);
+}
+
+/* Returns an open enlisted branch of this transaction that agents can find, or NULL. */
+static const sim_branch_t *s_enlisted_of (const sim_t *sim, const gtrid_t *gtrid)
+{
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        SIM_EACH_RM_BRANCH (branch, sim->rms[i]) {
+            bool is_open = sim_branch_state (branch) == SIM_BRANCH_ACTIVE;
+            if (is_open && sim_rm_shows_session (branch) && gtrid_equal (&branch->tx->gtrid, gtrid))
+                return branch;
+        }
+    return NULL;
+}
+
+static bool s_can_hang (const sim_t *sim)
+{
+    const sim_slot_t *slot = &sim->clients[0]->slots[0];
+    if (slot->state != SIM_SLOT_EXECUTING || slot->timeout_ms == UINT32_MAX)
+        return false;
+    return s_enlisted_of (sim, &slot->gtrid) != NULL;
+}
+
+/* One thread of the first application hangs for good.  Its session lives on, so only the transaction's
+ * time-out can end its locks. */
+static void s_live_hung (sim_t *sim)
+{
+    if (!s_run_until_at (sim, 10 * SIM_S, sim_between (sim, 1, 2000), s_can_hang))
+        return;
+    sim_slot_t *slot = &sim->clients[0]->slots[0];
+    gtrid_t gtrid = slot->gtrid;
+    sim_trace (sim, sim->clients[0]->proc.name, "has a thread that hangs for good");
+    slot->hangs = true;
+    sim->stats->stopped++;
+    s_run_until (sim, slot->timeout_ms * (uint64_t) SIM_MS + STOPPED_S * SIM_S, s_never);
+    const sim_branch_t *branch = s_enlisted_of (sim, &gtrid);
+    if (branch)
+        sim_violation (sim, "held-by-hung", "%s is open long after its transaction's time-out",
+                       sim_branch_name (branch));
+}
+
+/* Runs until is_done says so.  False: this has not happened in time, or an invariant was broken. */
+static bool s_await (sim_t *sim, bool (*is_done) (const sim_t *sim))
+{
+    if (!s_run_until (sim, BOUND_S * SIM_S, is_done) && !sim->violation)
+        s_explain_stuck (sim);
+    return !sim->violation;
+}
+
+/* As `txctl lost` does, lets every agent read its databases now. */
+static void s_look (sim_t *sim)
+{
+    for (uint32_t i = 0; i < sim->n_agents; i++)
+        if (sim->agents[i]->proc.up)
+            sim_agent_command (sim, sim->agents[i], &(agent_event_t){.type = AGENT_LOOK});
+    s_run_until (sim, SIM_S, s_never);
+}
+
+/* After the operator has repaired all losses, the marker tables must become empty. */
+static void s_repair (sim_t *sim)
+{
+    for (uint32_t tries = 0; s_unrepaired (sim) && !sim->violation; tries++) {
+        if (tries == REPAIRS_MAX)
+            sim_violation (sim, "marker-for-ever", "%s keeps a marker or its gap after it was repaired",
+                           s_unrepaired (sim)->proc.name);
+        sim_operator_repair (sim, s_unrepaired (sim));
+        s_look (sim);
+    }
+}
+
+static void s_come_to_rest (sim_t *sim)
+{
+    sim_faults_heal (sim);
+    if (!s_await (sim, s_is_at_rest))
+        return;
+    s_run_until (sim, 5 * SIM_S, s_never);
+    if (!s_await (sim, s_is_at_rest)) /* a very late message can have begun something once more */
+        return;
+    sim_client_start (sim, sim->clients[sim->n_clients]);
+    if (!s_await (sim, s_is_audited))
+        return;
+    do {
+        if (!s_await (sim, s_is_at_rest))
+            return;
+        s_look (sim);
+    } while (!s_is_at_rest (sim));
+    if (!sim->violation)
+        sim_check_end (sim);
+    s_repair (sim);
 }
 
 static void s_live (sim_t *sim)
 {
     s_build (sim);
+    if (sim_stopped && sim->seed % 4 == 0) {
+        s_live_hung (sim);
+        return;
+    }
     if (sim_stopped) {
         s_live_stopped (sim);
         return;
@@ -341,7 +538,6 @@ static void s_live (sim_t *sim)
     uint64_t active = sim_between (sim, 5, 40) * SIM_S;
     if (sim_gone) {
         active = sim_between (sim, 100, 10000) * SIM_MS;
-        sim->enabled[SIM_FAULT_RESTORED_BACKUP] = false;
         sim_faults_plan (sim, active);
         if (sim_percent (sim, 50))
             s_run_until (sim, active, s_never);
@@ -352,30 +548,16 @@ static void s_live (sim_t *sim)
         return;
     }
     sim_faults_plan (sim, active);
-    s_run_until (sim, active, s_clients_are_over);
-    if (sim->restored || sim_hostile) {
-        /* Not all of it ends by itself any more.  What must hold is checked at every step. */
+    s_run_until (sim, active, sim_forgets ? s_never : s_clients_are_over);
+    if (sim_hostile) { /* after lies, not everything can end */
         sim_faults_heal (sim);
         s_run_until (sim, 20 * SIM_S, s_never);
-        return;
-    }
-    if (sim->violation)
-        return;
-    sim_faults_heal (sim);
-    if (!s_run_until (sim, BOUND_S * SIM_S, s_is_at_rest)) {
-        if (!sim->violation)
-            s_explain_stuck (sim);
-        return;
-    }
-    s_run_until (sim, 5 * SIM_S, s_never); /* nothing comes back */
-    sim_client_start (sim, sim->clients[sim->n_clients]);
-    if (!sim->violation && !s_run_until (sim, BOUND_S * SIM_S, s_is_audited) && !sim->violation)
-        s_explain_stuck (sim);
-    /* A message that was very late may have begun something once more. */
-    if (!sim->violation && !s_run_until (sim, BOUND_S * SIM_S, s_is_at_rest) && !sim->violation)
-        s_explain_stuck (sim);
-    if (!sim->violation)
-        sim_check_end (sim);
+    } else if (!sim->violation)
+        s_come_to_rest (sim);
+    if (sim->lied)
+        sim_waive (sim, NULL, SIM_WAIVER_HOSTILE);
+    if (sim->names && !sim_hostile && !sim_names_are_checked (sim))
+        sim_waive (sim, NULL, SIM_WAIVER_NAMES_RESTORED);
 }
 
 bool sim_run (uint64_t seed, bool trace, sim_stats_t *stats, char *text, size_t size)

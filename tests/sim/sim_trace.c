@@ -53,8 +53,40 @@ static void s_add_branch (s_line_t *line, const char *rm, uint64_t token)
 static void s_add_branches (s_line_t *line, const branch_ref_t *branches, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
-        s_add (line, " [%s/%04" PRIx64 " n=%u v=%s@%" PRIu64 "]", branches[i].rm, branches[i].token & 0xffff,
-               branches[i].count, vote_name (branches[i].vote), branches[i].vote_epoch.round);
+        s_add (line, " [%s/%04" PRIx64 " n=%u v=%s@%" PRIu64 " lock=%04" PRIx64 "%s%s]", branches[i].rm,
+               branches[i].token & 0xffff, branches[i].count, vote_name (branches[i].vote),
+               branches[i].vote_epoch.round, branches[i].lock & 0xffff, branches[i].marked ? " marked" : "",
+               branches[i].owned ? " owned" : "");
+}
+
+static void s_add_lock (s_line_t *line, uint64_t lock)
+{
+    if (lock)
+        s_add (line, " lock=%04" PRIx64, lock & 0xffff);
+}
+
+static void s_add_cursor (s_line_t *line, const char *name, const cursor_t *cursor)
+{
+    s_add (line, " %s=%" PRIu64 "@%" PRIu64 "%s", name, cursor->slot, cursor->epoch.round,
+           cursor->gap ? "+gap" : "");
+}
+
+static void s_add_markers (s_line_t *line, const blob_t *markers)
+{
+    static const char *const kinds[] = {"",          "committed", "one-phase", "lost", "unsure",
+                                        "heuristic", "unlogged",  "repaired",  "open", "member"};
+    for (size_t i = 0; markers_are_valid (markers) && i < markers_count (markers); i++) {
+        marker_t marker = markers_at (markers, i);
+        s_add (line, " [%s .%" PRIx64 ".%" PRIx64 "%c]", kinds[marker.kind], marker.session, marker.n,
+               marker.letter);
+    }
+}
+
+static void s_add_entries (s_line_t *line, const rm_entry_t *entries, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++)
+        s_add (line, " [%s %s %s lock=%04" PRIx64 "]", entries[i].rm, entries[i].agent,
+               entries[i].up ? "up" : "down", entries[i].lock & 0xffff);
 }
 
 /* Adds the name of a bool that is set. */
@@ -116,9 +148,6 @@ static void s_add_client (s_line_t *line, const msg_t *m)
         s_add (line, " seq=%u low=%" PRIu64 " inc=%04" PRIx64, m->exec.seq, m->exec.low,
                m->exec.incarnation & 0xffff);
         s_add_bool (line, m->exec.last, "last");
-        s_add_bool (line, m->exec.enlist, "enlist");
-        s_add_bool (line, m->exec.registers, "registers");
-        s_add_bool (line, m->exec.copy != 0, "late");
         break;
     case MSG_EXEC_REPLY:
         s_add (line, " seq=%u count=%u vote=%s inc=%04" PRIx64, m->exec_reply.seq, m->exec_reply.count,
@@ -131,15 +160,10 @@ static void s_add_client (s_line_t *line, const msg_t *m)
         break;
     case MSG_BRANCH_ENDED:
         s_add_code (line, m->branch_ended.code);
+        s_add_bool (line, m->branch_ended.unmarked, "unmarked");
         break;
-    case MSG_OWNER_WORK:
-        s_add (line, " work=%s", work_name ((work_op_t) m->owner_work.work));
-        s_add_bool (line, m->owner_work.outcome, "outcome");
-        break;
-    case MSG_OWNER_WORD:
-        s_add (line, " work=%s status=%u", work_name ((work_op_t) m->owner_word.work), m->owner_word.status);
-        s_add_heur (line, m->owner_word.heur);
-        s_add_bool (line, m->owner_word.unregisters, "unregisters");
+    case MSG_DIRECTORY_REPLY:
+        s_add_entries (line, m->directory_reply.entries, m->directory_reply.n_entries);
         break;
     default:
         break;
@@ -192,15 +216,29 @@ static void s_add_names (s_line_t *line, const msg_t *m)
 /* Messages between agents and the leader. */
 static void s_add_agent (s_line_t *line, const msg_t *m)
 {
+    static const char *const standings[] = {"STANDBY", "CHECKING", "ACCEPTED", "REJECTED"};
     switch (m->type) {
     case MSG_AGENT_HELLO:
         s_add (line, " inc=%04" PRIx64, m->agent_hello.incarnation & 0xffff);
-        s_add_code (line, m->agent_hello.code);
+        s_add_entries (line, m->agent_hello.entries, m->agent_hello.n_entries);
         break;
     case MSG_AGENT_WELCOME:
-        s_add (line, " inc=%04" PRIx64 " behind=%" PRIu64, m->agent_welcome.incarnation & 0xffff,
-               m->agent_welcome.prior.round);
+        s_add (line, " inc=%04" PRIx64, m->agent_welcome.incarnation & 0xffff);
         s_add_code (line, m->agent_welcome.code);
+        break;
+    case MSG_SWEEP_REQUEST:
+        s_add_lock (line, m->sweep_request.lock);
+        s_add_cursor (line, "cursor", &m->sweep_request.cursor);
+        s_add_bool (line, m->sweep_request.has_markers, "has-markers");
+        s_add_markers (line, m->body);
+        break;
+    case MSG_SWEEP:
+        s_add (line, " %s", standings[m->sweep.standing & 3]);
+        s_add_lock (line, m->sweep.lock);
+        s_add_cursor (line, "from", &m->sweep.from);
+        s_add_cursor (line, "to", &m->sweep.to);
+        s_add_bool (line, m->sweep.has_markers, "has-markers");
+        s_add_markers (line, m->body);
         break;
     case MSG_PREPARE:
         s_add (line, " count=%u", m->prepare.count);
@@ -209,17 +247,20 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         break;
     case MSG_VOTE:
         s_add (line, " vote=%s", vote_name (m->vote.vote));
+        s_add_bool (line, m->vote.marked, "marked");
+        s_add_lock (line, m->vote.lock);
         s_add_branches (line, m->vote.branches, m->vote.n_branches);
         break;
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:
         s_add_bool (line, m->phase2.read_only, "read-only");
-        s_add_bool (line, m->phase2.record_only, "record-only");
+        s_add_bool (line, m->phase2.marked, "marked");
         s_add_bool (line, m->phase2.tell_client, "tell-client");
-        if (m->phase2.copy)
-            s_add (line, " copy=%04x", (unsigned) (m->phase2.copy & 0xffff));
+        s_add_bool (line, m->phase2.session_closed, "session-closed");
         break;
     case MSG_PHASE2_DONE:
+    case MSG_OWNER_DONE:
+        s_add_lock (line, m->phase2_done.lock);
         s_add (line, " outcome=%s", vote_name (m->phase2_done.outcome));
         s_add_heur (line, m->phase2_done.heur);
         s_add_bool (line, m->phase2_done.client_told, "client-told");
@@ -228,15 +269,14 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add (line, " age=%" PRIu64, m->inquiry.age_ms);
         s_add_bool (line, m->inquiry.read_only, "read-only");
         s_add_bool (line, m->inquiry.finished, "finished");
-        s_add_bool (line, m->inquiry.record_only, "record-only");
+        s_add (line, " swept=%" PRIu64, m->inquiry.swept_slot);
+        s_add_bool (line, m->inquiry.unvoted, "unvoted");
         s_add_bool (line, m->inquiry.only, "only");
         s_add_bool (line, m->inquiry.young, "young");
         s_add_heur (line, m->inquiry.heur);
         break;
     case MSG_INQUIRY_PENDING:
         s_add_code (line, m->inquiry_pending.code);
-        s_add_bool (line, m->inquiry_pending.finished, "finished");
-        s_add_bool (line, m->inquiry_pending.record_only, "record-only");
         break;
     case MSG_ENDED:
         s_add_code (line, m->ended.code);
@@ -285,14 +325,16 @@ char *sim_show_record (const rec_t *r, uint64_t slot, char *text)
     s_add_branch (&line, r->rm, r->token);
     if (r->session)
         s_add (&line, " session=%" PRIx64, r->session);
-    if (r->low)
-        s_add (&line, " low=%" PRIu64, r->low);
-    if (r->number)
-        s_add (&line, " number=%" PRIx64 " vote=%s", r->number, vote_name (r->vote));
-    if (r->agent[0])
-        s_add (&line, " %s", r->agent);
-    if (r->heur)
-        s_add (&line, " heur=%s", heur_name (r->heur));
+    if (r->type == REC_MARK)
+        s_add (&line, " low=%" PRIu64, r->mark.low);
+    if (r->type == REC_ELECTED || r->type == REC_PRE_DECIDED)
+        s_add (&line, " number=%" PRIx64 " vote=%s", r->member.number, vote_name (r->member.vote));
+    if (r->type == REC_AGENT)
+        s_add (&line, " %s", r->agent.name);
+    if (r->type == REC_END)
+        s_add (&line, " marked=%x", r->end.marked);
+    if (r->type == REC_HEURISTIC)
+        s_add (&line, " heur=%s \"%s\"", heur_name (r->heuristic.heur), r->heuristic.text);
     s_add (&line, " epoch=%" PRIu64, r->epoch.round);
     for (uint32_t i = 0; i < r->n_branches; i++)
         s_add_branch (&line, r->branches[i].rm, r->branches[i].token);
@@ -306,51 +348,61 @@ char *sim_show_journal (const jrec_t *r, char *text)
     s_add (&line, "%s", journal_name (r->kind));
     s_add_gtrid (&line, &r->gtrid);
     s_add_branch (&line, r->rm, r->token);
-    if (r->slot)
-        s_add (&line, " slot=%" PRIu64, r->slot);
-    if (r->epoch.round)
-        s_add (&line, " epoch=%" PRIu64, r->epoch.round);
-    if (r->heur)
-        s_add (&line, " heur=%s", heur_name (r->heur));
-    if (r->number)
-        s_add (&line, " elected=%" PRIx64 " attempt=%" PRIx64 " vote=%s flags=%x", r->number, r->attempt,
-               vote_name (r->vote), r->flags);
-    if (r->code)
-        s_add (&line, " code=%s", txc_code_name (r->code));
-    if (r->text[0])
-        s_add (&line, " \"%s\"", r->text);
+    if (r->kind == JOURNAL_BIRTH)
+        s_add (&line, " number=%x answers=%" PRIu64, r->birth.number, r->birth.answers);
+    if (r->kind == JOURNAL_MEMBER) {
+        s_add (&line, " elected=%" PRIx64 " attempt=%" PRIx64 " vote=%s final=%s", r->member.elected,
+               r->member.attempt, vote_name (r->member.vote), vote_name (r->member.final));
+        s_add_bool (&line, r->member.refused, "refused");
+    }
+    if (r->kind == JOURNAL_HEURISTIC)
+        s_add_heur (&line, r->heuristic.heur);
     return text;
+}
+
+static void s_add_item (s_line_t *line, work_op_t op, const char *rm, const branch_id_t *id, uint64_t lock)
+{
+    s_add (line, "%s", work_name (op));
+    if (id->gtrid.session)
+        s_add_gtrid (line, &id->gtrid);
+    s_add_branch (line, rm, id->token);
+    s_add_lock (line, lock);
 }
 
 char *sim_show_work (const work_t *w, const char *rm, char *text)
 {
     s_line_t line = {text, 0};
-    s_add (&line, "%s %s", work_name (w->op), rm);
-    if (w->branch)
-        s_add (&line, " branch=%" PRIu64, w->branch);
-    s_add_gtrid (&line, &w->gtrid);
-    if (w->token)
-        s_add_branch (&line, "", w->token);
-    s_add (&line, "%s%s", w->first ? " first" : "", w->read_only ? " read-only" : "");
-    if (w->flags)
-        s_add (&line, " flags=%x", w->flags);
+    s_add_item (&line, (work_op_t) w->op, rm, &w->id, w->lock);
+    s_add_bool (&line, w->first, "first");
+    s_add_bool (&line, w->last, "last");
+    s_add_bool (&line, w->commit, "commit");
+    s_add_bool (&line, w->refuse, "refuse");
+    s_add_bool (&line, w->prepared, "prepared");
+    s_add_bool (&line, w->read_markers, "read-markers");
+    if (w->op == WORK_SWEEP) {
+        s_add_cursor (&line, "from", &w->from);
+        s_add_cursor (&line, "to", &w->to);
+        s_add_markers (&line, w->body);
+    }
     return text;
 }
 
 char *sim_show_done (const work_done_t *d, const char *rm, char *text)
 {
-    static const char *const status[] = {"ok",     "read-only", "error",   "rolled back", "lost",
-                                         "absent", "retry",     "unknown", "heuristic"};
+    static const char *const status[] = {"ok",        "read-only", "error",   "rolled back",
+                                         "lost",      "absent",    "retry",   "unknown",
+                                         "heuristic", "held",      "prepared"};
     s_line_t line = {text, 0};
-    s_add (&line, "%s %s", work_name (d->op), rm);
-    if (d->branch)
-        s_add (&line, " branch=%" PRIu64, d->branch);
+    s_add_item (&line, (work_op_t) d->op, rm, &d->id, d->lock);
     s_add (&line, " -> %s", status[d->status]);
     if (d->op == WORK_EXEC)
         s_add (&line, " prepare=%s", status[d->prepare_status]);
-    if (d->n_found)
-        s_add (&line, " found=%u", d->n_found);
-    s_add (&line, "%s", d->connection_lost ? " connection lost" : "");
+    if ((d->op == WORK_RECOVER || d->op == WORK_SCAN) && d->status == WORK_OK) {
+        s_add_cursor (&line, "cursor", &d->scan.cursor);
+        s_add (&line, " prepared=%u open=%u markers=%u", d->scan.n_prepared, d->scan.n_open,
+               d->scan.n_markers);
+    }
+    s_add_bool (&line, d->connection_lost, "connection lost");
     return text;
 }
 

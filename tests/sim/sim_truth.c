@@ -1,5 +1,6 @@
 #include "sim_truth.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -62,9 +63,40 @@ sim_branch_t *sim_branch_find (const sim_t *sim, const gtrid_t *gtrid, const cha
     return NULL;
 }
 
-bool sim_tx_is_global (const sim_tx_t *tx)
+sim_branch_t *sim_branch_get (sim_t *sim, sim_rm_t *rm, const gtrid_t *gtrid, uint64_t token)
 {
-    return tx->commit_sent;
+    sim_branch_t *branch = sim_branch_find (sim, gtrid, rm->proc.name, token);
+    if (branch)
+        return branch;
+    branch = mem_calloc (1, sizeof *branch);
+    branch->tx = sim_tx_get (sim, gtrid);
+    branch->rm = rm;
+    branch->token = token;
+    list_append (&branch->tx->branches, &branch->node);
+    list_append (&rm->branches, &branch->rm_node);
+    return branch;
+}
+
+sim_branch_state_t sim_branch_state (const sim_branch_t *branch)
+{
+    const sim_server_t *server =
+        branch->server && branch->server->exists ? branch->server : branch->rm->primary;
+    return branch->rows[server->index].state;
+}
+
+const char *sim_tx_name (const sim_tx_t *tx)
+{
+    static char text[GTRID_MAX + 1];
+    return gtrid_format (&tx->gtrid, text);
+}
+
+const char *sim_branch_name (const sim_branch_t *branch)
+{
+    static char text[GTRID_MAX + RM_NAME_MAX + 16];
+    char gtrid[GTRID_MAX + 1];
+    snprintf (text, sizeof text, "%s %s/%04x", gtrid_format (&branch->tx->gtrid, gtrid),
+              branch->rm->proc.name, (unsigned) (branch->token & 0xffff));
+    return text;
 }
 
 bool sim_tx_is_told_rolled_back (const sim_tx_t *tx)
@@ -72,16 +104,10 @@ bool sim_tx_is_told_rolled_back (const sim_tx_t *tx)
     return tx->told_rolled_back || tx->rollback_sent;
 }
 
-void sim_tx_count (const sim_tx_t *tx, uint32_t *wrote, uint32_t *committed, uint32_t *rolled_back)
+bool sim_tx_wrote (const sim_tx_t *tx)
 {
-    *wrote = *committed = *rolled_back = 0;
-    LIST_EACH (&tx->branches, link)
-    {
-        const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        if (!branch->wrote)
-            continue;
-        ++*wrote;
-        *committed += branch->state == SIM_BRANCH_COMMITTED;
-        *rolled_back += branch->state == SIM_BRANCH_ROLLED_BACK;
-    }
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->wrote)
+            return true;
+    return false;
 }

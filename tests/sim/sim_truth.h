@@ -10,68 +10,104 @@
 
 #include "sim.h"
 
-enum { SIM_STATEMENTS_MAX = 16, SIM_ACCOUNTS = 4, SIM_BALLOTS_MAX = 16, SIM_ATTEMPTS_MAX = 64 };
+enum { SIM_SERVERS = 2 /* copies of one database that can run at the same time */ };
+enum { SIM_STATEMENTS_MAX = 16, SIM_BALLOTS_MAX = 16, SIM_ATTEMPTS_MAX = 64 };
 
 /* What a statement of the workload does; its encoded form is these bytes. */
 typedef struct sim_statement {
     uint64_t id; /* unique in the world; the reply echoes it */
-    uint8_t account;
     bool writes;
     int32_t amount;
 } sim_statement_t;
 
 typedef enum sim_branch_state {
+    SIM_BRANCH_ROLLED_BACK, /* or this copy of the database never had the branch */
     SIM_BRANCH_ACTIVE,
     SIM_BRANCH_PREPARED,
-    SIM_BRANCH_COMMITTED,
-    SIM_BRANCH_ROLLED_BACK
+    SIM_BRANCH_COMMITTED
 } sim_branch_state_t;
 
-/* A branch as its resource manager holds it. */
+/* The committed row of the marker table that has a branch's key. */
+typedef enum sim_marker {
+    SIM_MARKER_NONE,
+    SIM_MARKER_REPAIRED, /* there is no row either: an operator has deleted it */
+    SIM_MARKER_COMMITTED,
+    SIM_MARKER_ONE_PHASE,
+    SIM_MARKER_REFUSED,
+    SIM_MARKER_LOST,
+    SIM_MARKER_UNSURE
+} sim_marker_t;
+
+/* All that one copy of a database knows about a branch. */
+typedef struct sim_row {
+    sim_branch_state_t state;
+    sim_marker_t marker;
+} sim_row_t;
+
+/* A branch, or only its key if no database has ever begun it. */
 struct sim_branch {
-    list_t node;    /* of its transaction */
-    list_t rm_node; /* of its RM, while active or prepared; else alone */
+    list_t node;    /* in the list of its transaction */
+    list_t rm_node; /* in the list of its resource manager */
     sim_tx_t *tx;
     sim_rm_t *rm;
-    uint64_t token, number; /* number: the RM's own transaction id */
-    sim_branch_state_t state;
-    bool foreign;        /* planted: nobody may touch it */
-    bool other_rm;       /* listed by the same server under the name of another RM, or another formatID */
-    bool elsewhere;      /* enlisted in another database than its agent's, which never sees it */
-    bool other_role;     /* prepared under a role whose transactions the agent may not end */
-    bool failed;         /* a statement of it failed */
-    bool reappeared;     /* came back prepared after the RM had rolled it back (or was promoted) */
-    bool identity_lost;  /* shown by another copy of the data than the one that prepared it */
-    uint64_t tried_life; /* its agent's, in which it was last asked to commit the branch */
-    uint64_t fenced_life, fenced_at; /* whose connections to it were seen gone, and when */
-    uint64_t listed_life;            /* and in which that found it prepared when it was started */
-    bool operated;                   /* an operator decided it */
-    bool resolved;                   /* and told its agent to end it */
-    bool by_hand;                    /* the agent remembers durably that he committed it */
-    bool marked;                     /* at a last resource: it has committed, or (while active) never will */
-    bool cancelled;                  /* a service has answered a cancel */
-    bool one_phase;                  /* it was committed in one phase */
-    bool ended_by_op;                /* by a request, not by a crash or a lost session */
-    bool owned;                      /* enlisted: on an application's own connection */
-    bool server_attached;            /* its session lives in the server and holds it */
-    bool client_attached;            /* ... and the agent still has the other end */
-    uint64_t session_agent, session_life; /* whose session: agent's process number, life */
-    uint64_t session;                     /* its number, counts up in the RM */
-    bool op_pending;                      /* a request of its session that was reported lost may still run */
-    uint64_t began_at, prepared_at, ended_at;
-    uint64_t born_position, prepared_position, ended_position; /* of its RM's log; 0: not yet */
-    bool vanished; /* the copy that its RM has now never had it, */
-    bool lost;     /* and it was committed */
+    uint64_t token;
+    sim_row_t rows[SIM_SERVERS]; /* by the index of the server */
     sim_statement_t statements[SIM_STATEMENTS_MAX];
     uint32_t n_statements;
     bool wrote;
-    /* what left its agent and the coordinator about it */
+    bool failed;    /* one of its statements has failed */
+    bool marked;    /* it has inserted its marker, which is locked until the branch ends */
+    bool owned;     /* it is enlisted: it runs on an application's own connection */
+    bool foreign;   /* the harness has planted it, and no agent may touch it */
+    bool other_rm;  /* its XID names another resource manager, so scans do not list it */
+    bool cancelled; /* a service has answered a cancel */
+
+    /* The database session in which the branch began. */
+    sim_server_t *server;     /* NULL: the branch never began */
+    const sim_proc_t *holder; /* the agent or application */
+    uint64_t holder_life;
+    uint64_t lock;        /* the agent's lock that the session tests */
+    bool server_attached; /* the session exists at the server */
+    bool client_attached; /* the holder still has its end of the connection */
+    bool op_pending;      /* a request that was reported lost can still run */
+
+    const sim_server_t *refuser; /* has got the marker `refused` last; NULL: none has */
+
+    /* A connection on which an agent lost a request about this branch. */
+    const sim_agent_t *lost_by;
+    uint64_t fences; /* how often an agent has ended such a connection */
+
+    /* These facts stay true, whatever a later copy of the database has. */
+    uint64_t prepared_at, ended_at; /* us; 0: never */
+    bool committed;
+    bool one_phase;   /* it was committed in one phase */
+    bool ended_by_op; /* a request ended it, not a crash or a lost session */
+    bool by_hand;     /* a person has ended it, in the database or through its agent */
+    bool by_owner;    /* this person is its application, which has committed it by its own SQL */
+    bool journaled;   /* its agent's journal says that an operator has committed it */
+    bool unnamed;     /* its application has reset the session's name, by which PostgreSQL shows the branch */
+    bool unserved;    /* it was prepared on a server that the leader has not accepted since */
+    bool reappeared;  /* a copy of the database has it prepared although it has ended */
+    bool vanished;    /* a copy of the database lacks its prepare, or its commit without a prepare */
+    bool was_listed;  /* a Commit record has listed it, even if the log has lost this record since */
+    bool unlogged;    /* an agent has shown operators its marker as one without an outcome */
+    bool hazard;      /* a Heuristic record says that this member of a three-phase commit may be lost */
+
+    /* Messages about the branch that have left their senders. */
     bool voted_yes, voted_read_only, voted_no;
     uint64_t granted;                /* 3pc: the highest number that its journal grants */
     bool member_durable;             /* 3pc: its yes-vote is in the journal */
-    bool told_commit, told_rollback; /* PHASE2_* left the coordinator */
-    bool ap_rollback, ap_commit;     /* BRANCH_ROLLBACK, BRANCH_COMMIT left a client */
+    bool told_commit, told_rollback; /* by the coordinator */
+    bool awaited;                    /* the library has sent its yes to the leader */
+    epoch_t awaited_by;              /* the last leader that counted its yes, and then ordered its rollback */
+    bool ap_rollback, ap_commit;     /* by the application */
 };
+
+/* True if an agent has ruled the branch's commit out on another primary than the one on which it runs. */
+static inline bool sim_branch_is_split (const sim_branch_t *branch)
+{
+    return branch->refuser && branch->refuser != branch->server;
+}
 
 typedef enum sim_outcome { SIM_OUTCOME_NONE, SIM_OUTCOME_COMMIT, SIM_OUTCOME_ABORT } sim_outcome_t;
 
@@ -79,21 +115,20 @@ typedef enum sim_outcome { SIM_OUTCOME_NONE, SIM_OUTCOME_COMMIT, SIM_OUTCOME_ABO
 typedef struct sim_issued {
     sim_statement_t statement;
     char rm[RM_NAME_MAX + 1];
-    bool done;             /* its operation completed */
-    bool ok;               /* ... with success */
-    uint64_t incarnation;  /* of the agent that it was addressed to */
-    uint64_t branch_token; /* where it ran; 0: nowhere yet */
+    bool done;                             /* its operation completed */
+    bool ok;                               /* the operation has succeeded */
+    uint64_t incarnations[SIM_AGENTS_MAX]; /* of each agent: the last one that got it, correctly addressed */
 } sim_issued_t;
 
 /* A participant's vote of Paxos Commit, as the disks of acceptors hold it (sim_votes.h). */
 typedef struct sim_vote {
     char rm[RM_NAME_MAX + 1];
     uint64_t token;
-    uint8_t vote; /* vote_t; NONE: nobody holds it yet */
+    uint8_t vote; /* vote_t; NONE: no acceptor holds the vote yet */
     uint32_t n_held;
     struct {
         epoch_t ballot;
-        uint32_t replicas; /* ever, a bit each: whoever loses its disk never promises anybody again */
+        uint32_t replicas; /* one bit for each replica that has ever held the vote */
     } held[SIM_BALLOTS_MAX];
 } sim_vote_t;
 
@@ -105,22 +140,25 @@ struct sim_tx {
     sim_issued_t issued[SIM_STATEMENTS_MAX];
     uint32_t n_issued;
     bool planted;          /* not made by a client: foreign or forged */
-    bool struck;           /* an operator said that its branches which were waited for rolled back */
-    bool operated;         /* an operator decided it, or a part of it */
+    bool operated;         /* an operator has answered for one of its branches at the coordinator */
+    bool by_hand;          /* a person has ended one of its branches */
     bool own_commit;       /* its application has committed a branch by its own SQL, and knows it */
-    bool hazard;           /* a heuristic was reported: the RM lost what would prove its end */
+    bool reported;         /* a Heuristic record was chosen, even if the log has lost it since */
+    sim_waiver_t limit;    /* why the outcome can change, or SIM_WAIVER_NONE */
+    bool shown;            /* when the log was restored, a marker showed that it is committed */
+    uint32_t waived;       /* one bit for each waiver that was counted for it */
     bool commit_sent;      /* a COMMIT message left a client */
+    bool is_empty;         /* its commit request has no branch, so a three-phase commit has no members */
     uint64_t commit_clock; /* the first one's stamp */
+    bool lease_over;       /* a leader has told an agent that its session's lease is over */
     bool one_phase_sent;   /* a BRANCH_COMMIT left a client */
     bool ap_rollback;      /* the AP rolled back */
     bool final_no;         /* an agent's final no is out */
-    bool said_forgotten;   /* the leader has told an agent that it no longer knows the outcome */
-    bool given_up;         /* an operator ended branches at the end: no majority of its members was left */
     bool told_committed;   /* to any client */
     bool told_rolled_back; /* to an application */
     bool rollback_sent;    /* the leader has told it to an agent */
     uint64_t told_at;      /* us; when a replica first told its outcome on record; 0: not yet */
-    /* of a three-phase commit, by what is durable: its members and their attempts */
+    /* Three-phase commit: the members and their durable attempts. */
     uint32_t n_members; /* with the group; 0: not known yet */
     uint32_t n_attempts;
     uint64_t group_elected;
@@ -128,9 +166,14 @@ struct sim_tx {
         uint64_t number, members; /* bit i: member i has taken it; 0: the group */
         uint8_t kind;
     } attempts[SIM_ATTEMPTS_MAX];
-    /* the log's verdict, by the harness's own reading of what is durable (sim_reflog.h) */
+    /* The outcome in the durable log, as sim_reflog.h reads it. */
     sim_outcome_t logged;
-    bool logged_end, logged_heuristic;
+    bool logged_end;
+    bool logged_report;  /* like reported, but only while the log has the record */
+    bool had_end;        /* like logged_end, even if a restored log lacks the record */
+    uint64_t last_slot;  /* of its last record that decides or promises something */
+    uint64_t ended_slot; /* of its End record */
+    uint32_t ended_age;  /* sim_reflog_t.ages at that time, from 1 */
     uint32_t passed_age; /* sim_reflog_t.ages when a mark passed it, from 1; 0: none has */
     uint32_t n_intended; /* branches of the Intent record, its last resource's among them */
     uint64_t intended[BRANCHES_MAX];
@@ -146,23 +189,44 @@ struct sim_tx {
     uint32_t n_votes; /* participants */
     sim_vote_t votes[SIM_RMS_MAX];
     bool chosen;  /* a majority came to hold every vote under one ballot before any record decided */
-    bool decided; /* and somebody was told that it is committed */
+    bool decided; /* chosen, and somebody was told that the transaction is committed */
 };
 
-/* The book's page of a gtrid; made if it is new. */
+/* Returns the record of this transaction, and creates the record if necessary. */
 sim_tx_t *sim_tx_get (sim_t *sim, const gtrid_t *gtrid);
 
-/* A branch with this token at this RM; NULL: it never existed. */
+/* Returns the branch with this key, or NULL. */
 sim_branch_t *sim_branch_find (const sim_t *sim, const gtrid_t *gtrid, const char *rm, uint64_t token);
 
-/* True for every gtrid that took the way of two or more branches. */
-bool sim_tx_is_global (const sim_tx_t *tx);
+/* Returns the branch with this key, and creates the branch if necessary. */
+sim_branch_t *sim_branch_get (sim_t *sim, sim_rm_t *rm, const gtrid_t *gtrid, uint64_t token);
 
-/* To an application or an agent. */
+/* Returns the branch's state at the server where it began, or at the server that has replaced that one. */
+sim_branch_state_t sim_branch_state (const sim_branch_t *branch);
+
+/* Returns the branch's name for a message.  The text is valid until the next call. */
+const char *sim_branch_name (const sim_branch_t *branch);
+const char *sim_tx_name (const sim_tx_t *tx);
+
+/* Returns the item that has this link at this offset, or NULL if the link is the head of the list. */
+static inline void *sim_list_item (const list_t *head, list_t *link, size_t offset)
+{
+    return link == head ? NULL : (char *) link - offset;
+}
+
+/* These loops visit each transaction, each branch of a transaction, and each branch of a resource manager. */
+#define SIM_EACH_IN(type, item, list, member)                                                                \
+    for (type *item = sim_list_item ((list), (list)->next, offsetof (type, member)); item;                   \
+         item = sim_list_item ((list), item->member.next, offsetof (type, member)))
+#define SIM_EACH_TX(tx, sim)           SIM_EACH_IN (sim_tx_t, tx, &(sim)->tx_list, list_node)
+#define SIM_EACH_BRANCH(branch, tx)    SIM_EACH_IN (sim_branch_t, branch, &(tx)->branches, node)
+#define SIM_EACH_RM_BRANCH(branch, rm) SIM_EACH_IN (sim_branch_t, branch, &(rm)->branches, rm_node)
+
+/* True if an application or an agent was told that the transaction is rolled back. */
 bool sim_tx_is_told_rolled_back (const sim_tx_t *tx);
 
-/* How many branches have written, and how many of these are committed, rolled back. */
-void sim_tx_count (const sim_tx_t *tx, uint32_t *wrote, uint32_t *committed, uint32_t *rolled_back);
+/* True if a branch of the transaction has written something. */
+bool sim_tx_wrote (const sim_tx_t *tx);
 
 void sim_truth_init (sim_t *sim);
 void sim_truth_fini (sim_t *sim);

@@ -97,7 +97,7 @@ void sim_votes_durable (sim_t *sim, const sim_coordinator_t *replica, const entr
 
 void sim_votes_check_remembered (sim_t *sim, const sim_coordinator_t *replica)
 {
-    if (replica->disk_lost || sim->restored)
+    if (replica->disk_lost)
         return;
     LIST_EACH (&sim->tx_list, link)
     {
@@ -131,15 +131,16 @@ void sim_votes_check_told (sim_t *sim, const sim_coordinator_t *replica, const m
                        replica->proc.name, message->rm);
 }
 
-bool sim_votes_is_committed (const sim_t *sim, const sim_tx_t *tx)
+bool sim_check_is_committed (const sim_t *sim, const sim_tx_t *tx)
 {
     return tx->logged == SIM_OUTCOME_COMMIT || (tx->chosen && s_is_open (sim, tx));
 }
 
-void sim_votes_check_kept (sim_t *sim, const sim_tx_t *tx, const char *why)
+void sim_votes_check_kept (sim_t *sim, sim_tx_t *tx, const char *why)
 {
     char gtrid[GTRID_MAX + 1];
-    if (tx->decided && tx->logged == SIM_OUTCOME_NONE && !sim->restored)
-        sim_violation (sim, "decided-not-kept", "the votes of %s had decided, and it was told; now %s",
-                       gtrid_format (&tx->gtrid, gtrid), why);
+    if (tx->decided && tx->logged == SIM_OUTCOME_NONE)
+        sim_contradiction (sim, tx, "decided-not-kept",
+                           "the votes of %s had decided, and it was told; now %s",
+                           gtrid_format (&tx->gtrid, gtrid), why);
 }

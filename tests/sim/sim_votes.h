@@ -21,10 +21,7 @@ void sim_votes_check_remembered (sim_t *sim, const sim_coordinator_t *replica);
 /* It says that it holds this vote. */
 void sim_votes_check_told (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message);
 
-/* Whether the transaction is committed, as far as anybody may say so: by a record, or by its votes. */
-bool sim_votes_is_committed (const sim_t *sim, const sim_tx_t *tx);
-
 /* A record closes what its votes have decided, and somebody was told: it must not say otherwise. */
-void sim_votes_check_kept (sim_t *sim, const sim_tx_t *tx, const char *why);
+void sim_votes_check_kept (sim_t *sim, sim_tx_t *tx, const char *why);
 
 #endif

@@ -7,12 +7,12 @@
 #include "base/mem.h"
 #include "sim_trace.h"
 
-/* A request under way; on the agent's list until it is answered. */
+/* A work item under way.  It is in the agent's list until it is answered. */
 typedef struct s_job {
     list_t link;
     sim_request_t request;
-    sim_rm_t *rm;
-    uint64_t ready_at; /* a slow statement's lock comes free */
+    sim_agent_t *agent;
+    uint64_t ready_at; /* a slow statement gets its lock at this time */
     bool lose_answer;
 } s_job_t;
 
@@ -24,9 +24,7 @@ void sim_worker_init (sim_agent_t *agent)
 static void s_free (s_job_t *job)
 {
     list_remove (&job->link);
-    blob_destroy (&job->request.work.body);
-    blob_destroy (&job->request.result.body);
-    free (job->request.found);
+    sim_request_fini (&job->request);
     free (job);
 }
 
@@ -36,111 +34,141 @@ void sim_worker_fini (sim_agent_t *agent)
     s_free (CONTAINER (link, s_job_t, link));
 }
 
-/* --- the way back ----------------------------------------------------------------- */
-
-static void s_note_listed (const sim_t *sim, const s_job_t *job)
+static bool s_is_alive (const s_job_t *job)
 {
-    const work_done_t *result = &job->request.result;
-    for (uint32_t i = 0; i < result->n_found; i++) {
-        const found_t *found = &result->found[i];
-        sim_branch_t *branch = sim_branch_find (sim, &found->gtrid, job->rm->proc.name, found->token);
-        if (branch)
-            branch->listed_life = job->request.agent_life;
-    }
+    return job->agent->proc.up && job->agent->proc.life == job->request.sender_life;
 }
+
+static bool s_uses_lock_connection (work_op_t op)
+{
+    return op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP || op == WORK_RELEASE;
+}
+
+/* --- the way back ----------------------------------------------------------------- */
 
 static void s_on_answer (sim_t *sim, sim_event_t *event)
 {
     s_job_t *job = event->data;
-    sim_agent_t *agent = job->request.agent;
-    bool alive = agent->proc.up && agent->proc.life == job->request.agent_life;
-    if (alive && sim_proc_stopped (sim, &agent->proc)) {
+    sim_agent_t *agent = job->agent;
+    if (s_is_alive (job) && sim_proc_stopped (sim, &agent->proc)) {
         sim_after (sim, sim_proc_stopped (sim, &agent->proc), NULL, 0, s_on_answer)->data = job;
         return;
     }
     list_remove (&job->link);
-    bool tells = alive && job->request.work.op != WORK_UNPIN;
-    if (tells && job->request.work.op == WORK_RECOVER)
-        s_note_listed (sim, job);
-    work_op_t op = job->request.work.op;
-    if (tells && job->request.server_life && job->request.result.status == WORK_OK)
-        (op == WORK_VERIFY || op == WORK_COMPARE ? sim_rm_compared : sim_rm_scanned) (job->rm, &job->request);
-    if (tells)
+    if (s_is_alive (job) && job->request.work.op != WORK_UNPIN)
         sim_agent_work_done (sim, agent, &job->request.result);
     s_free (job);
 }
 
+/* The agent keeps the connection with its lock until an item fails on it. */
+static void s_note_lock (sim_t *sim, const s_job_t *job)
+{
+    const sim_request_t *request = &job->request;
+    sim_link_t *link = &job->agent->links[request->work.id.rm];
+    work_op_t op = (work_op_t) request->work.op;
+    bool is_kept = op == WORK_SWEEP ? request->result.status != WORK_LOST : request->result.status == WORK_OK;
+    if (op == WORK_RECOVER && is_kept)
+        *link = request->link;
+    if (is_kept && op != WORK_RELEASE)
+        return;
+    sim_rm_lose_lock (sim, &request->link);
+    if (link->lock == request->link.lock)
+        *link = (sim_link_t){0};
+}
+
+static void s_note_lost (sim_t *sim, s_job_t *job)
+{
+    sim_request_t *request = &job->request;
+    work_done_t *result = &request->result;
+    sim_branch_t *branch = sim_rm_branch (sim, request);
+    if (branch)
+        branch->lost_by = job->agent;
+    if (branch && request->pinned)
+        sim_rm_lose_client (sim, branch);
+    if (MUTANT (LOST_IS_ROLLED_BACK) && result->op == WORK_PREPARE)
+        result->status = WORK_ROLLED_BACK;
+    if (result->op == WORK_END || result->op == WORK_RELEASE)
+        result->status = WORK_OK;
+    if (request->rm->service && (result->op == WORK_COMMIT || result->op == WORK_ROLLBACK)) {
+        result->status = WORK_RETRY; /* as the plugin answers */
+        result->connection_lost = false;
+    }
+}
+
 static void s_answer (sim_t *sim, s_job_t *job)
 {
+    if (s_uses_lock_connection (job->request.work.op))
+        s_note_lock (sim, job);
+    if (job->request.result.status == WORK_LOST)
+        s_note_lost (sim, job);
     sim_after (sim, sim_between (sim, 5, 100), NULL, 0, s_on_answer)->data = job;
 }
 
-static sim_branch_t *s_branch (const sim_t *sim, const s_job_t *job)
-{
-    return job->request.work.branch ? sim_rm_branch (sim, job->rm, &job->request.work) : NULL;
-}
-
-/* The answer is "lost", whatever happened. */
 static void s_lose (sim_t *sim, s_job_t *job)
 {
-    work_done_t *result = &job->request.result;
-    blob_destroy (&result->body);
-    memset (result, 0, sizeof *result);
-    result->op = job->request.work.op;
-    result->rm = job->request.work.rm;
-    result->branch = job->request.work.branch;
-    result->scan = job->request.work.scan;
-    result->status = result->prepare_status = WORK_LOST;
-    if (MUTANT (LOST_IS_ROLLED_BACK) && result->op == WORK_PREPARE)
-        result->status = WORK_ROLLED_BACK;
-    bool ends = result->op == WORK_COMMIT || result->op == WORK_ROLLBACK;
-    if (job->rm->service && ends) /* as its plugin answers */
-        result->status = job->request.work.read_only ? WORK_OK : WORK_RETRY;
-    result->connection_lost = result->status == WORK_LOST || !job->rm->service;
-    error_set (&result->error, TXC_ERMFAIL, "the connection was lost");
-    sim_branch_t *branch = s_branch (sim, job);
-    if (branch && job->request.session && branch->session == job->request.session)
-        sim_rm_lose_client (sim, job->rm, branch);
+    sim_request_lose (&job->request);
     s_answer (sim, job);
 }
 
 /* --- the way there -------------------------------------------------------------------- */
 
+/* Before the next item of a branch, the worker ends the session of the connection that was lost. */
+static void s_fence (sim_t *sim, const s_job_t *job)
+{
+    const sim_request_t *request = &job->request;
+    sim_branch_t *branch = sim_rm_branch (sim, request);
+    if (!request->work.branch || request->pinned || !branch || branch->lost_by != job->agent)
+        return;
+    if (!sim_rm_is_connected (request))
+        return;
+    branch->lost_by = NULL;
+    branch->fences++;
+    if (branch->holder == request->sender && branch->server == request->link.server)
+        sim_rm_close_session (sim, branch);
+}
+
 static void s_on_arrive (sim_t *sim, sim_event_t *event)
 {
     s_job_t *job = event->data;
-    sim_agent_t *agent = job->request.agent;
-    if (agent->proc.life != job->request.agent_life || !agent->proc.up) {
-        s_free (job); /* what still runs of it was arranged when the agent died */
+    sim_request_t *request = &job->request;
+    if (!s_is_alive (job)) { /* sim_worker_abandon has decided whether it still runs */
+        if (request->work.op == WORK_RECOVER)
+            sim_rm_lose_lock (sim, &request->link);
+        s_free (job);
         return;
     }
-    if (job->request.work.op == WORK_COMMIT_ONE_PHASE && sim_strikes (sim, SIM_FAULT_RM_CRASH_AT_COMMIT))
-        sim_rm_crash (sim, job->rm);
-    if (!job->rm->proc.up || job->rm->cut) {
-        s_lose (sim, job);
-        return;
-    }
-    if (job->ready_at > sim->now && !job->request.cancelled && !sim->healed) {
+    if (request->work.op == WORK_COMMIT_ONE_PHASE && sim_strikes (sim, SIM_FAULT_RM_CRASH_AT_COMMIT))
+        sim_rm_crash (sim, request->rm);
+    bool waits = job->ready_at > sim->now && !request->cancelled && !sim->healed;
+    if (waits && sim_rm_is_connected (request)) {
         sim_after (sim, 20 * SIM_MS, NULL, 0, s_on_arrive)->data = job;
         return;
     }
-    sim_rm_run (sim, job->rm, &job->request);
+    s_fence (sim, job);
+    while (!sim_rm_step (sim, request))
+        if (!sim->healed && sim_percent (sim, 20)) { /* other requests overtake its next query */
+            sim_after (sim, sim_between (sim, 10, 4 * sim->delay_us), NULL, 0, s_on_arrive)->data = job;
+            return;
+        }
     if (job->lose_answer)
-        s_lose (sim, job);
-    else
-        s_answer (sim, job);
+        sim_request_lose (request);
+    s_answer (sim, job);
 }
 
-/* One item at a time is out for a branch. */
+/* The agent requests one item at a time for a branch, and for the connection with its lock. */
 static void s_check_single (sim_t *sim, const sim_agent_t *agent, const work_t *work)
 {
     LIST_EACH (&agent->jobs, link)
     {
         const s_job_t *job = CONTAINER (link, s_job_t, link);
-        if (work->branch && job->request.work.branch == work->branch && job->request.work.op != WORK_UNPIN &&
-            job->request.agent_life == agent->proc.life)
-            sim_violation (sim, "two-items-of-a-branch", "%s is asked for while %s is out",
-                           work_name (work->op), work_name (job->request.work.op));
+        const work_t *other = &job->request.work;
+        if (!s_is_alive (job) || other->op == WORK_UNPIN || other->id.rm != work->id.rm)
+            continue;
+        bool same_branch = work->branch && other->branch == work->branch;
+        bool same_connection = s_uses_lock_connection (work->op) && s_uses_lock_connection (other->op);
+        if (same_branch || same_connection)
+            sim_violation (sim, "two-items-at-once", "%s is requested while %s runs", work_name (work->op),
+                           work_name (other->op));
     }
 }
 
@@ -149,56 +177,108 @@ static void s_cancel (sim_agent_t *agent, const work_t *work)
     LIST_EACH (&agent->jobs, link)
     {
         s_job_t *job = CONTAINER (link, s_job_t, link);
-        if (job->request.work.branch == work->branch && job->request.agent_life == agent->proc.life)
+        if (job->request.work.branch == work->branch && s_is_alive (job))
             job->request.cancelled = true;
     }
 }
 
-/* The connection that the item uses: a new one for a first statement, the branch's own while it has it. */
-static uint64_t s_session (const sim_t *sim, const sim_agent_t *agent, sim_rm_t *rm, const work_t *work)
+/* Returns the server at which the agent tries to take its lock.  While there are two primaries, the agent
+ * that served the old one often still has its address. */
+static sim_server_t *s_address (sim_t *sim, const sim_agent_t *agent, sim_rm_t *rm)
 {
-    if (rm->service)
-        return 0;
-    if (work->op == WORK_EXEC && work->first)
-        return ++rm->sessions;
-    const sim_branch_t *branch = work->branch ? sim_rm_branch (sim, rm, work) : NULL;
-    bool own = branch && branch->client_attached && branch->session_agent == agent->proc.number &&
-               branch->session_life == agent->proc.life;
-    return own ? branch->session : 0;
+    sim_server_t *old = sim_rm_other (rm);
+    return old && old->agent == agent && sim_percent (sim, 60) ? old : rm->primary;
+}
+
+static bool s_has_connection (const sim_request_t *request, const sim_branch_t *branch)
+{
+    work_op_t op = (work_op_t) request->work.op;
+    if (!branch || !request->work.branch || op == WORK_SETTLE || op == WORK_END_SESSION)
+        return false;
+    return branch->client_attached && branch->holder == request->sender &&
+           branch->holder_life == request->sender_life;
+}
+
+/* Chooses the item's connection.  request->link stays empty if there is none. */
+static void s_connect (sim_t *sim, s_job_t *job)
+{
+    sim_request_t *request = &job->request;
+    const work_t *work = &request->work;
+    const sim_link_t *held = &job->agent->links[work->id.rm];
+    const sim_branch_t *branch = sim_rm_branch (sim, request);
+    if (work->op == WORK_RECOVER) {
+        sim_rm_lose_lock (sim, held);
+        request->link = sim_rm_connect (s_address (sim, job->agent, request->rm), work->lock);
+        return;
+    }
+    if (s_has_connection (request, branch)) {
+        request->pinned = true;
+        if (work->lock == branch->lock || work->op == WORK_END || work->op == WORK_UNPIN)
+            request->link = sim_rm_connect (branch->server, branch->lock);
+        return;
+    }
+    if (!held->server || held->lock != work->lock)
+        return;
+    /* A new connection tests the lock first.  A connection from the pool has done so earlier. */
+    if (!request->rm->service && held->server->lock != work->lock && sim_percent (sim, 50))
+        return;
+    request->link = *held;
+    request->pinned = work->op == WORK_EXEC && work->first && !request->rm->service;
+}
+
+static bool s_can_be_late (const sim_request_t *request)
+{
+    switch (request->work.op) {
+    case WORK_EXEC:
+        return request->rm->service || !request->work.first;
+    case WORK_PREPARE:
+    case WORK_COMMIT:
+    case WORK_ROLLBACK:
+    case WORK_COMMIT_ONE_PHASE:
+    case WORK_SWEEP:
+        return request->stage == 0;
+    default:
+        return false;
+    }
+}
+
+static bool s_is_slow (sim_t *sim, const sim_request_t *request)
+{
+    if (request->work.op == WORK_EXEC)
+        return sim_strikes (sim, SIM_FAULT_STATEMENT_SLOW);
+    /* The commit of a last resource can take long, too, and all other branches wait for it. */
+    bool decides = request->work.op == WORK_PREPARE && request->rm->last;
+    return decides && sim->enabled[SIM_FAULT_STATEMENT_SLOW] && !sim->healed && sim_percent (sim, 15);
 }
 
 static void s_launch (sim_t *sim, s_job_t *job)
 {
-    const work_t *work = &job->request.work;
-    bool can_be_late = work->op == WORK_EXEC || work->op == WORK_PREPARE || work->op == WORK_COMMIT ||
-                       work->op == WORK_ROLLBACK || work->op == WORK_COMMIT_ONE_PHASE;
-    if (work->op == WORK_UNPIN) {
-        s_on_arrive (sim, &(sim_event_t){.data = job});
+    sim_request_t *request = &job->request;
+    if (request->work.op == WORK_UNPIN) {
+        sim_rm_run (sim, request);
+        s_free (job);
         return;
     }
-    if (sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_BEFORE)) {
+    /* Scans come every second, so at the full rate no agent would keep its lock for long. */
+    bool is_exposed = !s_uses_lock_connection (request->work.op) || sim_percent (sim, 30);
+    if (is_exposed && sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_BEFORE)) {
         s_lose (sim, job);
         return;
     }
-    if (can_be_late && (job->rm->service || !(work->op == WORK_EXEC && work->first)) &&
-        sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_LATE)) {
-        sim_rm_expect_late (sim, job->rm, &job->request);
+    if (is_exposed && s_can_be_late (request) && sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_LATE)) {
+        sim_rm_expect_late (sim, request);
         s_lose (sim, job);
         return;
     }
-    job->lose_answer = sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_AFTER);
-    uint64_t delay = sim_between (sim, 10, 300);
-    /* The commit of a last resource may take long, too, and everybody waits for it. */
-    bool last = work->op == WORK_PREPARE && job->rm->last && sim->enabled[SIM_FAULT_STATEMENT_SLOW] &&
-                !sim->healed && sim_percent (sim, 15);
-    if (last || (work->op == WORK_EXEC && sim_strikes (sim, SIM_FAULT_STATEMENT_SLOW)))
+    job->lose_answer = is_exposed && sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_AFTER);
+    if (s_is_slow (sim, request))
         job->ready_at = sim->now + sim_between (sim, 100 * SIM_MS, 10 * SIM_S);
-    sim_after (sim, delay, NULL, 0, s_on_arrive)->data = job;
+    sim_after (sim, sim_between (sim, 10, 300), NULL, 0, s_on_arrive)->data = job;
 }
 
 void sim_worker_start (sim_t *sim, sim_agent_t *agent, const work_t *work)
 {
-    sim_rm_t *rm = agent->rms[work->rm];
+    sim_rm_t *rm = agent->rms[work->id.rm];
     if (sim->trace) {
         char text[SIM_TEXT_MAX];
         sim_trace (sim, agent->proc.name, "work: %s", sim_show_work (work, rm->proc.name, text));
@@ -208,20 +288,18 @@ void sim_worker_start (sim_t *sim, sim_agent_t *agent, const work_t *work)
         return;
     }
     s_check_single (sim, agent, work);
-    sim_branch_t *branch = work->op == WORK_COMMIT ? sim_rm_branch (sim, rm, work) : NULL;
-    if (branch)
-        branch->tried_life = agent->proc.life;
     s_job_t *job = mem_calloc (1, sizeof *job);
-    job->rm = rm;
+    job->agent = agent;
+    job->request.rm = rm;
     job->request.work = *work;
     job->request.work.body = blob_ref (work->body);
-    job->request.agent = agent;
-    job->request.agent_life = agent->proc.life;
+    job->request.sender = &agent->proc;
+    job->request.sender_life = agent->proc.life;
     job->request.incarnation = agent->config.incarnation;
-    job->request.session = s_session (sim, agent, rm, work);
+    s_connect (sim, job);
     list_append (&agent->jobs, &job->link);
     if (rm->service)
-        sim_service_send (sim, rm, &job->request);
+        sim_service_send (sim, &job->request);
     s_launch (sim, job);
 }
 
@@ -229,25 +307,16 @@ void sim_worker_abandon (sim_t *sim, sim_agent_t *agent)
 {
     LIST_EACH (&agent->jobs, link)
     {
-        s_job_t *job = CONTAINER (link, s_job_t, link);
-        const work_t *work = &job->request.work;
-        bool first = work->op == WORK_EXEC && work->first && !job->rm->service;
-        if (job->request.agent_life == agent->proc.life && !job->request.done && job->rm->proc.up &&
-            work->branch && work->op != WORK_FENCE_AND_LOOK && work->op != WORK_EVIDENCE && !first &&
-            sim_percent (sim, 50))
-            sim_rm_expect_late (sim, job->rm, &job->request);
+        const sim_request_t *request = &CONTAINER (link, s_job_t, link)->request;
+        bool is_on_its_way = request->sender_life == agent->proc.life && request->result.op == WORK_NONE;
+        if (is_on_its_way && s_can_be_late (request) && sim_percent (sim, 50))
+            sim_rm_expect_late (sim, request);
     }
-    for (uint32_t i = 0; i < agent->config.n_rms; i++)
-        LIST_EACH (&agent->rms[i]->live, link)
-        {
-            sim_branch_t *branch = CONTAINER (link, sim_branch_t, rm_node);
-            if (branch->server_attached && branch->client_attached &&
-                branch->session_agent == agent->proc.number && branch->session_life == agent->proc.life)
-                sim_rm_lose_client (sim, agent->rms[i], branch);
-            if (branch->state == SIM_BRANCH_PREPARED && !branch->foreign && !branch->rm->last &&
-                !sim->healed && sim->enabled[SIM_FAULT_STRANGER] && sim_percent (sim, 20)) {
-                sim_count (sim, SIM_FAULT_STRANGER);
-                sim_rm_expect_meddling (sim, branch, 20 * SIM_MS);
-            }
-        }
+    for (uint32_t i = 0; i < agent->config.n_rms; i++) {
+        sim_rm_lose_lock (sim, &agent->links[i]);
+        agent->links[i] = (sim_link_t){0};
+        SIM_EACH_RM_BRANCH (branch, agent->rms[i])
+            if (branch->client_attached && branch->holder == &agent->proc)
+                sim_rm_lose_client (sim, branch);
+    }
 }

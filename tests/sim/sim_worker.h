@@ -12,7 +12,7 @@
 void sim_worker_init (sim_agent_t *agent);
 void sim_worker_fini (sim_agent_t *agent);
 
-/* The agent died: what is on its way may still run; servers notice sooner or later. */
+/* The agent has died.  Its requests can still run, and the servers notice its death some time later. */
 void sim_worker_abandon (sim_t *sim, sim_agent_t *agent);
 
 #endif

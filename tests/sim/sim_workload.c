@@ -6,9 +6,11 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_client.h"
 #include "sim_names.h"
+#include "sim_reflog.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 
@@ -34,10 +36,7 @@ static void s_add (sim_t *sim, sim_slot_t *slot, uint32_t rm, bool writes, int32
 {
     slot->plan[slot->n_statements].rm = (uint8_t) rm;
     slot->plan[slot->n_statements++].statement =
-        (sim_statement_t){.id = ++sim->statements,
-                          .account = (uint8_t) sim_below (sim, SIM_ACCOUNTS),
-                          .writes = writes,
-                          .amount = amount};
+        (sim_statement_t){.id = ++sim->statements, .writes = writes, .amount = amount};
 }
 
 /* Money goes from one account to others: what all statements write adds up to nothing. */
@@ -88,6 +87,14 @@ static uint32_t s_timeout_ms (sim_t *sim)
     return drawn % 16 == 0 && !sim->grows ? UINT32_MAX : drawn;
 }
 
+static bool s_all_have_journals (const sim_t *sim)
+{
+    for (uint32_t i = 0; i < sim->n_agents; i++)
+        if (!sim->agents[i]->log)
+            return false;
+    return true;
+}
+
 static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = &self->slots[index];
@@ -113,16 +120,18 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->works = 0;
     bool enlists = sim_percent (sim, sim->enlisting);
     uint8_t mode = s_mode (sim);
-    enlists = enlists && mode != MODE_3PC; /* refused there */
+    if (mode == MODE_3PC && sim->calm && !s_all_have_journals (sim))
+        mode = MODE_2PC;                   /* in a calm seed everything must succeed */
+    enlists = enlists && mode == MODE_2PC; /* the other modes refuse it */
     for (uint32_t i = 0; i < sim->n_rms; i++)
-        slot->own[i].wanted =
-            enlists && sim_percent (sim, 70) && !sim->rms[i]->last && !sim->rms[i]->service; /* likewise */
+        slot->own[i].wanted = enlists && sim_percent (sim, 70) && !sim->rms[i]->last && !sim->rms[i]->service;
     slot->async = slot->async && !enlists;
     slot->shared =
         !slot->async && !enlists && sim->n_clients > 1 && slot->n_statements > 1 && sim_percent (sim, 15);
+    slot->timeout_ms = s_timeout_ms (sim);
     session_event_t event = {.op = OP_BEGIN,
                              .mode = mode,
-                             .timeout_ms = s_timeout_ms (sim),
+                             .timeout_ms = slot->timeout_ms,
                              .flags = (slot->decision_logged ? FLAG_DECISION_LOGGED : 0u) |
                                       (sim_percent (sim, 20) ? FLAG_RECORDED : 0u)};
     slot->tx = 0;
@@ -152,53 +161,15 @@ static bool s_is_last_of_branch (const sim_slot_t *slot, uint32_t statement)
     return true;
 }
 
-static bool s_take_idle (sim_client_t *self, const sim_rm_t *rm, sim_connection_t *connection)
-{
-    for (uint32_t i = 0; i < SIM_SLOTS; i++) {
-        sim_connection_t *idle = &self->connections[i][rm->proc.index];
-        if (!idle->idle || idle->server_life != rm->proc.life)
-            continue;
-        sim_connection_t taken = *idle;
-        idle->idle = taken.idle = false;
-        *connection = taken;
-        return true;
-    }
-    return false;
-}
-
-/* On a connection of the application's own, which is enlisted first. */
+/* Runs a statement on a connection of the application's own, which is enlisted first. */
 static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm, uint32_t issued)
 {
     sim_slot_t *slot = &self->slots[index];
     slot->waiting++;
-    if (slot->own[rm->proc.index].enlisted) {
+    if (slot->own[rm->proc.index].begun)
         sim_owner_exec (sim, self, index, rm, issued);
-        return;
-    }
-    char evidence[EVIDENCE_MAX + 1];
-    sim_connection_t *connection = &self->connections[index][rm->proc.index];
-    bool reused = s_take_idle (self, rm, connection);
-    if (!reused)
-        *connection = (sim_connection_t){.session = ++rm->sessions,
-                                         .server_life = rm->proc.life,
-                                         .unseen = rm->scanned_life != rm->proc.life};
-    slot->own[rm->proc.index].session = connection->session;
-    slot->own[rm->proc.index].unseen = connection->unseen;
-    snprintf (evidence, sizeof evidence, "0 %" PRIu32 " %" PRIu64, rm->timeline, connection->session);
-    char identity[EVIDENCE_MAX + 1];
-    sim_rm_identity (rm, identity);
-    bool elsewhere = sim_enlisted && !sim->calm && !reused && sim_percent (sim, 3);
-    slot->own[rm->proc.index].elsewhere = elsewhere;
-    if (elsewhere)
-        copy_text (identity, sizeof identity, "another database");
-    session_event_t event = {
-        .op = OP_ENLIST, .tx = slot->tx, .rm = rm->proc.name, .evidence = evidence, .identity = identity};
-    /* The agents are there after some time: let one have accepted the connection before. */
-    if (reused || (!elsewhere && sim->now > 3 * SIM_S && sim_percent (sim, 50)))
-        event.flags = FLAG_KNOWN;
-    if (connection->session % 4) /* the others are a pooler's */
-        event.flags |= FLAG_REGISTER;
-    sim_client_do (sim, self, &event, index, issued, NULL);
+    else
+        sim_owner_enlist (sim, self, index, rm, issued);
 }
 
 void sim_client_ran (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t issued, bool ok)
@@ -226,7 +197,6 @@ static void s_enlisted (sim_t *sim, sim_client_t *self, const sim_pending_t *pen
         sim_client_ran (sim, self, pending->slot, pending->statement, false);
         return;
     }
-    slot->own[rm->proc.index].enlisted = true;
     slot->waiting++;
     sim_owner_exec (sim, self, pending->slot, rm, pending->statement);
 }
@@ -266,9 +236,9 @@ static void s_exec_done (sim_t *sim, sim_client_t *self, sim_slot_t *slot, const
     issued->ok = completion->code == TXC_OK;
     if (!issued->ok) {
         slot->failed = true;
-        /* (Right after the start no agent may have registered yet.) */
-        if (sim->calm && !self->closing && pending->slot < SIM_SLOTS && !slot->borrowed &&
-            (completion->code != TXC_ENORM || sim->now > 3 * SIM_S))
+        /* At first the leader has not chosen its agents, so the directory is incomplete and can change. */
+        bool is_early = sim->now < 3 * SIM_S && (completion->code == TXC_ENORM || sim->has_standby);
+        if (sim->calm && !self->closing && pending->slot < SIM_SLOTS && !slot->borrowed && !is_early)
             sim_violation (sim, "needless-failure",
                            "%s: a statement fails with %s although nothing went wrong", self->proc.name,
                            txc_code_name (completion->code));
@@ -491,7 +461,7 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
 {
     sim_slot_t *slot = &self->slots[index];
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
-    bool completed = pending->op == OP_COMMIT && !slot->decision_logged;
+    bool has_waited = pending->op != OP_OUTCOME && !slot->decision_logged;
     if (completion->code == SESSION_WORK) {
         sim_owner_work (sim, self, index);
         return;
@@ -500,7 +470,8 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
         sim_violation (sim, "failed-committed", "%s commits a transaction of which a statement failed",
                        self->proc.name);
     if (s_is_outcome (completion->code))
-        sim_check_told (sim, self->proc.name, tx, completion->code, completed);
+        sim_check_told (sim, self->proc.name, tx, completion->code,
+                        has_waited ? SIM_PROMISE_ENDED : SIM_PROMISE_DECISION);
     sim_check_own_commit (sim, self->proc.name, tx, completion->code);
     int reason = completion->error.code;
     bool refused = tx->refused ? reason == tx->refused : tx->items_size && reason == TXC_EMODE;
@@ -528,6 +499,8 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
 static void s_advance_slot (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = &self->slots[index];
+    if (slot->hangs)
+        return;
     switch (slot->state) {
     case SIM_SLOT_IDLE:
         s_begin (sim, self, index);
@@ -603,13 +576,13 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
     }
 }
 
-/* Whoever waits for that outcome keeps its session, and so what comes behind in it. */
-static bool s_is_given_up (sim_t *sim, uint64_t session)
+/* True if a three-phase commit of this session has lost its majority.  Its application keeps waiting, so
+ * the session's mark passes no later transaction either. */
+static bool s_is_undecidable (const sim_t *sim, uint64_t session)
 {
-    LIST_EACH (&sim->tx_list, link)
-    {
-        const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        if (tx->given_up && tx->logged == SIM_OUTCOME_NONE && tx->gtrid.session == session)
+    SIM_EACH_TX (tx, sim) {
+        bool is_waiting = tx->gtrid.session == session && tx->commit_sent && tx->logged == SIM_OUTCOME_NONE;
+        if (is_waiting && sim_check_has_lost_members (sim, tx))
             return true;
     }
     return false;
@@ -620,18 +593,24 @@ static void s_asked (sim_t *sim, sim_client_t *self, const sim_pending_t *pendin
 {
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
     if (s_is_outcome (completion->code))
-        sim_check_told (sim, self->proc.name, tx, completion->code, false);
+        sim_check_told (sim, self->proc.name, tx, completion->code,
+                        self->auditor ? SIM_PROMISE_SWEPT : SIM_PROMISE_DECISION);
     sim_check_answer (sim, self->proc.name, tx, completion->code, pending->since);
     if (!self->auditor)
         return;
     self->audits_left--;
-    /* Whoever does not know how many branches there were cannot be told "rolled back": it may have been a
-     * commit in one phase, of which the log knows nothing.  Nor is there an answer where most members of a
-     * three-phase commit have lost what they had said. */
-    bool answered = s_is_outcome (completion->code) || completion->code == TXC_FORGOTTEN ||
-                    (completion->code == TXC_UNKNOWN && tx->logged != SIM_OUTCOME_COMMIT) ||
-                    (completion->code == TXC_PENDING && tx->gtrid.mode == MODE_3PC &&
-                     tx->logged == SIM_OUTCOME_NONE && s_is_given_up (sim, tx->gtrid.session));
+    bool is_unlogged = tx->logged == SIM_OUTCOME_NONE;
+    if (completion->code == TXC_PENDING && is_unlogged && s_is_undecidable (sim, tx->gtrid.session)) {
+        sim_waive (sim, tx, SIM_WAIVER_MEMBER_UNDECIDED);
+        return;
+    }
+    /* The auditor does not know how many branches there were.  So without a record it cannot be told "rolled
+     * back": the log knows nothing of a commit in one phase. */
+    bool is_unknown = completion->code == TXC_UNKNOWN && tx->logged != SIM_OUTCOME_COMMIT;
+    bool is_foreign = completion->code == TXC_EFOREIGN &&
+                      sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER;
+    bool answered =
+        s_is_outcome (completion->code) || completion->code == TXC_FORGOTTEN || is_unknown || is_foreign;
     char gtrid[GTRID_MAX + 1];
     if (!answered)
         sim_violation (sim, "outcome-not-answered", "%s: the auditor is told %s at the end",

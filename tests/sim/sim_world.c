@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "sim_check.h"
 #include "sim_trace.h"
 #include "sim_world.h"
 
@@ -191,30 +192,69 @@ void sim_proc_begin (sim_t *sim, sim_proc_t *proc)
     proc->drift = 0;
 }
 
-/* What rests on an old copy of the log is wrong by itself: it is up to the agents to refuse it.  So is what
- * an agent says whose journal is an older copy, if nobody could tell. */
-static bool s_is_excused (const sim_t *sim, const char *name)
-{
-    static const char *const counts[] = {"lost-log-accepted", "slot-forgotten", "torn-by-old-log",
-                                         "session-twice", "assertion"};
-    for (size_t i = 0; i < sizeof counts / sizeof *counts; i++)
-        if (strcmp (name, counts[i]) == 0)
-            return false;
-    return sim->restored || sim->unnoticed || sim_hostile;
-}
+/* --- verdicts ---------------------------------------------------------------- */
 
-void sim_violation (sim_t *sim, const char *name, const char *format, ...)
+static void s_violation (sim_t *sim, const char *name, const char *format, va_list args)
+    __attribute__ ((format (printf, 3, 0)));
+
+static void s_violation (sim_t *sim, const char *name, const char *format, va_list args)
 {
-    if (s_is_excused (sim, name))
+    /* Nobody can know better than a peer that lies, so only the death of a process counts then. */
+    if (sim_hostile && strcmp (name, "assertion") != 0) {
+        sim->lied = true;
         return;
+    }
     char text[SIM_TEXT_MAX];
-    va_list args;
-    va_start (args, format);
     vsnprintf (text, sizeof text, format, args);
-    va_end (args);
     sim_trace (sim, "check", "VIOLATION %s: %s", name, text);
     if (sim->violation)
         return;
     sim->violation = name;
     memcpy (sim->violation_text, text, sizeof text);
+}
+
+void sim_violation (sim_t *sim, const char *name, const char *format, ...)
+{
+    va_list args;
+    va_start (args, format);
+    s_violation (sim, name, format, args);
+    va_end (args);
+}
+
+#define WAIVER_NAME(name, text) #name,
+
+void sim_waive (sim_t *sim, sim_tx_t *tx, sim_waiver_t waiver)
+{
+    static const char *const names[] = {"", SIM_WAIVER_MAP (WAIVER_NAME)};
+    if (tx && tx->waived & 1u << waiver)
+        return;
+    if (tx)
+        tx->waived |= 1u << waiver;
+    sim_trace (sim, "check", "WAIVER %s %s", names[waiver], tx ? sim_tx_name (tx) : "");
+    sim->stats->waivers[waiver]++;
+}
+
+/* A lost decision is no excuse while a database shows that the transaction has committed. */
+static sim_waiver_t s_limit (const sim_tx_t *tx)
+{
+    if (tx->limit != SIM_WAIVER_LOST_DECISION || !tx->shown)
+        return tx->limit;
+    if (tx->operated)
+        return SIM_WAIVER_OPERATOR_WORD;
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->committed && (branch->vanished || branch->reappeared))
+            return SIM_WAIVER_LOG_AND_DATA_LOST;
+    return SIM_WAIVER_NONE;
+}
+
+void sim_contradiction (sim_t *sim, sim_tx_t *tx, const char *name, const char *format, ...)
+{
+    if (s_limit (tx) != SIM_WAIVER_NONE) {
+        sim_waive (sim, tx, s_limit (tx));
+        return;
+    }
+    va_list args;
+    va_start (args, format);
+    s_violation (sim, name, format, args);
+    va_end (args);
 }

@@ -48,4 +48,16 @@ tests_unit_test_agent_config_SOURCES = tests/unit/test_agent_config.c tests/unit
 tests_unit_test_agent_config_CPPFLAGS = $(tests_unit_test_mem_rm_CPPFLAGS) -DTEST_SOURCES='"$(abs_top_srcdir)"'
 tests_unit_test_agent_config_CFLAGS = $(tests_unit_test_mem_rm_CFLAGS)
 tests_unit_test_agent_config_LDADD = $(src_txagent_txagent_LDADD) $(CMOCKA_LIBS)
+
+# The contract between the agent and every plugin.
+check_PROGRAMS += tests/integration/rm_contract
+tests_integration_rm_contract_SOURCES = tests/integration/rm_contract.c
+tests_integration_rm_contract_CFLAGS = $(tests_unit_test_mem_rm_CFLAGS)
+tests_integration_rm_contract_LDADD = $(tests_unit_test_agent_pool_LDADD)
+if HAVE_PGSQL
+if HAVE_MYSQL
+TESTS += tests/integration/plugin_contract
 endif
+endif
+endif
+EXTRA_DIST += tests/integration/plugin_contract

@@ -22,12 +22,15 @@
 
 enum { LAST_WORDS_MS = 2000 };
 
-static void s_open (world_t *self, const char *extra, const char *coordinator)
+void world_open (world_t *self, world_config_t config)
 {
     memset (self, 0, sizeof *self);
     strcpy (self->folder, "/tmp/txc-agent-XXXXXX");
     assert_non_null (mkdtemp (self->folder));
+    self->cluster = WORLD_CLUSTER;
+    self->mode = MODE_2PC;
     self->epoch = (epoch_t){1, 1};
+    self->standing = STANDING_ACCEPTED;
     self->net = net_new (NULL);
     errinfo_t error;
     assert_int_equal (net_bind (self->net, "tcp://127.0.0.1:*", true, &error), TXC_OK);
@@ -35,30 +38,17 @@ static void s_open (world_t *self, const char *extra, const char *coordinator)
     snprintf (path, sizeof path, "%s/cfg", self->folder);
     FILE *file = fopen (path, "w");
     assert_non_null (file);
-    fprintf (file,
-             "agent\n    name = agent1\n    listen = tcp://127.0.0.1:*\n    insecure = 1\n    coordinator = "
-             "%s\n    %s%s\n    "
-             "plugins "
-             "= %s\n"
-             "    heartbeat = 50ms\n    inquiry = 50ms\n    scan = 200ms\n    terminate = 300ms\n    "
-             "drain_timeout = "
-             "5s\nreport\n    "
-             "level = error\n"
-             "journal\n    folder = %s/journal\n"
-             "rm\n    mem1\n        plugin = mem\n        file = %s/store\n        connections = 4\n%s",
-             net_endpoint (self->net, 0), coordinator ? "coordinator = " : "", coordinator ? coordinator : "",
-             TEST_PLUGINS "/mem/.libs", self->folder, self->folder, extra);
+    fprintf (
+        file,
+        "agent\n    name = agent1\n    listen = tcp://127.0.0.1:*\n    insecure = 1\n    coordinator = %s\n"
+        "    plugins = %s\n    heartbeat = 50ms\n    inquiry = 50ms\n    sweep = 50ms\n    scan = 200ms\n"
+        "    terminate = 300ms\n    drain_timeout = 5s\n%s"
+        "rm\n    mem1\n        plugin = mem\n        file = %s/store\n        connections = 4\n%s",
+        net_endpoint (self->net, 0), TEST_PLUGINS "/mem/.libs", config.agent ? config.agent : "",
+        self->folder, config.rm ? config.rm : "");
+    if (config.journal)
+        fprintf (file, "journal\n    folder = %s/journal\n", self->folder);
     assert_int_equal (fclose (file), 0);
-}
-
-void world_open (world_t *self, const char *extra)
-{
-    s_open (self, extra, NULL);
-}
-
-void world_open_group (world_t *self, const char *coordinator)
-{
-    s_open (self, "", coordinator);
 }
 
 void world_close (world_t *self)
@@ -73,13 +63,15 @@ void world_close (world_t *self)
 
 void world_start (world_t *self, const char *crash_at)
 {
-    char path[96];
+    char path[96], log[96];
     snprintf (path, sizeof path, "%s/cfg", self->folder);
+    snprintf (log, sizeof log, "%s/log", self->folder);
     const char *program = TEST_BUILD "/src/txagent/txagent";
     self->pid = fork();
     assert_true (self->pid >= 0);
     if (self->pid == 0) {
-        prctl (PR_SET_PDEATHSIG, SIGKILL); /* it does not outlive a test that failed */
+        prctl (PR_SET_PDEATHSIG, SIGKILL); /* the agent must not outlive a test that has failed */
+        dup2 (open (log, O_WRONLY | O_CREAT | O_APPEND, 0600), STDERR_FILENO);
         if (crash_at)
             execl (program, "txagent", "-c", path, "--crash-at", crash_at, (char *) NULL);
         else
@@ -91,6 +83,7 @@ void world_start (world_t *self, const char *crash_at)
     self->client_route = 0;
     self->ended = self->entry.incarnation ? self->entry.incarnation : self->ended;
     self->entry = (rm_entry_t){.up = false};
+    self->is_chosen = false;
     world_forget (self);
 }
 
@@ -113,7 +106,7 @@ msg_t world_message (world_t *self, msg_type_t type, uint64_t n, uint64_t token)
     msg_t message = {.type = (uint8_t) type,
                      .epoch = self->epoch,
                      .token = token,
-                     .gtrid = {WORLD_CLUSTER, WORLD_SESSION, n, MODE_2PC, false}};
+                     .gtrid = {self->cluster, WORLD_SESSION, n, self->mode, false}};
     strcpy (message.rm, "mem1");
     return message;
 }
@@ -145,24 +138,51 @@ void world_exec (world_t *self, uint64_t n, uint64_t token, uint32_t seq, const 
 void world_decide (world_t *self, msg_type_t type, uint64_t n, uint64_t token)
 {
     msg_t outcome = world_message (self, type, n, token);
-    outcome.phase2.high_slot = 1;
-    memcpy (outcome.phase2.evidence, self->evidence, sizeof outcome.phase2.evidence);
+    outcome.phase2.marked = type == MSG_PHASE2_COMMIT && self->got[MSG_VOTE].vote.marked;
+    outcome.phase2.read_only = self->got[MSG_VOTE].vote.vote == VOTE_READ_ONLY;
     world_to_agent (self, &outcome);
 }
 
-/* The coordinator welcomes whoever registers, and tells its decision to whoever votes or asks. */
+msg_t world_sweep (const msg_t *request, epoch_t epoch)
+{
+    msg_t sweep = {.type = MSG_SWEEP,
+                   .epoch = epoch,
+                   .sweep = {.lock = request->sweep_request.lock,
+                             .standing = STANDING_ACCEPTED,
+                             .from = request->sweep_request.cursor,
+                             .to = request->sweep_request.cursor,
+                             .has_markers = request->sweep_request.has_markers}};
+    sweep.sweep.to.epoch = epoch;
+    strcpy (sweep.rm, request->rm);
+    return sweep;
+}
+
+static void s_answer_sweep (world_t *self, const msg_t *request)
+{
+    static const errinfo_t rejection = {.code = TXC_ELOGLOSS, .text = "the test says so"};
+    msg_t sweep = world_sweep (request, self->epoch);
+    sweep.sweep.standing = self->standing;
+    sweep.error = self->standing == STANDING_REJECTED ? &rejection : NULL;
+    if (sweep.sweep.from.slot < self->to.slot) {
+        sweep.sweep.to.slot = self->to.slot;
+        sweep.sweep.to.gap = self->to.gap;
+        sweep.body = markers_pack (&self->due, self->due.kind ? 1 : 0);
+    }
+    world_to_agent (self, &sweep);
+    blob_destroy (&sweep.body);
+    if (self->entry.up && sweep.sweep.lock == self->entry.lock)
+        self->is_chosen = self->standing == STANDING_ACCEPTED;
+}
+
+/* The coordinator welcomes every agent, and answers its votes and inquiries with the decision. */
 static void s_answer (world_t *self, const msg_t *message)
 {
     if (message->type == MSG_AGENT_HELLO && !self->silent) {
         self->agent_route = message->route;
         msg_t reply = {.type = MSG_AGENT_WELCOME,
                        .epoch = self->epoch,
-                       .agent_welcome = {.cluster = WORLD_CLUSTER,
-                                         .high_slot = 1,
-                                         .prior = message->epoch,
-                                         .next = UINT64_MAX,
-                                         .members = self->members,
-                                         .n_members = self->n_members}};
+                       .agent_welcome = {
+                           .cluster = self->cluster, .members = self->members, .n_members = self->n_members}};
         if (self->leader)
             reply =
                 (msg_t){.type = MSG_NOT_LEADER,
@@ -171,8 +191,8 @@ static void s_answer (world_t *self, const msg_t *message)
         world_to_agent (self, &reply);
     }
     bool yes = message->type == MSG_VOTE && message->vote.vote == VOTE_YES;
-    if (yes)
-        memcpy (self->evidence, message->vote.evidence, sizeof self->evidence);
+    if (message->type == MSG_SWEEP_REQUEST && !self->silent && !self->leader)
+        s_answer_sweep (self, message);
     if (self->outcome && (yes || message->type == MSG_INQUIRY))
         world_decide (self, self->outcome, message->gtrid.n, message->token);
 }
@@ -186,8 +206,8 @@ static void s_take (void *arg, const msg_t *message)
     self->count[message->type]++;
     if (message->error)
         self->error = *message->error;
-    /* (A hello comes at any time, and names sessions.) */
-    if (message->body && message->type != MSG_AGENT_HELLO && blob_size (message->body) < sizeof self->body) {
+    bool is_reply = message->type == MSG_EXEC_REPLY || message->type == MSG_ADMIN_REPLY;
+    if (is_reply && message->body && blob_size (message->body) < sizeof self->body) {
         self->body_size = blob_size (message->body);
         memcpy (self->body, blob_data (message->body), self->body_size);
         self->body[self->body_size] = '\0';
@@ -215,7 +235,7 @@ const msg_t *world_wait (world_t *self, msg_type_t type)
     uint64_t until = clock_ms() + WORLD_WAIT_MS;
     while (!self->count[type]) {
         if (!world_turn (self) && until > clock_ms() + LAST_WORDS_MS)
-            until = clock_ms() + LAST_WORDS_MS; /* what it said last may still be on its way */
+            until = clock_ms() + LAST_WORDS_MS; /* the agent's last messages may still be on their way */
         if (clock_ms() > until && !self->pid)
             fail_msg ("the agent ended before %s came", msg_name (type));
         if (clock_ms() > until)
@@ -227,7 +247,7 @@ const msg_t *world_wait (world_t *self, msg_type_t type)
 bool world_ready (world_t *self)
 {
     uint64_t until = clock_ms() + WORLD_WAIT_MS;
-    while (!self->entry.up) {
+    while (!self->entry.up || !self->is_chosen) {
         if (!world_turn (self))
             return false;
         if (clock_ms() > until)
@@ -250,10 +270,39 @@ const char *world_admin (world_t *self, const char *json)
     return self->body;
 }
 
+void world_await_answer (world_t *self, const char *json, const char *text)
+{
+    uint64_t until = clock_ms() + WORLD_WAIT_MS;
+    while (!strstr (world_admin (self, json), text))
+        if (!world_turn (self) || clock_ms() > until)
+            fail_msg ("the answer lacks '%s': %s", text, self->body);
+}
+
+int world_logged (world_t *self, const char *text)
+{
+    char path[96], line[2048];
+    int count = 0;
+    snprintf (path, sizeof path, "%s/log", self->folder);
+    FILE *file = fopen (path, "r");
+    while (file && fgets (line, sizeof line, file))
+        count += strstr (line, text) != NULL;
+    if (file)
+        fclose (file);
+    return count;
+}
+
+void world_await_log (world_t *self, const char *text)
+{
+    uint64_t until = clock_ms() + WORLD_WAIT_MS;
+    while (!world_logged (self, text))
+        if (!world_turn (self) || clock_ms() > until)
+            fail_msg ("%s/log lacks '%s'", self->folder, text);
+}
+
 const msg_t *world_begin (world_t *self, uint64_t n, const char *sql)
 {
     const msg_t *reply;
-    do { /* it serves its RM, but may have to be welcomed first */
+    do { /* the coordinator's answers may not have reached the agent yet */
         self->count[MSG_EXEC_REPLY] = 0;
         world_exec (self, n, 0, 1, sql);
         reply = world_wait (self, MSG_EXEC_REPLY);

@@ -7,6 +7,7 @@
 
 #include <sys/types.h>
 
+#include "core/common/markers.h"
 #include "net/net.h"
 
 enum { WORLD_CLUSTER = 0x7ab, WORLD_SESSION = 5, WORLD_WAIT_MS = 60000 };
@@ -15,66 +16,91 @@ typedef struct world {
     char folder[64];
     net_t *net;
     pid_t pid;            /* of the agent; 0: it does not run */
-    int status;           /* of waitpid, when it ended */
-    uint64_t agent_route; /* where its hellos come from */
+    int status;           /* from waitpid, after the agent has ended */
+    uint64_t agent_route; /* from which the agent's hellos come */
     uint64_t client_route;
-    rm_entry_t entry; /* of rm "mem1", as the agent last registered it */
-    uint64_t
-        ended; /* the incarnation of the agent that ran before: what is still under way of it is dropped */
+    rm_entry_t entry; /* of the resource manager "mem1", from the agent's last hello */
+    uint64_t ended;   /* the incarnation of the previous agent, whose late hellos are dropped */
+    bool is_chosen;   /* the agent was told ACCEPTED for the lock in `entry` */
+    uint64_t cluster;
+    uint8_t mode; /* commit_mode_t of the transactions */
     epoch_t epoch;
 
-    /* The latest message of each kind since world_forget. */
+    /* The latest message of each type since world_forget. */
     msg_t got[MSG_TYPES];
     uint32_t count[MSG_TYPES];
     errinfo_t error;  /* of the last message that had one */
-    char body[65536]; /* of the last message that had one */
+    char body[65536]; /* of the last EXEC_REPLY or ADMIN_REPLY */
     size_t body_size;
 
-    char evidence[EVIDENCE_MAX + 1]; /* of the last yes vote; goes with every outcome */
-
     /* Automatic answers. */
-    bool silent;     /* hellos are not answered */
-    uint32_t leader; /* the replica that they are sent to; 0: this one leads */
+    bool silent;     /* hellos and sweep requests are not answered */
+    uint32_t leader; /* the replica to which the agent is sent; 0: this one leads */
     member_t members[2];
-    uint32_t n_members; /* of the group that it tells of; this one is number 1 */
-    uint8_t outcome;    /* to votes, hellos and inquiries: 0: none, else MSG_PHASE2_COMMIT or _ROLLBACK */
+    uint32_t n_members; /* of the group, in which this replica has the number 1 */
+    uint8_t outcome;  /* for yes votes and inquiries: MSG_PHASE2_COMMIT, MSG_PHASE2_ROLLBACK, or 0 for none */
+    uint8_t standing; /* standing_t */
+    cursor_t to;      /* the cursor after a sweep; its epoch is not used */
+    marker_t due;     /* is swept while the agent's cursor is behind `to`; kind 0: none */
 } world_t;
 
-/* extra: lines of the configuration's rm section, each with its indentation and "\n"; may be "". */
-void world_open (world_t *self, const char *extra);
-/* coordinator: the endpoint of another one, which the test plays itself. */
-void world_open_group (world_t *self, const char *coordinator);
+/* The variable parts of the agent's configuration.  Each line has its indentation and its newline. */
+typedef struct world_config {
+    const char *agent, *rm; /* further lines for these sections; NULL: none */
+    bool journal;
+} world_config_t;
+
+void world_open (world_t *self, world_config_t config);
 void world_close (world_t *self);
 
-/* Starts the agent; crash_at may be NULL. */
+/* Starts the agent.  crash_at may be NULL. */
 void world_start (world_t *self, const char *crash_at);
 void world_kill (world_t *self, int signal_number);
 
-/* One round of messages.  False if the agent ended (its status is in self->status). */
+/* Receives and answers messages once.  Returns false if the agent has ended; then self->status is set. */
 bool world_turn (world_t *self);
 
-/* Rounds until a message of this type has come; fails after a minute, or if the agent ends. */
+/* Takes turns until a message of this type has come.  Fails after a minute, or if the agent ends. */
 const msg_t *world_wait (world_t *self, msg_type_t type);
 
-/* Until the agent serves its RM and the client is connected to it; false if it ended. */
+/* Takes turns until the agent serves "mem1", and connects the client.  Returns false if the agent has ended.
+ */
 bool world_ready (world_t *self);
+
+/* Resets the counts of the received messages. */
 void world_forget (world_t *self);
 
-/* The client's and the coordinator's messages; n names the transaction. */
+/* Returns a message about the branch of transaction n that has this token. */
 msg_t world_message (world_t *self, msg_type_t type, uint64_t n, uint64_t token);
 void world_exec (world_t *self, uint64_t n, uint64_t token, uint32_t seq, const char *sql);
-/* The first statement of a transaction, said again while the agent is not ready; the reply. */
+
+/* Runs the first statement of a transaction, and repeats it while the agent is not ready.  Returns the reply.
+ */
 const msg_t *world_begin (world_t *self, uint64_t n, const char *sql);
+
+/* These send a message as the client, and as the coordinator. */
 void world_to_client_side (world_t *self, const msg_t *message);
 void world_to_agent (world_t *self, const msg_t *message);
 
-/* The coordinator's decision, MSG_PHASE2_COMMIT or _ROLLBACK. */
+/* Returns the answer to a SWEEP_REQUEST of a leader with this epoch, which has nothing to sweep. */
+msg_t world_sweep (const msg_t *request, epoch_t epoch);
+
+/* Sends the coordinator's decision: MSG_PHASE2_COMMIT or MSG_PHASE2_ROLLBACK. */
 void world_decide (world_t *self, msg_type_t type, uint64_t n, uint64_t token);
 
-/* An ADMIN command; its answer is in self->body. */
+/* Sends an ADMIN command, and returns its answer, which is self->body. */
 const char *world_admin (world_t *self, const char *json);
 
-/* The value of a key in the RM, "" if there is none; runs a transaction of its own, numbered n. */
+/* Repeats an ADMIN command until its answer has this text. */
+void world_await_answer (world_t *self, const char *json, const char *text);
+
+/* Returns how many lines in the log of all agents so far have this text. */
+int world_logged (world_t *self, const char *text);
+
+/* Takes turns until the log has this text. */
+void world_await_log (world_t *self, const char *text);
+
+/* Returns the value of a key, or "" if there is none.  Runs a transaction with the number n. */
 const char *world_value (world_t *self, uint64_t n, const char *key);
 
 #endif

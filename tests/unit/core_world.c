@@ -87,7 +87,7 @@ static void s_replica_new (world_t *self)
 {
     replica_config_t config = self->limits;
     config.id = 1;
-    config.seed = 7;
+    config.seed = 7 + self->now_ms; /* a restored log must not draw the same epochs again */
     config.new_cluster = 0xc1u;
     config.new_disk = 0xd1u;
     config.codec = &record_codec;
@@ -106,24 +106,55 @@ void world_restart_replica (world_t *self)
     s_replica_new (self);
 }
 
+unsigned world_log_size (void)
+{
+    return s_log_size;
+}
+
+void world_restore_log (world_t *self, unsigned size)
+{
+    ASSERT (size <= s_log_size);
+    s_log_size = size;
+    world_restart_replica (self);
+}
+
+void world_lose_log (world_t *self)
+{
+    unsigned size = s_log_size;
+    world_forge (self, 'L',
+                 (msg_t){.type = MSG_SESSION_OPEN, .session_open.nonce = self->now_ms, .route = 1});
+    ASSERT (s_log_size > size);
+    replica_status_t status;
+    replica_status (self->replica, &status);
+    for (int i = 0; i < 50 && self->db[0].cursor.slot < status.applied_slot; i++)
+        world_pass (self, 100);
+    world_restore_log (self, size);
+    rm_view_t view = {0};
+    for (int i = 0; i < 50 && view.standing != STANDING_REJECTED; i++) {
+        world_pass (self, 100);
+        replica_rm (self->replica, s_rms[0], &view);
+    }
+    ASSERT (view.standing == STANDING_REJECTED);
+    world_replica_event (self, (event_t){.type = EVENT_ACCEPT_LOG});
+}
+
 /* --- the agent ------------------------------------------------------------------------ */
 
 static void s_agent_step (world_t *self, agent_event_t event);
 
 static void s_finish (world_t *self, const work_t *work, uint8_t status)
 {
-    work_done_t done = {.op = work->op, .rm = work->rm, .branch = work->branch, .scan = work->scan};
-    done.status = status;
+    db_t *db = &self->db[work->id.rm];
+    work_done_t done = {.op = work->op, .id = work->id, .branch = work->branch, .lock = work->lock};
+    if (status == WORK_OK || (status == WORK_LOST && self->lost_is_done))
+        db_run (db, work, &done);
+    if (status != WORK_OK)
+        done.status = status;
+    done.heur = status == WORK_HEURISTIC ? self->heur : HEUR_NONE;
     done.connection_lost = done.status == WORK_LOST;
-    done.prepare_status = self->last_status[work->rm];
-    if ((work->op == WORK_RECOVER || work->op == WORK_SCAN) && work->rm == self->listed_at) {
-        done.found = &self->listed;
-        done.n_found = 1;
-    }
-    if ((work->op == WORK_RECOVER || work->op == WORK_SCAN) && self->copies[work->rm])
-        snprintf (done.identity, sizeof done.identity, "copy %d", self->copies[work->rm]);
-    if (work->op == WORK_PREPARE && self->evidence)
-        strcpy (done.evidence, self->evidence);
+    done.prepare_status = self->last_status[work->id.rm];
+    if (work->op == WORK_EXEC && work->last && status == WORK_OK && done.prepare_status == WORK_OK)
+        db_prepare (db, &work->id);
     if (done.status == WORK_ERROR || done.status == WORK_ROLLED_BACK)
         error_set (&done.error, TXC_ERM, "as the script says");
     s_agent_step (self, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
@@ -131,24 +162,27 @@ static void s_finish (world_t *self, const work_t *work, uint8_t status)
 
 static void s_work (world_t *self, const work_t *work)
 {
-    uint8_t status = self->status[work->op][work->rm];
+    uint8_t status = self->status[work->op][work->id.rm];
     s_trace (self, "*", work_name (work->op));
     if (work->refuse)
         s_trace (self, "*", "refuse");
-    if (work->op == WORK_FENCE_AND_LOOK && work->evidence[0])
-        s_trace (self, "*", "end_session");
     if (work->op == WORK_UNPIN || work->op == WORK_CANCEL)
         return;
-    if (status == WORLD_HOLD)
-        self->held = *work;
-    else
+    if (status != WORLD_HOLD) {
         s_finish (self, work, status);
+        return;
+    }
+    blob_destroy (&self->held.body);
+    self->held = *work;
+    self->held.body = work->op == WORK_SWEEP && work->body ? blob_ref (work->body) : NULL;
 }
 
 void world_answer (world_t *self, uint8_t status)
 {
     work_t work = self->held;
+    self->held.body = NULL;
     s_finish (self, &work, status);
+    blob_destroy (&work.body);
     world_run (self);
 }
 
@@ -301,7 +335,7 @@ static void s_deliver (world_t *self, world_mail_t *mail)
     if (mail->to == 'L') {
         unsigned type = mail->message->type;
         bool from_agent = type == MSG_AGENT_HELLO || type == MSG_VOTE || type == MSG_PHASE2_DONE ||
-                          type == MSG_INQUIRY || type == MSG_LOCK_WAITS ||
+                          type == MSG_INQUIRY || type == MSG_LOCK_WAITS || type == MSG_SWEEP_REQUEST ||
                           (type >= MSG_TERMINATE && type <= MSG_DECIDED);
         mail->message->route = from_agent ? 2 : mail->from_other ? 3 : 1;
         s_replica_step (self, (event_t){.type = EVENT_MESSAGE, .message = mail->message});
@@ -383,17 +417,17 @@ static void s_agent_new (world_t *self, uint64_t incarnation)
     agent_config_t agent = {.name = "agent",
                             .endpoint = "ipc:///agent",
                             .incarnation = incarnation,
-                            .seed = 3,
-                            .codec = &journal_codec,
+                            .seed = incarnation,
+                            .codec = self->no_journal ? NULL : &journal_codec,
                             .max_ended = self->max_ended,
                             .n_rms = WORLD_RMS};
     for (int i = 0; i < WORLD_RMS; i++) {
         copy_text (agent.rms[i].name, sizeof agent.rms[i].name, s_rms[i]);
-        agent.rms[i].last_resource = self->last_resources >> i & 1;
-        agent.rms[i].tells_waits = self->tells_waits;
+        agent.rms[i].last_resource = self->db[i].last_resource;
+        agent.rms[i].markers = self->db[i].markers;
+        agent.rms[i].sessions = true;
     }
     agent.rms[0].detaches = true;
-    agent.rms[1].journal_committing = true;
     self->agent = agent_new (&agent);
 }
 
@@ -438,12 +472,8 @@ static void s_open (world_t *self, const replica_config_t *limits, unsigned last
         self->limits = *limits;
     s_log_size = 0;
     self->now_ms = 1000;
-    for (int i = 0; i < WORLD_RMS; i++) {
-        self->status[WORK_FENCE_AND_LOOK][i] = WORK_ABSENT;
-        self->status[WORK_EVIDENCE][i] = WORK_UNKNOWN;
-    }
-    self->last_resources = last;
-    self->listed_at = -1;
+    for (unsigned i = 0; i < WORLD_RMS; i++)
+        self->db[i] = (db_t){.identity = 0xdb0 + i, .markers = true, .last_resource = last >> i & 1};
     s_agent_new (self, 0xabcd);
     session_config_t session = {.nonce = 0x5e55, .seed = 5};
     self->session = session_new (&session);
@@ -476,6 +506,7 @@ void world_close (world_t *self)
     session_destroy (&self->session);
     session_destroy (&self->other);
     agent_destroy (&self->agent);
+    blob_destroy (&self->held.body);
     s_journal_clear();
     replica_destroy (&self->replica);
     while (self->head != self->tail) {

@@ -1,6 +1,7 @@
 /*
  * core_world.h - one coordinator, one agent and one application in one process,
- * with messages that always arrive and a resource manager that obeys a script.
+ * with messages that always arrive, and two databases in memory that a script
+ * can overrule.
  * For unit tests of single flows; the faults belong to tests/sim.
  */
 #ifndef UNIT_CORE_WORLD_H
@@ -9,6 +10,7 @@
 #include "core/agent/agent.h"
 #include "core/coordinator/replica.h"
 #include "core/client/session.h"
+#include "core_database.h"
 
 enum { WORLD_QUEUE = 256, WORLD_RMS = 2, WORLD_TRACE = 65536, WORLD_HOLD = 255 };
 
@@ -31,21 +33,21 @@ typedef struct world {
     int codes[256]; /* by operation; TXC_PENDING until it completes */
     errinfo_t errors[256];
     blob_t *bodies[256];
-    uint8_t status[WORK_OPS]
-                  [WORLD_RMS];      /* the script: what each operation answers; WORLD_HOLD: nothing yet */
-    work_t held;                    /* the one that waits for world_answer */
+    db_t db[WORLD_RMS]; /* bank_pg and bank_my; world_restart_agent takes `markers` and `last_resource` from
+                           here */
+    /* The script.  WORK_OK: the database carries the item out, and answers truthfully.  WORLD_HOLD: the item
+     * waits for world_answer.  Any other status is the answer, and the database does nothing. */
+    uint8_t status[WORK_OPS][WORLD_RMS];
+    uint8_t heur;      /* of the answer WORK_HEURISTIC */
+    bool lost_is_done; /* the database does carry out the items that the script answers with WORK_LOST */
+    work_t held;       /* the item that waits for world_answer */
     uint8_t last_status[WORLD_RMS]; /* of the prepare that travels with a statement */
     int drop, drop_too;             /* message types that are lost; 0: none */
     int dropped;
     bool slow_disk;          /* what the agent forces is durable with world_sync only */
     uint64_t unsynced;       /* the last of it; 0: none */
-    found_t listed;          /* what the resource manager with that number lists, at each scan */
-    int copies[WORLD_RMS];   /* of the data: another number is another copy; 0: it cannot be told */
-    int listed_at;           /* -1: nothing is listed */
     uint32_t max_ended;      /* of the next agent; 0: the default */
-    const char *evidence;    /* that PREPARE gives; NULL: none */
-    bool tells_waits;        /* of the next agent: its resource managers can tell who waits for whom */
-    unsigned last_resources; /* a bit for each resource manager */
+    bool no_journal;         /* of the next agent */
     replica_config_t limits; /* of the replica; 0: the defaults */
     msg_t last[MSG_TYPES];   /* the latest message of each type, lost ones too, without what it borrowed */
     char trace[WORLD_TRACE]; /* messages, records and work, a word each */
@@ -98,7 +100,7 @@ msg_t world_about (const msg_t *message, msg_type_t type);
 void world_replica_event (world_t *self, event_t event);
 void world_agent_event (world_t *self, agent_event_t event);
 
-/* The held item of work comes back. */
+/* The held item of work comes back; the status means the same as in the script. */
 void world_answer (world_t *self, uint8_t status);
 
 /* The gtrid of an open transaction. */
@@ -107,14 +109,22 @@ gtrid_t world_gtrid (const world_t *self, uint64_t tx);
 /* A second life of the coordinator, from the values that were durable. */
 void world_restart_replica (world_t *self);
 
+/* Returns the length of the coordinator's log, for world_restore_log. */
+unsigned world_log_size (void);
+
+/* A second life of the coordinator, from an older copy of its log. */
+void world_restore_log (world_t *self, unsigned size);
+
+/* The log loses its last sweeps, the databases reject it, and an operator accepts it. */
+void world_lose_log (world_t *self);
+
 /* The agent's disk has everything. */
 void world_sync (world_t *self);
 
 /* The agent's journal is cut: what a checkpoint keeps is all that is left of it. */
 void world_tidy (world_t *self);
 
-/* A second life of the agent, from its journal; lost: from an empty one.  Its resource managers list nothing
- * as prepared, but for `listed`. */
+/* A second life of the agent, from its journal; lost: from an empty one. */
 void world_restart_agent (world_t *self, bool lost);
 
 #endif

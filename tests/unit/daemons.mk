@@ -1,7 +1,7 @@
 # src/net, src/daemon, src/listen and src/txcoord.
 if HAVE_CMOCKA
 DAEMON_TESTS = tests/unit/test_net tests/unit/test_net_keys tests/unit/test_config tests/unit/test_daemon \
-	tests/unit/test_stream tests/unit/test_txcoord
+	tests/unit/test_txcoord
 check_PROGRAMS += $(DAEMON_TESTS)
 TESTS += $(DAEMON_TESTS)
 
@@ -21,10 +21,6 @@ tests_unit_test_config_LDADD = src/daemon/libdaemon.la src/core/libcore.la src/b
 tests_unit_test_daemon_SOURCES = tests/unit/test_daemon.c
 tests_unit_test_daemon_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_test_daemon_LDADD = src/daemon/libdaemon.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
-
-tests_unit_test_stream_SOURCES = tests/unit/test_stream.c src/listen/stream.c src/listen/stream.h
-tests_unit_test_stream_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_test_stream_LDADD = $(CMOCKA_LIBS)
 
 tests_unit_test_txcoord_SOURCES = tests/unit/test_txcoord.c tests/unit/wrong_values.h src/txcoord/coord.h src/txcoord/coord_config.c
 tests_unit_test_txcoord_CPPFLAGS = $(AM_CPPFLAGS) -DTEST_SOURCES='"$(abs_top_srcdir)"'

@@ -95,7 +95,42 @@ static void test_plugins_keys (void **state)
     remove (path);
 }
 
-/* What the start would refuse, --check-config refuses too. */
+/* Opens a resource manager with these lines in its section.  Returns the code of served_open. */
+static int s_serve (const char *lines, served_list_t *served, errinfo_t *error)
+{
+    char path[] = "/tmp/txc-agent-cfg-XXXXXX";
+    FILE *file = fdopen (mkstemp (path), "w");
+    fprintf (file,
+             "agent\n    name = a\n    coordinator = tcp://127.0.0.1:7400\n    plugins = %s\nrm\n    one\n   "
+             "     %s\n",
+             TEST_PLUGINS "/mem/.libs:" TEST_PLUGINS "/../../plugins/xa/.libs", lines);
+    assert_int_equal (fclose (file), 0);
+    config_t *config = config_load (path, agent_keys, error);
+    assert_non_null (config); /* a journal is not required */
+    int rc = served_open (served, config, error);
+    config_destroy (&config);
+    remove (path);
+    return rc;
+}
+
+static void test_markers_are_on_where_the_plugin_has_them (void **state)
+{
+    (void) state;
+    static served_list_t served;
+    errinfo_t error;
+    assert_int_equal (s_serve ("plugin = mem", &served, &error), TXC_OK);
+    assert_non_null (served.items[0].target.markers);
+    served_close (&served);
+    assert_int_equal (s_serve ("plugin = mem\n        markers = 0", &served, &error), TXC_OK);
+    assert_null (served.items[0].target.markers);
+    served_close (&served);
+    assert_int_equal (s_serve ("plugin = xa\n        markers = 1", &served, &error), TXC_ECONFIG);
+    assert_non_null (strstr (error.text, "has no commit markers"));
+    assert_int_equal (s_serve ("plugin = mem\n        last_resource = 1", &served, &error), TXC_ECONFIG);
+    assert_non_null (strstr (error.text, "cannot be a last resource"));
+}
+
+/* --check-config refuses the endpoints that the start would refuse. */
 static void test_endpoints_are_checked_before_the_start (void **state)
 {
     (void) state;
@@ -135,6 +170,7 @@ int main (void)
         cmocka_unit_test (test_every_key_is_explained),
         cmocka_unit_test (test_every_key_refuses_a_wrong_value),
         cmocka_unit_test (test_plugins_keys),
+        cmocka_unit_test (test_markers_are_on_where_the_plugin_has_them),
         cmocka_unit_test (test_endpoints_are_checked_before_the_start),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

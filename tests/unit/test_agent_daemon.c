@@ -5,6 +5,7 @@
 #include "config.h"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -20,6 +21,10 @@
 
 #include "agent_world.h"
 #include "daemon/system.h"
+
+#define STATUS   "{\"command\":\"status\"}"
+#define BRANCHES "{\"command\":\"branches\"}"
+#define LOST     "{\"command\":\"lost\",\"rm\":\"mem1\",\"within_ms\":5000}"
 
 /* --- a transaction ------------------------------------------------------------------ */
 
@@ -57,7 +62,7 @@ static void test_commit_and_rollback (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     uint64_t token = s_begin (&w, 1);
@@ -106,7 +111,7 @@ static void s_advance (world_t *w, drive_t *d)
     case STEP_EXEC:
         if (d->incarnation != w->entry.incarnation ||
             (w->count[MSG_EXEC_REPLY] && reply->exec_reply.code != TXC_OK))
-            d->step = STEP_BEGIN; /* it ran on an agent that is no more */
+            d->step = STEP_BEGIN; /* the agent has died since the statement */
         else if (w->count[MSG_EXEC_REPLY]) {
             d->token = reply->token;
             d->step = STEP_VOTE;
@@ -151,7 +156,7 @@ static void s_crash_once (const char *point)
 {
     world_t w;
     drive_t d = {.step = STEP_BEGIN};
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, point);
     if (!s_drive (&w, &d)) { /* a point that the agent comes to by itself */
         for (uint64_t until = clock_ms() + WORLD_WAIT_MS; world_turn (&w);)
@@ -163,7 +168,7 @@ static void s_crash_once (const char *point)
     }
     assert_int_equal (w.got[MSG_PHASE2_DONE].phase2_done.heur, HEUR_NONE);
     assert_string_equal (world_value (&w, d.n + 1, "x"), d.commit ? "1" : "");
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"branches\"}"), "\"branches\":[]"));
+    world_await_answer (&w, BRANCHES, "\"branches\":[]");
     world_close (&w);
 }
 
@@ -171,13 +176,13 @@ static void test_crash_at_every_point (void **state)
 {
     (void) state;
     static const char *const points[] = {
-        "journal.before.EPOCH",   "journal.after.EPOCH",    "journal.before.IDENTITY",
-        "journal.after.IDENTITY", "work.before.RECOVER",    "work.after.RECOVER",
-        "work.before.EXEC",       "work.after.EXEC",        "work.before.PREPARE",
-        "work.after.PREPARE",     "work.before.COMMIT",     "work.after.COMMIT",
-        "work.before.SCAN",       "work.after.SCAN",        "send.before.AGENT_HELLO",
-        "send.after.AGENT_HELLO", "send.before.EXEC_REPLY", "send.after.EXEC_REPLY",
-        "send.before.VOTE",       "send.after.VOTE",        "send.before.PHASE2_DONE",
+        "work.before.SWEEP",        "work.after.SWEEP",       "send.before.SWEEP_REQUEST",
+        "send.after.SWEEP_REQUEST", "work.before.RECOVER",    "work.after.RECOVER",
+        "work.before.EXEC",         "work.after.EXEC",        "work.before.PREPARE",
+        "work.after.PREPARE",       "work.before.COMMIT",     "work.after.COMMIT",
+        "work.before.SCAN",         "work.after.SCAN",        "send.before.AGENT_HELLO",
+        "send.after.AGENT_HELLO",   "send.before.EXEC_REPLY", "send.after.EXEC_REPLY",
+        "send.before.VOTE",         "send.after.VOTE",        "send.before.PHASE2_DONE",
         "send.after.PHASE2_DONE"};
     for (size_t i = 0; i < sizeof points / sizeof *points; i++)
         s_crash_once (points[i]);
@@ -188,7 +193,7 @@ static void test_in_doubt_after_kill (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     uint64_t token = s_begin (&w, 1);
@@ -198,7 +203,7 @@ static void test_in_doubt_after_kill (void **state)
     const msg_t *inquiry = world_wait (&w, MSG_INQUIRY);
     assert_true (inquiry->token == token && inquiry->gtrid.n == 1);
     assert_true (world_ready (&w));
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"branches\"}"), "\"state\":\"prepared\""));
+    assert_non_null (strstr (world_admin (&w, BRANCHES), "\"state\":\"prepared\""));
     w.outcome = MSG_PHASE2_COMMIT;
     w.count[MSG_PHASE2_DONE] = 0;
     world_wait (&w, MSG_PHASE2_DONE);
@@ -208,12 +213,12 @@ static void test_in_doubt_after_kill (void **state)
 
 /* --- peers that do what they should not ------------------------------------------------------ */
 
-/* A client cannot play the coordinator: what only the leader says is taken from the sockets that call it. */
+/* The agent accepts the leader's messages only on the connections that it has made to the coordinator. */
 static void test_client_cannot_lead (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     uint64_t token = s_begin (&w, 1);
@@ -221,7 +226,7 @@ static void test_client_cannot_lead (void **state)
     w.count[MSG_PHASE2_DONE] = 0;
     msg_t forged = world_message (&w, MSG_PHASE2_ROLLBACK, 1, token);
     world_to_client_side (&w, &forged);
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"branches\"}"), "\"state\":\"prepared\""));
+    assert_non_null (strstr (world_admin (&w, BRANCHES), "\"state\":\"prepared\""));
     assert_int_equal (w.count[MSG_PHASE2_DONE], 0);
     s_phase2 (&w, MSG_PHASE2_COMMIT, 1, token);
     assert_string_equal (world_value (&w, 2, "x"), "1");
@@ -232,7 +237,7 @@ static void test_more_branches_than_connections (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     for (uint64_t n = 1; n <= 4; n++) {
@@ -246,7 +251,7 @@ static void test_more_branches_than_connections (void **state)
 
 enum { COMMAND = 256 };
 
-/* What an operator says of the first branch. */
+/* Prints the command that ends the branch of transaction 1. */
 static void s_resolve (char command[COMMAND], uint64_t token, const char *verdict)
 {
     snprintf (command, COMMAND,
@@ -260,10 +265,10 @@ static void test_admin (void **state)
     (void) state;
     world_t w;
     char command[COMMAND];
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
-    const char *answer = world_admin (&w, "{\"command\":\"status\"}");
+    const char *answer = world_admin (&w, STATUS);
     assert_non_null (strstr (answer, "\"ok\":true"));
     assert_non_null (strstr (answer, "\"role\":\"txagent\""));
     assert_non_null (strstr (answer, "\"rm\":\"mem1\""));
@@ -290,54 +295,109 @@ static void test_admin (void **state)
     world_close (&w);
 }
 
-/* What only read holds its locks: an operator may end that, too, and nobody was misled by it. */
+/* A read-only branch holds locks too.  An operator can end it, and this is no heuristic decision. */
 static void test_an_operator_ends_what_only_read (void **state)
 {
     (void) state;
     world_t w;
     char command[COMMAND];
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     uint64_t token = world_begin (&w, 1, "get x")->token;
     assert_int_equal (s_prepare (&w, 1, token), VOTE_READ_ONLY);
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"branches\"}"), "\"read-only\""));
+    assert_non_null (strstr (world_admin (&w, BRANCHES), "\"read-only\""));
     s_resolve (command, token, "rollback");
     assert_non_null (strstr (world_admin (&w, command), "\"ok\":true"));
-    while (strstr (world_admin (&w, "{\"command\":\"branches\"}"), "\"mem1\""))
+    while (strstr (world_admin (&w, BRANCHES), "\"mem1\""))
         assert_true (world_turn (&w));
     s_phase2 (&w, MSG_PHASE2_COMMIT, 1, token);
     assert_int_equal (w.got[MSG_PHASE2_DONE].phase2_done.heur, HEUR_NONE);
     world_close (&w);
 }
 
-/* A leader whose log is older than what the agent has seen is refused until an operator accepts it. */
-static void test_log_loss_latches (void **state)
+static void test_a_rejected_log_is_told_once (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
-    w.silent = true; /* no more answers of the right cluster */
-    msg_t welcome = {.type = MSG_AGENT_WELCOME,
-                     .epoch = {2, 1},
-                     .agent_welcome = {.cluster = WORLD_CLUSTER + 1, .high_slot = 1}};
-    world_to_agent (&w, &welcome);
-    while (w.got[MSG_AGENT_HELLO].agent_hello.code != TXC_ELOGLOSS)
-        assert_true (world_turn (&w));
+    w.standing = STANDING_REJECTED;
+    world_await_answer (&w, STATUS, "\"standing\":\"rejected\",\"trouble\":\"the test says so\"");
     assert_int_equal (world_begin (&w, 1, "nop")->exec_reply.code, TXC_ELOGLOSS);
-    world_kill (&w, SIGTERM);
-    w.silent = false;
-    world_start (&w, NULL); /* and it remembers */
-    world_wait (&w, MSG_AGENT_HELLO);
-    assert_int_equal (w.got[MSG_AGENT_HELLO].agent_hello.code, TXC_ELOGLOSS);
-    w.client_route = net_connect (w.net, w.entry.endpoint, NULL);
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"accept-log\"}"), "\"ok\":true"));
-    w.entry.up = false;
-    assert_true (world_ready (&w));
+    w.standing = STANDING_ACCEPTED;
+    world_await_answer (&w, STATUS, "\"standing\":\"accepted\"");
     s_begin (&w, 2);
+    assert_int_equal (world_logged (&w, "mem1 rejects the coordinator's log: the test says so"), 1);
     world_close (&w);
+}
+
+static void test_a_lost_commit_is_listed_until_it_is_repaired (void **state)
+{
+    (void) state;
+    world_t w;
+    world_open (&w, (world_config_t){0});
+    world_start (&w, NULL);
+    assert_true (world_ready (&w));
+    world_await_answer (&w, LOST, "\"looking\":false,\"truncated\":false,\"lost\":[]");
+    w.due =
+        (marker_t){.session = WORLD_SESSION, .n = 9, .token = 0xabc, .letter = 'p', .kind = MARKER_COMMITTED};
+    w.to = (cursor_t){.slot = 10, .gap = true};
+    world_await_log (&w, "mem1 lacks 1 committed transactions");
+    world_await_log (&w, "mem1 is older than the coordinator's history");
+
+    world_kill (&w, SIGKILL); /* the list is in the database, so it needs no journal */
+    world_start (&w, NULL);
+    assert_true (world_ready (&w));
+    world_await_answer (&w, LOST,
+                        "\"lost\":[{\"gtrid\":\"txc-00000000000007ab.5.9p\",\"token\":\"0000000000000abc\"");
+    assert_non_null (strstr (w.body, "\"gap\":true,\"swept_slot\":10,\"n_lost\":1"));
+    assert_non_null (strstr (world_admin (&w, "{\"command\":\"repaired\",\"rm\":\"mem1\"}"), "\"ok\":true"));
+    world_await_answer (&w, LOST, "\"looking\":false,\"truncated\":false,\"lost\":[]");
+    assert_non_null (strstr (w.body, "\"gap\":false"));
+    world_close (&w);
+}
+
+/* txcoord is installed anew while a branch is prepared. */
+static void test_a_branch_of_another_cluster_is_told_and_can_be_ended (void **state)
+{
+    (void) state;
+    world_t w;
+    char command[COMMAND];
+    world_open (&w, (world_config_t){0});
+    world_start (&w, NULL);
+    assert_true (world_ready (&w));
+    uint64_t token = s_begin (&w, 1);
+    assert_int_equal (s_prepare (&w, 1, token), VOTE_YES);
+    world_kill (&w, SIGKILL);
+    w.cluster++;
+    w.outcome = MSG_PHASE2_ROLLBACK; /* the answer if the agent asked the wrong cluster */
+    world_start (&w, NULL);
+    assert_true (world_ready (&w));
+    world_await_log (&w, "resolve txc-00000000000007ab.5.1p commit|rollback");
+    assert_non_null (
+        strstr (world_admin (&w, BRANCHES), "\"foreign\":[{\"gtrid\":\"txc-00000000000007ab.5.1p\""));
+    s_resolve (command, token, "commit");
+    assert_non_null (strstr (world_admin (&w, command), "is committed by hand"));
+    world_await_answer (&w, BRANCHES, "\"foreign\":[]");
+    assert_string_equal (world_value (&w, 2, "x"), "1");
+    assert_int_equal (world_logged (&w, "prepared branches of another cluster"), 1);
+    world_close (&w);
+}
+
+static void test_an_agent_without_a_journal_refuses_three_phase_commit (void **state)
+{
+    (void) state;
+    for (int journal = 0; journal < 2; journal++) {
+        world_t w;
+        world_open (&w, (world_config_t){.journal = journal});
+        world_start (&w, NULL);
+        assert_true (world_ready (&w));
+        w.mode = MODE_3PC;
+        assert_int_equal (world_begin (&w, 1, "nop")->exec_reply.code, journal ? TXC_OK : TXC_EMODE);
+        world_close (&w);
+    }
 }
 
 /* --- start and end -------------------------------------------------------------------------------- */
@@ -352,7 +412,7 @@ static void test_sigterm_drains (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     uint64_t token = s_begin (&w, 1);
@@ -381,7 +441,7 @@ static void test_second_agent_on_one_journal (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){.journal = true});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     pid_t first = w.pid;
@@ -389,45 +449,88 @@ static void test_second_agent_on_one_journal (void **state)
     s_wait_end (&w);
     assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 1);
     w.pid = first;
-    w.ended = 0; /* it is the first one that goes on */
+    w.ended = 0; /* the first agent goes on */
     assert_true (world_ready (&w));
     s_begin (&w, 1);
     world_close (&w);
 }
 
-/* A database that cannot be had at start is told about, and served as soon as it can be had. */
-static void test_unreachable_rm_is_tried_again (void **state)
+static void test_a_journal_of_the_old_format_is_refused_with_advice (void **state)
+{
+    (void) state;
+    enum { AT_VERSION = 8 };
+    world_t w;
+    char pattern[96];
+    glob_t segments;
+    world_open (&w, (world_config_t){.journal = true});
+    world_start (&w, NULL);
+    assert_true (world_ready (&w));
+    world_kill (&w, SIGTERM);
+    snprintf (pattern, sizeof pattern, "%s/journal/*[0-9]*", w.folder);
+    assert_int_equal (glob (pattern, 0, NULL, &segments), 0);
+    for (size_t i = 0; i < segments.gl_pathc; i++) {
+        int fd = open (segments.gl_pathv[i], O_WRONLY);
+        assert_int_equal (pwrite (fd, "\1\0\0\0", 4, AT_VERSION), 4);
+        close (fd);
+    }
+    globfree (&segments);
+    world_start (&w, NULL);
+    s_wait_end (&w);
+    assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 78);
+    assert_int_equal (world_logged (&w, "txcoord 0.2"), 1);
+    world_close (&w);
+}
+
+static void test_strict_ends_the_agent_if_its_work_account_is_refused (void **state)
+{
+    (void) state;
+    world_t w;
+    world_open (&w, (world_config_t){.agent = "    strict = 1\n", .rm = "        fault_connect = error 0\n"});
+    world_start (&w, NULL);
+    s_wait_end (&w);
+    assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 78);
+    assert_int_equal (world_logged (&w, "because of strict = 1"), 1);
+    world_close (&w);
+}
+
+static void test_a_standby_says_so_once_and_takes_over (void **state)
 {
     (void) state;
     world_t w;
     char path[96];
-    world_open (&w, "");
+    world_open (&w, (world_config_t){.agent = "    strict = 1\n"});
     snprintf (path, sizeof path, "%s/store.lock", w.folder);
     int lock = open (path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     assert_true (lock >= 0 && flock (lock, LOCK_EX | LOCK_NB) == 0);
     world_start (&w, NULL);
     world_wait (&w, MSG_AGENT_HELLO);
     w.client_route = net_connect (w.net, w.entry.endpoint, NULL);
-    while (!strstr (world_admin (&w, "{\"command\":\"status\"}"), "in use by another agent"))
+    while (!strstr (world_admin (&w, STATUS), "in use by another agent"))
         assert_true (world_turn (&w));
     assert_non_null (strstr (w.body, "\"up\":false"));
     assert_false (w.entry.up);
+    assert_non_null (strstr (world_admin (&w, BRANCHES), "\"standby\":true"));
+    while (w.count[MSG_AGENT_HELLO] < 20) /* a second, in which the agent tries several times */
+        assert_true (world_turn (&w));
     close (lock);
     assert_true (world_ready (&w));
+    assert_int_equal (world_logged (&w, "waits as a standby"), 1);
+    assert_int_equal (world_logged (&w, "error"), 0);
     s_begin (&w, 1);
     world_close (&w);
 }
 
-/* In doubt, with more participants than an agent has coordinators, and none of those says a word: it calls
- * all of them, and hears its applications nevertheless. */
+/* A three-phase commit has more members than an agent has coordinators, and all are silent.  The agent
+ * connects to all of them, and still hears its clients. */
 static void test_who_calls_many_peers_hears_its_clients (void **state)
 {
     (void) state;
     enum { PEERS = 24 };
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){.journal = true});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
+    w.mode = MODE_3PC;
     uint64_t token = s_begin (&w, 1);
     branch_ref_t peers[PEERS + 1] = {{.token = token, .rm = "mem1"}};
     for (unsigned i = 1; i <= PEERS; i++) {
@@ -444,34 +547,34 @@ static void test_who_calls_many_peers_hears_its_clients (void **state)
     assert_int_equal (world_wait (&w, MSG_VOTE)->vote.vote, VOTE_YES);
     w.silent = true;
     world_wait (&w, MSG_TERMINATE); /* the last one is called, too */
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"status\"}"), "\"ok\":true"));
+    assert_non_null (strstr (world_admin (&w, STATUS), "\"ok\":true"));
     world_close (&w);
 }
 
-/* Databases have texts in any encoding, and may be cut anywhere; whoever asks is to see them all the same. */
+/* A database's error can have any encoding, and can be cut anywhere.  Operators must still see it. */
 static void test_an_error_in_any_encoding_is_shown (void **state)
 {
     (void) state;
     world_t w;
-    world_open (&w, "    mem2\n        plugin = mem\n        file = /nowhere/\xe4\xf6/store\n");
+    world_open (&w, (world_config_t){
+                        .rm = "    mem2\n        plugin = mem\n        file = /nowhere/\xe4\xf6/store\n"});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     uint64_t until = clock_ms() + 20000;
-    while (!strstr (world_admin (&w, "{\"command\":\"status\"}"), "store file /nowhere/?\?/store"))
+    while (!strstr (world_admin (&w, STATUS), "store file /nowhere/?\?/store"))
         if (clock_ms() > until)
             fail_msg ("the status lacks it: %s", w.body);
     assert_non_null (strstr (w.body, "\"rm\":\"mem2\""));
     world_close (&w);
 }
 
-/* What nobody has to send is not read: neither a long command, nor a frame that is larger than any message to
- * an agent. */
+/* The agent reads neither a long command, nor a frame that is larger than any valid message. */
 static void test_what_is_too_long_is_not_read (void **state)
 {
     (void) state;
-    enum { LONG = 5000, HUGE = 3 << 20 };
+    enum { LONG = 5000, HUGE = PEER_FRAME_MAX + (1 << 20) };
     world_t w;
-    world_open (&w, "");
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     char *text = calloc (1, LONG + 1);
@@ -489,8 +592,8 @@ static void test_what_is_too_long_is_not_read (void **state)
     assert_int_equal (zmq_send (socket, frame, HUGE, 0), HUGE);
     free (frame);
     zmq_pollitem_t item = {.socket = monitor, .events = ZMQ_POLLIN};
-    assert_int_equal (zmq_poll (&item, 1, 20000), 1); /* it is cut off */
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"status\"}"), "\"malformed\":0"));
+    assert_int_equal (zmq_poll (&item, 1, 20000), 1); /* the agent closes the connection */
+    assert_non_null (strstr (world_admin (&w, STATUS), "\"malformed\":0"));
     int linger = 0;
     zmq_setsockopt (socket, ZMQ_LINGER, &linger, sizeof linger);
     zmq_close (socket);
@@ -507,7 +610,7 @@ static void test_bad_configuration (void **state)
                                       "    other\n        file = x\n"};
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         world_t w;
-        world_open (&w, bad[i]);
+        world_open (&w, (world_config_t){.rm = bad[i]});
         world_start (&w, NULL);
         s_wait_end (&w);
         assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 78);
@@ -525,10 +628,15 @@ int main (void)
         cmocka_unit_test (test_more_branches_than_connections),
         cmocka_unit_test (test_admin),
         cmocka_unit_test (test_an_operator_ends_what_only_read),
-        cmocka_unit_test (test_log_loss_latches),
+        cmocka_unit_test (test_a_rejected_log_is_told_once),
+        cmocka_unit_test (test_a_lost_commit_is_listed_until_it_is_repaired),
+        cmocka_unit_test (test_a_branch_of_another_cluster_is_told_and_can_be_ended),
+        cmocka_unit_test (test_an_agent_without_a_journal_refuses_three_phase_commit),
         cmocka_unit_test (test_sigterm_drains),
         cmocka_unit_test (test_second_agent_on_one_journal),
-        cmocka_unit_test (test_unreachable_rm_is_tried_again),
+        cmocka_unit_test (test_a_journal_of_the_old_format_is_refused_with_advice),
+        cmocka_unit_test (test_strict_ends_the_agent_if_its_work_account_is_refused),
+        cmocka_unit_test (test_a_standby_says_so_once_and_takes_over),
         cmocka_unit_test (test_who_calls_many_peers_hears_its_clients),
         cmocka_unit_test (test_an_error_in_any_encoding_is_shown),
         cmocka_unit_test (test_what_is_too_long_is_not_read),

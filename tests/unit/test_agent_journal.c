@@ -52,14 +52,13 @@ static void s_close (s_fixture_t *f)
     fake_disk_destroy (&f->disk);
 }
 
-/* An entry, and behind it what the agent's loop does in each round.  (The agent itself has nothing that is
- * live: the entries are those of branches that are over.) */
+/* Writes an entry, and then does what the agent's loop does in each round.  The agent has no live entries. */
 static void s_put (s_fixture_t *f)
 {
     uint8_t bytes[100] = {0};
     struct pollfd fd = {.fd = jfile_fd (f->journal), .events = POLLIN};
     entry_t entry = {
-        .kind = JOURNAL_COMMITTING, .slot = ++f->slot, .forced = true, .size = sizeof bytes, .bytes = bytes};
+        .kind = JOURNAL_MEMBER, .slot = ++f->slot, .forced = true, .size = sizeof bytes, .bytes = bytes};
     jfile_put (f->journal, &entry);
     jfile_flush (f->journal);
     while (jfile_durable (f->journal) < f->slot)
@@ -67,8 +66,7 @@ static void s_put (s_fixture_t *f)
     jfile_tidy (f->journal, f->agent, &f->update);
 }
 
-/* There is no room for as many segments as it may have: it is tidied in those that there are, and the agent
- * does not end for want of space that nothing live takes. */
+/* The disk has no room for max_segments, so the journal must be compacted within the segments that it has. */
 static void test_a_full_disk_is_no_reason_to_end (void **state)
 {
     (void) state;
@@ -83,33 +81,7 @@ static void test_a_full_disk_is_no_reason_to_end (void **state)
     s_close (&f);
 }
 
-/* They serve to name lost commits only. */
-static void test_a_full_disk_is_spared_the_notes_of_commits (void **state)
-{
-    (void) state;
-    uint8_t bytes[100] = {0};
-    entry_t note = {.kind = JOURNAL_COMMITTED, .size = sizeof bytes, .bytes = bytes};
-    log_stats_t before, after;
-    s_fixture_t f;
-    s_open (&f, 3 * SEGMENT + SEGMENT / 2);
-    jfile_put (f.journal, &note);
-    jfile_flush (f.journal);
-    jfile_stats (f.journal, &before);
-    assert_int_equal (before.entries, 1);
-    for (int i = 0; i < 4 * SEGMENT / 4096; i++)
-        s_put (&f);
-    jfile_stats (f.journal, &before);
-    for (int i = 0; i < 20 * SEGMENT / 100; i++) {
-        jfile_put (f.journal, &note);
-        jfile_flush (f.journal);
-    }
-    jfile_stats (f.journal, &after);
-    assert_in_range (after.entries, before.entries, before.entries + SEGMENT / 100);
-    s_put (&f); /* what has to be written still has room */
-    s_close (&f);
-}
-
-/* With room it grows to a quarter of what it may take before it is tidied. */
+/* If the disk has room, the journal grows to a quarter of its limit before it is compacted. */
 static void test_it_grows_where_there_is_room (void **state)
 {
     (void) state;
@@ -127,7 +99,6 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (test_a_full_disk_is_no_reason_to_end),
-        cmocka_unit_test (test_a_full_disk_is_spared_the_notes_of_commits),
         cmocka_unit_test (test_it_grows_where_there_is_room),
     };
     return cmocka_run_group_tests_name ("agent journal", tests, NULL, NULL);

@@ -5,6 +5,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -35,6 +36,10 @@ static void s_take (void *arg, const msg_t *message)
     other_t *self = arg;
     self->count[message->type]++;
     self->got[message->type] = *message;
+    if (message->type == MSG_SWEEP_REQUEST && self->leads) {
+        msg_t sweep = world_sweep (message, self->epoch);
+        s_to_agent (self, &sweep);
+    }
     if (message->type != MSG_AGENT_HELLO)
         return;
     self->route = message->route;
@@ -45,9 +50,6 @@ static void s_take (void *arg, const msg_t *message)
         reply = (msg_t){.type = MSG_AGENT_WELCOME,
                         .epoch = self->epoch,
                         .agent_welcome = {.cluster = WORLD_CLUSTER,
-                                          .high_slot = 1,
-                                          .prior = message->epoch,
-                                          .next = UINT64_MAX,
                                           .members = self->w->members,
                                           .n_members = self->w->n_members}};
     s_to_agent (self, &reply);
@@ -72,13 +74,13 @@ static const msg_t *s_wait (other_t *self, msg_type_t type)
     return &self->got[type];
 }
 
-/* Rounds until the one that leads has heard that the agent journaled its epoch, and has welcomed it again. */
+/* Takes turns until the leader has answered a sweep request of its own epoch. */
 static void s_ready (other_t *self)
 {
     uint64_t until = clock_ms() + WORLD_WAIT_MS;
     epoch_t epoch = self->leads ? self->epoch : self->w->epoch;
-    const msg_t *hello = self->leads ? &self->got[MSG_AGENT_HELLO] : &self->w->got[MSG_AGENT_HELLO];
-    while (epoch_compare (hello->epoch, epoch) != 0 || !self->route) {
+    const msg_t *request = self->leads ? &self->got[MSG_SWEEP_REQUEST] : &self->w->got[MSG_SWEEP_REQUEST];
+    while (epoch_compare (request->epoch, epoch) != 0 || !self->route || !self->w->entry.endpoint[0]) {
         s_turn (self);
         if (clock_ms() > until)
             fail_msg ("the agent does not follow");
@@ -92,7 +94,9 @@ static void s_open (world_t *w, other_t *self, bool configured)
     *self = (other_t){.w = w, .net = net_new (NULL), .epoch = {1, 2}};
     errinfo_t error;
     assert_int_equal (net_bind (self->net, "tcp://127.0.0.1:*", true, &error), TXC_OK);
-    world_open_group (w, configured ? net_endpoint (self->net, 0) : NULL);
+    char line[ENDPOINT_MAX + 32];
+    snprintf (line, sizeof line, "    coordinator = %s\n", net_endpoint (self->net, 0));
+    world_open (w, (world_config_t){.agent = configured ? line : NULL});
     w->n_members = 2;
     for (uint32_t i = 0; i < 2; i++) {
         w->members[i].id = i + 1;
@@ -138,7 +142,7 @@ static void votes_and_inquiries_go_to_the_leader_of_the_day (void **state)
     other.leads = true;
     world_start (&w, NULL);
     s_ready (&other);
-    assert_true (w.count[MSG_AGENT_HELLO] > 0); /* who does not lead hears it too */
+    assert_true (w.count[MSG_AGENT_HELLO] > 0); /* a follower gets the hellos too */
     uint64_t token = s_begin (&other, 1);
     s_prepare (&other, 1, token);
     assert_int_equal (s_wait (&other, MSG_VOTE)->vote.vote, VOTE_YES);
@@ -156,7 +160,7 @@ static void votes_and_inquiries_go_to_the_leader_of_the_day (void **state)
     w.count[MSG_PHASE2_DONE] = 0;
     msg_t stale = world_message (&w, MSG_PHASE2_ROLLBACK, 1, token);
     stale.epoch = other.epoch;
-    s_to_agent (&other, &stale); /* who led before has no say any more */
+    s_to_agent (&other, &stale); /* the agent ignores the former leader */
     world_decide (&w, MSG_PHASE2_COMMIT, 1, token);
     world_wait (&w, MSG_PHASE2_DONE);
     assert_string_equal (world_value (&w, 2, "x"), "1");
@@ -164,7 +168,7 @@ static void votes_and_inquiries_go_to_the_leader_of_the_day (void **state)
     s_close (&other);
 }
 
-/* It was told of one replica only, and learns the other one from its welcome. */
+/* The agent's configuration names one replica, whose welcome names the other one. */
 static void replica_that_was_not_configured_is_found (void **state)
 {
     (void) state;
@@ -197,7 +201,7 @@ static void replica_that_left_is_called_no_more (void **state)
     while (net_send (other.net, other.route,
                      &(msg_t){.type = MSG_NOT_LEADER, .not_leader = {.replica = 1, .n_members = 0}}) ==
            TXC_OK) {
-        net_flush (other.net); /* which forgets the route once the peer is gone */
+        net_flush (other.net); /* this forgets the route once the peer is gone */
         assert_true (world_turn (&w));
     }
     s_close (&other);

@@ -8,6 +8,7 @@
 #include <semaphore.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@
 #include "daemon/system.h"
 #include "txagent/module.h"
 #include "txagent/pool.h"
+#include "txagent/waits.h"
 #include "wire/rows.h"
 #include "wire/statement.h"
 
@@ -33,19 +35,46 @@ typedef struct fixture {
     pool_t *pool;
 } fixture_t;
 
-static const char *s_no_value (void *arg, const char *key)
+/* A copy of the plugin, in which a test can replace functions. */
+static txc_rm_switch_t plugin;
+static txc_rm_connection_t connection;
+static txc_rm_branch_t branches;
+static txc_rm_recovery_t recovery;
+
+static bool has_markers;
+static uint64_t lock; /* the one that the work items name */
+
+static int s_setup (void **state)
 {
-    (void) arg;
-    (void) key;
-    return NULL;
+    (void) state;
+    plugin = *module.plugin;
+    connection = *plugin.connection;
+    branches = *plugin.branch;
+    recovery = *plugin.recovery;
+    plugin.connection = &connection;
+    plugin.branch = &branches;
+    plugin.recovery = &recovery;
+    has_markers = true;
+    lock = 100;
+    return 0;
 }
 
-static void s_open_with (fixture_t *f, const txc_rm_switch_t *plugin, uint32_t connections)
+static const char *s_value (void *arg, const char *key)
+{
+    (void) arg;
+    return strcmp (key, "markers") == 0 && !has_markers ? "0" : NULL;
+}
+
+static int s_run (fixture_t *f, work_op_t op, uint64_t branch);
+
+/* Makes a pool, and lets it take the lock. */
+static void s_open (fixture_t *f, uint32_t connections)
 {
     txc_rm_error_t error = {0};
-    assert_int_equal (module.plugin->open ("mem1", s_no_value, NULL, &f->rm, &error), TXC_RM_OK);
+    assert_int_equal (connection.open ("mem1", s_value, NULL, &f->rm, &error), TXC_RM_OK);
     assert_true (done_queue_init (&f->queue));
-    f->target = (target_t){.plugin = plugin,
+    f->target = (target_t){.plugin = &plugin,
+                           .markers = has_markers ? plugin.markers : NULL,
                            .rm = f->rm,
                            .name = "mem1",
                            .instance = "agent1",
@@ -55,28 +84,27 @@ static void s_open_with (fixture_t *f, const txc_rm_switch_t *plugin, uint32_t c
                            .result_size = 1 << 16,
                            .statement_size = 1 << 20};
     f->pool = pool_new (&f->target, &f->queue);
-}
-
-static void s_open (fixture_t *f, uint32_t connections)
-{
-    s_open_with (f, module.plugin, connections);
+    assert_int_equal (s_run (f, WORK_RECOVER, 0), WORK_OK);
 }
 
 static void s_close (fixture_t *f)
 {
     assert_true (pool_destroy (&f->pool, 60000));
     done_queue_fini (&f->queue);
-    module.plugin->close (&f->rm);
+    connection.close (&f->rm);
 }
 
 /* --- work ---------------------------------------------------------------------------- */
 
+enum { CLUSTER = 7, ASKER = 99 };
+
 static work_t s_work (work_op_t op, uint64_t branch)
 {
-    return (work_t){.op = (uint8_t) op,
-                    .branch = branch,
-                    .token = 1000 + branch,
-                    .gtrid = {.cluster = 7, .session = 1, .n = branch ? branch : 1, .mode = MODE_2PC}};
+    work_t work = {.op = (uint8_t) op, .branch = branch, .lock = lock, .id.gtrid.cluster = CLUSTER};
+    if (branch)
+        work.id = (branch_id_t){.gtrid = {.cluster = CLUSTER, .session = 1, .n = branch, .mode = MODE_2PC},
+                                .token = 1000 + branch};
+    return work;
 }
 
 static void s_submit (fixture_t *f, work_op_t op, uint64_t branch)
@@ -99,7 +127,7 @@ static void s_exec (fixture_t *f, uint64_t branch, const char *sql, bool first)
     pool_submit (f->pool, &work);
 }
 
-/* One result, with its body and what was found kept until the next one. */
+/* The last result, which is kept until the next one. */
 static item_t *s_last;
 static item_t *s_pending; /* taken from the queue together with others */
 
@@ -109,7 +137,7 @@ static void s_forget (void)
         item_destroy (&s_last);
 }
 
-/* Waits for the next item that core would be told of, as the loop does. */
+/* Waits for the next item that is not the pool's own, as the loop does. */
 static const work_done_t *s_next (fixture_t *f)
 {
     s_forget();
@@ -145,6 +173,35 @@ static int s_run_sql (fixture_t *f, uint64_t branch, const char *sql, bool first
     return s_next (f)->status;
 }
 
+static int s_run_work (fixture_t *f, work_t work)
+{
+    pool_submit (f->pool, &work);
+    return s_next (f)->status;
+}
+
+static work_t s_own_commit (uint64_t branch)
+{
+    work_t work = s_work (WORK_COMMIT, branch);
+    work.own = true;
+    return work;
+}
+
+/* Leaves a prepared branch without a connection. */
+static void s_prepare (fixture_t *f, uint64_t branch, const char *sql)
+{
+    assert_int_equal (s_run_sql (f, branch, sql, true), WORK_OK);
+    assert_int_equal (s_run (f, WORK_PREPARE, branch), WORK_OK);
+    s_submit (f, WORK_UNPIN, branch);
+}
+
+static const scan_t *s_scan_markers (fixture_t *f)
+{
+    work_t work = s_work (WORK_SCAN, 0);
+    work.read_markers = true;
+    assert_int_equal (s_run_work (f, work), WORK_OK);
+    return &s_last->done.scan;
+}
+
 /* --- tests ----------------------------------------------------------------------------- */
 
 static void test_a_branch_from_first_statement_to_commit (void **state)
@@ -152,9 +209,8 @@ static void test_a_branch_from_first_statement_to_commit (void **state)
     (void) state;
     fixture_t f;
     s_open (&f, 2);
-    assert_int_equal (s_run (&f, WORK_RECOVER, 0), WORK_OK);
-    assert_int_equal (s_last->done.n_found, 0);
-    assert_string_not_equal (s_last->done.identity, "");
+    assert_int_equal (s_last->done.scan.n_prepared, 0);
+    assert_int_not_equal (s_last->done.scan.database, 0);
     assert_int_equal (s_run_sql (&f, 1, "set x 5", true), WORK_OK);
     assert_int_equal (s_run_sql (&f, 1, "get x", false), WORK_OK);
     rows_t *rows = NULL;
@@ -163,10 +219,9 @@ static void test_a_branch_from_first_statement_to_commit (void **state)
     assert_string_equal (rows_value (rows, 0, 1, NULL), "5");
     rows_destroy (&rows);
     assert_int_equal (s_run (&f, WORK_PREPARE, 1), WORK_OK);
-    assert_string_not_equal (s_last->done.evidence, "");
     assert_int_equal (s_run (&f, WORK_SCAN, 0), WORK_OK);
-    assert_int_equal (s_last->done.n_found, 1);
-    assert_int_equal (s_last->done.found[0].token, 1001);
+    assert_int_equal (s_last->done.scan.n_prepared, 1);
+    assert_int_equal (s_last->done.scan.prepared[0].token, 1001);
     assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_OK);
     s_submit (&f, WORK_UNPIN, 1);
     pool_status_t status;
@@ -182,17 +237,17 @@ static void test_last_statement_brings_its_prepare (void **state)
     fixture_t f;
     s_open (&f, 1);
     work_t work = s_statement (1, "set x 5", true);
-    work.flags = FLAG_LAST;
+    work.last = true;
     pool_submit (f.pool, &work);
     assert_int_equal (s_next (&f)->status, WORK_OK);
     assert_int_equal (s_last->done.prepare_status, WORK_OK);
     work = s_statement (2, "get x", true);
     s_submit (&f, WORK_UNPIN, 1);
-    work.flags = FLAG_LAST;
+    work.last = true;
     pool_submit (f.pool, &work);
     assert_int_equal (s_next (&f)->prepare_status, WORK_READ_ONLY);
-    work = s_work (WORK_COMMIT, 2);
-    work.read_only = true;
+    work = s_work (WORK_END, 2);
+    work.commit = true;
     pool_submit (f.pool, &work);
     assert_int_equal (s_next (&f)->status, WORK_OK);
     s_close (&f);
@@ -210,12 +265,9 @@ static void test_full_pool_does_not_block_phase_2 (void **state)
     assert_int_equal (s_run_sql (&f, 2, "set y 1", true), WORK_OK);
     assert_int_equal (s_run_sql (&f, 3, "set z 1", true), WORK_OK);
     s_exec (&f, 4, "set w 1", true); /* waits for a connection */
-    assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_OK);
+    assert_int_equal (s_run_work (&f, s_own_commit (1)), WORK_OK);
     assert_int_equal (s_last->done.branch, 1);
-    work_t work = s_work (WORK_ROLLBACK, 2);
-    work.read_only = true;
-    pool_submit (f.pool, &work);
-    assert_int_equal (s_next (&f)->status, WORK_OK);
+    assert_int_equal (s_run (&f, WORK_END, 2), WORK_OK);
     s_submit (&f, WORK_UNPIN, 2);
     assert_int_equal (s_next (&f)->branch, 4);
     assert_int_equal (s_last->done.status, WORK_OK);
@@ -252,8 +304,7 @@ static void test_cancel_on_demand (void **state)
     s_close (&f);
 }
 
-/* The connection is lost while PREPARE is under way, which would take place later: fenced first, it cannot.
- */
+/* The connection is lost while a PREPARE is on its way.  Its session is ended first, so it never prepares. */
 static void test_lost_in_prepare_is_fenced (void **state)
 {
     (void) state;
@@ -263,7 +314,7 @@ static void test_lost_in_prepare_is_fenced (void **state)
     assert_int_equal (s_run_sql (&f, 1, "fault prepare late 3600000", false), WORK_OK);
     assert_int_equal (s_run (&f, WORK_PREPARE, 1), WORK_LOST);
     assert_true (s_last->done.connection_lost);
-    assert_int_equal (s_run (&f, WORK_FENCE_AND_LOOK, 1), WORK_ABSENT);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_ABSENT);
     assert_int_equal (s_run_sql (&f, 2, "set x 6", true), WORK_OK); /* its locks are gone too */
     s_close (&f);
 }
@@ -276,13 +327,12 @@ static void test_lost_after_prepare_is_found (void **state)
     assert_int_equal (s_run_sql (&f, 1, "set x 5", true), WORK_OK);
     assert_int_equal (s_run_sql (&f, 1, "fault prepare lost_after", false), WORK_OK);
     assert_int_equal (s_run (&f, WORK_PREPARE, 1), WORK_LOST);
-    assert_int_equal (s_run (&f, WORK_FENCE_AND_LOOK, 1), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_PREPARED);
     assert_int_equal (s_run (&f, WORK_ROLLBACK, 1), WORK_OK);
     s_close (&f);
 }
 
-/* Core forgets a branch whose connection was lost before PREPARE; the pool sees to its session all the same.
- */
+/* The core forgets a branch whose connection was lost before PREPARE, but the pool still ends its session. */
 static void test_lost_statement_needs_nothing_more (void **state)
 {
     (void) state;
@@ -294,10 +344,7 @@ static void test_lost_statement_needs_nothing_more (void **state)
     assert_int_equal (s_run_sql (&f, 2, "set x 7", true), WORK_OK);
     assert_int_equal (s_run_sql (&f, 1, "set x 6", false), WORK_LOST);
     assert_int_equal (s_run (&f, WORK_COMMIT_ONE_PHASE, 1), WORK_LOST);
-    work_t work = s_work (WORK_ROLLBACK, 1);
-    work.read_only = true;
-    pool_submit (f.pool, &work);
-    assert_int_equal (s_next (&f)->status, WORK_OK);
+    assert_int_equal (s_run (&f, WORK_END, 1), WORK_OK);
     while (pool_next_ms (f.pool) != UINT64_MAX || pool_busy (f.pool)) /* until it was fenced */
         if (pool_busy (f.pool)) {
             for (item_t *item = done_queue_take (&f.queue), *next; item; item = next) {
@@ -319,14 +366,9 @@ static void test_lost_commit_leaves_the_branch (void **state)
     assert_int_equal (s_run_sql (&f, 1, "fault commit lost", false), WORK_OK);
     assert_int_equal (s_run (&f, WORK_PREPARE, 1), WORK_OK);
     assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_LOST);
-    assert_int_equal (s_run (&f, WORK_FENCE_AND_LOOK, 1), WORK_OK);
-    char evidence[EVIDENCE_MAX + 1];
-    memcpy (evidence, s_last->done.evidence, sizeof evidence);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_PREPARED);
     assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_OK);
-    work_t work = s_work (WORK_EVIDENCE, 1);
-    memcpy (work.evidence, evidence, sizeof evidence);
-    pool_submit (f.pool, &work);
-    assert_int_equal (s_next (&f)->status, WORK_OK);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_OK);
     s_close (&f);
 }
 
@@ -403,11 +445,10 @@ static void test_many_branches (void **state)
             break;
         case 1:
             if (status == WORK_LOST)
-                s_submit (&f, WORK_FENCE_AND_LOOK, b);
+                s_submit (&f, WORK_SETTLE, b);
             else {
                 assert_true (status == WORK_OK || status == WORK_READ_ONLY);
-                work_t work = s_work (WORK_COMMIT, b);
-                work.read_only = status == WORK_READ_ONLY;
+                work_t work = status == WORK_OK ? s_own_commit (b) : s_work (WORK_END, b);
                 pool_submit (f.pool, &work);
                 stage[b]++;
             }
@@ -429,32 +470,283 @@ static void test_many_branches (void **state)
     s_close (&f);
 }
 
-/* Whose session it is the evidence says; the connection on which it was to be fenced is lost. */
-static int fences;
-static bool in_its_place;
+/* --- the lock ------------------------------------------------------------------------- */
 
-static txc_rm_status_t s_fence_is_lost_once (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
-                                             txc_rm_error_t *error)
-{
-    in_its_place |= dead != NULL;
-    return fences++ == 0 ? TXC_RM_LOST : module.plugin->fence (conn, dead, evidence, error);
-}
-
-static void test_lost_fence_is_not_fenced_itself (void **state)
+static void test_nothing_runs_after_the_lock_is_released (void **state)
 {
     (void) state;
     fixture_t f;
-    txc_rm_switch_t plugin = *module.plugin;
-    plugin.fence = s_fence_is_lost_once;
-    fences = 0;
-    in_its_place = false;
-    s_open_with (&f, &plugin, 1);
-    assert_int_equal (s_run (&f, WORK_FENCE_AND_LOOK, 1), WORK_LOST);
-    assert_int_equal (s_run (&f, WORK_FENCE_AND_LOOK, 1), WORK_ABSENT);
-    assert_int_equal (fences, 2);
-    assert_false (in_its_place);
+    s_open (&f, 1);
+    s_prepare (&f, 1, "set x 5");
+    assert_int_equal (s_run (&f, WORK_RELEASE, 0), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_SCAN, 0), WORK_LOST); /* the keeper does not take the lock by itself */
+    assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_LOST);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 2), WORK_LOST); /* and not ABSENT */
+    lock++;
+    assert_int_equal (s_run (&f, WORK_RECOVER, 0), WORK_OK);
+    assert_int_equal (s_last->done.scan.n_prepared, 1);
+    assert_int_equal (s_run_work (&f, s_own_commit (1)), WORK_OK);
+    assert_int_equal (s_run_sql (&f, 2, "set x 6", true), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_PREPARE, 2), WORK_OK); /* the old connection has learned the new lock */
     s_close (&f);
 }
+
+/* The branch's connection may lead to an old primary. */
+static void test_a_branch_of_an_earlier_lock_does_not_commit (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 1);
+    assert_int_equal (s_run_sql (&f, 1, "get x", true), WORK_OK);
+    lock++;
+    assert_int_equal (s_run (&f, WORK_RECOVER, 0), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_COMMIT_ONE_PHASE, 1), WORK_LOST);
+    assert_true (s_last->done.connection_lost);
+    s_close (&f);
+}
+
+static txc_rm_status_t s_ping_elsewhere (txc_rm_conn_t *conn, uint64_t held, txc_rm_error_t *error)
+{
+    return module.plugin->connection->ping (conn, held + 1, error);
+}
+
+/* The address has moved to another server, and the keeper's connection to the old one still works. */
+static void test_the_keeper_does_not_stay_at_a_server_that_nobody_reaches (void **state)
+{
+    (void) state;
+    fixture_t f;
+    connection.ping = s_ping_elsewhere;
+    s_open (&f, 1);
+    assert_int_equal (s_run (&f, WORK_SCAN, 0), WORK_OK);
+    assert_int_equal (s_run_sql (&f, 1, "set x 5", true), WORK_LOST);
+    assert_int_equal (s_run (&f, WORK_SCAN, 0), WORK_LOST);
+    lock++;
+    assert_int_equal (s_run (&f, WORK_RECOVER, 0), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_SCAN, 0), WORK_OK);
+    s_close (&f);
+}
+
+/* --- which connection finishes a branch ---------------------------------------------- */
+
+static pthread_barrier_t together;
+
+static txc_rm_status_t s_finish_together (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
+                                          txc_rm_error_t *error)
+{
+    pthread_barrier_wait (&together);
+    return module.plugin->recovery->finish (conn, xid, commit, error);
+}
+
+static void test_commits_do_not_queue_for_the_service_connections (void **state)
+{
+    (void) state;
+    fixture_t f;
+    assert_int_equal (pthread_barrier_init (&together, NULL, 3), 0);
+    recovery.finish = s_finish_together;
+    s_open (&f, 2);
+    s_prepare (&f, 1, "set x 1");
+    s_prepare (&f, 2, "set y 1");
+    s_prepare (&f, 3, "set z 1");
+    for (uint64_t b = 1; b <= 3; b++) { /* an idle work connection, a new one, and the one for service */
+        work_t work = s_own_commit (b);
+        pool_submit (f.pool, &work);
+    }
+    for (int i = 0; i < 3; i++)
+        assert_int_equal (s_next (&f)->status, WORK_OK);
+    s_close (&f);
+    pthread_barrier_destroy (&together);
+}
+
+static void test_a_commit_goes_on_when_the_server_takes_no_more_work_connections (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 2);
+    s_prepare (&f, 1, "set x 1");
+    assert_int_equal (s_run_sql (&f, 2, "fault connect lost 0", true), WORK_OK);
+    assert_int_equal (s_run_work (&f, s_own_commit (1)), WORK_OK);
+    s_close (&f);
+}
+
+static void test_unpin_frees_a_prepared_branch_that_its_connection_holds (void **state)
+{
+    (void) state;
+    fixture_t f;
+    plugin.detaches = false;
+    s_open (&f, 1);
+    assert_int_equal (s_run_sql (&f, 1, "enlist", true), WORK_OK);
+    assert_int_equal (s_run_sql (&f, 1, "set x 1", false), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_PREPARE, 1), WORK_OK);
+    s_submit (&f, WORK_UNPIN, 1);
+    assert_int_equal (s_run_sql (&f, 2, "nop", true), WORK_OK); /* the only branch worker is free again */
+    assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_OK);
+    s_close (&f);
+}
+
+static atomic_int fences;
+
+static txc_rm_status_t s_fence_fails_once (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error)
+{
+    return fences++ == 0 ? TXC_RM_LOST : module.plugin->connection->fence (conn, dead, error);
+}
+
+/* An answer before the fence would be "never" for a branch that can still be prepared. */
+static void test_nothing_is_settled_until_the_lost_session_is_gone (void **state)
+{
+    (void) state;
+    fixture_t f;
+    has_markers = false;
+    connection.fence = s_fence_fails_once;
+    s_open (&f, 1);
+    assert_int_equal (s_run_sql (&f, 1, "set x 5", true), WORK_OK);
+    assert_int_equal (s_run_sql (&f, 1, "fault prepare late 3600000", false), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_PREPARE, 1), WORK_LOST);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_LOST);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_UNKNOWN);
+    assert_int_equal (fences, 2);
+    assert_int_equal (s_run_sql (&f, 2, "set x 6", true), WORK_OK);
+    s_close (&f);
+}
+
+/* --- settle, scan and sweep ----------------------------------------------------------- */
+
+static void test_settle_follows_an_enlisted_branch (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 1);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_ABSENT);
+    assert_int_equal (s_run_sql (&f, 1, "enlist", true), WORK_OK);
+    assert_int_equal (s_run_sql (&f, 1, "set x 1", false), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_HELD); /* the branch has no marker yet */
+    assert_int_equal (s_scan_markers (&f)->n_open, 1);
+    assert_int_equal (s_last->done.scan.open[0].token, 1001);
+    assert_int_equal (s_run (&f, WORK_PREPARE, 1), WORK_OK);
+    assert_int_equal (s_scan_markers (&f)->n_open, 0);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_PREPARED);
+    assert_true (s_last->done.marked);
+    work_t work = s_work (WORK_COMMIT, 1);
+    work.branch = 0; /* as for a branch that is on no connection of the agent */
+    assert_int_equal (s_run_work (&f, work), WORK_HELD);
+    work_t end = work;
+    end.op = WORK_END_SESSION;
+    end.prepared = true;
+    assert_int_equal (s_run_work (&f, end), WORK_OK);
+    assert_int_equal (s_run_work (&f, work), WORK_OK);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_OK);
+    s_close (&f);
+}
+
+static void test_a_prepared_branch_without_its_marker_is_not_marked (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 1);
+    s_prepare (&f, 1, "set x 1");
+    txc_rm_conn_t *conn = NULL;
+    txc_rm_error_t error = {0};
+    names_t names;
+    work_t work = s_work (WORK_EXEC, 2);
+    item_t *item = item_new (NULL, &work);
+    txc_rm_xid_t xid = *target_xid (&f.target, item, &names);
+    xid.key.token++; /* so its marker is that of another branch */
+    txc_rm_status_t prepared = TXC_RM_LOST;
+    assert_int_equal (connection.connect (f.rm, TXC_RM_WORK, &conn, &error), TXC_RM_OK);
+    assert_int_equal (connection.ping (conn, lock, &error), TXC_RM_OK);
+    assert_int_equal (branches.start (conn, &xid, NULL, &error), TXC_RM_OK);
+    assert_int_equal (
+        branches.execute (conn, &(txc_rm_statement_t){"set y 1", 7, 0, NULL}, NULL, &prepared, &error),
+        TXC_RM_OK);
+    connection.disconnect (&conn);
+    item_destroy (&item);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_PREPARED);
+    assert_true (s_last->done.marked);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 2), WORK_PREPARED);
+    assert_false (s_last->done.marked);
+    s_close (&f);
+}
+
+static void test_a_sweep_deletes_markers_and_finds_the_lost (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 1);
+    s_prepare (&f, 1, "set x 1");
+    work_t one = s_work (WORK_SWEEP, 1), two = s_work (WORK_SWEEP, 2), sweep = s_work (WORK_SWEEP, 0);
+    marker_t due[] = {marker_of (&one.id.gtrid, 1001, MARKER_COMMITTED),
+                      marker_of (&two.id.gtrid, 1002, MARKER_COMMITTED)};
+    sweep.to = (cursor_t){.epoch = {3, 2}, .slot = 40, .gap = true};
+    sweep.body = markers_pack (due, 2);
+    assert_int_equal (s_run_work (&f, sweep), WORK_RETRY);
+    assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_OK);
+    assert_int_equal (s_scan_markers (&f)->n_markers, 1); /* so RETRY has kept the lock */
+    assert_int_equal (s_last->done.scan.markers[0].kind, MARKER_COMMITTED);
+    sweep.body = markers_pack (due, 2);
+    assert_int_equal (s_run_work (&f, sweep), WORK_OK);
+    const scan_t *scan = s_scan_markers (&f);
+    assert_int_equal (scan->n_markers, 1);
+    assert_int_equal (scan->markers[0].kind, MARKER_LOST);
+    assert_int_equal (scan->markers[0].token, 1002);
+    assert_int_equal (epoch_compare (scan->cursor.epoch, sweep.to.epoch), 0);
+    assert_true (scan->cursor.slot == 40 && scan->cursor.gap);
+    s_close (&f);
+}
+
+static void test_branches_of_another_cluster_are_kept_from_the_core (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 1);
+    s_prepare (&f, 1, "set x 1");
+    work_t scan = s_work (WORK_SCAN, 0);
+    scan.id.gtrid.cluster = CLUSTER + 1;
+    assert_int_equal (s_run_work (&f, scan), WORK_OK);
+    assert_int_equal (s_last->done.scan.n_prepared, 0);
+    assert_int_equal (s_last->done.scan.n_foreign, 1);
+    pool_finish_foreign (f.pool, ARRAY_OF (listed_t, s_last->foreign), false, ASKER);
+    assert_int_equal (s_next (&f)->status, WORK_OK);
+    assert_true (s_last->purpose == ITEM_FOREIGN && s_last->route == ASKER);
+    assert_int_equal (s_run_work (&f, scan), WORK_OK);
+    assert_int_equal (s_last->done.scan.n_foreign, 0);
+    s_close (&f);
+}
+
+/* --- waits for locks -------------------------------------------------------------------- */
+
+static void test_waits_name_pinned_and_prepared_branches (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 2);
+    s_prepare (&f, 1, "set x 1");
+    assert_int_equal (s_run_sql (&f, 2, "set y 1", true), WORK_OK);
+    s_exec (&f, 2, "set x 2", false);
+    s_exec (&f, 3, "set y 2", true);
+    alarm (60);
+    do
+        assert_int_equal (s_run (&f, WORK_LOCK_WAITS, 0), WORK_OK);
+    while (blob_size (s_last->done.body) < 2 * sizeof (wait_pair_t));
+    alarm (0);
+    const wait_pair_t *pairs = (const wait_pair_t *) (const void *) blob_data (s_last->done.body);
+    assert_int_equal (pairs[0].waiter.token + pairs[1].waiter.token, 1002 + 1003);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal (pairs[i].blocker.token, pairs[i].waiter.token - 1);
+    s_close (&f);
+}
+
+static void test_a_wait_through_a_local_transaction_is_a_wait_between_branches (void **state)
+{
+    (void) state;
+    party_t one = {11, s_work (WORK_EXEC, 1).id}, local = {.session = 12},
+            two = {13, s_work (WORK_EXEC, 2).id};
+    blob_t *body = waits_between_branches ((seen_wait_t[]){{one, local}, {local, two}}, 2);
+    assert_int_equal (blob_size (body), sizeof (wait_pair_t));
+    const wait_pair_t *pair = (const wait_pair_t *) (const void *) blob_data (body);
+    assert_true (branch_id_equal (&pair->waiter, &one.id) && branch_id_equal (&pair->blocker, &two.id));
+    blob_destroy (&body);
+}
+
+/* --- the end of a pool -------------------------------------------------------------------- */
 
 /* The agent ends while statements run and branches wait. */
 static void test_destroy_in_the_middle (void **state)
@@ -474,17 +766,17 @@ static sem_t started, too_early;
 
 static void s_cancel_too_early (txc_rm_conn_t *conn)
 {
-    module.plugin->cancel (conn);
+    module.plugin->connection->cancel (conn);
     sem_post (&too_early);
 }
 
 static txc_rm_status_t s_execute_late (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                                       const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                                       txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+                                       const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                                       txc_rm_error_t *error)
 {
     sem_post (&started);
     assert_int_equal (sem_wait (&too_early), 0);
-    return module.plugin->execute (conn, statement, sink, evidence, prepare_status, error);
+    return module.plugin->branch->execute (conn, statement, sink, prepare_status, error);
 }
 
 static void test_destroy_cancels_again_what_it_missed (void **state)
@@ -493,10 +785,9 @@ static void test_destroy_cancels_again_what_it_missed (void **state)
     fixture_t f;
     assert_int_equal (sem_init (&started, 0, 0), 0);
     assert_int_equal (sem_init (&too_early, 0, 0), 0);
-    txc_rm_switch_t plugin = *module.plugin;
-    plugin.cancel = s_cancel_too_early;
-    plugin.execute = s_execute_late;
-    s_open_with (&f, &plugin, 1);
+    connection.cancel = s_cancel_too_early;
+    branches.execute = s_execute_late;
+    s_open (&f, 1);
     s_exec (&f, 1, "sleep 3600000", true);
     assert_int_equal (sem_wait (&started), 0);
     s_close (&f);
@@ -512,15 +803,15 @@ static void s_cancel_that_hangs (txc_rm_conn_t *conn)
     sem_post (&hangs);
     while (sem_wait (&let_go) != 0)
         continue;
-    module.plugin->cancel (conn);
+    module.plugin->connection->cancel (conn);
 }
 
 static txc_rm_status_t s_execute_and_say (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                                          const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                                          txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+                                          const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                                          txc_rm_error_t *error)
 {
     sem_post (&started);
-    return module.plugin->execute (conn, statement, sink, evidence, prepare_status, error);
+    return module.plugin->branch->execute (conn, statement, sink, prepare_status, error);
 }
 
 static void test_destroy_does_not_wait_for_a_cancel_that_hangs (void **state)
@@ -530,11 +821,10 @@ static void test_destroy_does_not_wait_for_a_cancel_that_hangs (void **state)
     assert_int_equal (sem_init (&started, 0, 0), 0);
     assert_int_equal (sem_init (&hangs, 0, 0), 0);
     assert_int_equal (sem_init (&let_go, 0, 0), 0);
-    txc_rm_switch_t plugin = *module.plugin;
-    plugin.cancel = s_cancel_that_hangs;
-    plugin.execute = s_execute_and_say;
-    alarm (60); /* it would wait for ever */
-    s_open_with (&f, &plugin, 1);
+    connection.cancel = s_cancel_that_hangs;
+    branches.execute = s_execute_and_say;
+    alarm (60); /* a failure would be an endless wait */
+    s_open (&f, 1);
     s_exec (&f, 1, "sleep 3600000", true);
     assert_int_equal (sem_wait (&started), 0); /* a cancel before it has a connection reaches no database */
     s_submit (&f, WORK_CANCEL, 1);
@@ -561,7 +851,7 @@ static int s_teardown (void **state)
 
 enum { HANDS = 3, ITEMS_A_HAND = 5, RACES = 500 };
 
-/* Who works with the agent holds the lock: a hand that finds it free, or the loop. */
+/* The lock stands for the agent's mutex.  A hand is a worker that hands in items. */
 typedef struct turns {
     done_queue_t queue;
     pthread_mutex_t lock;
@@ -594,7 +884,7 @@ static void *s_hand (void *arg)
 {
     turns_t *turns = arg;
     for (int i = 0; i < ITEMS_A_HAND; i++)
-        done_queue_hand_in (&turns->queue, item_new (NULL, NULL));
+        done_queue_hand_in (&turns->queue, item_new (NULL, &(work_t){0}));
     atomic_fetch_sub (&turns->running, 1);
     return NULL;
 }
@@ -610,17 +900,17 @@ static void test_handing_in_wakes_the_loop_only_if_nobody_takes (void **state)
     (void) state;
     turns_t turns = {.lock = PTHREAD_MUTEX_INITIALIZER};
     assert_true (done_queue_init (&turns.queue));
-    done_queue_hand_in (&turns.queue, item_new (NULL, NULL)); /* nobody can take it in */
+    done_queue_hand_in (&turns.queue, item_new (NULL, &(work_t){0})); /* there is no take_in yet */
     assert_true (s_is_readable (&turns.queue, 0));
     done_queue_clear (&turns.queue);
     assert_int_equal (s_take_all (&turns), 1);
     turns.queue.take_in = s_take_in;
     turns.queue.arg = &turns;
-    done_queue_hand_in (&turns.queue, item_new (NULL, NULL));
+    done_queue_hand_in (&turns.queue, item_new (NULL, &(work_t){0}));
     assert_int_equal (turns.by_hands, 1);
     assert_false (s_is_readable (&turns.queue, 0));
-    pthread_mutex_lock (&turns.lock); /* somebody is at it */
-    done_queue_hand_in (&turns.queue, item_new (NULL, NULL));
+    pthread_mutex_lock (&turns.lock); /* as in another thread's turn */
+    done_queue_hand_in (&turns.queue, item_new (NULL, &(work_t){0}));
     assert_true (s_is_readable (&turns.queue, 0));
     assert_int_equal (s_take_all (&turns), 1);
     pthread_mutex_unlock (&turns.lock);
@@ -666,6 +956,8 @@ static void test_no_item_that_is_handed_in_is_overlooked (void **state)
     done_queue_fini (&turns.queue);
 }
 
+#define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
+
 int main (void)
 {
     errinfo_t error;
@@ -676,24 +968,36 @@ int main (void)
         return 1;
     }
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown (test_a_branch_from_first_statement_to_commit, s_teardown),
-        cmocka_unit_test_teardown (test_last_statement_brings_its_prepare, s_teardown),
-        cmocka_unit_test_teardown (test_full_pool_does_not_block_phase_2, s_teardown),
-        cmocka_unit_test_teardown (test_time_out_cancels_a_statement, s_teardown),
-        cmocka_unit_test_teardown (test_cancel_on_demand, s_teardown),
-        cmocka_unit_test_teardown (test_lost_in_prepare_is_fenced, s_teardown),
-        cmocka_unit_test_teardown (test_lost_after_prepare_is_found, s_teardown),
-        cmocka_unit_test_teardown (test_lost_statement_needs_nothing_more, s_teardown),
-        cmocka_unit_test_teardown (test_lost_commit_leaves_the_branch, s_teardown),
-        cmocka_unit_test_teardown (test_heuristic_and_retry, s_teardown),
-        cmocka_unit_test_teardown (test_oversized_statement_and_result, s_teardown),
-        cmocka_unit_test_teardown (test_many_branches, s_teardown),
-        cmocka_unit_test_teardown (test_destroy_in_the_middle, s_teardown),
-        cmocka_unit_test_teardown (test_destroy_cancels_again_what_it_missed, s_teardown),
-        cmocka_unit_test_teardown (test_destroy_does_not_wait_for_a_cancel_that_hangs, s_teardown),
-        cmocka_unit_test (test_lost_fence_is_not_fenced_itself),
-        cmocka_unit_test (test_handing_in_wakes_the_loop_only_if_nobody_takes),
-        cmocka_unit_test (test_no_item_that_is_handed_in_is_overlooked),
+        TEST (test_a_branch_from_first_statement_to_commit),
+        TEST (test_last_statement_brings_its_prepare),
+        TEST (test_full_pool_does_not_block_phase_2),
+        TEST (test_time_out_cancels_a_statement),
+        TEST (test_cancel_on_demand),
+        TEST (test_lost_in_prepare_is_fenced),
+        TEST (test_lost_after_prepare_is_found),
+        TEST (test_lost_statement_needs_nothing_more),
+        TEST (test_lost_commit_leaves_the_branch),
+        TEST (test_heuristic_and_retry),
+        TEST (test_oversized_statement_and_result),
+        TEST (test_many_branches),
+        TEST (test_nothing_runs_after_the_lock_is_released),
+        TEST (test_a_branch_of_an_earlier_lock_does_not_commit),
+        TEST (test_the_keeper_does_not_stay_at_a_server_that_nobody_reaches),
+        TEST (test_commits_do_not_queue_for_the_service_connections),
+        TEST (test_a_commit_goes_on_when_the_server_takes_no_more_work_connections),
+        TEST (test_unpin_frees_a_prepared_branch_that_its_connection_holds),
+        TEST (test_nothing_is_settled_until_the_lost_session_is_gone),
+        TEST (test_settle_follows_an_enlisted_branch),
+        TEST (test_a_prepared_branch_without_its_marker_is_not_marked),
+        TEST (test_a_sweep_deletes_markers_and_finds_the_lost),
+        TEST (test_branches_of_another_cluster_are_kept_from_the_core),
+        TEST (test_waits_name_pinned_and_prepared_branches),
+        TEST (test_a_wait_through_a_local_transaction_is_a_wait_between_branches),
+        TEST (test_destroy_in_the_middle),
+        TEST (test_destroy_cancels_again_what_it_missed),
+        TEST (test_destroy_does_not_wait_for_a_cancel_that_hangs),
+        TEST (test_handing_in_wakes_the_loop_only_if_nobody_takes),
+        TEST (test_no_item_that_is_handed_in_is_overlooked),
     };
     int failed = cmocka_run_group_tests (tests, NULL, NULL);
     module_unload (&module);

@@ -186,15 +186,16 @@ static void test_savepoints (void **state)
     assert_int_equal (txc_tx_savepoint (tx, "a", "one"), TXC_OK);
     assert_int_equal (txc_tx_rollback_to_savepoint (tx, "a", "one"), TXC_OK);
     assert_int_equal (txc_tx_release_savepoint (tx, "a", "one"), TXC_OK);
-    static const char *const wrong[] = {"", "1a", "a b", "a;", "a'", "\xc3\xa9"};
-    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-        assert_int_equal (txc_tx_savepoint (tx, "a", wrong[i]), TXC_EINVAL);
     char name[65];
     memset (name, 'x', 64);
     name[64] = '\0';
-    assert_int_equal (txc_tx_savepoint (tx, "a", name), TXC_EINVAL);
     assert_int_equal (txc_tx_savepoint (tx, "a", name + 1), TXC_OK);
+    static const char *const wrong[] = {"", "1a", "a b", "a;", "a'", "\xc3\xa9"};
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
+        assert_int_equal (txc_tx_savepoint (tx, "a", wrong[i]), TXC_EINVAL);
+    assert_int_equal (txc_tx_savepoint (tx, "a", name), TXC_EINVAL);
     assert_int_equal (txc_tx_savepoint (tx, "a", NULL), TXC_EINVAL);
+    assert_true (txc_tx_is_rollback_only (tx));
     txc_tx_destroy (&tx);
 }
 
@@ -256,7 +257,7 @@ static void test_oversized_statement (void **state)
     assert_int_equal (txc_tx_exec (tx, "a", sql, 0, NULL, NULL), TXC_ELIMIT);
     assert_non_null (strstr (txc_tx_error (tx).text, "not sent"));
     assert_int_equal (s_counts().statements, 0);
-    assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_OK); /* it did no harm */
+    assert_int_equal (txc_tx_commit (tx), TXC_ROLLED_BACK);
     txc_tx_destroy (&tx);
     free (sql);
 }
@@ -420,7 +421,7 @@ static void test_misuse (void **state)
     assert_int_equal (txc_tx_exec (tx, "a", "x", -1, NULL, NULL), TXC_EINVAL);
     assert_int_equal (txc_tx_export (tx, NULL), TXC_EINVAL);
     assert_int_equal (txc_tx_reattach (tx, "txct1."), TXC_EINVAL);
-    assert_int_equal (txc_tx_commit (tx), TXC_OK);
+    assert_int_equal (txc_tx_commit (tx), TXC_ROLLED_BACK);
     assert_int_equal (txc_tx_commit (tx), TXC_EPROTO);
     txc_tx_destroy (&tx);
     txc_tx_destroy (&tx);

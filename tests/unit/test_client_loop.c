@@ -116,7 +116,8 @@ void link_close_others (link_t *self, const session_t *session)
 static void s_take_signal_away (link_t *self)
 {
     uint64_t count;
-    ASSERT (read (self->fd, &count, sizeof count) == sizeof count || true);
+    ssize_t size = read (self->fd, &count, sizeof count);
+    (void) size; /* there may be no signal */
 }
 
 uint64_t link_next_ms (const link_t *self)
@@ -168,6 +169,12 @@ void link_polled (link_t *self, const struct pollfd *fds, int n)
 {
     ASSERT (n == 1);
     self->alert |= fds[0].revents != 0;
+}
+
+const char *link_refusal (const link_t *self, const char *leader)
+{
+    (void) self, (void) leader;
+    return NULL;
 }
 
 const char *link_trouble (const link_t *self)
@@ -235,6 +242,12 @@ const char *session_endpoint (const session_t *self, uint64_t route)
 {
     (void) self, (void) route;
     return NULL;
+}
+
+void session_status (const session_t *self, session_status_t *status)
+{
+    (void) self;
+    *status = (session_status_t){0};
 }
 
 const char *session_leader (const session_t *self)

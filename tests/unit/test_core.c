@@ -11,9 +11,8 @@ static void commit_takes_one_record_and_two_rounds (void **state)
     world->trace[0] = '\0';
     assert_int_equal (world_commit (world, tx), TXC_OK);
     assert_string_equal (world->trace, "COMMIT PREPARE PREPARE *PREPARE VOTE *UNPIN *PREPARE VOTE +COMMIT "
-                                       "PHASE2_COMMIT PHASE2_COMMIT *COMMIT !COMMITTED BRANCH_ENDED "
-                                       "PHASE2_DONE !COMMITTING *COMMIT !COMMITTED BRANCH_ENDED PHASE2_DONE "
-                                       "*UNPIN +END ENDED ENDED !FORGET ");
+                                       "PHASE2_COMMIT PHASE2_COMMIT *COMMIT BRANCH_ENDED PHASE2_DONE "
+                                       "*COMMIT BRANCH_ENDED PHASE2_DONE *UNPIN +END ");
 }
 
 static void client_that_missed_what_its_agents_said_asks_the_leader (void **state)
@@ -49,7 +48,7 @@ static void one_branch_commits_in_one_phase_without_the_coordinator (void **stat
     assert_int_equal (world_exec (world, tx, "bank_pg", 0), TXC_OK);
     world->trace[0] = '\0';
     assert_int_equal (world_commit (world, tx), TXC_OK);
-    assert_string_equal (world->trace, "BRANCH_COMMIT *COMMIT_ONE_PHASE !ONE_PHASE BRANCH_ENDED *UNPIN ");
+    assert_string_equal (world->trace, "BRANCH_COMMIT *COMMIT_ONE_PHASE BRANCH_ENDED *UNPIN ");
 }
 
 static void one_branch_goes_on_record_if_the_application_says_so (void **state)
@@ -71,7 +70,7 @@ static void read_only_transaction_logs_nothing (void **state)
     world->trace[0] = '\0';
     assert_int_equal (world_commit (world, tx), TXC_OK);
     assert_null (strchr (world->trace, '+'));
-    assert_int_equal (world_count (world, "*COMMIT"), 2); /* ended, after all votes were in */
+    assert_int_equal (world_count (world, "*END"), 2); /* ended, after all votes were in */
 }
 
 static void read_only_branch_of_a_rollback_is_rolled_back (void **state)
@@ -81,7 +80,7 @@ static void read_only_branch_of_a_rollback_is_rolled_back (void **state)
     world->status[WORK_PREPARE][1] = WORK_ROLLED_BACK;
     uint64_t tx = world_transfer (world);
     assert_int_equal (world_commit (world, tx), TXC_ROLLED_BACK);
-    assert_int_equal (world_count (world, "*ROLLBACK"), 1);
+    assert_int_equal (world_count (world, "*END"), 1);
     assert_int_equal (world_count (world, "*COMMIT"), 0);
 }
 
@@ -104,7 +103,6 @@ static void absence_after_a_lost_prepare_is_no_final_no (void **state)
     uint64_t tx = world_transfer (world);
     world->trace[0] = '\0';
     assert_int_equal (world_commit (world, tx), TXC_ROLLED_BACK);
-    assert_int_equal (world_count (world, "*FENCE_AND_LOOK"), 1);
     assert_int_equal (world_count (world, "+ABORT"), 1);
 }
 
@@ -113,9 +111,11 @@ static void prepared_behind_a_lost_connection_is_rolled_back (void **state)
 {
     world_t *world = *state;
     world->status[WORK_PREPARE][1] = WORK_LOST;
-    world->status[WORK_FENCE_AND_LOOK][1] = WORK_OK;
+    world->lost_is_done = true;
     uint64_t tx = world_transfer (world);
     assert_int_equal (world_commit (world, tx), TXC_ROLLED_BACK);
+    world_pass (world, 100);
+    assert_int_equal (db_count (&world->db[1], DB_PREPARED), 0);
 }
 
 static void failed_statement_leaves_only_rollback (void **state)
@@ -175,10 +175,11 @@ static void votes_that_never_come_are_timed_out_by_a_record (void **state)
     assert_int_equal (world_count (world, "*ROLLBACK"), 2);
 }
 
-static void lost_commit_answer_is_proved_by_the_journal (void **state)
+static void lost_commit_answer_is_proved_by_the_marker (void **state)
 {
     world_t *world = *state;
     world->status[WORK_COMMIT][1] = WORK_LOST;
+    world->lost_is_done = true;
     uint64_t tx = world_transfer (world);
     assert_int_equal (world_commit (world, tx), TXC_PENDING);
     world->status[WORK_COMMIT][1] = WORK_OK;
@@ -186,15 +187,61 @@ static void lost_commit_answer_is_proved_by_the_journal (void **state)
     assert_int_equal (world->codes[world->operation], TXC_OK);
 }
 
-static void vanished_branch_without_proof_is_a_hazard (void **state)
+static void branch_that_was_rolled_back_by_hand_is_mixed (void **state)
 {
     world_t *world = *state;
-    world->status[WORK_COMMIT][0] = WORK_ABSENT;
     uint64_t tx = world_transfer (world);
-    world_commit (world, tx);
+    gtrid_t gtrid = world_gtrid (world, tx);
+    uint64_t token = world->last[MSG_EXEC_REPLY].token;
+    world->drop = MSG_PHASE2_COMMIT;
+    assert_int_equal (world_commit (world, tx), TXC_PENDING);
+    db_set (&world->db[1], &gtrid, token, DB_NONE);
+    world->drop = 0;
     world_pass (world, 1000);
-    assert_int_equal (world->codes[world->operation], TXC_HAZARD);
+    assert_int_equal (world->codes[world->operation], TXC_MIXED);
     assert_int_equal (world_count (world, "+HEURISTIC"), 1);
+}
+
+/* The leader's answer to the report is lost once, and an older transaction holds the low-water mark back. */
+static void heuristic_end_is_released_although_an_answer_was_lost (void **state)
+{
+    world_t *world = *state;
+    world->db[1].markers = false;
+    world_restart_agent (world, false);
+    world_pass (world, 3000);
+    assert_int_not_equal (world_do (world, (session_event_t){.op = OP_BEGIN, .timeout_ms = 3600000}), 0);
+    uint64_t tx = world_transfer (world);
+    branch_id_t id = {world_gtrid (world, tx), world->last[MSG_EXEC_REPLY].token, 1};
+    world->status[WORK_PREPARE][0] = WORLD_HOLD;
+    assert_int_equal (world_commit (world, tx), TXC_PENDING);
+    world_agent_event (world, (agent_event_t){.type = AGENT_OPERATOR, .id = id, .vote = VOTE_YES});
+    world->drop = MSG_ENDED;
+    world_answer (world, WORK_ROLLED_BACK);
+    world_pass (world, 10000);
+    assert_int_equal (world_count (world, "+HEURISTIC"), 1);
+    assert_int_equal (world_count (world, "*FORGET"), 0);
+    world->drop = 0;
+    world_pass (world, 6000);
+    assert_int_equal (world_count (world, "*FORGET"), 1);
+}
+
+static void cause_of_a_slow_commit_reaches_the_application (void **state)
+{
+    world_t *world = *state;
+    rm_entry_t entries[WORLD_RMS];
+    uint64_t tx = world_transfer (world);
+    world->status[WORK_COMMIT][1] = WORLD_HOLD;
+    uint64_t commit = world_do (world, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 12000});
+    world_pass (world, 13000);
+    assert_int_equal (replica_directory (world->replica, entries, WORLD_RMS), WORLD_RMS);
+    assert_string_equal (entries[0].trouble, "");
+    assert_non_null (strstr (entries[1].trouble, "has not answered"));
+    assert_int_equal (world->codes[commit], TXC_UNKNOWN);
+    assert_non_null (strstr (world->errors[commit].text, "has not answered"));
+    world_answer (world, WORK_OK);
+    world_pass (world, 5000);
+    replica_directory (world->replica, entries, WORLD_RMS);
+    assert_string_equal (entries[1].trouble, "");
 }
 
 static void abandoned_transaction_is_rolled_back_by_the_agent (void **state)
@@ -203,7 +250,7 @@ static void abandoned_transaction_is_rolled_back_by_the_agent (void **state)
     world_transfer (world);
     world->trace[0] = '\0';
     world_pass (world, 6000);
-    assert_int_equal (world_count (world, "*ROLLBACK"), 2);
+    assert_int_equal (world_count (world, "*END"), 2);
 }
 
 static void joined_process_must_come_back_before_commit (void **state)
@@ -241,6 +288,10 @@ int main (void)
         cmocka_unit_test_setup_teardown (prepared_behind_a_lost_connection_is_rolled_back, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (failed_statement_leaves_only_rollback, world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (heuristic_end_is_released_although_an_answer_was_lost, world_setup,
+                                         world_teardown),
+        cmocka_unit_test_setup_teardown (cause_of_a_slow_commit_reaches_the_application, world_setup,
+                                         world_teardown),
         cmocka_unit_test_setup_teardown (unknown_resource_manager_is_an_error_of_its_own, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (coordinator_that_dies_after_the_record_commits, world_setup,
@@ -249,9 +300,9 @@ int main (void)
                                          world_teardown),
         cmocka_unit_test_setup_teardown (votes_that_never_come_are_timed_out_by_a_record, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (lost_commit_answer_is_proved_by_the_journal, world_setup,
+        cmocka_unit_test_setup_teardown (lost_commit_answer_is_proved_by_the_marker, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (vanished_branch_without_proof_is_a_hazard, world_setup,
+        cmocka_unit_test_setup_teardown (branch_that_was_rolled_back_by_hand_is_mixed, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (abandoned_transaction_is_rolled_back_by_the_agent, world_setup,
                                          world_teardown),

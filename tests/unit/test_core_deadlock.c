@@ -141,7 +141,7 @@ static msg_t s_deadlock (const world_t *w, uint64_t tx, const char *rm)
     msg_t message = {
         .type = MSG_DEADLOCK, .gtrid = world_gtrid (w, tx), .epoch = w->last[MSG_AGENT_WELCOME].epoch};
     copy_text (message.rm, sizeof message.rm, rm);
-    message.token = strcmp (rm, "bank_my") == 0 ? w->held.token : session_token (w->session, tx, rm);
+    message.token = strcmp (rm, "bank_my") == 0 ? w->held.id.token : session_token (w->session, tx, rm);
     message.deadlock.statement = strcmp (rm, "bank_my") == 0 ? 0 : 1;
     message.deadlock.other = message.gtrid;
     return message;
@@ -154,11 +154,11 @@ static void a_victim_is_rolled_back_and_can_run_again (void **state)
     uint64_t tx, statement = s_wait (w, &tx);
     w->trace[0] = '\0';
     world_forge (w, 'A', s_deadlock (w, tx, "bank_pg"));
-    assert_int_equal (world_count (w, "*ROLLBACK"), 1);
+    assert_int_equal (world_count (w, "*END"), 1);
     world_forge (w, 'A', s_deadlock (w, tx, "bank_my"));
     assert_int_equal (world_count (w, "*CANCEL"), 1);
     world_answer (w, WORK_ERROR);
-    assert_int_equal (world_count (w, "*ROLLBACK"), 2);
+    assert_int_equal (world_count (w, "*END"), 2);
     assert_int_equal (w->codes[statement], TXC_PENDING);
     world_pass (w, 310);
     assert_int_equal (w->codes[statement], TXC_ERM);
@@ -195,68 +195,59 @@ static void a_later_statement_is_left_alone (void **state)
     world_answer (w, WORK_OK);
     w->trace[0] = '\0';
     world_forge (w, 'A', deadlock);
-    assert_int_equal (world_count (w, "*CANCEL") + world_count (w, "*ROLLBACK"), 0);
+    assert_int_equal (world_count (w, "*CANCEL") + world_count (w, "*END"), 0);
     assert_int_equal (world_commit (w, tx), TXC_OK);
 }
 
-/* The statement runs on its application's own connection, which cannot answer: only the end of the session
- * frees it. */
+/* The statement runs on its application's own connection, so only the end of that session frees it. */
 static void the_session_of_an_owner_that_waits_is_ended (void **state)
 {
     world_t *w = *state;
-    for (int waits = 0; waits < 2; waits++) {
-        uint64_t tx = world_begin (w);
-        session_event_t enlist = {.op = OP_ENLIST, .tx = tx, .rm = "bank_my", .evidence = "my session"};
-        assert_int_equal (world_code (w, enlist), TXC_OK);
-        msg_t deadlock = s_deadlock (w, tx, "bank_my");
-        deadlock.token = session_token (w->session, tx, "bank_my");
-        deadlock.deadlock.statement = 1;
-        deadlock.deadlock.waits = waits;
-        w->drop = MSG_OWNER_WORK;
-        w->trace[0] = '\0';
-        world_forge (w, 'A', deadlock);
-        world_pass (w, 100);
-        assert_int_equal (world_count (w, "*end_session"), waits);
-        world_pass (w, 4000);
-        assert_int_equal (world_count (w, "*end_session"), 1); /* or when it has been silent for long */
-        w->drop = 0;
-    }
+    uint64_t tx = world_begin (w);
+    assert_int_equal (world_code (w, (session_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
+    msg_t deadlock = s_deadlock (w, tx, "bank_my");
+    deadlock.token = session_token (w->session, tx, "bank_my");
+    deadlock.deadlock.waits = true;
+    db_set (&w->db[MY], &deadlock.gtrid, deadlock.token, DB_OPEN);
+    world_pass (w, 1100);
+    assert_int_equal (db_count (&w->db[MY], DB_OPEN), 1);
+    world_forge (w, 'A', deadlock);
+    assert_int_equal (db_count (&w->db[MY], DB_OPEN), 0);
 }
 
+/* Answers the agent's question about waits, which the script has held back. */
 static void s_tell (world_t *w, const wait_pair_t *pairs, size_t n)
 {
-    work_done_t done = {.op = WORK_LOCK_WAITS, .rm = MY, .body = blob_new (pairs, n * sizeof *pairs)};
+    world_pass (w, 1000);
+    assert_int_equal (w->held.op, WORK_LOCK_WAITS);
+    work_done_t done = {.op = WORK_LOCK_WAITS,
+                        .id = w->held.id,
+                        .lock = w->held.lock,
+                        .body = blob_new (pairs, n * sizeof *pairs)};
+    w->held.op = WORK_NONE;
     world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
-/* Only while a statement takes long; and the leader is told once that nobody waits any more. */
+/* The leader hears nothing while nobody waits, except once when the last wait has ended. */
 static void the_leader_is_told_of_waits (void **state)
 {
     world_t *w = *state;
-    w->tells_waits = true;
-    world_restart_agent (w, false);
     uint64_t first, second;
     s_wait (w, &first);
-    uint64_t blocker = w->held.branch;
+    branch_id_t blocker = w->held.id;
     w->status[WORK_EXEC][MY] = WORK_OK;
     world_answer (w, WORK_OK);
-    w->trace[0] = '\0';
-    world_pass (w, 1000);
-    assert_int_equal (world_count (w, "*LOCK_WAITS"), 0);
-
     s_wait (w, &second);
-    work_t waiter = w->held;
+    wait_pair_t pair = {w->held.id, blocker};
     assert_true (world_count (w, "*LOCK_WAITS") > 0);
-    assert_int_equal (world_count (w, "LOCK_WAITS"), 0); /* nobody waits for another transaction */
-    s_tell (w, &(wait_pair_t){waiter.branch, blocker}, 1);
+    assert_int_equal (world_count (w, "LOCK_WAITS"), 0);
+    w->status[WORK_LOCK_WAITS][MY] = WORLD_HOLD;
+    s_tell (w, &pair, 1);
     assert_int_equal (world_count (w, "LOCK_WAITS"), 1);
     s_tell (w, NULL, 0);
     assert_int_equal (world_count (w, "LOCK_WAITS"), 2);
-    w->held = waiter;
-    world_answer (w, WORK_OK);
-    w->trace[0] = '\0';
-    world_pass (w, 1000);
-    assert_int_equal (world_count (w, "*LOCK_WAITS"), 0);
+    s_tell (w, NULL, 0);
+    assert_int_equal (world_count (w, "LOCK_WAITS"), 2);
 }
 
 int main (void)

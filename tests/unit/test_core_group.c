@@ -660,6 +660,7 @@ static void s_commit (uint32_t id, uint64_t session)
     for (int i = 0; i < 2; i++) {
         branches[i].vote = VOTE_YES;
         branches[i].vote_epoch = status.epoch;
+        branches[i].lock = 1;
     }
     s_forge (id, (msg_t){.type = MSG_COMMIT,
                          .route = CLIENT,
@@ -675,17 +676,21 @@ static void outcome_of_an_earlier_leadership_tells_nobody_anything (void **state
     s_pass (100);
     uint64_t session = s_open (1);
     replica_t *replica = s_world.replicas[1];
-    const rm_entry_t rms[2] = {{.rm = "a"}, {.rm = "b"}};
+    const rm_entry_t rms[2] = {{.rm = "a", .up = true, .lock = 1, .database = 1},
+                               {.rm = "b", .up = true, .lock = 1, .database = 2}};
     s_forge (1, (msg_t){.type = MSG_AGENT_HELLO,
                         .route = CLIENT,
                         .agent_hello = {.agent = "agent", .incarnation = 1, .entries = rms, .n_entries = 2}});
+    s_pass (10);
+    s_forge (1, (msg_t){.type = MSG_SWEEP_REQUEST, .route = CLIENT, .rm = "a", .sweep_request.lock = 1});
+    s_forge (1, (msg_t){.type = MSG_SWEEP_REQUEST, .route = CLIENT, .rm = "b", .sweep_request.lock = 1});
     s_world.slow = true;
     s_commit (1, session);
     uint32_t heard = s_world.heard;
     uint64_t slot = s_status (1).proposed_slot;
     assert_int_equal (slot, s_status (1).applied_slot + 1);
     /* What is chosen there is an Abort that a leader before this one proposed. */
-    rec_t abort = {.type = REC_ABORT, .epoch = {1, 1}, .count = 2};
+    rec_t abort = {.type = REC_ABORT, .epoch = {1, 1}, .abort.several = true};
     abort.gtrid = (gtrid_t){.cluster = s_status (1).cluster, .session = session, .n = 1, .mode = MODE_2PC};
     paxos_slot_set (replica->paxos, slot, REC_ABORT, bytes, (uint32_t) record_codec.encode (&abort, bytes));
     s_step (1, (event_t){.type = EVENT_DURABLE, .number = s_world.number});

@@ -52,7 +52,9 @@ static void it_is_asked_behind_its_intent (void **state)
     assert_true (s_is_before (w, "*PREPARE", "+INTENT"));
     assert_non_null (strstr (strstr (w->trace, "+INTENT"), "*PREPARE"));
     assert_true (s_is_before (w, "+INTENT", "+COMMIT"));
-    assert_int_equal (world_count (w, "*COMMIT"), 2); /* its marker goes */
+    assert_int_equal (db_count (&w->db[PG], DB_COMMITTED), 1);
+    world_pass (w, 2000);
+    assert_int_equal (db_count (&w->db[PG], DB_NONE), DB_ROWS); /* the sweep has deleted its marker */
 }
 
 static void its_no_rolls_back_by_a_record (void **state)
@@ -121,7 +123,7 @@ static void a_lost_answer_is_looked_for (void **state)
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
     w->status[WORK_PREPARE][PG] = WORK_LOST;
-    w->status[WORK_FENCE_AND_LOOK][PG] = WORK_OK;
+    w->lost_is_done = true;
     assert_int_equal (world_commit (w, tx), TXC_OK);
     assert_int_equal (world_count (w, "*refuse"), 1);
 }
@@ -164,8 +166,8 @@ static void doubt_is_no_reason (void **state)
 {
     world_t *w = *state;
     s_asked (w);
-    msg_t vote = w->last[MSG_PREPARE];
-    vote.type = MSG_VOTE;
+    msg_t vote = world_about (&w->last[MSG_PREPARE], MSG_VOTE);
+    vote.vote.lock = w->held.lock;
     vote.vote.vote = VOTE_NO_NOT_FINAL;
     world_forge (w, 'L', vote);
     assert_int_equal (world_count (w, "+ABORT"), 0);
@@ -206,13 +208,7 @@ static void its_no_proves_nothing_to_an_older_log (void **state)
 {
     world_t *w = *state;
     s_asked (w);
-    const msg_t *welcome = &w->last[MSG_AGENT_WELCOME];
-    msg_t hello = {
-        .type = MSG_AGENT_HELLO,
-        .agent_hello = {.agent = "another", .cluster = welcome->agent_welcome.cluster, .high_slot = 1000},
-        .epoch = welcome->epoch};
-    world_restart_replica (w);
-    world_forge (w, 'L', hello);
+    world_lose_log (w);
     assert_int_equal (world_count (w, "+LOSS"), 1);
     world_answer (w, WORK_ROLLED_BACK);
     world_pass (w, 4000);
@@ -257,8 +253,8 @@ static void a_wrong_word_of_an_operator_is_reported (void **state)
 
 /* --- the agent ------------------------------------------------------------------------ */
 
-/* Asked about a branch that nobody here remembers: the RM rules it out, and the agent does not go by that
- * when it hears that the branch, of long ago, had committed. */
+/* The agent is asked about a branch that it does not know.  Its no is final, so the database must refuse a
+ * late commit. */
 static void what_is_not_known_is_ruled_out (void **state)
 {
     world_t *w = *state;
@@ -272,12 +268,7 @@ static void what_is_not_known_is_ruled_out (void **state)
     world_forge (w, 'A', prepare);
     assert_int_equal (world_count (w, "*refuse"), 1);
     assert_int_equal (w->last[MSG_VOTE].vote.vote, VOTE_NO);
-    w->status[WORK_EVIDENCE][PG] = WORK_OK;
-    w->last[MSG_PHASE2_DONE] = (msg_t){0};
-    world_forge (w, 'A', world_about (&prepare, MSG_PHASE2_COMMIT));
-    assert_int_equal (world_count (w, "*EVIDENCE"), 1);
-    assert_int_equal (w->last[MSG_PHASE2_DONE].token, prepare.token);
-    assert_int_equal (w->last[MSG_PHASE2_DONE].phase2_done.heur, HEUR_NONE);
+    assert_int_equal (db_state (&w->db[PG], &prepare.gtrid, prepare.token), DB_REFUSED);
 }
 
 static void a_coordinator_that_does_not_know_it_is_told (void **state)
@@ -343,8 +334,8 @@ static void s_book_open (book_t *book)
 {
     *book = (book_t){.slot = 0};
     registry_init (&book->registry, &record_codec);
-    assert_true (s_apply (book, (rec_t){.type = REC_FORMAT, .cluster = 7}));
-    assert_true (s_apply (book, (rec_t){.type = REC_SESSION_OPEN, .nonce = 9}));
+    assert_true (s_apply (book, (rec_t){.type = REC_FORMAT, .format.cluster = 7}));
+    assert_true (s_apply (book, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 9}));
 }
 
 static rec_t s_intent (const book_t *book, uint64_t n)
@@ -391,7 +382,7 @@ static void its_outcome_is_never_void (void **state)
     book_t book;
     s_book_open (&book);
     assert_true (s_apply (&book, s_intent (&book, 3)));
-    rec_t mark = {.type = REC_MARK, .session = 2, .low = 100};
+    rec_t mark = {.type = REC_MARK, .session = 2, .mark.low = 100};
     assert_true (s_apply (&book, mark));
     assert_int_equal (registry_session (&book.registry, 2)->low, 3); /* no further */
     assert_true (s_apply (&book, (rec_t){.type = REC_SESSION_CLOSE, .session = 2}));
@@ -408,7 +399,7 @@ static void a_late_intent_is_void (void **state)
     (void) state;
     book_t book;
     s_book_open (&book);
-    assert_true (s_apply (&book, (rec_t){.type = REC_MARK, .session = 2, .low = 4}));
+    assert_true (s_apply (&book, (rec_t){.type = REC_MARK, .session = 2, .mark.low = 4}));
     assert_false (s_apply (&book, s_intent (&book, 3)));
     assert_true (s_apply (&book, (rec_t){.type = REC_SESSION_CLOSE, .session = 2}));
     assert_false (s_apply (&book, s_intent (&book, 8)));

@@ -256,16 +256,12 @@ static void s_agent_hears (s_agent_t *self, msg_t message)
 static void s_agent_welcome (s_agent_t *self, uint64_t round, uint32_t leader, uint32_t n_members)
 {
     agent_status_t status;
-    agent_status (self->agent, &status);
-    for (int i = 0; i < 2; i++) /* the first one's epoch goes to the journal, the second one registers */
-        s_agent_hears (self, (msg_t){.type = MSG_AGENT_WELCOME,
-                                     .agent_welcome = {.prior = status.epoch,
-                                                       .next = UINT64_MAX,
-                                                       .cluster = 8,
-                                                       .high_slot = round,
-                                                       .members = s_members,
-                                                       .n_members = n_members},
-                                     .epoch = {round, leader}});
+    s_agent_hears (
+        self,
+        (msg_t){
+            .type = MSG_AGENT_WELCOME,
+            .agent_welcome = {.incarnation = 3, .cluster = 8, .members = s_members, .n_members = n_members},
+            .epoch = {round, leader}});
     agent_status (self->agent, &status);
     assert_true (status.registered);
 }

@@ -131,25 +131,6 @@ static void s_a_member_whose_journal_went_back_abstains (void **state)
     assert_int_equal (s_terminate (world, &later), 1);
 }
 
-/* A token of a number that is lost in a crash would be taken for one of a lost journal: its branch would
- * abstain for ever. */
-static void s_no_token_is_drawn_before_the_journal_has_its_number (void **state)
-{
-    world_t *world = *state;
-    world->slow_disk = true;
-    uint64_t tx = world_do (world, (session_event_t){.op = OP_BEGIN, .mode = MODE_3PC, .timeout_ms = 5000});
-    assert_int_equal (world_exec (world, tx, "bank_pg", 0), TXC_PENDING);
-    assert_int_equal (world_count (world, "!BIRTH"), 1);
-    assert_int_equal (world_count (world, "*EXEC"), 0);
-    assert_int_equal (world->last[MSG_EXEC_REPLY].exec_reply.code, TXC_ENOTREADY);
-    world->slow_disk = false;
-    world_sync (world);
-    world_pass (world, 1000); /* the library asks again */
-    assert_int_equal (world_count (world, "*EXEC"), 1);
-    assert_int_equal (world_count (world, "!BIRTH"), 1);
-    assert_int_equal (world->last[MSG_EXEC_REPLY].exec_reply.code, TXC_OK);
-}
-
 static void s_a_member_that_kept_its_journal_does_not (void **state)
 {
     world_t *world = *state;
@@ -160,79 +141,53 @@ static void s_a_member_that_kept_its_journal_does_not (void **state)
     assert_false (s_refused (world));
 }
 
-/* Phase 2 of a branch that nobody here knows is done only if the journal is the one that would know it. */
+/* The agent has lost its journal, and somebody has rolled one branch back. */
 static void s_a_lost_journal_proves_no_commit (void **state)
 {
     world_t *world = *state;
     s_tx_t tx = s_begin (world);
     world->drop = MSG_PHASE2_COMMIT;
     assert_int_equal (world_commit (world, tx.number), TXC_OK);
+    db_set (&world->db[0], &tx.gtrid, tx.branches[0].token, DB_NONE);
     world_restart_agent (world, true);
     world->drop = 0;
-    world->trace[0] = '\0';
     world_pass (world, 5000);
-    assert_true (world_count (world, "*EVIDENCE") >= 1);
-    assert_int_equal (world->last[MSG_PHASE2_DONE].phase2_done.heur,
-                      HEUR_HAZARD); /* of which there is none */
+    assert_int_equal (world_ask (world, &tx.gtrid), TXC_MIXED);
 }
 
-/* An earlier state of a database is put back unnoticed, and lists a branch that committed, ended, and was
- * forgotten: the journal has no vote of it. */
+/* A restored database lists a branch that had committed and was forgotten, so the journal has no vote of it.
+ */
 static void s_a_missing_vote_is_no_proof_while_the_group_can_tell (void **state)
 {
     world_t *world = *state;
-    world->max_ended = 1;
+    s_tx_t tx = s_begin (world);
+    db_t backup = world->db[0];
+    db_set (&backup, &tx.gtrid, tx.branches[0].token, DB_PREPARED);
+    assert_int_equal (world_commit (world, tx.number), TXC_OK);
+    world_pass (world, 3000);
+    assert_int_equal (s_remembered (world), 0);
+
+    world->db[0] = backup;
+    world->trace[0] = '\0';
     world_restart_agent (world, false);
     world_pass (world, 3000);
-    s_tx_t tx = s_begin (world);
-    assert_int_equal (world_commit (world, tx.number), TXC_OK);
-    assert_int_equal (world_commit (world, s_begin (world).number), TXC_OK);
-    assert_int_equal (s_remembered (world), 0);
-    world->listed = (found_t){.gtrid = tx.gtrid, .token = tx.branches[0].token};
-    world->listed_at = 0;
-    world->status[WORK_FENCE_AND_LOOK][0] = WORK_OK;
-    world->trace[0] = '\0';
-    world_agent_event (world, (agent_event_t){.type = AGENT_LOOK});
-    world_pass (world, 1);
     assert_int_equal (world_count (world, "*COMMIT"), 1);
     assert_int_equal (world_count (world, "*ROLLBACK"), 0);
 }
 
-/* Its agent died between PREPARE and the vote. */
-static void s_what_never_voted_is_rolled_back_with_or_without_the_group (void **state)
+/* The agent has died between PREPARE and the vote. */
+static void s_only_the_group_rolls_back_a_branch_that_never_voted (void **state)
 {
     world_t *world = *state;
-    world->status[WORK_FENCE_AND_LOOK][0] = WORK_OK;
-    for (int silent = 0; silent < 2; silent++) {
-        s_tx_t tx = s_begin (world);
-        world->listed = (found_t){.gtrid = tx.gtrid, .token = tx.branches[0].token};
-        world->listed_at = 0;
-        world->drop = silent ? MSG_AGENT_WELCOME : 0;
-        world->trace[0] = '\0';
-        world_restart_agent (world, false);
-        assert_int_equal (world_count (world, "INQUIRY") > 0, !silent);
-        assert_int_equal (world_count (world, "*ROLLBACK") > 0, !silent);
-        world_pass (world, 10000);
-        assert_true (world_count (world, "*ROLLBACK") >= 1);
-    }
-}
-
-/* The journal that is lost would have known whether its resource manager lost a commit with an earlier copy.
- */
-static void s_a_branch_of_a_lost_journal_ends_by_what_is_on_record (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_vote (world);
-    world->listed = (found_t){.gtrid = tx.gtrid, .token = tx.branches[0].token};
-    world->listed_at = 0;
-    static const bool loses_journal[] = {false, true, false};
-    for (int i = 0; i < 3; i++) {
-        world->last[MSG_INQUIRY] = (msg_t){0};
-        world_restart_agent (world, loses_journal[i]);
-        world_pass (world, 1000);
-        assert_true (gtrid_equal (&world->last[MSG_INQUIRY].gtrid, &tx.gtrid));
-        assert_int_equal (!!world->last[MSG_INQUIRY].inquiry.record_only, i > 0);
-    }
+    s_tx_t tx = s_begin (world);
+    db_set (&world->db[0], &tx.gtrid, tx.branches[0].token, DB_PREPARED);
+    world->drop = MSG_AGENT_WELCOME;
+    world_restart_agent (world, false);
+    world_pass (world, 20000);
+    assert_int_equal (db_count (&world->db[0], DB_PREPARED), 1);
+    world->drop = 0;
+    world_pass (world, 3000);
+    assert_int_equal (db_state (&world->db[0], &tx.gtrid, tx.branches[0].token), DB_NONE);
 }
 
 static void s_a_refusal_is_journaled_first_and_stays (void **state)
@@ -254,23 +209,6 @@ static void s_a_refusal_is_journaled_first_and_stays (void **state)
     assert_int_equal (world_count (world, "VOTE"), 1); /* of the other branch, which was lost */
     assert_int_not_equal (world->last[MSG_VOTE].vote.vote, VOTE_YES);
     assert_int_equal (world_count (world, "+COMMIT"), 0);
-}
-
-static void s_a_member_that_was_told_before_it_voted_says_so (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_begin (world);
-    world->status[WORK_PREPARE][0] = WORLD_HOLD;
-    world->drop = MSG_PHASE2_ROLLBACK;
-    assert_int_equal (world_commit (world, tx.number), TXC_PENDING);
-    msg_t told = {.type = MSG_DECIDED, .gtrid = tx.gtrid, .token = tx.branches[0].token};
-    told.member.vote = VOTE_NO;
-    memcpy (told.rm, tx.branches[0].rm, sizeof told.rm);
-    world_forge (world, 'A', told);
-    assert_int_equal (s_terminate (world, &tx), 1);
-    assert_true (s_refused (world));
-    world_answer (world, WORK_OK); /* it was prepared meanwhile */
-    assert_true (world_count (world, "*ROLLBACK") >= 1);
 }
 
 /* All had voted, since who asks is pre-committed: this one has ended, and is forgotten. */
@@ -373,34 +311,6 @@ static msg_t s_word (const world_t *world, const s_tx_t *tx, int place, msg_type
     return message;
 }
 
-/* What a lost journal held is an operator's to end, and the coordinator is to hear of it, however often the
- * agent was started anew meanwhile. */
-static void s_an_operators_end_outlives_the_member_that_abstained (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_vote (world);
-    world->drop = MSG_PREPARE;
-    world->listed = (found_t){.gtrid = tx.gtrid, .token = tx.branches[0].token};
-    world->listed_at = 0;
-    world->status[WORK_FENCE_AND_LOOK][0] = WORK_OK;
-    world_restart_agent (world, true);
-    agent_event_t end = {.type = AGENT_OPERATOR, .gtrid = tx.gtrid, .vote = VOTE_YES};
-    end.token = tx.branches[0].token;
-    memcpy (end.rm, tx.branches[0].rm, sizeof end.rm);
-    world_agent_event (world, end);
-    assert_true (world_count (world, "!HEURISTIC") >= 1);
-    world->listed_at = -1;
-    for (int tidied = 0; tidied < 2; tidied++) {
-        if (tidied)
-            world_tidy (world);
-        world_restart_agent (world, false);
-        msg_t message = s_word (world, &tx, 0, MSG_PHASE2_ROLLBACK);
-        world->last[MSG_PHASE2_DONE] = (msg_t){0};
-        world_forge (world, 'A', message);
-        assert_int_equal (world->last[MSG_PHASE2_DONE].phase2_done.heur, HEUR_COMMITTED);
-    }
-}
-
 /* A branch that is in doubt, stands as the terminator and asks the group. */
 static void s_ask_group (world_t *world, const s_tx_t *tx)
 {
@@ -487,14 +397,99 @@ static void s_behind_the_horizon_the_group_abstains (void **state)
     s_ask_group (world, &open); /* it stands by what it has granted */
     assert_true (world_count (world, "MEMBER_STATE") >= 1);
     /* The only branch of a transaction was not committed without the group, which would know. */
-    msg_t only = {.inquiry.only = true}, only_recorded = {.inquiry = {.only = true, .record_only = true}};
-    assert_int_equal (s_inquire (world, &late, only_recorded), MSG_PHASE2_ROLLBACK);
+    msg_t only = {.inquiry.only = true};
     assert_int_equal (s_inquire (world, &late, (msg_t){.type = MSG_INQUIRY}), MSG_INQUIRY_PENDING);
     assert_int_equal (s_inquire (world, &open, only), MSG_INQUIRY_PENDING);
     assert_int_equal (s_inquire (world, &late, only), MSG_PHASE2_ROLLBACK);
     /* What wrote nothing may let its locks go; of what the group stands by it may still hear. */
     assert_int_equal (s_inquire (world, &late, (msg_t){.inquiry.read_only = true}), MSG_ENDED);
     assert_int_equal (world->last[MSG_ENDED].ended.code, TXC_FORGOTTEN);
+}
+
+/* An old copy of a database has the branch prepared again.  Its members have left, so it would wait for ever
+ * if the answer were "pending". */
+static void s_a_forgotten_commit_is_not_called_pending (void **state)
+{
+    world_t *world = *state;
+    world_close (world);
+    world_open_with (world, &(replica_config_t){.keep_ms = 6000});
+    s_tx_t tx = s_begin (world);
+    assert_int_equal (world_commit (world, tx.number), TXC_OK);
+    assert_int_equal (world_code (world, (session_event_t){.op = OP_FORGET, .tx = tx.number}), TXC_OK);
+    for (int i = 0; i < 4; i++) {
+        world->trace[0] = '\0';
+        world_pass (world, 10000);
+    }
+    assert_int_equal (s_inquire (world, &tx, (msg_t){.type = MSG_INQUIRY}), MSG_INQUIRY_PENDING);
+    assert_int_equal (world->last[MSG_INQUIRY_PENDING].inquiry_pending.code, TXC_FORGOTTEN);
+}
+
+/* After a Loss no "the branch is missing" counts, so without a time-out nothing would end the wait for votes.
+ */
+static void s_a_commit_does_not_wait_for_ever_after_a_loss (void **state)
+{
+    world_t *world = *state;
+    uint64_t tx =
+        world_do (world, (session_event_t){.op = OP_BEGIN, .mode = MODE_3PC, .timeout_ms = UINT32_MAX});
+    assert_int_equal (world_exec (world, tx, "bank_pg", 0), TXC_OK);
+    assert_int_equal (world_exec (world, tx, "bank_my", 0), TXC_OK);
+    unsigned size = world_log_size();
+    world_forge (world, 'L', (msg_t){.type = MSG_SESSION_OPEN, .session_open.nonce = 0x77});
+    world_pass (world, 3000);
+    world_restore_log (world, size);
+    world_pass (world, 3000);
+    world->drop = MSG_PREPARE;
+    assert_int_equal (world_commit (world, tx), TXC_PENDING);
+    uint64_t commit = world->operation;
+    world_pass (world, 1000);
+    world->trace[0] = '\0';
+    world_replica_event (world, (event_t){.type = EVENT_ACCEPT_LOG});
+    assert_int_equal (world_count (world, "+LOSS"), 1);
+    world_pass (world, 10000);
+    assert_int_equal (world->codes[commit], TXC_UNKNOWN);
+}
+
+/* The lost part of the log may have had the group's PreCommit. */
+static void s_after_a_loss_the_group_abstains (void **state)
+{
+    world_t *world = *state;
+    s_tx_t tx = s_begin (world);
+    unsigned size = world_log_size();
+    world_forge (world, 'L', (msg_t){.type = MSG_SESSION_OPEN, .session_open.nonce = 0x77});
+    world_pass (world, 3000);
+    world_restore_log (world, size);
+    world_pass (world, 3000);
+    world->trace[0] = '\0';
+    s_ask_group (world, &tx);
+    world_replica_event (world, (event_t){.type = EVENT_ACCEPT_LOG});
+    assert_int_equal (world_count (world, "+LOSS"), 1);
+    s_ask_group (world, &tx);
+    assert_int_equal (world_count (world, "+ELECTED") + world_count (world, "MEMBER_STATE"), 0);
+}
+
+static void s_an_abort_is_answered_after_its_session_is_gone (void **state)
+{
+    world_t *world = *state;
+    s_tx_t tx = s_begin (world);
+    world->drop = MSG_PREPARE;
+    assert_int_equal (world_commit (world, tx.number), TXC_PENDING);
+    world_pass (world, 8000);
+    assert_int_equal (world_count (world, "+ABORT"), 1);
+    world_forge (world, 'L',
+                 (msg_t){.type = MSG_SESSION_CLOSE,
+                         .session_close = {.session = tx.gtrid.session, .cluster = tx.gtrid.cluster}});
+    for (uint64_t i = 0; i < 16390; i++) { /* more closed sessions than the log remembers */
+        world->trace[0] = '\0';
+        world_forge (world, 'L', (msg_t){.type = MSG_SESSION_OPEN, .session_open.nonce = 0x10000 + i});
+        s_close_opened (world);
+    }
+    world->trace[0] = '\0';
+    msg_t commit = {.type = MSG_COMMIT, .gtrid = tx.gtrid};
+    commit.commit.branches = tx.branches;
+    commit.commit.n_branches = WORLD_RMS;
+    world_forge (world, 'L', commit);
+    assert_int_equal (world_count (world, "OUTCOME"), 1);
+    assert_int_equal (world->last[MSG_OUTCOME].outcome.code, TXC_ROLLED_BACK);
 }
 
 /* Both have voted, the first one that it only read; nobody hears of a decision. */
@@ -515,10 +510,11 @@ static void s_what_only_read_goes_when_the_group_has_forgotten (void **state)
     for (int i = 1; i >= 0; i--) { /* what is prepared stays */
         msg_t ended = s_word (world, &tx, i, MSG_ENDED);
         ended.ended.code = TXC_FORGOTTEN;
-        assert_int_equal (world_count (world, "*ROLLBACK"), 0);
+        assert_int_equal (world_count (world, "*END"), 0);
         world_forge (world, 'A', ended);
     }
-    assert_int_equal (world_count (world, "*ROLLBACK"), 1);
+    assert_int_equal (world_count (world, "*END"), 1);
+    assert_int_equal (world_count (world, "*ROLLBACK"), 0);
     assert_int_equal (world_count (world, "*COMMIT"), 0);
     assert_int_equal (s_remembered (world), 2); /* whom others may ask */
     world->drop = 0;
@@ -526,43 +522,13 @@ static void s_what_only_read_goes_when_the_group_has_forgotten (void **state)
     assert_int_equal (world_count (world, "*COMMIT"), 1);
 }
 
-/* Somebody ended the branch at the database by hand, and the group knows nothing of the transaction any more:
- * that is no acknowledgement of long ago. */
-static void s_what_is_forgotten_proves_no_commit (void **state)
-{
-    world_t *world = *state;
-    for (int forgotten = 0; forgotten < 2; forgotten++) {
-        s_tx_t tx = s_begin (world);
-        world->drop = MSG_PRE_DECIDE;
-        assert_int_equal (world_commit (world, tx.number), TXC_PENDING);
-        world->drop = MSG_INQUIRY;
-        world->status[WORK_COMMIT][0] = WORK_ABSENT;
-        world->status[WORK_EVIDENCE][0] = WORK_UNKNOWN;
-        msg_t message = s_word (world, &tx, 0, MSG_DECIDED);
-        message.member.vote = VOTE_YES;
-        world->trace[0] = '\0';
-        world_forge (world, 'A', message);
-        assert_int_equal (world_count (world, "*EVIDENCE"), 1);
-        assert_int_equal (world_count (world, "!HEURISTIC"), 0);
-        message = world_about (&message, MSG_ENDED);
-        message.ended.code = forgotten ? TXC_FORGOTTEN : TXC_OK;
-        world_forge (world, 'A', message);
-        assert_int_equal (world_count (world, "!HEURISTIC"), forgotten);
-        world->status[WORK_COMMIT][0] = WORK_OK;
-        world->drop = 0;
-        world_pass (world, 60000);
-    }
-}
-
 static void s_an_operator_ends_what_only_read_without_a_heuristic (void **state)
 {
     world_t *world = *state;
     s_tx_t tx = s_vote_and_read (world);
-    agent_event_t end = {.type = AGENT_OPERATOR, .gtrid = tx.gtrid, .vote = VOTE_NO};
-    end.token = tx.branches[0].token;
-    memcpy (end.rm, tx.branches[0].rm, sizeof end.rm);
+    agent_event_t end = {.type = AGENT_OPERATOR, .id = {tx.gtrid, tx.branches[0].token, 0}, .vote = VOTE_NO};
     world_agent_event (world, end);
-    assert_int_equal (world_count (world, "*ROLLBACK"), 1);
+    assert_int_equal (world_count (world, "*END"), 1);
     assert_int_equal (world_count (world, "!HEURISTIC"), 0);
     world->drop = 0;
     world_pass (world, 30000);
@@ -621,6 +587,23 @@ static void s_pass (registry_t *registry, unsigned steps)
         assert_true (s_apply (registry, (rec_t){.type = REC_AGE}));
 }
 
+/* A database has seen slot 3 under the first leader.  The restored log has a no-op of the second one there.
+ */
+static void s_a_filled_gap_does_not_count_for_the_earlier_leader (void **state)
+{
+    (void) state;
+    registry_t registry;
+    registry_init (&registry, &record_codec);
+    epoch_t first = {1, 1}, second = {2, 1};
+    s_apply (&registry, (rec_t){.type = REC_BARRIER, .epoch = first});
+    s_apply (&registry, (rec_t){.type = REC_NOOP, .epoch = first});
+    s_apply (&registry, (rec_t){.type = REC_NOOP, .epoch = second});
+    s_apply (&registry, (rec_t){.type = REC_BARRIER, .epoch = second});
+    assert_int_equal (registry_followed (&registry, first), 3);
+    assert_int_equal (registry_followed (&registry, second), UINT64_MAX);
+    registry_fini (&registry);
+}
+
 /* A grant is on its way in the log while the group learns what its members decided, behind the horizon; and
  * between the two what is old is swept away. */
 static void s_what_is_learned_behind_the_horizon_stays_as_long (void **state)
@@ -628,17 +611,17 @@ static void s_what_is_learned_behind_the_horizon_stays_as_long (void **state)
     (void) state;
     registry_t registry;
     gtrid_t gtrid = {.cluster = 7, .session = 2, .n = 1, .mode = MODE_3PC};
-    rec_t elected = {.type = REC_ELECTED, .gtrid = gtrid, .number = SOME_NUMBER};
+    rec_t elected = {.type = REC_ELECTED, .gtrid = gtrid, .member.number = SOME_NUMBER};
     decision_t decision;
     registry_init (&registry, &record_codec);
-    assert_true (s_apply (&registry, (rec_t){.type = REC_FORMAT, .cluster = 7}));
-    assert_true (s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .nonce = 1}));
+    assert_true (s_apply (&registry, (rec_t){.type = REC_FORMAT, .format.cluster = 7}));
+    assert_true (s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 1}));
     assert_true (s_apply (&registry, elected));
     assert_true (s_apply (&registry, (rec_t){.type = REC_SESSION_CLOSE, .session = 2}));
     s_pass (&registry, HORIZON);
     assert_true (s_apply (&registry, (rec_t){.type = REC_ABORT, .gtrid = gtrid}));
     s_pass (&registry, AGES - 1);
-    elected.number += 100;
+    elected.member.number += 100;
     assert_false (s_apply (&registry, elected));
     assert_true (registry_recall (&registry, &gtrid, &decision));
     s_pass (&registry, 2);
@@ -656,16 +639,16 @@ static void s_what_was_granted_goes_with_its_session (void **state)
     registry_t registry;
     gtrid_t gtrid = {.cluster = 7, .session = 2, .n = 1, .mode = MODE_3PC};
     registry_init (&registry, &record_codec);
-    s_apply (&registry, (rec_t){.type = REC_FORMAT, .cluster = 7});
-    s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .nonce = 1});
-    s_apply (&registry, (rec_t){.type = REC_ELECTED, .gtrid = gtrid, .number = SOME_NUMBER});
+    s_apply (&registry, (rec_t){.type = REC_FORMAT, .format.cluster = 7});
+    s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 1});
+    s_apply (&registry, (rec_t){.type = REC_ELECTED, .gtrid = gtrid, .member.number = SOME_NUMBER});
     s_apply (&registry, (rec_t){.type = REC_SESSION_CLOSE, .session = 2});
     for (uint64_t nonce = 2; nonce <= MANY; nonce++) {
-        s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .nonce = nonce});
+        s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = nonce});
         s_apply (&registry, (rec_t){.type = REC_SESSION_CLOSE, .session = registry.applied_slot});
     }
     assert_true (registry_is_member (&registry, &gtrid));
-    s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .nonce = MANY + 1});
+    s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = MANY + 1});
     s_apply (&registry, (rec_t){.type = REC_SESSION_CLOSE, .session = registry.applied_slot});
     assert_null (registry_session (&registry, 2));
     assert_false (registry_is_member (&registry, &gtrid));
@@ -699,7 +682,7 @@ static void s_the_journal_of_members_is_bounded (void **state)
     world_pass (world, 60000);
     assert_int_equal (s_remembered (world), 0);
     world_restart_agent (world, false);
-    assert_int_equal (s_remembered (world), 0); /* FORGET was written, too */
+    assert_int_equal (s_remembered (world), 0); /* MEMBER_END was written, too */
 }
 
 /* The group is gone for longer than an agent's patience grows.  Once it is back it is told at once what the
@@ -758,20 +741,14 @@ int main (void)
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_a_member_whose_journal_went_back_abstains, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (s_no_token_is_drawn_before_the_journal_has_its_number, world_setup,
-                                         world_teardown),
         cmocka_unit_test_setup_teardown (s_a_member_that_kept_its_journal_does_not, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_a_lost_journal_proves_no_commit, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_missing_vote_is_no_proof_while_the_group_can_tell, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (s_what_never_voted_is_rolled_back_with_or_without_the_group,
-                                         world_setup, world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_branch_of_a_lost_journal_ends_by_what_is_on_record, world_setup,
+        cmocka_unit_test_setup_teardown (s_only_the_group_rolls_back_a_branch_that_never_voted, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_a_refusal_is_journaled_first_and_stays, world_setup,
-                                         world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_member_that_was_told_before_it_voted_says_so, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_who_is_pre_committed_gets_no_refusal, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_an_unknown_branch_of_this_journal_is_refused, world_setup,
@@ -780,15 +757,19 @@ int main (void)
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_a_checkpoint_keeps_an_outcome_that_came_meanwhile, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (s_an_operators_end_outlives_the_member_that_abstained, world_setup,
-                                         world_teardown),
         cmocka_unit_test_setup_teardown (s_the_group_grants_nothing_that_it_has_forgotten, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_behind_the_horizon_the_group_abstains, world_setup,
                                          world_teardown),
+        cmocka_unit_test_setup_teardown (s_a_forgotten_commit_is_not_called_pending, world_setup,
+                                         world_teardown),
+        cmocka_unit_test_setup_teardown (s_a_commit_does_not_wait_for_ever_after_a_loss, world_setup,
+                                         world_teardown),
+        cmocka_unit_test_setup_teardown (s_after_a_loss_the_group_abstains, world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (s_an_abort_is_answered_after_its_session_is_gone, world_setup,
+                                         world_teardown),
         cmocka_unit_test_setup_teardown (s_what_only_read_goes_when_the_group_has_forgotten, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (s_what_is_forgotten_proves_no_commit, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_an_operator_ends_what_only_read_without_a_heuristic, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_a_leader_that_is_back_is_told_and_asked_soon, world_setup,
@@ -799,6 +780,7 @@ int main (void)
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_who_is_told_the_outcome_again_is_final, world_setup,
                                          world_teardown),
+        cmocka_unit_test (s_a_filled_gap_does_not_count_for_the_earlier_leader),
         cmocka_unit_test (s_what_is_learned_behind_the_horizon_stays_as_long),
         cmocka_unit_test (s_what_was_granted_goes_with_its_session),
         cmocka_unit_test_setup_teardown (s_a_terminator_is_elected_again, world_setup, world_teardown),

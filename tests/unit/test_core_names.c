@@ -31,9 +31,7 @@ static uint64_t s_propose (void *arg, const names_change_t *change)
     rec_t *record = &self->proposed[self->n_proposed++];
     *record = (rec_t){.type = REC_NAMES,
                       .session = change->session,
-                      .number = change->number,
-                      .low = change->low,
-                      .count = LEASE,
+                      .names = {.number = change->number, .low = change->low, .lease_ms = LEASE},
                       .quota = change->quota,
                       .max_names = self->max_names,
                       .n_items = (uint32_t) blob_size (change->items)};
@@ -74,7 +72,7 @@ static const msg_t *s_send (bench_t *self, msg_t message)
     update_clear (&self->update);
     names_server_begin (self->server, &self->update, self->now_ms);
     message.route = msg_names_session (&message);
-    message.quota = self->quota;
+    message.grant.quota = self->quota;
     names_server_message (self->server, &message, NAMES_SESSION_OPEN, TXC_OK);
     blob_destroy (&message.body);
     for (uint32_t i = 0; i < self->n_proposed; i++) {

@@ -44,7 +44,7 @@ static void open_branches_are_rolled_back (void **state)
     s_close (w, tx);
     world_pass (w, 1100);
     assert_int_equal (s_status (w).active, 0);
-    assert_int_equal (world_count (w, "*ROLLBACK"), 2);
+    assert_int_equal (world_count (w, "*END"), 2);
 }
 
 static void a_statement_that_runs_is_cancelled (void **state)
@@ -66,7 +66,7 @@ static void a_prepared_branch_is_asked_about (void **state)
     world_t *w = *state;
     uint64_t tx = s_begin (w);
     assert_int_equal (world_exec (w, tx, "bank_pg", FLAG_LAST), TXC_OK);
-    world_pass (w, 60000); /* it asks every 30 s by now */
+    world_pass (w, 60000); /* the agent asks rarely by now */
     assert_int_equal (s_status (w).prepared, 1);
     s_close (w, tx);
     world_pass (w, 1100);
@@ -74,62 +74,40 @@ static void a_prepared_branch_is_asked_about (void **state)
     assert_int_equal (s_status (w).prepared, 0);
 }
 
-/* Its connection is ended, as it is for an owner that does not answer, only sooner. */
-static void a_silent_owner_is_not_waited_for (void **state)
+/* Begins an enlisted branch, which only the database knows. */
+static uint64_t s_enlist (world_t *w)
 {
-    world_t *w = *state;
     uint64_t tx = s_begin (w);
-    session_event_t enlist = {.op = OP_ENLIST, .tx = tx, .rm = "bank_pg", .evidence = "its session"};
-    assert_int_equal (world_code (w, enlist), TXC_OK);
-    s_close (w, tx);
-    w->drop = MSG_OWNER_WORK;
-    world_pass (w, 1700);
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1);
-    assert_int_equal (s_status (w).active, 0);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    assert_int_equal (world_code (w, (session_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
+    db_set (&w->db[1], &gtrid, session_token (w->session, tx, "bank_my"), DB_OPEN);
+    return tx;
 }
 
-/* The session's end waits for the vote, and the vote for the application that is gone. */
-static void a_silent_owner_does_not_keep_its_session_open (void **state)
+static void the_database_session_of_a_dead_application_is_ended (void **state)
 {
     world_t *w = *state;
-    uint64_t tx =
-        world_do (w, (session_event_t){.op = OP_BEGIN, .timeout_ms = UINT32_MAX, .mode = MODE_PAXOS});
-    session_event_t enlist = {.op = OP_ENLIST, .tx = tx, .rm = "bank_pg", .evidence = "its session"};
-    assert_int_equal (world_code (w, enlist), TXC_OK);
-    assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_OK);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    gtrid_t gtrid = world_gtrid (w, tx);
-    w->drop = MSG_OWNER_WORD;
-    world_replica_event (w, (event_t){.type = EVENT_MESSAGE,
-                                      .message = &(msg_t){.type = MSG_SESSION_CLOSE,
-                                                          .session_close = {.session = gtrid.session,
-                                                                            .cluster = gtrid.cluster}}});
-    assert_int_equal (world_count (w, "+SESSION_CLOSE"), 0);
-    world_pass (w, 5000);
-    assert_int_equal (world_count (w, "+SESSION_CLOSE"), 1);
-    assert_int_equal (s_status (w).active + s_status (w).prepared, 0);
+    uint64_t tx = s_enlist (w);
+    world_pass (w, 3000);
+    assert_int_equal (world_count (w, "*END_SESSION"), 0); /* the application may go on with its branch */
+    s_close (w, tx);
+    world_pass (w, 2100);
+    assert_int_equal (db_count (&w->db[1], DB_OPEN), 0);
 }
 
-/* The agent that knew the branch is gone.  In MariaDB nobody else would end the session while it sleeps. */
+/* The agent keeps nothing about enlisted branches, so a new one finds them as well. */
 static void a_restarted_agent_ends_the_session_of_a_sleeping_owner (void **state)
 {
     world_t *w = *state;
-    uint64_t tx = s_begin (w);
-    session_event_t enlist = {.op = OP_ENLIST, .tx = tx, .rm = "bank_my", .evidence = "its session"};
-    assert_int_equal (world_code (w, enlist), TXC_OK);
-    world_restart_agent (w, false);
-    w->trace[0] = '\0';
-    world_pass (w, 3000);
-    assert_int_equal (world_count (w, "*END_OWNER"), 0); /* the application may go on with it */
-    w->status[WORK_END_OWNER][1] = WORK_RETRY;
+    uint64_t tx = s_enlist (w);
+    world_restart_agent (w, true);
+    w->status[WORK_END_SESSION][1] = WORK_RETRY;
     s_close (w, tx);
-    world_pass (w, 1100);
-    assert_int_equal (world_count (w, "*END_OWNER"), 1);
-    assert_int_equal (world_count (w, "!FORGET"), 0);
-    w->status[WORK_END_OWNER][1] = WORK_OK;
+    world_pass (w, 2100);
+    assert_true (world_count (w, "*END_SESSION") > 0);
+    w->status[WORK_END_SESSION][1] = WORK_OK;
     world_pass (w, 5000);
-    assert_int_equal (world_count (w, "*END_OWNER"), 2);
-    assert_int_equal (world_count (w, "!FORGET"), 1);
+    assert_int_equal (db_count (&w->db[1], DB_OPEN), 0);
 }
 
 /* Nobody asks for the vote of a transaction that an operator has rolled back, and its session is open. */
@@ -158,7 +136,7 @@ static void only_the_leader_closes_sessions (void **state)
     agent_status_t status = s_status (w);
     msg_t welcome = {.type = MSG_AGENT_WELCOME,
                      .epoch = status.epoch,
-                     .agent_welcome = {.cluster = status.cluster, .high_slot = 1},
+                     .agent_welcome = {.cluster = status.cluster, .incarnation = status.incarnation},
                      .body = numbers_pack (&session, 1)};
     welcome.epoch.round--;
     world_forge (w, 'A', welcome);
@@ -177,8 +155,7 @@ int main (void)
         TEST (open_branches_are_rolled_back),
         TEST (a_statement_that_runs_is_cancelled),
         TEST (a_prepared_branch_is_asked_about),
-        TEST (a_silent_owner_is_not_waited_for),
-        TEST (a_silent_owner_does_not_keep_its_session_open),
+        TEST (the_database_session_of_a_dead_application_is_ended),
         TEST (a_restarted_agent_ends_the_session_of_a_sleeping_owner),
         TEST (an_abort_reaches_open_branches),
         TEST (only_the_leader_closes_sessions),

@@ -1,1390 +1,1170 @@
 /*
- * Enlisted branches: what an agent and an application's session make of each other's words.  The rule is that
- * a branch which its owner has prepared has voted yes, and is ended by an outcome only.
+ * The application's side of enlisted branches, of lost one-phase answers, and of
+ * changes in the directory.  The session runs alone: each test plays the leader,
+ * the agents and the caller.
  */
 #include "test.h"
 
 #include "base/mem.h"
-#include "core_world.h"
-#include "wire/codec.h"
+#include "core/client/session.h"
 
-enum { PG, MY };
-static const char *const s_rms[] = {"bank_pg", "bank_my"};
+enum { SESSION = 9, CLUSTER = 8, LEASE_MS = 9000, TIMEOUT_MS = 20000, SENT_MAX = 2048, OPERATIONS_MAX = 256 };
+enum { PG, MY, RMS };
 
-static void s_enlist (world_t *w, uint64_t tx, int rm)
+static const char *const s_rms[RMS] = {"bank_pg", "bank_my"};
+
+typedef struct app {
+    session_t *session;
+    uint64_t now_ms, tx;
+    /* The leader's directory */
+    epoch_t epoch;
+    uint64_t version;
+    rm_entry_t entries[RMS];
+    /* The messages of the session since s_forget_sent */
+    msg_t *sent[SENT_MAX];
+    unsigned n_sent;
+    /* The operations by number; TXC_PENDING until they complete */
+    unsigned n_operations;
+    int codes[OPERATIONS_MAX];
+    errinfo_t errors[OPERATIONS_MAX];
+    unsigned end; /* the latest COMMIT or ROLLBACK */
+} app_t;
+
+/* --- the harness ---------------------------------------------------------------------- */
+
+static void s_step (app_t *self, session_event_t event, uint64_t *tx)
 {
-    session_event_t event = {
-        .op = OP_ENLIST, .tx = tx, .rm = s_rms[rm], .evidence = rm == PG ? "pg session" : "my session"};
-    assert_int_equal (world_code (w, event), TXC_OK);
+    update_t update;
+    update_init (&update);
+    event.now_ms = self->now_ms;
+    assert_int_equal (session_step (self->session, &event, tx, &update), TXC_OK);
+    for (uint32_t i = 0; i < update.n_messages; i++) {
+        assert_true (self->n_sent < SENT_MAX);
+        self->sent[self->n_sent++] = msg_copy (&update.messages[i]);
+    }
+    for (uint32_t i = 0; i < update.n_completions; i++) {
+        completion_t *completion = &update.completions[i];
+        assert_int_equal (self->codes[completion->operation], TXC_PENDING);
+        self->codes[completion->operation] = completion->code;
+        self->errors[completion->operation] = completion->error;
+        blob_destroy (&completion->body);
+    }
+    update_fini (&update);
 }
 
-static uint64_t s_transfer (world_t *w)
+/* Starts an operation of the transaction, and returns its number. */
+static unsigned s_start (app_t *self, session_event_t event)
 {
-    uint64_t tx = world_begin (w);
-    s_enlist (w, tx, PG);
-    s_enlist (w, tx, MY);
-    assert_int_equal (world_count (w, "!OWNER"), 1); /* only MariaDB's session holds what it prepares */
-    w->trace[0] = '\0';
-    return tx;
+    unsigned operation = ++self->n_operations;
+    assert_true (operation < OPERATIONS_MAX);
+    self->codes[operation] = TXC_PENDING;
+    event.operation = operation;
+    event.tx = self->tx;
+    s_step (self, event, event.op == OP_BEGIN ? &self->tx : NULL);
+    return operation;
 }
 
-/* What is to be done at rm; WORK_NONE: nothing. */
-static unsigned s_work (const world_t *w, uint64_t tx, int rm)
+static int s_do (app_t *self, session_event_t event)
+{
+    unsigned operation = s_start (self, event);
+    return self->codes[operation];
+}
+
+static void s_hear (app_t *self, msg_t message)
+{
+    s_step (self, (session_event_t){.op = OP_MESSAGE, .message = &message}, NULL);
+}
+
+static void s_pass (app_t *self, uint64_t ms)
+{
+    uint64_t until_ms = self->now_ms + ms;
+    for (uint64_t next; (next = session_next_ms (self->session)) <= until_ms;) {
+        self->now_ms = next > self->now_ms ? next : self->now_ms;
+        s_step (self, (session_event_t){.op = OP_TICK}, NULL);
+    }
+    self->now_ms = until_ms;
+}
+
+static void s_forget_sent (app_t *self)
+{
+    while (self->n_sent > 0)
+        msg_destroy (&self->sent[--self->n_sent]);
+}
+
+static unsigned s_count (const app_t *self, msg_type_t type)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < self->n_sent; i++)
+        count += self->sent[i]->type == type;
+    return count;
+}
+
+/* Returns the latest message of this type, which must exist. */
+static const msg_t *s_last (const app_t *self, msg_type_t type)
+{
+    for (unsigned i = self->n_sent; i > 0; i--)
+        if (self->sent[i - 1]->type == type)
+            return self->sent[i - 1];
+    fail_msg ("no %s was sent", msg_name (type));
+    abort();
+}
+
+static void s_send_directory (app_t *self)
+{
+    s_hear (self, (msg_t){.type = MSG_DIRECTORY_REPLY,
+                          .epoch = self->epoch,
+                          .directory_reply = {++self->version, RMS, self->entries}});
+}
+
+static void s_begin (app_t *self, session_event_t event)
+{
+    event.op = OP_BEGIN;
+    event.timeout_ms = TIMEOUT_MS;
+    assert_int_equal (s_do (self, event), TXC_OK);
+}
+
+static int s_setup (void **state)
+{
+    app_t *self = *state = mem_calloc (1, sizeof *self);
+    self->session = session_new (&(session_config_t){.nonce = 5, .seed = 6});
+    self->now_ms = 1000;
+    self->epoch = (epoch_t){3, 1};
+    self->entries[PG] = (rm_entry_t){
+        .rm = "bank_pg", .endpoint = "ipc:///pg", .up = true, .markers = true, .lock = 11, .database = 21};
+    self->entries[MY] = (rm_entry_t){
+        .rm = "bank_my", .endpoint = "ipc:///my", .up = true, .markers = true, .lock = 12, .database = 22};
+    self->entries[PG].ends_sessions = self->entries[MY].ends_sessions = true;
+    s_start (self, (session_event_t){.op = OP_OPEN});
+    s_hear (self, (msg_t){.type = MSG_SESSION_OPENED,
+                          .session_opened = {
+                              .nonce = 5, .session = SESSION, .cluster = CLUSTER, .lease_ms = LEASE_MS}});
+    s_send_directory (self);
+    s_begin (self, (session_event_t){0});
+    s_forget_sent (self);
+    return 0;
+}
+
+static int s_teardown (void **state)
+{
+    app_t *self = *state;
+    s_forget_sent (self);
+    session_destroy (&self->session);
+    free (self);
+    return 0;
+}
+
+/* --- the caller */
+
+static unsigned s_start_enlist (app_t *self, int rm, uint64_t stale_lock)
+{
+    return s_start (self, (session_event_t){.op = OP_ENLIST, .rm = s_rms[rm], .lock = stale_lock});
+}
+
+static void s_enlist (app_t *self, int rm)
+{
+    assert_int_equal (self->codes[s_start_enlist (self, rm, 0)], TXC_OK);
+}
+
+static int s_end (app_t *self, op_t op)
+{
+    self->end = s_start (self, (session_event_t){.op = (uint8_t) op});
+    return self->codes[self->end];
+}
+
+/* Returns what the latest COMMIT or ROLLBACK has answered by now. */
+static int s_told (const app_t *self)
+{
+    return self->codes[self->end];
+}
+
+static session_work_t s_work (const app_t *self, int rm)
 {
     session_work_t work[BRANCHES_MAX];
-    uint32_t n = session_work (w->session, tx, work);
+    uint32_t n = session_work (self->session, self->tx, work);
     for (uint32_t i = 0; i < n; i++)
         if (strcmp (work[i].rm, s_rms[rm]) == 0)
-            return work[i].op;
-    return WORK_NONE;
+            return work[i];
+    return (session_work_t){.op = WORK_NONE};
 }
 
-static int s_owned (world_t *w, uint64_t tx, int rm, work_op_t op, uint8_t status)
+static int s_report (app_t *self, int rm, work_done_t done)
 {
-    work_done_t done = {.op = (uint8_t) op, .status = status};
-    if (status == WORK_LOST || status == WORK_ROLLED_BACK)
-        error_set (&done.error, TXC_ERMFAIL, "as the test says");
-    return world_code (w, (session_event_t){.op = OP_OWNED, .tx = tx, .rm = s_rms[rm], .done = &done});
+    return s_do (self, (session_event_t){.op = OP_OWNED, .rm = s_rms[rm], .done = &done});
 }
 
-/* Asks for the commit and prepares both branches, as they come to. */
-static void s_prepare (world_t *w, uint64_t tx, uint8_t pg, uint8_t my)
+/* The session must request this operation.  The caller runs it, with this result. */
+static void s_run (app_t *self, int rm, work_op_t op, work_status_t status)
 {
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_work (w, tx, PG), WORK_PREPARE);
-    assert_int_equal (s_work (w, tx, MY), WORK_PREPARE);
-    assert_int_equal (s_owned (w, tx, PG, WORK_PREPARE, pg), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_PREPARE, my), TXC_OK);
+    session_work_t work = s_work (self, rm);
+    assert_int_equal (work.op, op);
+    work_done_t done = {.op = (uint8_t) op, .status = (uint8_t) status, .marked = true, .lock = work.lock};
+    assert_int_equal (s_report (self, rm, done), TXC_OK);
 }
 
-static agent_status_t s_status (const world_t *w)
+/* Enlists both branches, and prepares them with these results.  The caller then waits in commit again, unless
+ * there is more work. */
+static int s_prepare (app_t *self, work_status_t pg, work_status_t my)
 {
-    agent_status_t status;
-    agent_status (w->agent, &status);
-    return status;
+    s_enlist (self, PG);
+    s_enlist (self, MY);
+    assert_int_equal (s_end (self, OP_COMMIT), SESSION_WORK);
+    work_done_t second = {.op = WORK_PREPARE, .status = (uint8_t) my, .marked = true, .lock = 12};
+    s_run (self, PG, WORK_PREPARE, pg);
+    assert_int_equal (s_report (self, MY, second), TXC_OK);
+    return s_end (self, OP_COMMIT);
 }
 
-/* The agent's question, as if its first copy had come late. */
-static void s_ask (world_t *w, uint64_t tx, int rm, work_op_t op, bool outcome)
+/* --- the leader and the agents */
+
+static void s_answer (app_t *self, msg_type_t type, int code)
 {
-    msg_t message = {.type = MSG_OWNER_WORK,
-                     .gtrid = world_gtrid (w, tx),
-                     .token = session_token (w->session, tx, s_rms[rm]),
-                     .owner_work = {.work = (uint8_t) op, .outcome = outcome}};
+    s_hear (self, (msg_t){.type = (uint8_t) type,
+                          .epoch = self->epoch,
+                          .gtrid = session_gtrid (self->session, self->tx),
+                          .outcome.code = code});
+}
+
+static msg_t s_from_agent (const app_t *self, msg_type_t type, int rm, uint64_t token)
+{
+    msg_t message = {.type = (uint8_t) type,
+                     .epoch = self->epoch,
+                     .gtrid = session_gtrid (self->session, self->tx),
+                     .token = token};
     copy_text (message.rm, sizeof message.rm, s_rms[rm]);
-    world_forge (w, 'C', message);
+    return message;
 }
 
-/* --- by hand --------------------------------------------------------------------------- */
-
-/* The commit request was lost, and an operator commits each branch.  That puts nothing on record, where
- * others look for the outcome. */
-static void what_an_operator_commits_is_put_on_record (void **state)
+static void s_branch_ended (app_t *self, int rm, uint64_t token, int code, bool unmarked)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_COMMIT;
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    world_pass (w, 500); /* the agents are told when no answer comes */
-    for (int rm = PG; rm <= MY; rm++) {
-        agent_event_t end = {.type = AGENT_OPERATOR,
-                             .gtrid = world_gtrid (w, tx),
-                             .token = session_token (w->session, tx, s_rms[rm]),
-                             .vote = VOTE_YES};
-        copy_text (end.rm, sizeof end.rm, s_rms[rm]);
-        world_agent_event (w, end);
-        assert_int_equal (s_work (w, tx, rm), WORK_COMMIT);
-        assert_int_equal (s_owned (w, tx, rm, WORK_COMMIT, WORK_OK), TXC_OK);
-    }
-    uint64_t commit = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    w->drop = 0;
-    world_pass (w, 5000);
-    assert_int_equal (world_count (w, "+COMMIT"), 1);
-    assert_int_equal (w->codes[commit], TXC_OK);
+    msg_t message = s_from_agent (self, MSG_BRANCH_ENDED, rm, token);
+    message.branch_ended.code = code;
+    message.branch_ended.unmarked = unmarked;
+    s_hear (self, message);
 }
 
-/* --- canceled ---------------------------------------------------------------------------- */
-
-/* The leader has rolled it back by then: what is open on the caller's connection must not stay so. */
-static void what_was_canceled_is_rolled_back_by_its_owner (void **state)
+static uint64_t s_token (const app_t *self, int rm)
 {
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    s_enlist (w, tx, PG);
-    assert_int_equal (world_exec (w, tx, s_rms[MY], FLAG_LAST), TXC_OK);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_CANCEL, .tx = tx}), TXC_OK);
-    world_pass (w, 100);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_work (w, tx, PG), WORK_ROLLBACK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
+    return session_token (self->session, self->tx, s_rms[rm]);
 }
 
-/* --- the usual way --------------------------------------------------------------------- */
-
-static void both_are_prepared_and_committed_by_their_owner (void **state)
+static msg_t s_alive (const app_t *self, uint64_t probe)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    assert_int_equal (s_work (w, tx, PG), WORK_COMMIT);
-    assert_int_equal (s_work (w, tx, MY), WORK_COMMIT);
-    assert_string_equal (w->trace, "COMMIT +COMMIT DECISION "); /* its agents hear of it afterwards */
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
-    assert_int_equal (world_count (w, "*PREPARE") + world_count (w, "*COMMIT"), 0);
-    assert_int_equal (world_count (w, "+COMMIT"), 1);
+    return (msg_t){
+        .type = MSG_SESSION_ALIVE,
+        .epoch = self->epoch,
+        .session_alive = {
+            .session = SESSION, .cluster = CLUSTER, .low = 1, .directory = self->version, .probe = probe}};
 }
 
-static void a_branch_that_cannot_be_prepared_is_a_no (void **state)
+static unsigned s_start_statement (app_t *self, int rm, uint32_t flags)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_ROLLED_BACK, WORK_OK);
-    assert_int_equal (world_count (w, "+COMMIT"), 0);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
-    assert_int_equal (world_count (w, "!FORGET"), 1); /* of the session that held it */
-    assert_int_equal (s_status (w).prepared, 0);
+    return s_start (self, (session_event_t){.op = OP_EXEC, .rm = s_rms[rm], .flags = flags});
 }
 
-/* Nor is it waited for when its caller asks once more, however long that would wait. */
-static void a_rollback_does_not_wait_for_a_silent_agent (void **state)
+/* Answers the latest statement. */
+static void s_reply (app_t *self, int rm, uint64_t token, int code, vote_t vote)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_OWNER_WORK;
-    s_prepare (w, tx, WORK_ROLLED_BACK, WORK_OK);
-    session_event_t commit = {.op = OP_COMMIT, .tx = tx, .timeout_ms = 3600000};
-    assert_int_equal (world_code (w, commit), TXC_PENDING);
-    uint64_t operation = w->operation;
-    world_pass (w, 6000);
-    assert_int_equal (w->codes[operation], TXC_ROLLED_BACK);
+    const msg_t *exec = s_last (self, MSG_EXEC);
+    msg_t reply = s_from_agent (self, MSG_EXEC_REPLY, rm, token);
+    reply.exec_reply.origin = exec->exec.origin;
+    reply.exec_reply.seq = exec->exec.seq;
+    reply.exec_reply.code = code;
+    reply.exec_reply.vote = (uint8_t) vote;
+    reply.exec_reply.marked = true;
+    reply.exec_reply.lock = self->entries[rm].lock;
+    s_hear (self, reply);
 }
 
-/* Its agent may have been started anew, and then knows nothing of it. */
-static void what_only_read_ends_with_the_outcome (void **state)
+static void s_assert_ref (const branch_ref_t *ref, vote_t vote, bool owned)
 {
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    s_enlist (w, tx, PG);
-    assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_OK);
-    w->drop = MSG_OWNER_WORK;
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_PREPARE, WORK_READ_ONLY), TXC_OK);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_work (w, tx, PG), WORK_COMMIT);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
+    assert_int_equal (ref->vote, vote);
+    assert_int_equal (ref->owned, owned);
 }
 
-/* Its agent was started anew, ended the branch, and has forgotten it: nobody will ask for it any more. */
-static void what_is_completed_is_not_waited_for (void **state)
+/* --- enlisting ------------------------------------------------------------------------ */
+
+static void enlisting_needs_no_message (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_OWNER_WORK;
-    w->drop_too = MSG_DECISION;
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    session_event_t commit = {.op = OP_COMMIT, .tx = tx, .timeout_ms = 3600000};
-    assert_int_equal (world_code (w, commit), TXC_PENDING);
-    uint64_t operation = w->operation;
-    world_forge (w, 'C', (msg_t){.type = MSG_OUTCOME, .gtrid = world_gtrid (w, tx)});
-    assert_int_equal (w->codes[operation], TXC_OK);
+    app_t *app = *state;
+    s_enlist (app, MY);
+    session_enlistment_t facts = session_enlistment (app->session, app->tx, "bank_my");
+    assert_int_not_equal (facts.token, 0);
+    assert_int_equal (facts.lock, 12);
+    assert_int_equal (facts.database, 22);
+    assert_true (facts.markers);
+    assert_int_equal (facts.left_ms, TIMEOUT_MS);
+    assert_int_equal (app->n_sent, 0);
 }
 
-/* The decision is enough for the caller, whose branches are committed with it. */
-static void what_is_decided_is_committed_at_once (void **state)
+/* The operation was refused, so the transaction can only be rolled back.  Begins the next transaction. */
+static void s_assert_refused (app_t *self, unsigned operation)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_OWNER_WORK;
-    w->drop_too = MSG_DECISION;
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    session_event_t commit = {
-        .op = OP_COMMIT, .tx = tx, .timeout_ms = UINT32_MAX, .flags = FLAG_DECISION_LOGGED};
-    assert_int_equal (world_code (w, commit), TXC_PENDING);
-    uint64_t operation = w->operation;
-    world_forge (w, 'C', (msg_t){.type = MSG_OUTCOME, .gtrid = world_gtrid (w, tx)});
-    assert_int_equal (w->codes[operation], SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
-}
-
-static void one_alone_is_committed_in_one_phase (void **state)
-{
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    s_enlist (w, tx, PG);
-    w->trace[0] = '\0';
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_work (w, tx, PG), WORK_COMMIT_ONE_PHASE);
-    s_ask (w, tx, PG, WORK_ROLLBACK, false); /* a timer's, while the commit is under way */
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT_ONE_PHASE, WORK_OK), TXC_OK);
-    assert_int_equal (s_work (w, tx, PG), WORK_NONE);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
-    assert_int_equal (world_count (w, "COMMIT"), 0);
-    assert_int_equal (s_status (w).commits, 1);
-}
-
-/* Its session may still hold locks: the agent ends it before the rollback is told. */
-static void one_alone_that_was_lost_before_the_commit_is_rolled_back (void **state)
-{
-    world_t *w = *state;
-    for (int rm = PG; rm <= MY; rm++) {
-        uint64_t tx = world_begin (w);
-        s_enlist (w, tx, rm);
-        w->trace[0] = '\0';
-        assert_int_equal (world_commit (w, tx), SESSION_WORK);
-        assert_int_equal (s_owned (w, tx, rm, WORK_COMMIT_ONE_PHASE, WORK_ERROR), TXC_OK);
-        assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1);
-        assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
-        assert_int_equal (session_outcome (w->session, tx), TXC_ROLLED_BACK);
-        assert_int_equal (world_count (w, "*EVIDENCE"), 0);
-    }
-}
-
-/* As an XA switch may answer; its agent has nothing to look for. */
-static void one_alone_may_end_mixed (void **state)
-{
-    world_t *w = *state;
-    for (int mixed = 0; mixed < 2; mixed++) {
-        uint64_t tx = world_begin (w);
-        s_enlist (w, tx, PG);
-        assert_int_equal (world_commit (w, tx), SESSION_WORK);
-        work_done_t done = {
-            .op = WORK_COMMIT_ONE_PHASE, .status = WORK_HEURISTIC, .heur = mixed ? HEUR_MIXED : HEUR_HAZARD};
-        session_event_t owned = {.op = OP_OWNED, .tx = tx, .rm = s_rms[PG], .done = &done};
-        w->trace[0] = '\0';
-        assert_int_equal (world_code (w, owned), TXC_OK);
-        assert_int_equal (world_commit (w, tx), mixed ? TXC_MIXED : TXC_HAZARD);
-        assert_int_equal (s_status (w).active, 0);
-        assert_int_equal (world_count (w, "*"), 0);
-        assert_int_equal (s_status (w).commits + s_status (w).rollbacks, 0);
-    }
+    assert_int_equal (self->codes[operation], TXC_EPROTO);
+    assert_true (session_rollback_only (self->session, self->tx));
+    s_begin (self, (session_event_t){0});
 }
 
 static void a_branch_has_one_way_to_run_statements (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    s_enlist (w, tx, PG);
-    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EPROTO);
-    assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_OK);
-    session_event_t event = {.op = OP_ENLIST, .tx = tx, .rm = "bank_my", .evidence = "x"};
-    assert_int_equal (world_code (w, event), TXC_EPROTO);
-    event.rm = "bank_pg";
-    assert_int_equal (world_code (w, event), TXC_EPROTO);
-    /* What was not asked for is not taken. */
-    assert_int_equal (s_owned (w, tx, PG, WORK_PREPARE, WORK_OK), TXC_EPROTO);
-    assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_OK), TXC_EPROTO);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_assert_refused (app, s_start_enlist (app, PG, 0));
+    s_enlist (app, PG);
+    s_assert_refused (app, s_start_statement (app, PG, 0));
+    s_start_statement (app, MY, 0);
+    s_assert_refused (app, s_start_enlist (app, MY, 0));
+    s_start_statement (app, MY, 0);
+    s_assert_refused (app, s_start_enlist (app, MY, 12));
 }
 
-/* Its members end it by themselves; whoever has no agent's word to give is none. */
-static void no_branch_is_enlisted_in_three_phases (void **state)
+static void only_two_phase_commit_allows_enlisting (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = world_do (w, (session_event_t){.op = OP_BEGIN, .timeout_ms = 5000, .mode = MODE_3PC});
-    session_event_t event = {.op = OP_ENLIST, .tx = tx, .rm = "bank_pg", .evidence = "x"};
-    assert_int_equal (world_code (w, event), TXC_EMODE);
-    msg_t message = {
-        .type = MSG_EXEC,
-        .gtrid = world_gtrid (w, tx),
-        .exec = {.origin = 77, .seq = 1, .incarnation = s_status (w).incarnation, .enlist = true},
-        .rm = "bank_my"};
-    world_forge (w, 'A', message);
-    assert_int_equal (w->last[MSG_EXEC_REPLY].exec_reply.code, TXC_EMODE);
-    assert_int_equal (s_status (w).active, 0);
+    app_t *app = *state;
+    s_begin (app, (session_event_t){.mode = MODE_3PC});
+    assert_int_equal (app->codes[s_start_enlist (app, PG, 0)], TXC_EMODE);
+    s_begin (app, (session_event_t){.mode = MODE_PAXOS});
+    assert_int_equal (app->codes[s_start_enlist (app, PG, 0)], TXC_EMODE);
 }
 
-/* Its application finds a standby that was promoted before the agent has looked through it. */
-static void a_connection_to_the_next_timeline_waits_for_its_agent (void **state)
+static void enlisting_waits_until_the_database_is_served (void **state)
 {
-    world_t *w = *state;
-    work_done_t scanned = {
-        .op = WORK_SCAN, .rm = PG, .status = WORK_OK, .scan = UINT64_MAX, .identity = "7000/9/5"};
-    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scanned});
-    msg_t message = {
-        .type = MSG_EXEC,
-        .gtrid = world_gtrid (w, world_begin (w)),
-        .exec = {.origin = 77, .seq = 1, .incarnation = s_status (w).incarnation, .enlist = true},
-        .rm = "bank_pg"};
-    static const struct {
-        const char *identity;
-        int code;
-    } told[] = {{"7000/8/5", TXC_EINVAL},  {"7000/10/6", TXC_EINVAL},    {"7001/10/5", TXC_EINVAL},
-                {"7000/10", TXC_EINVAL},   {"7000/10/5", TXC_ENOTREADY}, {"mariadb 7000 5", TXC_EINVAL},
-                {"7000/10/55", TXC_EINVAL}};
-    for (size_t i = 0; i < sizeof told / sizeof *told; i++) {
-        strcpy (message.exec.identity, told[i].identity);
-        world_forge (w, 'A', message);
-        assert_int_equal (w->last[MSG_EXEC_REPLY].exec_reply.code, told[i].code);
+    app_t *app = *state;
+    app->entries[PG].up = false;
+    app->entries[PG].code = TXC_ENOTREADY;
+    s_send_directory (app);
+    unsigned enlist = s_start_enlist (app, PG, 0);
+    s_send_directory (app);
+    s_forget_sent (app);
+    s_pass (app, 5000);
+    assert_true (s_count (app, MSG_DIRECTORY) > 0);
+    s_send_directory (app);
+    assert_int_equal (app->codes[enlist], TXC_PENDING);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_EPROTO);
+    app->entries[PG].up = true;
+    s_send_directory (app);
+    assert_int_equal (app->codes[enlist], TXC_OK);
+}
+
+static void enlisting_waits_at_most_until_the_time_out (void **state)
+{
+    app_t *app = *state;
+    app->entries[PG].up = false;
+    s_send_directory (app);
+    unsigned enlist = s_start_enlist (app, PG, 0);
+    s_pass (app, TIMEOUT_MS);
+    assert_int_equal (app->codes[enlist], TXC_ETIMEDOUT);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+}
+
+static void enlisting_does_not_wait_for_an_operator (void **state)
+{
+    app_t *app = *state;
+    static const int codes[] = {TXC_ELOGLOSS, TXC_ECONFIG, TXC_EMODE, TXC_EPERM};
+    for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
+        rm_entry_t *entry = &app->entries[PG];
+        entry->last_resource = codes[i] == TXC_EMODE;
+        entry->ends_sessions = codes[i] != TXC_EPERM;
+        entry->up = entry->last_resource || !entry->ends_sessions;
+        entry->code = entry->up ? TXC_OK : codes[i];
+        s_send_directory (app);
+        s_begin (app, (session_event_t){0});
+        unsigned enlist = s_start_enlist (app, PG, 0);
+        s_send_directory (app);
+        assert_int_equal (app->codes[enlist], codes[i]);
+        assert_string_equal (app->errors[enlist].rm, "bank_pg");
     }
-    strcpy (scanned.identity, "7000/10/5");
-    strcpy (message.exec.identity, "7000/10/5");
-    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scanned});
-    world_forge (w, 'A', message);
-    assert_int_equal (w->last[MSG_EXEC_REPLY].exec_reply.code, TXC_OK);
+    s_begin (app, (session_event_t){0});
+    unsigned enlist = s_start (app, (session_event_t){.op = OP_ENLIST, .rm = "nowhere"});
+    s_send_directory (app);
+    assert_int_equal (app->codes[enlist], TXC_ENORM);
 }
 
-/* Prepared there, nobody would ever look for it. */
-static void a_connection_that_leads_elsewhere_is_not_enlisted (void **state)
+static void a_cancel_ends_an_enlist_that_waits (void **state)
 {
-    world_t *w = *state;
-    static const char *const told[] = {"7000/1/5", "7000/1/6", "", NULL};
-    static const int codes[] = {TXC_OK, TXC_EINVAL, TXC_OK, TXC_OK};
-    work_done_t scanned = {
-        .op = WORK_SCAN, .rm = PG, .status = WORK_OK, .scan = UINT64_MAX, .identity = "7000/1/5"};
-    for (int seen = 0; seen < 2; seen++)
-        for (int i = 0; i < 4; i++) {
-            session_event_t event = {.op = OP_ENLIST,
-                                     .tx = world_begin (w),
-                                     .rm = s_rms[PG],
-                                     .evidence = "x",
-                                     .identity = told[i]};
-            if (seen && i == 0)
-                world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &scanned});
-            assert_int_equal (world_code (w, event), seen ? codes[i] : TXC_OK);
-        }
+    app_t *app = *state;
+    app->entries[PG].up = false;
+    s_send_directory (app);
+    unsigned enlist = s_start_enlist (app, PG, 0);
+    assert_int_equal (s_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    assert_int_equal (app->codes[enlist], TXC_EPROTO);
+    assert_int_equal (session_outcome (app->session, app->tx), TXC_ROLLED_BACK);
 }
 
-/* Its resource manager answered, and did not commit: that it is absent later is no sign that it did. */
-static void what_an_owner_was_refused_is_no_proof_of_a_commit (void **state)
+static void a_lock_that_was_not_held_is_not_tried_again (void **state)
 {
-    world_t *w = *state;
-    static const uint8_t answers[] = {WORK_LOST, WORK_ERROR};
-    for (unsigned i = 0; i < 2; i++) {
-        uint64_t tx = s_transfer (w);
-        s_prepare (w, tx, WORK_OK, WORK_OK);
-        assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-        assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, answers[i]), TXC_OK);
-        world_pass (w, 10000);
-        assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1); /* whose session may hold it */
-        assert_int_equal (world_count (w, "!HEURISTIC"), i);
-        assert_int_equal (s_status (w).prepared, 0);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    uint64_t token = s_token (app, PG);
+    unsigned again = s_start_enlist (app, PG, 11);
+    assert_int_equal (s_count (app, MSG_DIRECTORY), 1);
+    s_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_PENDING);
+    app->entries[PG].lock = 13;
+    s_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_OK);
+    assert_int_equal (session_enlistment (app->session, app->tx, "bank_pg").lock, 13);
+    assert_int_equal (s_token (app, PG), token);
+}
+
+/* The session runs in another thread, so a directory can arrive before the caller reads the facts. */
+static void a_branch_begins_with_the_facts_that_opened_it (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    app->entries[PG] = (rm_entry_t){.rm = "bank_pg"};
+    s_send_directory (app);
+    session_enlistment_t facts = session_enlistment (app->session, app->tx, "bank_pg");
+    assert_int_equal (facts.lock, 11);
+    assert_int_equal (facts.database, 21);
+    assert_true (facts.markers);
+    unsigned again = s_start_enlist (app, PG, facts.lock);
+    assert_int_equal (app->codes[again], TXC_PENDING);
+}
+
+static void a_connection_to_a_clone_does_not_wait_for_the_time_out (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    unsigned again = s_start_enlist (app, PG, 11);
+    s_pass (app, 3000);
+    assert_int_equal (app->codes[again], TXC_PENDING); /* only a new directory proves that the lock is held */
+    s_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_ERMFAIL);
+    assert_true (session_rollback_only (app->session, app->tx));
+}
+
+static void a_branch_that_could_not_begin_dooms_the_transaction (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    work_done_t done = {.op = WORK_EXEC, .status = WORK_ERROR, .error.code = TXC_EPERM};
+    assert_int_equal (s_report (app, PG, done), TXC_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app->errors[app->end].code, TXC_EPERM);
+    assert_int_equal (app->n_sent, 0);
+}
+
+static void work_that_was_not_requested_is_refused (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    static const work_op_t ops[] = {WORK_NONE, WORK_PREPARE, WORK_COMMIT, WORK_COMMIT_ONE_PHASE,
+                                    WORK_ROLLBACK};
+    for (size_t i = 0; i < sizeof ops / sizeof *ops; i++)
+        assert_int_equal (s_report (app, PG, (work_done_t){.op = (uint8_t) ops[i]}), TXC_EPROTO);
+    assert_int_equal (s_report (app, MY, (work_done_t){.op = WORK_EXEC}), TXC_EPROTO);
+    assert_false (session_rollback_only (app->session, app->tx));
+}
+
+/* --- two-phase commit ------------------------------------------------------------------- */
+
+static void the_owner_prepares_votes_and_commits (void **state)
+{
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_OK, WORK_OK), TXC_PENDING);
+    assert_int_equal (app->n_sent, 1);
+    const branch_ref_t *refs = s_last (app, MSG_COMMIT)->commit.branches;
+    for (int rm = 0; rm < RMS; rm++) {
+        s_assert_ref (&refs[rm], VOTE_YES, true);
+        assert_true (refs[rm].marked);
+        assert_int_equal (refs[rm].token, s_token (app, rm));
+        assert_int_equal (s_work (app, rm).op, WORK_NONE);
     }
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (s_told (app), SESSION_WORK);
+    assert_true (s_work (app, PG).prepared);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    assert_int_equal (session_progress (app->session, app->tx, "bank_pg"), TXC_OK);
+    assert_int_equal (session_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+    s_run (app, MY, WORK_COMMIT, WORK_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app->n_sent, 3);
+    const msg_t *done = s_last (app, MSG_OWNER_DONE);
+    assert_int_equal (done->route, ROUTE_LEADER);
+    assert_int_equal (done->phase2_done.outcome, VOTE_YES);
+    assert_true (done->may_wait);
 }
 
-/* --- what is prepared is ended by an outcome only ------------------------------------------ */
-
-/* The coordinator never hears of the commit: the agent asks what became of the branches, and Abort is chosen.
- */
-static void a_branch_that_its_owner_prepared_is_in_doubt (void **state)
+/* The agent may have moved to another server in between.  A vote under its new lock would count there. */
+static void a_vote_does_not_name_a_lock_that_was_not_tested (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_COMMIT;
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    world_pass (w, 500);
-    assert_int_equal (s_status (w).prepared, 2);
-    world_pass (w, 3500); /* the transaction's time-out is 5 s */
-    assert_true (world_count (w, "INQUIRY") >= 2);
-    assert_int_equal (world_count (w, "OWNER_WORK"), 0);
-    world_pass (w, 40000);
-    assert_int_equal (world_count (w, "+ABORT"), 1);
-    assert_true (w->last[MSG_OWNER_WORK].owner_work.outcome);
-    assert_int_equal (s_work (w, tx, PG), WORK_ROLLBACK);
-    assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_enlist (app, MY);
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+    app->entries[PG].lock = app->entries[MY].lock = 13;
+    app->epoch.round++;
+    s_send_directory (app);
+    s_run (app, PG, WORK_PREPARE, WORK_OK);
+    s_report (app, MY, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK, .lock = 12});
+    const branch_ref_t *refs = s_last (app, MSG_COMMIT)->commit.branches;
+    assert_int_equal (refs[PG].lock, 13);
+    assert_int_equal (refs[MY].lock, 12);
+    assert_false (refs[MY].marked);
+    assert_int_equal (refs[MY].vote_epoch.round, 3); /* the new leader may have presumed a rollback */
 }
 
-/* The application's own SQL committed what it had done until then: no outcome hides that, whoever asks. */
-static void a_branch_that_its_application_committed_is_told (void **state)
+/* The agent would vote yes for a branch whose owner still waits for a standby, and may undo it. */
+static void the_leader_does_not_hear_of_a_prepare_that_is_running (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    work_done_t done = {.op = WORK_PREPARE, .status = WORK_HEURISTIC, .heur = HEUR_MIXED};
-    error_set (&done.error, TXC_EREFUSED, "as the test says");
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    session_event_t event = {.op = OP_OWNED, .tx = tx, .rm = s_rms[PG], .done = &done};
-    assert_int_equal (world_code (w, event), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_PREPARE, WORK_OK), TXC_OK);
-    world_pass (w, 1000);
-    assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    world_pass (w, 1000);
-    assert_int_equal (world_commit (w, tx), TXC_MIXED);
-    assert_int_equal (world_count (w, "+HEURISTIC"), 1);
+    app_t *app = *state;
+    s_start_statement (app, MY, 0);
+    s_reply (app, MY, 77, TXC_OK, VOTE_NONE);
+    s_enlist (app, PG);
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+    s_pass (app, TIMEOUT_MS / 2);
+    assert_int_equal (s_count (app, MSG_COMMIT), 0);
+    s_run (app, PG, WORK_PREPARE, WORK_OK);
+    assert_int_equal (s_count (app, MSG_COMMIT), 1);
 }
 
-/* The leader has not heard of that when it says how the transaction ended. */
-static void a_branch_that_its_application_committed_is_told_to_who_asks (void **state)
+static void a_no_rolls_the_other_branch_back_without_a_commit_request (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    work_done_t done = {.op = WORK_PREPARE, .status = WORK_HEURISTIC, .heur = HEUR_MIXED};
-    msg_t outcome = {.type = MSG_OUTCOME, .gtrid = world_gtrid (w, tx), .outcome.code = TXC_UNKNOWN};
-    w->drop = MSG_OWNER_WORD;
-    w->drop_too = MSG_COMMIT;
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    session_event_t event = {.op = OP_OWNED, .tx = tx, .rm = s_rms[PG], .done = &done};
-    assert_int_equal (world_code (w, event), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_PREPARE, WORK_OK), TXC_OK);
-    world_forge (w, 'C', outcome);
-    w->drop = MSG_OUTCOME_QUERY;
-    uint64_t asked = world_do (w, (session_event_t){.op = OP_OUTCOME, .gtrid = outcome.gtrid});
-    outcome.outcome.code = TXC_ROLLED_BACK;
-    world_forge (w, 'C', outcome);
-    assert_int_equal (w->codes[asked], TXC_MIXED);
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_ROLLED_BACK, WORK_OK), SESSION_WORK);
+    assert_true (s_work (app, MY).prepared);
+    assert_int_equal (app->n_sent, 0);
+    s_run (app, MY, WORK_ROLLBACK, WORK_OK);
+    const branch_ref_t *refs = s_last (app, MSG_ROLLBACK)->rollback.branches;
+    s_assert_ref (&refs[PG], VOTE_NO, false);
+    s_assert_ref (&refs[MY], VOTE_NO, false);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_PENDING);
+    s_pass (app, 5000); /* the rollback is certain without the leader */
+    assert_int_equal (s_told (app), TXC_ROLLED_BACK);
+    assert_int_equal (s_count (app, MSG_COMMIT), 0);
 }
 
-/* As XA switches say it: XA_HEURRB.  The agents find it, too, and tell the leader. */
-static void what_every_branch_rolled_back_by_itself_is_rolled_back (void **state)
+static void a_lost_prepare_is_left_to_the_agent (void **state)
 {
-    world_t *w = *state;
-    w->status[WORK_EVIDENCE][PG] = w->status[WORK_EVIDENCE][MY] = WORK_ROLLED_BACK;
-    for (int whole = 0; whole < 2; whole++) {
-        uint64_t tx = s_transfer (w);
-        s_prepare (w, tx, WORK_OK, WORK_OK);
-        world_pass (w, 1000);
-        for (int rm = PG; rm <= MY; rm++) {
-            work_done_t done = {.op = WORK_COMMIT, .status = WORK_ERROR};
-            done.heur = whole || rm == PG ? HEUR_ROLLED_BACK : HEUR_NONE;
-            session_event_t event = {.op = OP_OWNED, .tx = tx, .rm = s_rms[rm], .done = &done};
-            assert_int_equal (world_code (w, event), TXC_OK);
-        }
-        world_pass (w, 10000);
-        assert_int_equal (session_outcome (w->session, tx), whole ? TXC_ROLLED_BACK : TXC_MIXED);
-    }
-    /* Beside what only read. */
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_OK, WORK_READ_ONLY);
-    world_pass (w, 1000);
-    work_done_t done = {.op = WORK_COMMIT, .status = WORK_ERROR, .heur = HEUR_ROLLED_BACK};
-    session_event_t event = {.op = OP_OWNED, .tx = tx, .rm = s_rms[PG], .done = &done};
-    assert_int_equal (world_code (w, event), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_OK), TXC_OK);
-    world_pass (w, 10000);
-    assert_int_equal (session_outcome (w->session, tx), TXC_ROLLED_BACK);
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_LOST, WORK_OK), TXC_PENDING);
+    s_assert_ref (&s_last (app, MSG_COMMIT)->commit.branches[PG], VOTE_NONE, false);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    s_run (app, MY, WORK_COMMIT, WORK_OK);
+    assert_false (s_last (app, MSG_OWNER_DONE)->may_wait);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_PENDING);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_int_equal (s_told (app), TXC_OK);
 }
 
-/* Its word is lost, the timer passes, the agent asks for the rollback: that is no reason to end it. */
-static void an_owner_does_not_obey_a_timer_once_it_has_prepared (void **state)
+static void s_hear_committed (app_t *self, int rm)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_OWNER_WORD;
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    s_ask (w, tx, PG, WORK_ROLLBACK, false); /* PREPARE is under way */
-    assert_int_equal (s_work (w, tx, PG), WORK_PREPARE);
-    assert_int_equal (w->dropped, 0);
-    assert_int_equal (s_owned (w, tx, PG, WORK_PREPARE, WORK_OK), TXC_OK);
-    assert_int_equal (s_work (w, tx, PG), WORK_NONE);
-    w->last[MSG_OWNER_WORD] = (msg_t){0};
-    s_ask (w, tx, PG, WORK_ROLLBACK, false);
-    assert_int_equal (s_work (w, tx, PG), WORK_NONE);
-    assert_int_equal (w->last[MSG_OWNER_WORD].owner_word.work, WORK_PREPARE);
-    assert_int_equal (w->last[MSG_OWNER_WORD].owner_word.status, WORK_OK);
-    s_ask (w, tx, PG, WORK_ROLLBACK, true);
-    assert_int_equal (s_work (w, tx, PG), WORK_ROLLBACK);
+    msg_t message = {.type = MSG_BRANCH_ENDED,
+                     .gtrid = session_gtrid (self->session, self->tx),
+                     .token = session_token (self->session, self->tx, s_rms[rm])};
+    copy_text (message.rm, sizeof message.rm, s_rms[rm]);
+    s_hear (self, message);
 }
 
-/* The other side of it: an agent that was about to roll back hears that the branch is prepared. */
-static void an_agent_that_is_contradicted_is_in_doubt (void **state)
+/* The report of one branch is no decision: a caller would commit another branch because of it. */
+static void a_caller_can_wait_for_one_branch (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    msg_t word = {.type = MSG_OWNER_WORD,
-                  .gtrid = world_gtrid (w, tx),
-                  .token = session_token (w->session, tx, "bank_my"),
-                  .owner_word.work = WORK_PREPARE,
-                  .rm = "bank_my"};
-    w->drop = MSG_OWNER_WORK; /* the owner sleeps */
-    world_pass (w, 5200);
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_ROLLBACK);
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.outcome, 0);
-    assert_int_equal (s_status (w).prepared, 0);
-    world_forge (w, 'A', word);
-    assert_int_equal (s_status (w).prepared, 1);
-    w->trace[0] = '\0';
-    world_pass (w, 20000);
-    assert_true (world_count (w, "INQUIRY") >= 1);
-    assert_int_equal (world_count (w, "+ABORT"), 1); /* it is older than its transaction may be */
-    assert_true (w->last[MSG_OWNER_WORK].owner_work.outcome);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_enlist (app, MY);
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_PREPARE, WORK_LOST);
+    s_run (app, MY, WORK_PREPARE, WORK_LOST);
+    app->end = s_start (app, (session_event_t){.op = OP_COMMIT, .rm = s_rms[PG]});
+    s_hear_committed (app, PG);
+    assert_int_equal (s_told (app), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (s_told (app), TXC_UNKNOWN);
+    assert_int_equal (session_progress (app->session, app->tx, s_rms[PG]), TXC_OK);
+    assert_int_equal (session_progress (app->session, app->tx, s_rms[MY]), TXC_PENDING);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_PENDING);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_int_equal (s_told (app), TXC_OK);
 }
 
-/* The owner is silent; its session is ended, and the branch turns out to be prepared. */
-static void a_silent_owners_prepared_branch_waits_for_an_outcome (void **state)
+static void a_read_only_branch_stays_open_until_the_outcome (void **state)
 {
-    world_t *w = *state;
-    s_transfer (w);
-    w->drop = MSG_OWNER_WORK;
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
-    world_pass (w, 8500); /* 5 s for the transaction, 3 s for the owner */
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 2);
-    assert_int_equal (world_count (w, "*ROLLBACK"), 0);
-    assert_int_equal (s_status (w).prepared, 1);
-    assert_int_equal (world_count (w, "+ABORT"), 0);
-    world_pass (w, 10000);
-    assert_int_equal (world_count (w, "+ABORT"), 1);
-    assert_int_equal (world_count (w, "*ROLLBACK"), 1);
-    assert_int_equal (s_status (w).prepared, 0);
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_READ_ONLY, WORK_READ_ONLY), TXC_PENDING);
+    const branch_ref_t *ref = &s_last (app, MSG_COMMIT)->commit.branches[PG];
+    s_assert_ref (ref, VOTE_READ_ONLY, true);
+    assert_false (ref->marked);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_false (s_work (app, PG).prepared);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_LOST);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_OK);
 }
 
-/* Its database is slow, and the application lives: its session is left alone, for a while. */
-static void an_owner_that_is_at_it_keeps_its_session (void **state)
+static void a_branch_that_was_rolled_back_votes_no_more (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
-    world_pass (w, 19000);
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 0);
-    assert_int_equal (w->last[MSG_OWNER_WORD].owner_word.status, WORK_RETRY);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    world_pass (w, 12000);
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1); /* of MariaDB's, which hangs */
-    assert_int_equal (world_count (w, "*COMMIT"), 1);
-    assert_int_equal (s_status (w).prepared, 0);
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_LOST);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (s_last (app, MSG_OWNER_DONE)->phase2_done.outcome, VOTE_NO);
+    s_pass (app, 1000);
+    s_assert_ref (&s_last (app, MSG_COMMIT)->commit.branches[PG], VOTE_NO, false);
 }
 
-static void an_owner_obeys_a_timer_while_no_commit_was_asked_for (void **state)
+static void a_prepared_branch_is_not_rolled_back_by_the_time_out (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    world_pass (w, 5200);
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.outcome, 0);
-    assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK);
-    assert_true (session_rollback_only (w->session, tx));
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
-    assert_int_equal (world_count (w, "COMMIT"), 0);
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_pass (app, 2 * TIMEOUT_MS);
+    assert_int_equal (s_told (app), TXC_UNKNOWN);
+    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    assert_int_equal (s_count (app, MSG_ROLLBACK), 0);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
 }
 
-/* The log may be an old copy, which only agents notice. */
-static void the_leaders_word_alone_ends_nothing_that_is_prepared (void **state)
+static void a_prepared_branch_without_a_decision_is_left_to_the_agent (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_COMMIT;
-    s_prepare (w, tx, WORK_OK, WORK_READ_ONLY);
-    uint64_t operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 60000});
-    world_forge (w, 'C',
-                 (msg_t){.type = MSG_OUTCOME, .gtrid = world_gtrid (w, tx), .outcome.code = TXC_ROLLED_BACK});
-    assert_int_equal (s_work (w, tx, PG), WORK_NONE);
-    assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK); /* it wrote nothing, and lets its locks go */
-    assert_int_equal (w->codes[operation], SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    w->drop = MSG_OWNER_WORK; /* the agent does not ask */
-    operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 60000});
-    world_pass (w, 4500);
-    assert_int_equal (w->codes[operation], TXC_PENDING);
-    world_pass (w, 60000);
-    assert_int_equal (w->codes[operation], TXC_ROLLED_BACK); /* known, whatever the branch waits for */
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_READ_ONLY);
+    s_answer (app, MSG_OUTCOME, TXC_UNKNOWN);
+    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    s_run (app, MY, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_UNKNOWN);
 }
 
-/* Its agent ended the branch without it, and the owner waits to be asked. */
-static void an_owner_of_an_ended_branch_is_told (void **state)
+static void a_released_transaction_leaves_its_branches_to_the_agents (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    w->status[WORK_FENCE_AND_LOOK][PG] = w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
-    w->drop = MSG_OWNER_WORK; /* it sleeps with the question in its socket */
-    world_pass (w, 8000);
-    assert_int_equal (world_count (w, "*COMMIT"), 2);
-    assert_int_equal (s_status (w).commits, 2);
-    w->drop = 0;
-    w->last[MSG_OWNER_WORK] = (msg_t){0};
-    world_forge (w, 'A',
-                 (msg_t){.type = MSG_OWNER_WORD,
-                         .gtrid = world_gtrid (w, tx),
-                         .token = session_token (w->session, tx, "bank_my"),
-                         .owner_word.work = WORK_PREPARE,
-                         .rm = "bank_my"});
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_COMMIT);
-    assert_true (w->last[MSG_OWNER_WORK].owner_work.outcome);
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    assert_int_equal (s_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    s_pass (app, 1000);
+    s_assert_ref (&s_last (app, MSG_COMMIT)->commit.branches[MY], VOTE_YES, false);
+    s_begin (app, (session_event_t){0});
+    s_enlist (app, PG);
+    assert_int_equal (s_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    s_assert_ref (&s_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_NONE, false);
 }
 
-static void a_connection_that_was_lost_is_its_agents_to_end (void **state)
+/* --- branches that somebody else has ended ------------------------------------------------- */
+
+static void s_commit_finds_nothing (app_t *app)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK; /* PREPARE had run */
-    s_prepare (w, tx, WORK_OK, WORK_LOST);
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1);
-    assert_int_equal (world_count (w, "*COMMIT"), 1); /* bank_my's, by the agent itself */
-    assert_int_equal (s_work (w, tx, PG), WORK_COMMIT);
-    assert_int_equal (s_work (w, tx, MY), WORK_NONE);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_ABSENT);
+    const msg_t *done = s_last (app, MSG_OWNER_DONE);
+    assert_int_equal (done->phase2_done.outcome, VOTE_NONE);
+    assert_false (done->may_wait);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_PENDING);
 }
 
-/* A scan lists what the owner prepared at bank_my, of which nobody has told the agent. */
-static void s_scanned (world_t *w, uint64_t tx)
+static void a_branch_that_was_rolled_back_by_hand_is_not_told_ok (void **state)
 {
-    found_t found = {.gtrid = world_gtrid (w, tx), .token = session_token (w->session, tx, "bank_my")};
+    app_t *app = *state;
+    s_commit_finds_nothing (app);
+    s_answer (app, MSG_OUTCOME, TXC_MIXED);
+    assert_int_equal (s_told (app), TXC_MIXED);
+}
+
+static void a_missing_branch_is_not_told_ok_with_the_decision_either (void **state)
+{
+    app_t *app = *state;
+    s_begin (app, (session_event_t){.flags = FLAG_DECISION_LOGGED});
+    s_commit_finds_nothing (app);
+    s_pass (app, 1000);
+    for (unsigned i = 0; i < app->n_sent; i++)
+        assert_false (app->sent[i]->type == MSG_COMMIT && app->sent[i]->commit.decision_logged);
+    assert_int_equal (s_told (app), TXC_PENDING);
+}
+
+static void the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so (void **state)
+{
+    app_t *app = *state;
+    s_begin (app, (session_event_t){.flags = FLAG_DECISION_LOGGED});
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_LOST);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (session_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+}
+
+static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    s_run (app, PG, WORK_COMMIT, WORK_ABSENT);
+    s_run (app, MY, WORK_COMMIT, WORK_LOST);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_OK);
+}
+
+static void a_branch_that_was_committed_by_hand_is_not_told_rolled_back (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_ROLLED_BACK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_ABSENT);
+    s_assert_ref (&s_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_YES, false);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    s_pass (app, 5000);
+    assert_int_equal (s_told (app), TXC_UNKNOWN);
+    s_answer (app, MSG_OUTCOME, TXC_MIXED);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_MIXED);
+}
+
+static void a_commit_by_the_applications_own_sql_is_reported (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_int_equal (s_end (app, OP_ROLLBACK), SESSION_WORK);
     work_done_t done = {
-        .op = WORK_SCAN, .rm = MY, .status = WORK_OK, .found = &found, .n_found = 1, .scan = UINT64_MAX};
-    world_agent_event (w, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
+        .op = WORK_ROLLBACK, .status = WORK_HEURISTIC, .heur = HEUR_MIXED, .error.code = TXC_EREFUSED};
+    assert_int_equal (s_report (app, PG, done), TXC_OK);
+    s_assert_ref (&s_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_NONE, true);
+    assert_int_equal (s_end (app, OP_ROLLBACK), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    assert_int_equal (s_last (app, MSG_OWNER_DONE)->phase2_done.heur, HEUR_MIXED);
+    assert_int_equal (s_told (app), TXC_MIXED);
+    assert_int_equal (app->errors[app->end].code, TXC_EREFUSED);
 }
 
-/* The application died with its word unsaid, and the leader that it had asked for the commit died, too:
- * nobody asks for the vote, and only the time-out would have ended what is prepared. */
-static void what_a_scan_finds_prepared_is_asked_about (void **state)
+static void a_restored_log_does_not_hide_the_decision_that_was_carried_out (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    gtrid_t gtrid = world_gtrid (w, tx);
-    s_scanned (w, tx);
-    assert_int_equal (world_count (w, "INQUIRY"), 1);
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_NONE); /* pending: nothing changes */
-    msg_t prepare = {.type = MSG_PREPARE,
-                     .gtrid = gtrid,
-                     .token = session_token (w->session, tx, "bank_my"),
-                     .epoch = w->last[MSG_AGENT_WELCOME].epoch,
-                     .prepare = {.count = 1},
-                     .rm = "bank_my"};
-    world_forge (w, 'A', prepare); /* the leader's, before it died */
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_PREPARE);
-    w->drop = MSG_OWNER_WORD;
-    world_forge (w, 'L',
-                 (msg_t){.type = MSG_SESSION_CLOSE,
-                         .session_close = {.session = gtrid.session, .cluster = gtrid.cluster}});
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
-    s_scanned (w, tx);
-    world_pass (w, 3100);                                     /* what any silent owner is given */
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 2); /* bank_pg's session is closed, too */
-    assert_int_equal (world_count (w, "*ROLLBACK"), 1);
+    app_t *app = *state;
+    s_commit_finds_nothing (app);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (s_told (app), TXC_MIXED);
+    s_begin (app, (session_event_t){0});
+    s_prepare (app, WORK_OK, WORK_LOST);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_MIXED);
 }
 
-/* Its answer was lost, and the branch's time is over before the agent is asked: that it is rolled back says
- * nothing then, the evidence does. */
-static void a_one_phase_commit_is_proved_though_its_time_is_over (void **state)
+static void branches_that_all_rolled_back_by_themselves_are_no_mixed_outcome (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    s_enlist (w, tx, PG);
-    w->status[WORK_EVIDENCE][PG] = WORK_OK;
-    w->drop = MSG_OWNER_WORK;
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    world_pass (w, 5200);
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_ROLLBACK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT_ONE_PHASE, WORK_LOST), TXC_OK);
-    assert_true (world_count (w, "BRANCH_COMMIT") >= 1);
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 0);
-    uint64_t commit = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    world_pass (w, 10000);
-    assert_int_equal (world_count (w, "*FENCE_AND_LOOK"), 1);
-    assert_int_equal (world_count (w, "*EVIDENCE"), 1);
-    assert_int_equal (w->codes[commit], TXC_OK);
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    for (int rm = 0; rm < RMS; rm++)
+        s_report (app, rm, (work_done_t){.op = WORK_COMMIT, .status = WORK_ERROR, .heur = HEUR_ROLLED_BACK});
+    s_answer (app, MSG_OUTCOME, TXC_MIXED);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_ROLLED_BACK);
 }
 
-/* It says that it committed its only branch in one phase, and had prepared it behind everybody's back. */
-static void a_one_phase_commit_of_what_is_prepared_ends_no_agent (void **state)
+/* A switch that answers XAER_RMERR keeps no trace of the branch, so the agent would call it committed. */
+static void a_rollback_in_place_of_the_commit_is_not_told_committed (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    s_enlist (w, tx, PG);
-    w->status[WORK_FENCE_AND_LOOK][PG] = WORK_OK;
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT_ONE_PHASE, WORK_LOST), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_PENDING);
-    assert_int_equal (s_status (w).prepared, 1); /* in doubt: ended by an outcome only */
-    w->trace[0] = '\0';
-    world_pass (w, 90000);
-    assert_int_equal (world_count (w, "*ROLLBACK"), 1);
-    assert_int_equal (s_status (w).prepared, 0);
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    s_run (app, 0, WORK_COMMIT, WORK_OK);
+    s_report (app, 1, (work_done_t){.op = WORK_COMMIT, .status = WORK_ERROR, .heur = HEUR_ROLLED_BACK});
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_MIXED);
 }
 
-/* --- its library votes and commits ------------------------------------------------------------------- */
+/* --- rollback ------------------------------------------------------------------------------ */
 
-/* The databases' agent can tell one copy of the data from another. */
-static void s_know_copies (world_t *w)
+static void a_rollback_of_open_branches_needs_no_message (void **state)
 {
-    w->copies[PG] = w->copies[MY] = 1;
-    w->status[WORK_EVIDENCE][PG] = WORK_OK;
-    world_restart_agent (w, true);
-    world_pass (w, 1000);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_int_equal (s_end (app, OP_ROLLBACK), SESSION_WORK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (s_end (app, OP_ROLLBACK), TXC_ROLLED_BACK);
+    assert_int_equal (app->n_sent, 0);
 }
 
-/* The agent is started anew while the application, alive, commits and goes on on the same connection. */
-static void an_agent_that_was_away_ends_no_session_that_goes_on (void **state)
+static void a_lost_connection_does_not_keep_its_locks (void **state)
 {
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    w->drop = MSG_OWNER_WORD; /* the agent is down */
-    w->drop_too = MSG_PHASE2_COMMIT;
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
-    w->drop = w->drop_too = 0;
-    w->trace[0] = '\0';
-    world_restart_agent (w, false);
-    world_pass (w, 2000);
-    assert_int_equal (world_count (w, "!HEURISTIC"), 0);
-    assert_int_equal (world_count (w, "*end_session"), 0);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_end (app, OP_ROLLBACK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_LOST);
+    const branch_ref_t *ref = &s_last (app, MSG_ROLLBACK)->rollback.branches[PG];
+    s_assert_ref (ref, VOTE_NONE, false);
+    assert_int_equal (ref->token, s_token (app, PG));
+    assert_int_equal (s_end (app, OP_ROLLBACK), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    assert_int_equal (s_told (app), TXC_ROLLED_BACK);
 }
 
-/* The prepare takes 1.6 s; nothing is lost. */
-static void a_slow_prepare_costs_no_session (void **state)
+/* An XA switch can answer XA_HEURMIX or XA_HEURHAZ to a one-phase commit. */
+static void the_only_branch_can_end_mixed (void **state)
 {
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t tx = s_transfer (w);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    world_pass (w, 1550);
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_PREPARE);
-    assert_int_equal (s_owned (w, tx, PG, WORK_PREPARE, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_PREPARE, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_FORGET, .tx = tx}), TXC_OK);
-    world_pass (w, 5000);
-    assert_int_equal (world_count (w, "*end_session"), 0);
-}
-
-/* Somebody else ended it: the server does not know it when the owner commits it for the first time. */
-static void what_its_owner_does_not_find_is_not_committed (void **state)
-{
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_ABSENT), TXC_OK);
-    uint64_t commit = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    world_pass (w, 10000);
-    assert_int_equal (world_count (w, "!HEURISTIC"), 1);
-    assert_int_not_equal (w->codes[commit], TXC_OK);
-}
-
-/* As of a role that only the agent can finish for: the leader is asked at once, and does not leave it to the
- * library for a while. */
-static void what_its_owner_gives_up_is_committed_at_once (void **state)
-{
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->status[WORK_FENCE_AND_LOOK][PG] = WORK_OK; /* it is still prepared */
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_LOST), TXC_OK);
-    assert_int_equal (world_count (w, "*COMMIT"), 1);
-}
-
-/* Refused, and the only word that says so is lost. */
-static void a_refusal_is_told_again (void **state)
-{
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t tx = s_transfer (w);
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    w->drop = MSG_OWNER_WORD;
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_ERROR), TXC_OK);
-    w->drop = 0;
-    world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    world_pass (w, 10000);
-    assert_int_equal (world_count (w, "!HEURISTIC"), 1);
-}
-
-static void s_scan_lists (world_t *w, uint64_t tx, bool listed)
-{
-    w->listed_at = listed ? MY : -1;
-    if (tx) {
-        w->listed.gtrid = world_gtrid (w, tx);
-        w->listed.token = session_token (w->session, tx, "bank_my");
+    app_t *app = *state;
+    for (int mixed = 0; mixed <= 1; mixed++) {
+        s_begin (app, (session_event_t){0});
+        s_enlist (app, PG);
+        assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+        work_done_t done = {
+            .op = WORK_COMMIT_ONE_PHASE, .status = WORK_HEURISTIC, .heur = mixed ? HEUR_MIXED : HEUR_HAZARD};
+        assert_int_equal (s_report (app, PG, done), TXC_OK);
+        s_end (app, OP_COMMIT);
+        s_pass (app, 2 * TIMEOUT_MS); /* the leader is silent */
+        assert_int_equal (s_told (app), mixed ? TXC_MIXED : TXC_HAZARD);
     }
 }
 
-/* The data are another copy by the time the agent commits the branch, which is there; the commit's answer
- * is lost */
-static void a_commit_at_the_next_copy_is_proved_by_the_journal (void **state)
+/* Otherwise the next COMMIT on the connection would commit half of the transaction. */
+static void a_canceled_branch_does_not_stay_open_on_its_connection (void **state)
 {
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_DECISION;
-    w->drop_too = MSG_PHASE2_COMMIT;
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    s_scan_lists (w, tx, true);
-    world_kill_session (w);
-    w->copies[MY] = 2; /* a failover */
-    world_restart_agent (w, false);
-    world_pass (w, 20000);
-    w->trace[0] = '\0';
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
-    w->status[WORK_COMMIT][MY] = WORLD_HOLD;
-    w->drop = w->drop_too = 0;
-    for (int i = 0; i < 300 && world_count (w, "*COMMIT") < 1; i++)
-        world_pass (w, 100);
-    assert_int_equal (world_count (w, "*COMMIT"), 1);
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_ABSENT;
-    w->status[WORK_COMMIT][MY] = WORK_OK;
-    s_scan_lists (w, 0, false);
-    world_answer (w, WORK_LOST); /* it was committed, and the answer lost */
-    world_pass (w, 20000);
-    assert_int_equal (world_count (w, "!HEURISTIC"), 0);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_start_statement (app, MY, FLAG_LAST);
+    s_reply (app, MY, 77, TXC_OK, VOTE_YES);
+    assert_int_equal (s_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    s_pass (app, 1000);
+    assert_int_not_equal (s_count (app, MSG_ROLLBACK), 0);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_ROLLED_BACK);
 }
 
-/* The caller's limit while the agent has not answered ENLIST */
-static void a_commit_that_waits_for_enlisting_keeps_its_limit (void **state)
+static void s_assert_abort_at_the_time_out (app_t *app)
 {
-    world_t *w = *state;
-    uint64_t tx = world_do (w, (session_event_t){.op = OP_BEGIN, .timeout_ms = 60000});
-    w->drop = MSG_EXEC;
-    session_event_t event = {
-        .op = OP_ENLIST, .tx = tx, .rm = "bank_pg", .evidence = "x", .flags = FLAG_KNOWN};
-    assert_int_equal (world_code (w, event), TXC_OK);
-    uint64_t commit = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 500});
-    uint64_t from = w->now_ms;
-    while (w->codes[commit] == TXC_PENDING && w->now_ms < from + 100000)
-        world_pass (w, 100);
-    assert_true (w->now_ms - from < 1500);
-    assert_int_equal (w->codes[commit], TXC_UNKNOWN);
+    s_pass (app, TIMEOUT_MS - 1);
+    assert_int_equal (s_count (app, MSG_ROLLBACK), 0);
+    s_pass (app, 1);
+    assert_int_equal (s_last (app, MSG_ROLLBACK)->rollback.branches[PG].token, s_token (app, PG));
+    s_pass (app, 1000);
+    assert_true (s_count (app, MSG_ROLLBACK) > 1);
 }
 
-/* An operator commits the branch by hand, and the agent dies before its application has done so. */
-static void what_an_operator_commits_is_no_decision (void **state)
+static void a_thread_that_hangs_does_not_keep_its_locks (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_COMMIT; /* the coordinator is silent */
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    world_pass (w, 500);
-    w->drop_too = MSG_OWNER_WORK; /* it is late */
-    agent_event_t end = {.type = AGENT_OPERATOR,
-                         .gtrid = world_gtrid (w, tx),
-                         .token = session_token (w->session, tx, s_rms[MY]),
-                         .vote = VOTE_YES};
-    copy_text (end.rm, sizeof end.rm, s_rms[MY]);
-    world_agent_event (w, end);
-    assert_int_equal (w->last[MSG_OWNER_WORK].owner_work.work, WORK_COMMIT);
-    s_scan_lists (w, tx, true);
-    w->trace[0] = '\0';
-    world_restart_agent (w, false);
-    w->drop_too = 0;
-    s_ask (w, tx, MY, WORK_COMMIT, false);
-    s_scan_lists (w, 0, false);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_count (w, "+COMMIT"), 0);
-    w->last[MSG_MEMBER_STATE] = (msg_t){0};
-    msg_t ask = {.type = MSG_TERMINATE, .gtrid = end.gtrid, .token = end.token};
-    copy_text (ask.rm, sizeof ask.rm, s_rms[MY]);
-    world_forge (w, 'A', ask); /* another participant, in doubt */
-    assert_int_equal (w->last[MSG_MEMBER_STATE].member.final, 0);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_assert_abort_at_the_time_out (app);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    unsigned statement = s_start_statement (app, MY, 0);
+    assert_int_equal (app->errors[statement].code, TXC_ETIMEDOUT);
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_LOST);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app->errors[app->end].code, TXC_ETIMEDOUT);
 }
 
-/* The coordinator is started anew between the votes and the commit request; its application is told, and no
- * session is ended */
-static void a_vote_does_not_count_under_the_next_leader (void **state)
+static void a_prepare_that_hangs_does_not_keep_its_locks (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_transfer (w);
-    w->drop = MSG_COMMIT;
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    w->drop = 0;
-    world_restart_replica (w);
-    w->trace[0] = '\0';
-    session_event_t commit = {.op = OP_COMMIT, .tx = tx};
-    uint64_t op = world_do (w, commit);
-    world_pass (w, 3000);
-    assert_int_equal (world_count (w, "VOTE"), 2); /* their agents are asked */
-    assert_int_equal (w->codes[op], SESSION_WORK);
-    assert_int_equal (s_work (w, tx, MY), WORK_COMMIT);
-    assert_int_equal (world_count (w, "*end_session"), 0);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_enlist (app, MY);
+    s_end (app, OP_COMMIT);
+    s_run (app, MY, WORK_PREPARE, WORK_OK);
+    s_assert_abort_at_the_time_out (app);
+    assert_int_equal (s_report (app, PG, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK}), TXC_OK);
+    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
+    assert_true (s_work (app, PG).prepared);
+    assert_int_equal (s_count (app, MSG_COMMIT), 0);
 }
 
-/* A ticket goes out while ENLIST is unanswered. */
-static void a_ticket_leaves_while_enlisting_is_unanswered (void **state)
+static void a_canceled_thread_that_hangs_does_not_keep_its_locks (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    w->drop = MSG_EXEC;
-    session_event_t event = {
-        .op = OP_ENLIST, .tx = tx, .rm = "bank_pg", .evidence = "x", .flags = FLAG_KNOWN};
-    assert_int_equal (world_code (w, event), TXC_OK);
-    uint64_t operation = world_do (w, (session_event_t){.op = OP_EXPORT, .tx = tx});
-    assert_int_equal (w->codes[operation], TXC_OK);
-    assert_int_equal (
-        world_code (w, (session_event_t){.op = OP_REATTACH, .tx = tx, .body = w->bodies[operation]}), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_PENDING);
-    operation = w->operation;
-    w->drop = 0;
-    world_pass (w, 1000);
-    assert_int_equal (w->codes[operation], SESSION_WORK);
-    assert_int_equal (s_work (w, tx, PG), WORK_PREPARE);
-    assert_int_equal (s_owned (w, tx, PG, WORK_PREPARE, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_work (w, tx, PG), WORK_COMMIT);
-    assert_int_equal (s_owned (w, tx, PG, WORK_COMMIT, WORK_OK), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_int_equal (s_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    s_assert_abort_at_the_time_out (app);
 }
 
-/* ENLIST is refused behind a commit that waits for it. */
-static void a_commit_waits_for_the_answer_to_enlisting (void **state)
+static void a_commit_after_the_time_out_does_not_wait_for_a_tick (void **state)
 {
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t tx = world_begin (w);
-    w->drop = MSG_EXEC;
-    session_event_t event = {.op = OP_ENLIST,
-                             .tx = tx,
-                             .rm = "bank_pg",
-                             .evidence = "x",
-                             .flags = FLAG_KNOWN,
-                             .identity = "elsewhere"};
-    assert_int_equal (world_code (w, event), TXC_OK);
-    event.rm = "bank_my";
-    event.identity = NULL;
-    assert_int_equal (world_code (w, event), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_PENDING);
-    uint64_t operation = w->operation;
-    w->drop = 0;
-    world_pass (w, 1000);
-    assert_int_equal (w->codes[operation], SESSION_WORK);
-    assert_int_equal (s_work (w, tx, PG), WORK_ROLLBACK);
-    assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_OK), TXC_OK);
-    operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    world_pass (w, 6000);
-    assert_int_equal (w->codes[operation], TXC_ROLLED_BACK);
-    assert_int_equal (s_status (w).active, 0);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    app->now_ms += TIMEOUT_MS;
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
 }
 
-/* --- the journal ------------------------------------------------------------------------------ */
-
-static void s_replay (agent_t *agent, const jrec_t *record)
+/* Two last statements run together.  The second one fails, while the first one has no answer yet. */
+static void s_fail_beside_a_last_statement (app_t *app)
 {
-    uint8_t bytes[RECORD_MAX];
-    size_t size = journal_codec.encode (record, bytes);
-    assert_int_equal (agent_replay (agent, bytes, size), TXC_OK);
+    unsigned first = s_start_statement (app, PG, FLAG_LAST);
+    s_start_statement (app, MY, FLAG_LAST);
+    s_reply (app, MY, 78, TXC_ERM, VOTE_NONE);
+    assert_int_equal (app->codes[first], TXC_EBRANCH);
+    assert_int_equal (s_end (app, OP_ROLLBACK), TXC_PENDING);
+    assert_int_equal (s_count (app, MSG_BRANCH_ROLLBACK), 2);
+    assert_int_equal (s_count (app, MSG_ROLLBACK), 0);
 }
 
-static void s_step (agent_t *agent, agent_event_t event, update_t *update)
+static void a_branch_that_was_prepared_early_is_not_left_behind (void **state)
 {
-    update_clear (update);
-    assert_int_equal (agent_step (agent, &event, update), TXC_OK);
+    app_t *app = *state;
+    s_fail_beside_a_last_statement (app);
+    s_branch_ended (app, PG, 77, TXC_PENDING, false);
+    assert_int_equal (s_count (app, MSG_ROLLBACK), 0); /* the other branch may be prepared, too */
+    s_branch_ended (app, MY, 78, TXC_ROLLED_BACK, false);
+    const branch_ref_t *refs = s_last (app, MSG_ROLLBACK)->rollback.branches;
+    assert_int_equal (refs[PG].token, 77);
+    assert_int_equal (refs[PG].vote, VOTE_YES); /* so the leader waits for the end of this branch */
+    assert_int_equal (refs[MY].token, 78);
+    assert_int_equal (refs[MY].vote, VOTE_NONE);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (s_told (app), TXC_ROLLED_BACK);
 }
 
-/* The owner says "prepared" again to an agent that was started anew while it committed the branch. */
-static void an_owners_word_does_not_replace_what_is_proved (void **state)
+static void a_silent_agent_delays_the_rollback_of_the_others_only_briefly (void **state)
 {
-    (void) state;
-    agent_config_t config = {.name = "agent",
-                             .endpoint = "ipc:///agent",
-                             .incarnation = 2,
-                             .seed = 3,
-                             .codec = &journal_codec,
-                             .n_rms = 1};
-    copy_text (config.rms[0].name, sizeof config.rms[0].name, "bank_my");
-    config.rms[0].journal_committing = true;
-    agent_t *agent = agent_new (&config);
-    gtrid_t gtrid = {0xc1, 2, 3, MODE_2PC, false};
-    s_replay (agent, &(jrec_t){.kind = JOURNAL_EPOCH, .cluster = 0xc1, .epoch = {7, 1}});
-    s_replay (agent, &(jrec_t){.kind = JOURNAL_COMMITTING, .gtrid = gtrid, .token = 9, .rm = "bank_my"});
-    update_t update;
-    update_init (&update);
-    s_step (agent, (agent_event_t){.type = AGENT_START, .now_ms = 1000}, &update);
-    found_t found = {.gtrid = gtrid, .token = 9};
-    work_done_t done = {.op = WORK_RECOVER, .scan = update.work[0].scan, .found = &found, .n_found = 1};
-    s_step (agent, (agent_event_t){.type = AGENT_WORK_DONE, .now_ms = 1001, .done = &done}, &update);
-    msg_t word = {.type = MSG_OWNER_WORD,
-                  .gtrid = gtrid,
-                  .token = 9,
-                  .rm = "bank_my",
-                  .owner_word = {.work = WORK_PREPARE, .status = WORK_OK, .evidence = "mysql 1 55 wrote"},
-                  .route = 3};
-    s_step (agent, (agent_event_t){.type = AGENT_MESSAGE, .now_ms = 1002, .message = &word}, &update);
-    update_clear (&update);
-    agent_checkpoint (agent, &update);
-    bool committing = false, owner = false;
-    for (uint32_t i = 0; i < update.n_entries; i++) {
-        committing |= update.entries[i].kind == JOURNAL_COMMITTING;
-        owner |= update.entries[i].kind == JOURNAL_OWNER;
-    }
-    assert_true (committing);
-    assert_false (owner);
-    update_fini (&update);
-    agent_destroy (&agent);
+    app_t *app = *state;
+    s_fail_beside_a_last_statement (app);
+    s_pass (app, 500);
+    assert_int_equal (s_count (app, MSG_ROLLBACK), 1);
 }
 
-/* An agent that was started anew since an application's branch of bank_my was enlisted.  Its first search
- * lists n_found; then the leader sends the outcome. */
-static agent_t *s_later_incarnation (uint32_t n_found, msg_type_t outcome, uint64_t copy, update_t *update)
+/* --- one-phase commit ------------------------------------------------------------------------ */
+
+static void s_commit_alone (app_t *app, work_status_t status)
 {
-    agent_config_t config = {.name = "agent",
-                             .endpoint = "ipc:///agent",
-                             .incarnation = 2,
-                             .seed = 3,
-                             .codec = &journal_codec,
-                             .n_rms = 1};
-    copy_text (config.rms[0].name, sizeof config.rms[0].name, "bank_my");
-    config.rms[0].journal_committing = true;
-    agent_t *agent = agent_new (&config);
-    gtrid_t gtrid = {0xc1, 2, 3, MODE_2PC, false};
-    epoch_t epoch = {7, 1};
-    s_replay (agent, &(jrec_t){.kind = JOURNAL_EPOCH, .cluster = 0xc1, .epoch = epoch});
-    s_replay (
-        agent,
-        &(jrec_t){
-            .kind = JOURNAL_OWNER, .gtrid = gtrid, .token = 9, .rm = "bank_my", .text = "mysql 1 55 wrote"});
-    update_init (update);
-    s_step (agent, (agent_event_t){.type = AGENT_START, .now_ms = 1000}, update);
-    assert_int_equal (update->work[0].op, WORK_RECOVER);
-    found_t found = {.gtrid = gtrid, .token = 9};
-    work_done_t done = {
-        .op = WORK_RECOVER, .scan = update->work[0].scan, .found = &found, .n_found = n_found};
-    s_step (agent, (agent_event_t){.type = AGENT_WORK_DONE, .now_ms = 1001, .done = &done}, update);
-    /* A checkpoint of the journal keeps it. */
-    update_clear (update);
-    agent_checkpoint (agent, update);
-    bool kept = false;
-    for (uint32_t i = 0; i < update->n_entries; i++)
-        kept |= update->entries[i].kind == JOURNAL_OWNER;
-    assert_true (kept);
-    msg_t welcome = {.type = MSG_AGENT_WELCOME, .epoch = epoch, .agent_welcome.cluster = 0xc1};
-    s_step (agent, (agent_event_t){.type = AGENT_MESSAGE, .now_ms = 1003, .message = &welcome}, update);
-    msg_t message = {.type = (uint8_t) outcome,
-                     .epoch = epoch,
-                     .gtrid = gtrid,
-                     .token = 9,
-                     .rm = "bank_my",
-                     .phase2.copy = copy};
-    s_step (agent, (agent_event_t){.type = AGENT_MESSAGE, .now_ms = 1004, .message = &message}, update);
-    assert_int_equal (update->n_work, 1);
-    return agent;
+    s_enlist (app, PG);
+    assert_int_equal (s_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_COMMIT_ONE_PHASE, status);
+    s_end (app, OP_COMMIT);
 }
 
-/* Between vote and commit the agent is started anew, and the application sleeps. */
-static void a_later_incarnation_knows_whose_session_holds_a_branch (void **state)
+static void the_only_branch_commits_without_a_message (void **state)
 {
-    (void) state;
-    update_t update;
-    agent_t *agent = s_later_incarnation (1, MSG_PHASE2_COMMIT, 0, &update);
-    assert_int_equal (update.work[0].op, WORK_FENCE_AND_LOOK);
-    assert_string_equal (update.work[0].evidence, "mysql 1 55 wrote");
-    update_fini (&update);
-    agent_destroy (&agent);
+    app_t *app = *state;
+    s_commit_alone (app, WORK_OK);
+    assert_int_equal (s_told (app), TXC_OK);
+    s_begin (app, (session_event_t){0});
+    s_commit_alone (app, WORK_ROLLED_BACK);
+    assert_int_equal (s_told (app), TXC_ROLLED_BACK);
+    assert_int_equal (app->n_sent, 0);
 }
 
-/* An earlier incarnation had asked its library to roll back, which was done behind that search. */
-static void what_an_application_rolled_back_behind_a_restart_costs_no_session (void **state)
+static void a_commit_that_was_never_sent_is_rolled_back (void **state)
 {
-    (void) state;
-    update_t update;
-    agent_t *agent = s_later_incarnation (1, MSG_PHASE2_ROLLBACK, 0, &update);
-    work_done_t done = {.op = WORK_FENCE_AND_LOOK, .status = WORK_ABSENT, .branch = update.work[0].branch};
-    assert_int_equal (update.work[0].op, WORK_FENCE_AND_LOOK);
-    assert_string_equal (update.work[0].evidence, "");
-    s_step (agent, (agent_event_t){.type = AGENT_WORK_DONE, .now_ms = 1005, .done = &done}, &update);
-    assert_int_equal (update.n_work, 0);
-    update_fini (&update);
-    agent_destroy (&agent);
+    app_t *app = *state;
+    s_commit_alone (app, WORK_ERROR);
+    assert_int_equal (s_count (app, MSG_BRANCH_COMMIT), 0);
+    assert_int_equal (s_count (app, MSG_ROLLBACK), 1);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (s_told (app), TXC_ROLLED_BACK);
 }
 
-/* The application prepared it behind that search, and its library voted.  Its session is ended only if it
- * still holds the branch: one that has committed it serves other transactions. */
-static void what_an_application_prepared_behind_a_restart_is_committed (void **state)
+static void a_one_phase_commit_that_is_running_is_not_aborted (void **state)
 {
-    (void) state;
-    update_t update;
-    agent_t *agent = s_later_incarnation (0, MSG_PHASE2_COMMIT, 77, &update);
-    work_done_t done = {.op = WORK_FENCE_AND_LOOK,
-                        .status = WORK_OK,
-                        .branch = update.work[0].branch,
-                        .connection_lost = true};
-    assert_int_equal (update.work[0].op, WORK_FENCE_AND_LOOK);
-    assert_string_equal (update.work[0].evidence, "");
-    s_step (agent, (agent_event_t){.type = AGENT_WORK_DONE, .now_ms = 1005, .done = &done}, &update);
-    assert_int_equal (update.work[0].op, WORK_FENCE_AND_LOOK);
-    assert_string_equal (update.work[0].evidence, "mysql 1 55 wrote");
-    s_step (agent, (agent_event_t){.type = AGENT_WORK_DONE, .now_ms = 1006, .done = &done}, &update);
-    assert_int_equal (update.n_work, 1);
-    assert_int_equal (update.work[0].op, WORK_COMMIT);
-    update_fini (&update);
-    agent_destroy (&agent);
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_end (app, OP_COMMIT);
+    s_pass (app, 2 * TIMEOUT_MS);
+    s_run (app, PG, WORK_COMMIT_ONE_PHASE, WORK_OK);
+    assert_int_equal (s_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (s_count (app, MSG_ROLLBACK), 0);
 }
 
-/* It has also committed it before that search, so nothing was found.  The database remembers no commit. */
-static void what_an_application_committed_behind_a_restart_is_heard (void **state)
+static void the_agent_tells_how_a_lost_commit_has_ended (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = world_begin (w);
-    msg_t word = {.type = MSG_OWNER_WORD,
-                  .gtrid = world_gtrid (w, tx),
-                  .rm = "bank_my",
-                  .token = 77,
-                  .owner_word = {.work = WORK_PREPARE, .status = WORK_OK, .evidence = "mysql 1 55 wrote"}};
-    world_forge (w, 'A', word);
-    assert_int_equal (world_count (w, "PHASE2_DONE"), 0);
-    word.owner_word.work = WORK_COMMIT;
-    world_forge (w, 'A', word);
-    assert_int_equal (world_count (w, "PHASE2_DONE"), 1);
-    assert_int_equal (w->last[MSG_PHASE2_DONE].phase2_done.outcome, VOTE_YES);
-    assert_int_equal (w->last[MSG_PHASE2_DONE].phase2_done.heur, HEUR_NONE);
+    app_t *app = *state;
+    s_commit_alone (app, WORK_LOST);
+    const msg_t *question = s_last (app, MSG_BRANCH_COMMIT);
+    assert_string_equal (session_endpoint (app->session, question->route), "ipc:///pg");
+    assert_false (question->branch_commit.first);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
+    assert_int_equal (s_told (app), TXC_OK);
 }
 
-/* --- an agent that says no, or has not heard -------------------------------------------------------------
- */
-
-/* bank_pg's agent is slow to prepare.  The owner of bank_my has prepared, and the request with its vote is
- * lost: it comes again after 550 ms, and the leader asks bank_my's agent after 500 ms. */
-static uint64_t s_vote_is_late (world_t *w)
+/* The answer to the commit is lost, and the agent finds no marker.  Returns the probe that follows. */
+static uint64_t s_find_no_marker (app_t *app)
 {
-    s_know_copies (w);
-    uint64_t tx = world_begin (w);
-    assert_int_equal (world_exec (w, tx, s_rms[PG], 0), TXC_OK);
-    s_enlist (w, tx, MY);
-    w->status[WORK_PREPARE][PG] = WORLD_HOLD;
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    world_pass (w, 150);
-    w->drop = MSG_COMMIT;
-    assert_int_equal (s_owned (w, tx, MY, WORK_PREPARE, WORK_OK), TXC_OK);
-    w->drop = 0;
-    return tx;
+    s_commit_alone (app, WORK_LOST);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, true);
+    assert_int_equal (s_told (app), TXC_PENDING);
+    return s_last (app, MSG_SESSION_KEEPALIVE)->session_keepalive.probe;
 }
 
-/* The agent has said no.  The request with the vote comes again, and then bank_pg is prepared. */
-static void s_is_rolled_back (world_t *w, uint64_t tx)
+static void an_older_keepalive_does_not_confirm_a_missing_marker (void **state)
 {
-    uint64_t commit = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    world_pass (w, 1000);
-    world_answer (w, WORK_OK);
-    world_pass (w, 10000);
-    assert_int_equal (world_count (w, "+COMMIT"), 0);
-    int code = w->codes[commit];
-    if (code == SESSION_WORK) { /* its agent asks for the rollback */
-        assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_ABSENT), TXC_OK);
-        code = world_commit (w, tx);
-    }
-    assert_int_equal (code, TXC_ROLLED_BACK);
+    app_t *app = *state;
+    s_hear (app, s_alive (app, s_find_no_marker (app)));
+    assert_int_equal (s_told (app), TXC_ROLLED_BACK);
+    s_begin (app, (session_event_t){0});
+    uint64_t probe = s_find_no_marker (app);
+    s_hear (app, s_alive (app, probe - 1));
+    assert_int_equal (s_told (app), TXC_PENDING);
+    s_hear (app, s_alive (app, probe));
+    assert_int_equal (s_told (app), TXC_ROLLED_BACK);
 }
 
-/* An operator has it rolled back by its owner, while nothing is decided. */
-static void s_operator_rolls_back (world_t *w, uint64_t tx)
+static void a_swept_commit_of_a_closed_session_is_not_told_rolled_back (void **state)
 {
-    agent_event_t end = {.type = AGENT_OPERATOR,
-                         .gtrid = world_gtrid (w, tx),
-                         .token = session_token (w->session, tx, s_rms[MY]),
-                         .vote = VOTE_NO};
-    copy_text (end.rm, sizeof end.rm, s_rms[MY]);
-    world_pass (w, 210); /* until its agent is told that it is prepared */
-    assert_int_equal (s_status (w).prepared, 1);
-    world_agent_event (w, end);
-    assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_ROLLBACK, WORK_OK), TXC_OK);
+    app_t *app = *state;
+    msg_t closed = s_alive (app, s_find_no_marker (app));
+    closed.session_alive.code = TXC_ESESSION;
+    s_hear (app, closed);
+    assert_int_equal (s_told (app), TXC_PENDING);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, true);
+    assert_int_equal (s_told (app), TXC_UNKNOWN);
 }
 
-static void a_late_vote_does_not_outweigh_the_operators_rollback (void **state)
+static void a_swept_commit_behind_the_mark_is_not_told_rolled_back (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_vote_is_late (w);
-    s_operator_rolls_back (w, tx);
-    w->last[MSG_VOTE] = (msg_t){0};
-    for (int i = 0; i < 100 && w->last[MSG_VOTE].type != MSG_VOTE; i++)
-        world_pass (w, 10);
-    assert_int_equal (w->last[MSG_VOTE].vote.vote, VOTE_NO_NOT_FINAL);
-    s_is_rolled_back (w, tx);
+    app_t *app = *state;
+    msg_t passed = s_alive (app, s_find_no_marker (app));
+    passed.session_alive.low = session_gtrid (app->session, app->tx).n + 1;
+    s_hear (app, passed);
+    assert_int_equal (s_told (app), TXC_UNKNOWN);
 }
 
-/* The same, but the request comes before the leader has asked the agent.  (Older than the rule that an agent
- * is asked again.) */
-static void an_owner_that_has_rolled_back_votes_no_more (void **state)
+static void a_restored_log_does_not_confirm_a_missing_marker (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_vote_is_late (w);
-    s_operator_rolls_back (w, tx);
-    w->drop = MSG_PREPARE; /* is late */
-    world_pass (w, 250);
-    w->drop = 0;
-    s_is_rolled_back (w, tx);
+    app_t *app = *state;
+    uint64_t probe = s_find_no_marker (app);
+    app->epoch.round++;
+    s_hear (app, s_alive (app, probe));
+    assert_int_equal (s_told (app), TXC_PENDING);
+    s_forget_sent (app);
+    s_pass (app, 1000);
+    assert_true (s_count (app, MSG_BRANCH_COMMIT) > 0);
 }
 
-/* bank_my fails over to a copy that lacks the branch, and its agent, another one than bank_pg's, is started
- * anew: the branch is not known there. */
-static void a_late_vote_does_not_outweigh_a_failover (void **state)
+static void the_mark_does_not_pass_a_commit_whose_answer_is_lost (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = s_vote_is_late (w);
-    msg_t no = {.type = MSG_VOTE,
-                .gtrid = world_gtrid (w, tx),
-                .token = session_token (w->session, tx, s_rms[MY]),
-                .epoch = w->last[MSG_AGENT_WELCOME].epoch,
-                .vote.vote = VOTE_NO_NOT_FINAL};
-    copy_text (no.rm, sizeof no.rm, s_rms[MY]);
-    w->drop = MSG_PREPARE; /* this world has one agent only: the other one's answers are made up */
-    w->last[MSG_PREPARE] = (msg_t){0};
-    for (int i = 0; i < 200; i++) {
-        world_pass (w, 10);
-        bool asked = w->last[MSG_PREPARE].token == no.token;
-        w->last[MSG_PREPARE] = (msg_t){0};
-        if (asked)
-            world_forge (w, 'L', no);
-    }
-    s_is_rolled_back (w, tx);
+    app_t *app = *state;
+    s_commit_alone (app, WORK_LOST);
+    s_pass (app, 2 * TIMEOUT_MS);
+    assert_int_equal (s_told (app), TXC_UNKNOWN);
+    assert_int_equal (s_last (app, MSG_SESSION_KEEPALIVE)->session_keepalive.low,
+                      session_gtrid (app->session, app->tx).n);
 }
 
-/* In MariaDB the session that prepared a branch holds it while it lives: XA COMMIT and XA ROLLBACK of others
- * are refused.  decided: the application falls asleep after the decision, not before its commit request. */
-static void s_owner_sleeps (world_t *w, bool decided)
+/* --- the directory ----------------------------------------------------------------------------- */
+
+static void a_pushed_directory_redirects_an_unanswered_request_at_once (void **state)
 {
-    s_know_copies (w);
-    uint64_t tx = s_transfer (w);
-    w->drop = decided ? 0 : MSG_COMMIT;
-    s_prepare (w, tx, WORK_OK, WORK_OK);
-    s_scan_lists (w, tx, true);
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
-    w->status[WORK_COMMIT][MY] = w->status[WORK_ROLLBACK][MY] = WORK_RETRY;
-    world_kill_session (w);
-    w->trace[0] = '\0';
-    world_restart_agent (w, false);
-    world_pass (w, 120000);
-    assert_true (world_count (w, decided ? "*COMMIT" : "*ROLLBACK") > 10);
-    assert_int_equal (world_count (w, "*end_session"), 1);
+    app_t *app = *state;
+    s_commit_alone (app, WORK_LOST);
+    s_forget_sent (app);
+    copy_text (app->entries[PG].endpoint, sizeof app->entries[PG].endpoint, "ipc:///standby");
+    s_send_directory (app);
+    assert_string_equal (session_endpoint (app->session, s_last (app, MSG_BRANCH_COMMIT)->route),
+                         "ipc:///standby");
 }
 
-static void a_sleeping_owner_loses_its_session (void **state)
+static void a_statement_is_repeated_at_once_when_its_agent_is_ready (void **state)
 {
-    s_owner_sleeps (*state, true);
+    app_t *app = *state;
+    s_start_statement (app, PG, 0);
+    s_reply (app, PG, 0, TXC_ENOTREADY, VOTE_NONE);
+    s_forget_sent (app);
+    s_send_directory (app);
+    assert_int_equal (s_count (app, MSG_EXEC), 0);
+    app->entries[PG].lock = 13;
+    s_send_directory (app);
+    assert_int_equal (s_count (app, MSG_EXEC), 1);
 }
 
-static void a_sleeping_owner_loses_its_session_before_the_decision (void **state)
+static void a_statement_waits_quietly_for_an_agent_that_was_not_heard (void **state)
 {
-    s_owner_sleeps (*state, false);
+    app_t *app = *state;
+    rm_entry_t heard = app->entries[PG];
+    app->entries[PG] = (rm_entry_t){.rm = "bank_pg", .code = TXC_ENOTREADY};
+    s_send_directory (app);
+    unsigned statement = s_start_statement (app, PG, 0);
+    s_forget_sent (app);
+    s_send_directory (app);
+    assert_int_equal (app->n_sent, 0);
+    assert_int_equal (app->codes[statement], TXC_PENDING);
+    app->entries[PG] = heard;
+    s_send_directory (app);
+    assert_int_equal (s_count (app, MSG_EXEC), 1);
 }
 
-/* bank_pg loses the answer to the agent's COMMIT, and cannot tell what became of the branch.  While the agent
- * asks the leader, an operator says there that the branch was rolled back.  The client misses the leader's
- * answer. */
-static void a_commit_that_nobody_proved_is_not_told_by_its_agent (void **state)
+static void an_overtaken_directory_is_ignored (void **state)
 {
-    world_t *w = *state;
-    uint64_t tx = world_transfer (w);
-    gtrid_t gtrid = world_gtrid (w, tx);
-    w->status[WORK_COMMIT][PG] = WORK_LOST;
-    w->drop = MSG_INQUIRY;
-    w->drop_too = MSG_OUTCOME;
-    uint64_t commit = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    world_pass (w, 100);
-    assert_int_equal (w->codes[commit], TXC_PENDING);
-    assert_int_equal (s_status (w).prepared, 1);
-    world_replica_event (w, (event_t){.type = EVENT_RESOLVE, .gtrid = gtrid, .vote = VOTE_NO, .route = 77});
-    assert_int_equal (world_count (w, "+HEURISTIC"), 1);
-    w->drop = w->drop_too = 0;
-    world_pass (w, 5000);
-    assert_int_equal (w->codes[commit], TXC_MIXED);
+    app_t *app = *state;
+    app->entries[PG].lock = 10;
+    app->version = 0;
+    s_send_directory (app);
+    app->epoch.round--;
+    s_send_directory (app);
+    s_enlist (app, PG);
+    assert_int_equal (session_enlistment (app->session, app->tx, "bank_pg").lock, 11);
 }
 
-/* bank_my is prepared, bank_pg cannot be: the transaction is rolled back.  The application lives and keeps
- * its connections; in MariaDB nobody else can end what is prepared there. */
-static void what_is_rolled_back_lets_its_connection_go (void **state)
+static void the_answer_of_a_new_leader_refreshes_the_directory (void **state)
 {
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t tx = s_transfer (w);
-    w->drop = 0;
-    w->status[WORK_FENCE_AND_LOOK][MY] = WORK_OK;
-    w->status[WORK_ROLLBACK][MY] = WORK_RETRY;
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    s_scan_lists (w, tx, true);
-    assert_int_equal (s_owned (w, tx, MY, WORK_PREPARE, WORK_OK), TXC_OK);
-    assert_int_equal (s_owned (w, tx, PG, WORK_PREPARE, WORK_ROLLED_BACK), TXC_OK);
-    uint64_t commit = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
-    world_pass (w, 120000);
-    assert_int_equal (world_count (w, "+COMMIT"), 0);
-    if (w->codes[commit] == SESSION_WORK)
-        assert_int_equal (s_work (w, tx, MY), WORK_ROLLBACK);
-    else /* the caller was told, and its connection is still in the branch */
-        assert_true (world_count (w, "*end_session") > 0);
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    app->epoch.round++;
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (s_count (app, MSG_DIRECTORY), 1);
 }
 
-/* The connection breaks before the only branch is committed.  The server has not noticed, and keeps the
- * session with its locks: the agent must end it. */
-static void a_lost_connection_loses_its_session (void **state)
+static void an_agents_vote_travels_with_its_lock_and_marker (void **state)
 {
-    world_t *w = *state;
-    s_know_copies (w);
-    uint64_t before = world_begin (w);
-    s_enlist (w, before, MY);
-    assert_int_equal (world_commit (w, before), SESSION_WORK);
-    assert_int_equal (s_owned (w, before, MY, WORK_COMMIT_ONE_PHASE, WORK_OK), TXC_OK);
-    uint64_t tx = world_begin (w);
-    session_event_t event = {
-        .op = OP_ENLIST, .tx = tx, .rm = s_rms[MY], .evidence = "my session", .flags = FLAG_KNOWN};
-    assert_int_equal (world_code (w, event), TXC_OK);
-    w->drop = 0;
-    w->trace[0] = '\0';
-    assert_int_equal (world_commit (w, tx), SESSION_WORK);
-    assert_int_equal (s_owned (w, tx, MY, WORK_COMMIT_ONE_PHASE, WORK_ERROR), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
-    world_pass (w, 60000);
-    assert_int_equal (world_count (w, "*end_session"), 1);
+    app_t *app = *state;
+    s_start_statement (app, PG, FLAG_LAST);
+    s_reply (app, PG, 77, TXC_OK, VOTE_YES);
+    s_end (app, OP_COMMIT);
+    const branch_ref_t *ref = &s_last (app, MSG_COMMIT)->commit.branches[0];
+    s_assert_ref (ref, VOTE_YES, false);
+    assert_int_equal (ref->lock, 11);
+    assert_true (ref->marked);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown (name, world_setup, world_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
 
 int main (void)
 {
     const struct CMUnitTest tests[] = {
-        TEST (a_commit_that_nobody_proved_is_not_told_by_its_agent),
-        TEST (what_is_rolled_back_lets_its_connection_go),
-        TEST (a_lost_connection_loses_its_session),
-        TEST (a_late_vote_does_not_outweigh_the_operators_rollback),
-        TEST (an_owner_that_has_rolled_back_votes_no_more),
-        TEST (a_late_vote_does_not_outweigh_a_failover),
-        TEST (a_sleeping_owner_loses_its_session),
-        TEST (a_sleeping_owner_loses_its_session_before_the_decision),
-        TEST (an_agent_that_was_away_ends_no_session_that_goes_on),
-        TEST (a_slow_prepare_costs_no_session),
-        TEST (what_its_owner_does_not_find_is_not_committed),
-        TEST (what_its_owner_gives_up_is_committed_at_once),
-        TEST (a_refusal_is_told_again),
-        TEST (a_commit_at_the_next_copy_is_proved_by_the_journal),
-        TEST (a_commit_that_waits_for_enlisting_keeps_its_limit),
-        TEST (what_an_operator_commits_is_no_decision),
-        TEST (a_vote_does_not_count_under_the_next_leader),
-        TEST (a_ticket_leaves_while_enlisting_is_unanswered),
-        TEST (a_commit_waits_for_the_answer_to_enlisting),
-        TEST (what_an_operator_commits_is_put_on_record),
-        TEST (what_was_canceled_is_rolled_back_by_its_owner),
-        TEST (both_are_prepared_and_committed_by_their_owner),
-        TEST (a_branch_that_cannot_be_prepared_is_a_no),
-        TEST (a_rollback_does_not_wait_for_a_silent_agent),
-        TEST (what_only_read_ends_with_the_outcome),
-        TEST (what_is_completed_is_not_waited_for),
-        TEST (what_is_decided_is_committed_at_once),
-        TEST (one_alone_is_committed_in_one_phase),
-        TEST (one_alone_that_was_lost_before_the_commit_is_rolled_back),
-        TEST (one_alone_may_end_mixed),
+        TEST (enlisting_needs_no_message),
         TEST (a_branch_has_one_way_to_run_statements),
-        TEST (no_branch_is_enlisted_in_three_phases),
-        TEST (a_connection_to_the_next_timeline_waits_for_its_agent),
-        TEST (a_connection_that_leads_elsewhere_is_not_enlisted),
-        TEST (what_an_owner_was_refused_is_no_proof_of_a_commit),
-        TEST (a_branch_that_its_owner_prepared_is_in_doubt),
-        TEST (a_branch_that_its_application_committed_is_told),
-        TEST (a_branch_that_its_application_committed_is_told_to_who_asks),
-        TEST (what_every_branch_rolled_back_by_itself_is_rolled_back),
-        TEST (an_owner_does_not_obey_a_timer_once_it_has_prepared),
-        TEST (an_agent_that_is_contradicted_is_in_doubt),
-        TEST (a_silent_owners_prepared_branch_waits_for_an_outcome),
-        TEST (an_owner_that_is_at_it_keeps_its_session),
-        TEST (an_owner_obeys_a_timer_while_no_commit_was_asked_for),
-        TEST (the_leaders_word_alone_ends_nothing_that_is_prepared),
-        TEST (an_owner_of_an_ended_branch_is_told),
-        TEST (a_connection_that_was_lost_is_its_agents_to_end),
-        TEST (what_a_scan_finds_prepared_is_asked_about),
-        TEST (a_one_phase_commit_is_proved_though_its_time_is_over),
-        TEST (a_one_phase_commit_of_what_is_prepared_ends_no_agent),
-        cmocka_unit_test (what_an_application_rolled_back_behind_a_restart_costs_no_session),
-        cmocka_unit_test (what_an_application_prepared_behind_a_restart_is_committed),
-        TEST (what_an_application_committed_behind_a_restart_is_heard),
-        cmocka_unit_test (a_later_incarnation_knows_whose_session_holds_a_branch),
-        cmocka_unit_test (an_owners_word_does_not_replace_what_is_proved),
+        TEST (only_two_phase_commit_allows_enlisting),
+        TEST (enlisting_waits_until_the_database_is_served),
+        TEST (enlisting_waits_at_most_until_the_time_out),
+        TEST (enlisting_does_not_wait_for_an_operator),
+        TEST (a_cancel_ends_an_enlist_that_waits),
+        TEST (a_lock_that_was_not_held_is_not_tried_again),
+        TEST (a_branch_begins_with_the_facts_that_opened_it),
+        TEST (a_connection_to_a_clone_does_not_wait_for_the_time_out),
+        TEST (a_branch_that_could_not_begin_dooms_the_transaction),
+        TEST (work_that_was_not_requested_is_refused),
+        TEST (the_owner_prepares_votes_and_commits),
+        TEST (a_vote_does_not_name_a_lock_that_was_not_tested),
+        TEST (the_leader_does_not_hear_of_a_prepare_that_is_running),
+        TEST (a_no_rolls_the_other_branch_back_without_a_commit_request),
+        TEST (a_lost_prepare_is_left_to_the_agent),
+        TEST (a_caller_can_wait_for_one_branch),
+        TEST (a_read_only_branch_stays_open_until_the_outcome),
+        TEST (a_branch_that_was_rolled_back_votes_no_more),
+        TEST (a_prepared_branch_is_not_rolled_back_by_the_time_out),
+        TEST (a_prepared_branch_without_a_decision_is_left_to_the_agent),
+        TEST (a_released_transaction_leaves_its_branches_to_the_agents),
+        TEST (a_branch_that_was_rolled_back_by_hand_is_not_told_ok),
+        TEST (a_missing_branch_is_not_told_ok_with_the_decision_either),
+        TEST (the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so),
+        TEST (a_branch_that_its_agent_has_committed_is_no_hazard),
+        TEST (a_branch_that_was_committed_by_hand_is_not_told_rolled_back),
+        TEST (a_commit_by_the_applications_own_sql_is_reported),
+        TEST (a_restored_log_does_not_hide_the_decision_that_was_carried_out),
+        TEST (branches_that_all_rolled_back_by_themselves_are_no_mixed_outcome),
+        TEST (a_rollback_in_place_of_the_commit_is_not_told_committed),
+        TEST (a_rollback_of_open_branches_needs_no_message),
+        TEST (a_lost_connection_does_not_keep_its_locks),
+        TEST (the_only_branch_can_end_mixed),
+        TEST (a_canceled_branch_does_not_stay_open_on_its_connection),
+        TEST (a_thread_that_hangs_does_not_keep_its_locks),
+        TEST (a_prepare_that_hangs_does_not_keep_its_locks),
+        TEST (a_canceled_thread_that_hangs_does_not_keep_its_locks),
+        TEST (a_commit_after_the_time_out_does_not_wait_for_a_tick),
+        TEST (a_branch_that_was_prepared_early_is_not_left_behind),
+        TEST (a_silent_agent_delays_the_rollback_of_the_others_only_briefly),
+        TEST (the_only_branch_commits_without_a_message),
+        TEST (a_commit_that_was_never_sent_is_rolled_back),
+        TEST (a_one_phase_commit_that_is_running_is_not_aborted),
+        TEST (the_agent_tells_how_a_lost_commit_has_ended),
+        TEST (an_older_keepalive_does_not_confirm_a_missing_marker),
+        TEST (a_swept_commit_of_a_closed_session_is_not_told_rolled_back),
+        TEST (a_swept_commit_behind_the_mark_is_not_told_rolled_back),
+        TEST (a_restored_log_does_not_confirm_a_missing_marker),
+        TEST (the_mark_does_not_pass_a_commit_whose_answer_is_lost),
+        TEST (a_pushed_directory_redirects_an_unanswered_request_at_once),
+        TEST (a_statement_is_repeated_at_once_when_its_agent_is_ready),
+        TEST (a_statement_waits_quietly_for_an_agent_that_was_not_heard),
+        TEST (an_overtaken_directory_is_ignored),
+        TEST (the_answer_of_a_new_leader_refreshes_the_directory),
+        TEST (an_agents_vote_travels_with_its_lock_and_marker),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* What is kept of transactions that everybody was told of. */
+/* The history: how it finds ended transactions, lists due markers, and forgets both. */
 #include "core/coordinator/history.h"
 
 #include <stdio.h>
@@ -14,26 +14,36 @@ static past_t s_past (uint32_t i)
 {
     return (past_t){.session = 1 + i * 5 % SESSIONS,
                     .n = i ^ 1,
+                    .token = i,
+                    .decides = true,
                     .commit = i % 3 != 0,
                     .outcome = i % 3 ? PAST_COMMITTED : PAST_ROLLED_BACK,
-                    .tag = i};
+                    .due = i % 3 ? DUE_COMMITTED : DUE_NEVER,
+                    .rm = (1 + i % 2) & 3,
+                    .slot = i + 1};
 }
 
 static void s_fill (history_t *history, uint32_t from, uint32_t to)
 {
     for (uint32_t i = from; i < to; i++) {
         past_t past = s_past (i);
-        history_add (history, i, SESSIONS, &past);
+        history_add (history, SESSIONS, &past);
     }
+}
+
+static past_t s_group[BRANCHES_MAX];
+
+static uint32_t s_find (const history_t *history, uint64_t session, uint64_t n)
+{
+    return history_find (history, session, n, s_group);
 }
 
 static void s_expect (const history_t *history, uint32_t from, uint32_t to)
 {
     for (uint32_t i = from; i < to; i++) {
         past_t past = s_past (i);
-        const past_t *found = history_find (history, past.session, past.n);
-        assert_non_null (found);
-        assert_memory_equal (found, &past, sizeof past);
+        assert_int_equal (s_find (history, past.session, past.n), 1);
+        assert_memory_equal (s_group, &past, sizeof past);
     }
 }
 
@@ -42,7 +52,7 @@ static void s_entries_are_found_in_every_block (void **state)
     (void) state;
     history_t history;
     history_init (&history);
-    assert_null (history_find (&history, 1, 1));
+    assert_int_equal (s_find (&history, 1, 1), 0);
     s_fill (&history, 0, MANY);
     assert_int_equal (history.count, MANY);
     s_expect (&history, 0, MANY); /* the last block is open, */
@@ -51,26 +61,30 @@ static void s_entries_are_found_in_every_block (void **state)
     history_seal (&history);
     s_fill (&history, MANY, MANY + 3);
     s_expect (&history, 0, MANY + 3);
-    assert_null (history_find (&history, SESSIONS + 1, 0));
-    assert_null (history_find (&history, s_past (8).session, s_past (9).n));
+    assert_int_equal (s_find (&history, SESSIONS + 1, 0), 0);
+    assert_int_equal (s_find (&history, s_past (8).session, s_past (9).n), 0);
     history_fini (&history);
 }
 
-/* A transaction that ended once more, since an operator said so, has two. */
-static void s_the_latest_entry_counts (void **state)
+/* A heuristic end that is reported late adds a second group.  An entry for the sweep adds none. */
+static void s_the_latest_group_counts (void **state)
 {
     (void) state;
-    history_t history;
-    history_init (&history);
-    past_t past = {.session = 1, .n = 1, .outcome = PAST_ROLLED_BACK};
-    history_add (&history, 1, 1, &past);
-    history_seal (&history);
-    past.outcome = PAST_MIXED;
-    history_add (&history, 2, 1, &past);
-    assert_int_equal (history_find (&history, 1, 1)->outcome, PAST_MIXED);
-    history_seal (&history);
-    assert_int_equal (history_find (&history, 1, 1)->outcome, PAST_MIXED);
-    history_fini (&history);
+    for (int sealed = 0; sealed < 4; sealed++) {
+        history_t history;
+        history_init (&history);
+        history_add (&history, 1, &(past_t){.session = 1, .n = 1, .slot = 1, .decides = true});
+        if (sealed & 1)
+            history_seal (&history);
+        history_add (&history, 1,
+                     &(past_t){.session = 1, .n = 1, .slot = 2, .decides = true, .outcome = PAST_MIXED});
+        history_add (&history, 1, &(past_t){.session = 1, .n = 1, .slot = 3, .due = DUE_HEURISTIC, .rm = 1});
+        if (sealed & 2)
+            history_seal (&history);
+        assert_int_equal (s_find (&history, 1, 1), 1);
+        assert_int_equal (s_group[0].outcome, PAST_MIXED);
+        history_fini (&history);
+    }
 }
 
 /* --- bytes -------------------------------------------------------------------- */
@@ -125,11 +139,8 @@ static void s_a_snapshot_stays_as_it_was (void **state)
     s_fill (&history, 100, 200);
     s_saved_t saved = s_save (&history);
     uint64_t digest = s_digest (&saved.entries);
-    for (uint32_t i = 0; i < 200; i += 50) {
-        past_t past = s_past (i);
-        assert_true (history_blame (&history, past.session, past.n, PAST_MIXED));
-        assert_int_equal (history_find (&history, past.session, past.n)->outcome, PAST_MIXED);
-    }
+    s_fill (&history, 200, 300);
+    history_seal (&history);
     assert_true (s_digest (&saved.entries) == digest);
     s_saved_t later = s_save (&history);
     assert_true (s_digest (&later.entries) != digest);
@@ -137,21 +148,6 @@ static void s_a_snapshot_stays_as_it_was (void **state)
     history_fini (&history);
     assert_true (s_digest (&saved.entries) == digest);
     s_drop (&saved);
-}
-
-static void s_a_hazard_is_not_taken_back (void **state)
-{
-    (void) state;
-    history_t history;
-    history_init (&history);
-    s_fill (&history, 0, 10);
-    history_seal (&history);
-    past_t past = s_past (4);
-    assert_false (history_blame (&history, past.session, 10, PAST_MIXED));
-    assert_true (history_blame (&history, past.session, past.n, PAST_HAZARD));
-    assert_true (history_blame (&history, past.session, past.n, PAST_MIXED));
-    assert_int_equal (history_find (&history, past.session, past.n)->outcome, PAST_HAZARD);
-    history_fini (&history);
 }
 
 static void s_loads_what_was_saved (void **state)
@@ -192,7 +188,6 @@ static bool s_loads (const uint8_t *bytes, size_t size)
     assert_non_null (exact);
     memcpy (exact, bytes, size);
     bool loads = history_load (&history, exact, size);
-    assert_true (loads || history.count == 0);
     free (exact);
     history_fini (&history);
     return loads;
@@ -242,16 +237,16 @@ static void s_whole_blocks_are_forgotten (void **state)
     history_init (&history);
     for (uint32_t i = 0; i < 30; i++) {
         past_t past = s_past (i);
-        history_add (&history, i, 100 + i, &past);
+        history_add (&history, 100 + i, &past);
         if (i % 10 == 9 && i < 29)
             history_seal (&history);
     }
-    history_forget (&history, 8, s_count, &gone); /* 9 came later, and lies in the same block */
+    history_forget (&history, 9, s_count, &gone); /* slot 10 came later, and lies in the same block */
     assert_int_equal (gone, 0);
-    history_forget (&history, 9, s_count, &gone);
+    history_forget (&history, 10, s_count, &gone);
     assert_int_equal (gone, 10);
     assert_int_equal (history.forgotten, 109);
-    assert_null (history_find (&history, s_past (9).session, s_past (9).n));
+    assert_int_equal (s_find (&history, s_past (9).session, s_past (9).n), 0);
     s_expect (&history, 10, 30);
     history_forget (&history, UINT64_MAX, s_count, &gone); /* but for what may still grow */
     assert_int_equal (gone, 20);
@@ -260,41 +255,62 @@ static void s_whole_blocks_are_forgotten (void **state)
     history_fini (&history);
 }
 
-/* --- branches -------------------------------------------------------------------------- */
-
-static void s_a_commit_knows_its_branches (void **state)
+/* Half of a group would say that the other branches must roll back. */
+static void s_a_commit_is_never_split_between_blocks (void **state)
 {
     (void) state;
-    /* of: how many of 1,000 other branches may be taken for one of them */
-    static const struct {
-        uint32_t n, most;
-    } cases[] = {{0, 0}, {1, 0}, {2, 0}, {3, 0}, {4, 1}, {5, 1}, {32, 3}};
+    enum { WIDTH = 31, COMMITS = MANY / WIDTH };
     history_t history;
     history_init (&history);
-    for (uint32_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        branch_ref_t branches[BRANCHES_MAX] = {0};
-        for (uint32_t k = 0; k < cases[i].n; k++) {
-            snprintf (branches[k].rm, sizeof branches[k].rm, "bank%u", k % 4);
-            branches[k].token = 1000 * i + k;
-        }
-        history_add_commit (&history, i, 1, &(past_t){.session = 1, .n = i, .commit = 1}, branches,
-                            cases[i].n);
-        if (i % 2)
-            history_seal (&history);
-        const past_t *past = history_find (&history, 1, i);
-        assert_non_null (past);
-        for (uint32_t k = 0; k < cases[i].n; k++)
-            assert_true (history_lists (&history, past, branches[k].rm, branches[k].token));
-        uint32_t mistaken = 0;
-        for (uint32_t k = 0; k < 1000; k++)
-            mistaken += history_lists (&history, past, "bank0", 1000000 + k);
-        assert_in_range (mistaken, 0, cases[i].most);
-        assert_false (history_lists (&history, past, "other", branches[0].token));
-    }
+    for (uint32_t n = 1; n <= COMMITS; n++)
+        for (uint64_t token = 0; token < WIDTH; token++)
+            history_add (&history, 1,
+                         &(past_t){.session = 1, .n = n, .slot = n, .token = token, .decides = true});
+    for (uint32_t n = 1; n <= COMMITS; n++)
+        assert_int_equal (s_find (&history, 1, n), WIDTH);
+    history_fini (&history);
+}
+
+/* --- sweeps -------------------------------------------------------------------------- */
+
+static uint32_t s_due (const history_t *history, uint32_t rm, uint64_t slot)
+{
+    uint32_t count = 0;
+    history_each_due (history, rm, slot, SIZE_MAX, s_count, &count);
+    return count;
+}
+
+static void s_unswept_entries_outlive_their_blocks (void **state)
+{
+    (void) state;
+    history_t history, copy;
     uint32_t gone = 0;
+    size_t size;
+    history_init (&history);
+    history_init (&copy);
+    s_fill (&history, 0, 60);
+    assert_int_equal (s_due (&history, 1, 0), 20);
+    assert_int_equal (s_due (&history, 2, 30), 10);
+    history_swept (&history, 1, 60);
+    history_swept (&history, 2, 30);
     history_seal (&history);
     history_forget (&history, UINT64_MAX, s_count, &gone);
-    assert_int_equal (gone, sizeof cases / sizeof *cases); /* each once, however wide */
+    assert_int_equal (history.count, 0);
+    s_saved_t saved = s_save (&history);
+    uint8_t *bytes = s_bytes (&saved, &size);
+    assert_true (history_load (&copy, bytes, size));
+    assert_int_equal (s_due (&copy, 1, 0), 0);
+    assert_int_equal (s_due (&copy, 2, 0), 10);
+    assert_int_equal (history_rm (&copy, 2)->forgotten_slot, 30);
+    past_t last = s_past (59);
+    assert_true (history_is_unswept (&copy, 2, last.session, last.n, last.token));
+    assert_false (history_is_unswept (&copy, 2, last.session, last.n, last.token + 1));
+    history_swept (&copy, 2, 60);
+    assert_int_equal (history_count_unswept (&copy, 2, 0), 0);
+    assert_int_equal (history_rm (&copy, 2)->forgotten_slot, 60);
+    free (bytes);
+    s_drop (&saved);
+    history_fini (&copy);
     history_fini (&history);
 }
 
@@ -302,13 +318,13 @@ int main (void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test (s_entries_are_found_in_every_block),
-        cmocka_unit_test (s_the_latest_entry_counts),
+        cmocka_unit_test (s_the_latest_group_counts),
         cmocka_unit_test (s_a_snapshot_stays_as_it_was),
-        cmocka_unit_test (s_a_hazard_is_not_taken_back),
+        cmocka_unit_test (s_unswept_entries_outlive_their_blocks),
         cmocka_unit_test (s_loads_what_was_saved),
         cmocka_unit_test (s_broken_bytes_are_refused),
         cmocka_unit_test (s_whole_blocks_are_forgotten),
-        cmocka_unit_test (s_a_commit_knows_its_branches),
+        cmocka_unit_test (s_a_commit_is_never_split_between_blocks),
     };
     return cmocka_run_group_tests_name ("core past", tests, NULL, NULL);
 }

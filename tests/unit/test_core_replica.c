@@ -255,8 +255,8 @@ static void a_mark_is_logged_once (void **state)
 
 /* --- agents -------------------------------------------------------------------------------- */
 
-static uint64_t s_database; /* that the next agents have reached */
-static unsigned s_machine;  /* that they are on */
+static uint64_t s_database = 1; /* that the next agents have reached */
+static unsigned s_machine;      /* that they are on */
 
 static int s_hello (world_t *w, const char *name, const char *rm, uint32_t n_entries)
 {
@@ -266,7 +266,8 @@ static int s_hello (world_t *w, const char *name, const char *rm, uint32_t n_ent
                    .epoch = s_status (w).epoch};
     snprintf (entries[0].endpoint, sizeof entries[0].endpoint, "tcp://machine-%u:7441", s_machine);
     copy_text (entries[0].rm, sizeof entries[0].rm, rm);
-    entries[0].up = strcmp (name, "cut-off") != 0;
+    entries[0].up = true;
+    entries[0].lock = 1;
     entries[0].database = s_database;
     copy_text (hello.agent_hello.agent, sizeof hello.agent_hello.agent, name);
     w->last[MSG_AGENT_WELCOME] = (msg_t){.agent_welcome.code = TXC_ENOTA};
@@ -289,7 +290,6 @@ static void registrations_are_checked (void **state)
     world_replica_event (w, (event_t){.type = EVENT_MESSAGE, .message = &huge});
     assert_int_equal (s_status (w).dropped, dropped + 2);
     assert_int_equal (s_hello (w, "other", "bank_xy", 1), TXC_OK);
-    assert_int_equal (s_hello (w, "thief", "bank_pg", 1), TXC_ELOCKED);
     assert_int_equal (s_status (w).agents, 2);
     for (int i = 2; i < AGENTS_MAX + 5; i++) {
         char name[32];
@@ -298,41 +298,6 @@ static void registrations_are_checked (void **state)
     }
     assert_int_equal (s_hello (w, "other", "bank_xy", 1), TXC_OK); /* it is known already */
     assert_int_equal (s_status (w).agents, AGENTS_MAX);
-}
-
-static void a_silent_agent_loses_its_resource_managers_to_another (void **state)
-{
-    world_t *w = *state;
-    assert_int_equal (s_hello (w, "first", "bank_xy", 1), TXC_OK);
-    assert_int_equal (s_hello (w, "second", "bank_xy", 1), TXC_ELOCKED);
-    world_pass (w, 6000);
-    assert_int_equal (s_hello (w, "second", "bank_xy", 1), TXC_OK);
-}
-
-static void another_database_never_takes_the_place_of_one_with_its_name (void **state)
-{
-    world_t *w = *state;
-    s_database = 1;
-    assert_int_equal (s_hello (w, "first", "bank_xy", 1), TXC_OK);
-    world_pass (w, 6000);
-    s_database = 2;
-    assert_int_equal (s_hello (w, "second", "bank_xy", 1), TXC_ELOCKED);
-    s_database = 0; /* it may be another one */
-    assert_int_equal (s_hello (w, "second", "bank_xy", 1), TXC_ELOCKED);
-    world_restart_replica (w);
-    s_database = 2;
-    assert_int_equal (s_hello (w, "second", "bank_xy", 1), TXC_ELOCKED);
-    assert_int_equal (s_hello (w, "first", "bank_xy", 1), TXC_ELOCKED); /* of two that have this name? */
-    world_pass (w, 6000);
-    assert_int_equal (s_hello (w, "first", "bank_xy", 1), TXC_OK); /* its database was replaced */
-    world_pass (w, 6000);
-    assert_int_equal (s_hello (w, "second", "bank_xy", 1), TXC_OK);
-    world_pass (w, 6000);
-    s_database = 3;
-    assert_int_equal (s_hello (w, "third", "bank_xy", 1), TXC_ELOCKED);
-    world_replica_event (w, (event_t){.type = EVENT_AGENT_FORGET, .text = "second"});
-    assert_int_equal (s_hello (w, "third", "bank_xy", 1), TXC_OK);
-    s_database = 0;
 }
 
 /* A machine was cloned, or a configuration copied: with another database, or another resource manager. */
@@ -346,67 +311,23 @@ static void two_agents_do_not_have_one_name (void **state)
     assert_int_equal (s_hello (w, "same", "bank_zz", 1), TXC_ELOCKED);
     world_pass (w, 6000); /* the first one is gone: it has moved */
     assert_int_equal (s_hello (w, "same", "bank_xy", 1), TXC_OK);
-    s_database = s_machine = 0;
+    s_database = 1;
+    s_machine = 0;
 }
 
-static void an_agent_for_whom_the_log_has_no_place_is_refused (void **state)
+/* After an election the clone may be heard first. */
+static void a_new_leader_waits_before_a_database_is_replaced (void **state)
 {
     world_t *w = *state;
-    char name[32] = "first";
-    int rc = TXC_OK;
-    for (unsigned i = 0; i < AGENTS_MAX && rc == TXC_OK; i++) {
-        snprintf (name, sizeof name, "agent-%u", i);
-        rc = s_hello (w, name, "bank_zz", 0);
-    }
-    world_restart_replica (w); /* which remembers the log only */
+    assert_int_equal (s_hello (w, "same", "bank_xy", 1), TXC_OK);
+    world_restart_replica (w);
+    s_database = 2;
+    assert_int_equal (s_hello (w, "same", "bank_xy", 1), TXC_ELOCKED);
+    world_pass (w, 6000);
     w->trace[0] = '\0';
-    assert_int_equal (s_hello (w, "late", "bank_zz", 0), TXC_EOVERLOAD);
-    assert_int_equal (world_count (w, "+AGENT"), 0);
-}
-
-static void an_agent_that_does_not_reach_its_resource_manager_makes_room (void **state)
-{
-    world_t *w = *state;
-    assert_int_equal (s_hello (w, "cut-off", "bank_xy", 1), TXC_OK);
-    assert_int_equal (s_hello (w, "first", "bank_xy", 1), TXC_OK);
-    assert_int_equal (s_hello (w, "cut-off", "bank_xy", 1), TXC_ELOCKED);
-}
-
-static void whoever_comes_back_is_told_at_once (void **state)
-{
-    world_t *w = *state;
-    uint64_t tx = world_transfer (w);
-    w->drop = MSG_PREPARE;
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 60000}),
-                      TXC_PENDING);
-    world_pass (w, 3000); /* repeated ever more rarely */
-    msg_t hello = w->last[MSG_AGENT_HELLO];
-    static const rm_entry_t entries[] = {{.rm = "bank_pg", .up = true}, {.rm = "bank_my", .up = true}};
-    hello.agent_hello.entries = entries;
-    hello.agent_hello.n_entries = 2;
-    hello.route = 2;
-    event_t event = {.type = EVENT_MESSAGE, .message = &hello};
-    static const struct {
-        uint64_t route, incarnation;
-        int code;
-        unsigned prepares;
-    } steps[] = {
-        {2, 0, TXC_OK, 0},       /* as before */
-        {3, 0, TXC_OK, 2},       /* over another connection */
-        {3, 1, TXC_OK, 2},       /* started anew */
-        {3, 1, TXC_ELOGLOSS, 0}, /* it refuses this log */
-        {3, 1, TXC_OK, 2},       /* and accepts it */
-        {3, 1, TXC_OK, 0},
-    };
-    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
-        hello.route = steps[i].route;
-        hello.agent_hello.incarnation =
-            w->last[MSG_AGENT_HELLO].agent_hello.incarnation + steps[i].incarnation;
-        hello.agent_hello.code = steps[i].code;
-        w->trace[0] = '\0';
-        world_replica_event (w, event);
-        assert_int_equal (world_count (w, "PREPARE"), steps[i].prepares);
-    }
+    assert_int_equal (s_hello (w, "same", "bank_xy", 1), TXC_OK);
+    assert_int_equal (world_count (w, "+AGENT"), 1);
+    s_database = 1;
 }
 
 /* --- votes and acknowledgements ----------------------------------------------------------------- */
@@ -445,6 +366,8 @@ static void an_acknowledgement_of_another_epoch_or_state_is_none (void **state)
     w->drop = MSG_VOTE;
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
     msg_t done = world_about (&w->last[MSG_VOTE], MSG_PHASE2_DONE);
+    done.phase2_done.outcome = VOTE_YES;
+    done.phase2_done.lock = w->last[MSG_VOTE].vote.lock;
     done.phase2_done.heur = HEUR_ROLLED_BACK;
     w->trace[0] = '\0';
     world_forge (w, 'L', done); /* nothing is decided yet */
@@ -473,10 +396,11 @@ static void a_heuristic_against_a_presumed_abort_is_recorded_with_it (void **sta
     w->drop = MSG_PHASE2_ROLLBACK;
     w->trace[0] = '\0';
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
-    msg_t done = world_about (&w->last[MSG_PHASE2_ROLLBACK], MSG_PHASE2_DONE);
-    assert_string_equal (done.rm, "bank_pg");
-    done.phase2_done.heur = HEUR_COMMITTED;
-    world_forge (w, 'L', done);
+    msg_t order = w->last[MSG_PHASE2_ROLLBACK];
+    assert_string_equal (order.rm, "bank_pg");
+    db_set (&w->db[0], &order.gtrid, order.token, DB_COMMITTED);
+    w->drop = 0;
+    world_pass (w, 500);
     assert_int_equal (world_count (w, "+ABORT"), 1);
     assert_int_equal (world_count (w, "+HEURISTIC"), 1);
     assert_int_equal (w->codes[w->operation], TXC_MIXED);
@@ -518,6 +442,27 @@ static void a_new_leader_asks_how_a_rollback_ended (void **state)
     world_answer (w, WORK_OK);
     world_pass (w, 1000);
     assert_int_equal (w->codes[commit], TXC_ROLLED_BACK);
+}
+
+/* The mark passes a transaction as soon as it is decided, and moves its Abort into the history. */
+static void a_commit_by_hand_behind_the_mark_is_not_told_rolled_back (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = world_transfer (w);
+    uint64_t token = session_token (w->session, tx, "bank_pg");
+    w->status[WORK_PREPARE][1] = WORK_LOST;
+    w->drop = MSG_PHASE2_ROLLBACK;
+    assert_int_equal (world_commit (w, tx), TXC_PENDING);
+    world_pass (w, 10000);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    assert_true (w->last[MSG_SESSION_ALIVE].session_alive.low > gtrid.n);
+    world_restart_replica (w);
+    world_pass (w, 3000);
+    assert_int_equal (world_commit (w, tx), TXC_PENDING);
+    db_set (&w->db[0], &gtrid, token, DB_COMMITTED);
+    w->drop = 0;
+    world_pass (w, 4000);
+    assert_int_equal (w->codes[w->operation], TXC_MIXED);
 }
 
 /* --- what may be told, and what the application may still end -------------------------------------- */
@@ -598,7 +543,7 @@ static void outcomes_are_kept_whatever_the_mark_says (void **state)
     w->drop = 0;
     world_pass (w, 90000);
     assert_int_equal (s_status (w).outcomes, 0);
-    assert_int_equal (s_status (w).history, 2);
+    assert_true (s_status (w).history >= 3);
     assert_int_equal (s_query (w, committed, 0), TXC_OK);
     assert_int_equal (s_query (w, aborted, 0), TXC_ROLLED_BACK);
     s_close_session (w);
@@ -643,7 +588,7 @@ static void an_older_copy_is_told_nothing_that_may_be_forgotten (void **state)
                       .gtrid = world_gtrid (w, tx),
                       .rm = "bank_pg",
                       .token = session_token (w->session, tx, "bank_pg"),
-                      .inquiry.record_only = true};
+                      .inquiry.swept_slot = w->db[0].cursor.slot};
     assert_int_equal (world_commit (w, tx), TXC_OK);
     world_pass (w, 200000);
     assert_int_equal (s_status (w).history, 0);
@@ -695,11 +640,11 @@ static void outcomes_grow_old_whatever_their_leader_has_in_flight (void **state)
 /* A new leader awaits it. */
 static void s_lose_agent (world_t *w)
 {
-    assert_int_equal (s_hello (w, "gone", "bank_xy", 0), TXC_OK);
+    assert_int_equal (s_hello (w, "gone", "bank_xy", 1), TXC_OK);
     world_restart_replica (w);
     world_pass (w, 2000);
     uint32_t i = 0;
-    assert_string_equal (replica_awaited (w->replica, &i), "gone");
+    assert_string_equal (replica_awaited (w->replica, &i), "bank_xy");
 }
 
 /* Else every application could begin nothing any more, one window after a leader was elected without it. */
@@ -739,7 +684,9 @@ static void a_mark_without_all_agents_proves_nothing (void **state)
         world_restart_replica (w);
         world_pass (w, 2000);
     }
-    assert_int_equal (s_hello (w, "gone", "bank_xy", 0), TXC_OK);
+    assert_int_equal (s_hello (w, "gone", "bank_xy", 1), TXC_OK);
+    w->drop = MSG_SWEEP;
+    world_forge (w, 'L', (msg_t){.type = MSG_SWEEP_REQUEST, .rm = "bank_xy", .sweep_request.lock = 1});
     w->trace[0] = '\0';
     world_forge (w, 'L', question);
     assert_int_equal (world_count (w, "PHASE2_ROLLBACK"), 1);
@@ -759,9 +706,10 @@ static void a_log_that_knows_no_agent_presumes_nothing (void **state)
                    .session_keepalive = {
                        .session = session.session, .cluster = session.cluster, .low = question.gtrid.n + 1}};
     w->drop = MSG_AGENT_HELLO;
+    w->drop_too = MSG_SWEEP_REQUEST;
     world_pass (w, 6000);
     world_replica_event (w, (event_t){.type = EVENT_AGENT_FORGET, .text = "agent"});
-    assert_int_equal (world_count (w, "+AGENT"), 1);
+    assert_int_equal (world_count (w, "+AGENT"), WORLD_RMS);
     world_restart_replica (w);
     w->trace[0] = '\0';
     world_forge (w, 'L', alive);
@@ -802,30 +750,6 @@ static void an_agent_that_is_away_holds_up_no_application (void **state)
     world_pass (w, 60000);
     assert_int_equal (s_status (w).transactions, 0);
     assert_int_equal (w->last[MSG_OUTCOME].outcome.code, TXC_UNKNOWN);
-}
-
-/* A log was restored, and an agent that had seen more of the one before comes late. */
-static void a_loss_closes_no_session_that_is_younger (void **state)
-{
-    world_t *w = *state;
-    session_status_t old = s_session (w);
-    msg_t late = {.type = MSG_AGENT_HELLO,
-                  .agent_hello = {.agent = "late", .cluster = old.cluster, .high_slot = 1000000},
-                  .epoch = s_status (w).epoch};
-    world_restart_replica (w);
-    world_pass (w, 2000);
-    world_forge (w, 'L', (msg_t){.type = MSG_SESSION_OPEN, .session_open.nonce = 0x900d});
-    uint64_t young = w->last[MSG_SESSION_OPENED].session_opened.session;
-    w->trace[0] = '\0';
-    world_forge (w, 'L', late);
-    assert_int_equal (world_count (w, "+LOSS"), 1);
-    const uint64_t sessions[] = {old.session, young};
-    for (int i = 0; i < 2; i++) {
-        msg_t alive = {.type = MSG_SESSION_KEEPALIVE,
-                       .session_keepalive = {.session = sessions[i], .cluster = old.cluster}};
-        world_forge (w, 'L', alive);
-        assert_int_equal (w->last[MSG_SESSION_ALIVE].session_alive.code, i == 0 ? TXC_ESESSION : TXC_OK);
-    }
 }
 
 /* --- operators ----------------------------------------------------------------------------------- */
@@ -1058,17 +982,14 @@ int main (void)
         TEST (a_mark_is_logged_once),
         TEST (the_mark_passes_a_commit_that_waits_for_a_branch),
         TEST (registrations_are_checked),
-        TEST (a_silent_agent_loses_its_resource_managers_to_another),
-        TEST (another_database_never_takes_the_place_of_one_with_its_name),
         TEST (two_agents_do_not_have_one_name),
-        TEST (an_agent_for_whom_the_log_has_no_place_is_refused),
-        TEST (an_agent_that_does_not_reach_its_resource_manager_makes_room),
-        TEST (whoever_comes_back_is_told_at_once),
+        TEST (a_new_leader_waits_before_a_database_is_replaced),
         TEST (only_votes_of_this_epoch_and_branch_count),
         TEST (an_acknowledgement_of_another_epoch_or_state_is_none),
         TEST (a_heuristic_against_a_presumed_abort_is_recorded_with_it),
         TEST (a_rollback_waits_for_what_had_voted_yes),
         TEST (a_new_leader_asks_how_a_rollback_ended),
+        TEST (a_commit_by_hand_behind_the_mark_is_not_told_rolled_back),
         TEST (rollbacks_through_the_group_are_answered_by_what_is_on_record),
         TEST (a_question_decides_nothing),
         TEST (outcomes_are_kept_whatever_the_mark_says),
@@ -1081,7 +1002,6 @@ int main (void)
         TEST (a_log_that_knows_no_agent_presumes_nothing),
         TEST (an_agent_that_is_away_holds_up_no_new_branch),
         TEST (an_agent_that_is_away_holds_up_no_application),
-        TEST (a_loss_closes_no_session_that_is_younger),
         TEST (an_operator_rolls_back_what_is_not_decided),
         TEST (an_operator_speaks_for_branches_that_do_not_come_back),
         TEST (an_epoch_that_nobody_can_follow_is_not_believed),

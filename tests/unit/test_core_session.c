@@ -38,10 +38,12 @@ static void names_and_hints_are_checked (void **state)
     world_t *w = *state;
     uint64_t tx = world_begin (w);
     assert_int_equal (world_exec (w, tx, "Bank PG", 0), TXC_ENORM);
+    assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
+    tx = world_begin (w);
     assert_int_equal (world_exec (w, tx, "bank_pg", FLAG_LAST), TXC_OK);
-    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EPROTO); /* that was the last one */
     assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_OK);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
+    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EPROTO); /* that was the last one */
+    assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
 }
 
 static void an_ended_transaction_answers_with_its_outcome (void **state)
@@ -230,6 +232,7 @@ static uint64_t s_move_below_a_statement (world_t *w, uint32_t flags)
     world_pass (w, 1000);
     assert_int_equal (w->last[MSG_DIRECTORY].type, MSG_DIRECTORY); /* it asks where the agent is */
     rm_entry_t entry = {.rm = "bank_pg", .agent = "other", .endpoint = "ipc:///elsewhere", .incarnation = 77};
+    w->drop = MSG_EXEC; /* The world has only one agent, which would answer for the other one. */
     world_forge (
         w, 'C', (msg_t){.type = MSG_DIRECTORY_REPLY, .directory_reply = {.entries = &entry, .n_entries = 1}});
     return statement;

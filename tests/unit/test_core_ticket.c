@@ -238,8 +238,8 @@ static void the_last_statement_of_a_branch_may_be_the_others (void **state)
     s_export (w, tx, ticket, sizeof ticket);
     s_edit (ticket, HEAD + LAST, "1", changed);
     assert_int_equal (s_back (w, tx, changed), TXC_OK);
-    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EPROTO);
     assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_OK);
+    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EPROTO);
 }
 
 static void a_last_statement_of_ones_own_stays_the_last (void **state)
@@ -254,7 +254,7 @@ static void a_last_statement_of_ones_own_stays_the_last (void **state)
     s_edit (ticket, HEAD + BRANCH + LAST, "0", changed);
     assert_int_equal (s_back (w, tx, changed), TXC_OK);
     assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_EPROTO);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
+    assert_int_equal (world_commit (w, tx), TXC_ROLLED_BACK);
 }
 
 static void what_failed_is_not_exported (void **state)

@@ -84,6 +84,29 @@ static gtrid_t s_read_only (world_t *w, begin_t how)
     return s_committed (w, how);
 }
 
+static gtrid_t s_empty (world_t *w, begin_t how)
+{
+    return s_end (w, s_begin (w, how), OP_COMMIT, TXC_OK);
+}
+
+/* The library repeats its request, and the leader answers from its record. */
+static gtrid_t s_empty_and_answer_lost (world_t *w, begin_t how)
+{
+    uint64_t tx = s_begin (w, how);
+    w->drop = MSG_OUTCOME;
+    world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 1});
+    world_pass (w, 2);
+    w->drop = 0;
+    return s_end (w, tx, OP_COMMIT, TXC_OK);
+}
+
+static gtrid_t s_empty_and_restarted (world_t *w, begin_t how)
+{
+    gtrid_t gtrid = s_empty (w, how);
+    world_restart_replica (w);
+    return gtrid;
+}
+
 static gtrid_t s_rolled_back (world_t *w, begin_t how)
 {
     return s_end (w, s_transfer (w, how), OP_ROLLBACK, TXC_ROLLED_BACK);
@@ -126,11 +149,10 @@ static gtrid_t s_by_hand (world_t *w, begin_t how, vote_t hand, work_status_t vo
 {
     uint64_t tx = s_transfer (w, how);
     gtrid_t gtrid = world_gtrid (w, tx);
-    agent_event_t event = {.type = AGENT_OPERATOR,
-                           .gtrid = gtrid,
-                           .rm = "bank_my",
-                           .token = session_token (w->session, tx, "bank_my"),
-                           .vote = (uint8_t) hand};
+    agent_event_t event = {
+        .type = AGENT_OPERATOR,
+        .id = {.gtrid = gtrid, .token = session_token (w->session, tx, "bank_my"), .rm = 1},
+        .vote = (uint8_t) hand};
     w->status[WORK_PREPARE][0] = WORLD_HOLD;
     uint64_t operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
     world_agent_event (w, event);
@@ -186,11 +208,27 @@ static gtrid_t s_resolved_otherwise (world_t *w, begin_t how)
     return s_resolved (w, how, VOTE_NO, TXC_MIXED);
 }
 
-/* The connection is lost in phase 2, and the database has no proof of what it did. */
+/* An administrator rolls a prepared branch back in the database, so its marker is missing. */
+static gtrid_t s_vanished (world_t *w, begin_t how)
+{
+    uint64_t tx = s_transfer (w, how);
+    gtrid_t gtrid = world_gtrid (w, tx);
+    w->status[WORK_COMMIT][0] = WORLD_HOLD;
+    uint64_t operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
+    db_set (&w->db[0], &gtrid, w->held.id.token, DB_NONE);
+    w->status[WORK_COMMIT][0] = WORK_OK;
+    world_answer (w, WORK_OK);
+    assert_int_equal (w->codes[operation], TXC_MIXED);
+    world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
+    return gtrid;
+}
+
+/* The resource manager says that it does not know how the branch has ended. */
 static gtrid_t s_hazard (world_t *w, begin_t how)
 {
     uint64_t tx = s_transfer (w, how);
-    w->status[WORK_COMMIT][0] = WORK_ABSENT;
+    w->status[WORK_COMMIT][0] = WORK_HEURISTIC;
+    w->heur = HEUR_HAZARD;
     return s_end (w, tx, OP_COMMIT, TXC_HAZARD);
 }
 
@@ -212,6 +250,13 @@ static const char *const s_codes[] = {[OK] = "TXC_OK",
             code, code                                                                                       \
         }                                                                                                    \
     }
+#define ONLY_RECORDED(code)                                                                                  \
+    {                                                                                                        \
+        {UNKNOWN, code}, {UNKNOWN, code},                                                                    \
+        {                                                                                                    \
+            UNKNOWN, code                                                                                    \
+        }                                                                                                    \
+    }
 #define NO_RECORD(code)                                                                                      \
     {                                                                                                        \
         {UNKNOWN, code}, {UNKNOWN, UNKNOWN},                                                                 \
@@ -231,8 +276,10 @@ static const struct way {
     {"committed in several databases", s_committed_and_closed, ALWAYS (OK), 0},
     {"committed in several databases", s_committed_before_many, ALWAYS (OK), 0},
     {"committed in several databases", s_died_in_commit, ALWAYS (OK), 0},
-    {"committed in one database", s_committed_alone, {{UNKNOWN, OK}, {UNKNOWN, OK}, {UNKNOWN, OK}}, 0},
+    {"committed in one database", s_committed_alone, ONLY_RECORDED (OK), 0},
     {"committed, but had written nothing", s_read_only, {{UNKNOWN, OK}, {OK, OK}, {OK, OK}}, 0},
+    {"committed, but had written nothing", s_empty_and_answer_lost, ONLY_RECORDED (OK), 0},
+    {"committed, but had written nothing", s_empty_and_restarted, ONLY_RECORDED (OK), 0},
     {"rolled back by the application", s_rolled_back, NO_RECORD (BACK), 0},
     {"never committed: the application died", s_died_before_commit, NO_RECORD (BACK), 0},
     {"refused by a database, or timed out", s_refused, ALWAYS (BACK), 0},
@@ -243,7 +290,8 @@ static const struct way {
     {"ended by an operator, otherwise", s_mixed_commit, ALWAYS (MIXED), 0},
     {"ended by an operator, otherwise", s_mixed_rollback, ALWAYS (MIXED), 0},
     {"ended by an operator, otherwise", s_resolved_otherwise, ALWAYS (MIXED), 0},
-    {"a branch vanished from its database", s_hazard, ALWAYS (HAZARD), 0},
+    {"ended by an operator, otherwise", s_vanished, ALWAYS (MIXED), 0},
+    {"a database cannot tell how it ended", s_hazard, ALWAYS (HAZARD), 0},
 };
 
 enum { WAYS = sizeof s_ways / sizeof *s_ways };
@@ -258,9 +306,10 @@ static void s_check (const struct way *way, int mode, int recorded)
     gtrid_t gtrid = way->end (&world, (begin_t){s_modes[mode], recorded ? FLAG_RECORDED : 0});
     uint64_t ended = world.now_ms;
     for (int i = 0; i < N_AGES; i++) {
-        world.trace[0] = '\0';
-        if (world.now_ms < ended + ages[i])
-            world_pass (&world, ended + ages[i] - world.now_ms);
+        while (world.now_ms < ended + ages[i]) {
+            world.trace[0] = '\0'; /* a long trace makes each step slow */
+            world_pass (&world, SECOND);
+        }
         int told = world_ask (&world, &gtrid);
         if (told != wanted && !(i == N_AGES - 1 && told == TXC_FORGOTTEN))
             fail_msg ("%s, %s%s: told %d after %d s", way->name, mode_name (s_modes[mode]),
@@ -285,12 +334,7 @@ static void what_a_log_has_lost_is_unknown (void **state)
     gtrid_t gtrid = world_gtrid (w, world_begin (w));
     gtrid.session -= UINT64_C (1) << 28; /* of an earlier leadership */
     assert_int_equal (world_ask (w, &gtrid), TXC_EFOREIGN);
-    msg_t hello = {
-        .type = MSG_AGENT_HELLO,
-        .agent_hello = {.agent = "witness", .incarnation = 1, .cluster = gtrid.cluster, .high_slot = 1},
-        .epoch = {UINT32_MAX, 1}};
-    world_forge (w, 'L', hello); /* first the leader takes a higher epoch */
-    world_forge (w, 'L', hello);
+    world_lose_log (w);
     assert_int_equal (world_count (w, "+LOSS"), 1);
     assert_int_equal (world_ask (w, &gtrid), TXC_UNKNOWN);
 }

@@ -277,20 +277,14 @@ static void s_members_do_not_change_while_votes_are_open (void **state)
     update_fini (&update);
 }
 
-/* The log was restored from an older copy, and an agent knows more: that is recorded at once, although
- * another agent may never vote, and what was found of votes commits nothing any more. */
+/* The log was restored from an older copy, and an operator accepts it: that is recorded at once, although
+ * a branch may never vote, and what was found of votes commits nothing any more. */
 static void s_a_loss_waits_for_no_vote (void **state)
 {
     world_t *world = *state;
     world->status[WORK_PREPARE][1] = WORLD_HOLD;
     assert_int_equal (world_commit (world, s_transfer (world)), TXC_PENDING);
-    const msg_t *welcome = &world->last[MSG_AGENT_WELCOME];
-    msg_t hello = {
-        .type = MSG_AGENT_HELLO,
-        .agent_hello = {.agent = "another", .cluster = welcome->agent_welcome.cluster, .high_slot = 1000},
-        .epoch = welcome->epoch};
-    world_restart_replica (world);
-    world_forge (world, 'L', hello);
+    world_lose_log (world);
     assert_int_equal (world_count (world, "+LOSS"), 1);
     world_answer (world, WORK_OK);
     world_pass (world, 4000);

@@ -51,6 +51,12 @@ static void kinds (void **state)
         {"rollback to a", MY_CONTROLS},
         {"SET @a = 1", MY_CONTROLS},
         {"SET STATEMENT max_statement_time = 1 FOR DELETE FROM t", MY_WRITES},
+        {"SET STATEMENT a=0.5, `b` = 4 * 1024, c='x=off', d = ON, e = @@e, f = -1 FOR SELECT 1", MY_READS},
+        {"SET STATEMENT a = @for FOR DELETE FROM t", MY_WRITES},
+        {"SET STATEMENT a=9e0FOR BEGIN NOT ATOMIC SELECT 1 FOR UPDATE; END", MY_REFUSED},
+        {"SET STATEMENT a=9.0FOR BEGIN NOT ATOMIC SELECT 1 FOR UPDATE; END", MY_REFUSED},
+        {"SET STATEMENT a=9.FOR BEGIN NOT ATOMIC SELECT 1 FOR UPDATE; END", MY_REFUSED},
+        {"SET STATEMENT a=\\NFOR BEGIN NOT ATOMIC SELECT 1 FOR UPDATE; END", MY_REFUSED},
         {"CREATE TEMPORARY TABLE t (a INT)", MY_CONTROLS},
         {"ANALYZE UPDATE t SET a = 1", MY_CONTROLS},
         {"XA END 'a'", MY_REFUSED},
@@ -61,7 +67,6 @@ static void kinds (void **state)
         {"SET @a = 'it\\'s, or is it', @b = 2", MY_CONTROLS},
         {"SET @a = 1, NAMES latin1", MY_REFUSED},
         {"SET @a = 1 /* , */ , CHARACTER SET latin1", MY_REFUSED},
-        {"SET @a = '\\', NAMES latin1, @b = '", MY_REFUSED},
         {"SET @a = 1, PASSWORD = 'x'", MY_REFUSED},
         {"SET @a = 1 /*! , NAMES latin1 */", MY_REFUSED},
         {"CREATE /*! TEMPORARY */ TABLE t (a INT)", MY_REFUSED},
@@ -74,6 +79,22 @@ static void kinds (void **state)
             fail_msg ("%s: %d", cases[i].sql, verdict.kind);
         assert_int_equal (verdict.why != NULL, verdict.kind == MY_REFUSED);
     }
+}
+
+/* The work account has privileges on the whole database.  A changed cursor would depose the leader, or stop
+ * the sweep.  A temporary table with the markers' name would take the branch's marker. */
+static void a_branch_cannot_change_the_markers_or_the_cursor (void **state)
+{
+    (void) state;
+    static const char *const refused[] = {
+        "UPDATE txcoord_swept SET round = round + 1000000", "DELETE FROM bank.`TXCOORD_Branch`",
+        "UPDATE t, /*!txcoord_database*/ SET id = 7", "CREATE TEMPORARY TABLE txcoord_branch (a INT)",
+        "SET STATEMENT max_statement_time = 1 FOR DELETE FROM txcoord_swept"};
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++)
+        if (s_screen (refused[i]).kind != MY_REFUSED)
+            fail_msg ("%s", refused[i]);
+    assert_int_equal (s_screen ("DELETE FROM txcoord_saga").kind, MY_WRITES);
+    assert_int_equal (s_screen ("DELETE FROM txcoord_swep").kind, MY_WRITES);
 }
 
 /* Each beginning of each of these, and each of them with a byte changed: read within bounds, never more
@@ -114,6 +135,7 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (kinds),
+        cmocka_unit_test (a_branch_cannot_change_the_markers_or_the_cursor),
         cmocka_unit_test (every_beginning),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

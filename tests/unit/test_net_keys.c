@@ -29,9 +29,17 @@ typedef struct s_world {
     key_pair_t server, client, other;
     net_t *net; /* the server */
     unsigned messages;
-    uint64_t nonce, route;
-    char sender[AGENT_NAME_MAX + 1];
+    uint64_t nonce;
+    char sender[AGENT_NAME_MAX + 1];   /* whose key the last message came with; empty: nobody's */
+    char answerer[AGENT_NAME_MAX + 1]; /* the same for the last answer */
 } s_world_t;
+
+/* What a client waits for. */
+typedef struct s_echo {
+    s_world_t *world;
+    net_t *client;
+    uint64_t nonce;
+} s_echo_t;
 
 static uint64_t s_now_ms (void)
 {
@@ -116,29 +124,32 @@ static void s_reload (s_world_t *self)
 static void s_visit (void *arg, const msg_t *message)
 {
     s_world_t *self = arg;
-    const principal_t *sender = net_sender (self->net, message->route);
+    const principal_t *sender = net_sender (self->net);
     copy_text (self->sender, sizeof self->sender, sender ? sender->name : "");
     self->messages++;
     self->nonce = message->session_open.nonce;
-    self->route = message->route;
     msg_t answer = {.type = MSG_SESSION_OPENED, .session_opened.nonce = self->nonce};
     net_send (self->net, message->route, &answer);
 }
 
 static void s_count (void *arg, const msg_t *message)
 {
-    *(uint64_t *) arg = message->session_opened.nonce;
+    s_echo_t *echo = arg;
+    const principal_t *sender = net_sender (echo->client);
+    copy_text (echo->world->answerer, sizeof echo->world->answerer, sender ? sender->name : "");
+    echo->nonce = message->session_opened.nonce;
 }
 
 /* Sends a message again and again until the answer comes.  False: none came within so many ms. */
 static bool s_ask (s_world_t *self, net_t *client, uint64_t route, uint64_t nonce, uint64_t patience_ms)
 {
     msg_t message = {.type = MSG_SESSION_OPEN, .session_open.nonce = nonce};
-    uint64_t end_ms = s_now_ms() + patience_ms, echo = 0;
-    while (echo != nonce && s_now_ms() < end_ms) {
+    uint64_t end_ms = s_now_ms() + patience_ms;
+    s_echo_t echo = {.world = self, .client = client};
+    while (echo.nonce != nonce && s_now_ms() < end_ms) {
         net_send (client, route, &message);
         net_flush (client);
-        for (int i = 0; i < 10 && echo != nonce; i++) {
+        for (int i = 0; i < 10 && echo.nonce != nonce; i++) {
             net_poll (self->net, NULL, NULL, 0, 2);
             net_receive (self->net, s_visit, self, 100);
             net_flush (self->net);
@@ -146,7 +157,7 @@ static bool s_ask (s_world_t *self, net_t *client, uint64_t route, uint64_t nonc
             net_receive (client, s_count, &echo, 100);
         }
     }
-    return echo == nonce;
+    return echo.nonce == nonce;
 }
 
 static void test_a_known_key_may_connect (void **state)
@@ -160,7 +171,7 @@ static void test_a_known_key_may_connect (void **state)
     uint64_t route = net_connect (client, endpoint, NULL);
     assert_true (s_ask (self, client, route, 1, PATIENCE_MS));
     assert_string_equal (self->sender, "shop");
-    assert_string_equal (net_sender (client, route)->name, "1");
+    assert_string_equal (self->answerer, "1");
     assert_int_equal (net_keyring (client, NULL), net_keyring (self->net, NULL));
     net_destroy (&client);
 }
@@ -206,7 +217,7 @@ static void test_ipc_needs_no_keys (void **state)
     assert_int_equal (net_bind (self->net, endpoint, false, NULL), TXC_OK); /* after a TCP endpoint */
     net_t *client = net_new (NULL);
     assert_true (s_ask (self, client, net_connect (client, endpoint, NULL), 1, PATIENCE_MS));
-    assert_null (net_sender (self->net, self->route));
+    assert_string_equal (self->sender, "");
     net_destroy (&client);
 }
 
@@ -341,6 +352,10 @@ static void test_wrong_lines_of_a_keyring (void **state)
                                         "client shop quota=-1",
                                         "client shop quota=1,2",
                                         "client shop quota=4294967296",
+                                        "client shop connections=0",
+                                        "client shop branches=1,2",
+                                        "client shop timeout=1h",
+                                        "agent a timeout=1",
                                         "monitor anna read=/",
                                         "agent a names=/",
                                         "replica 1 quota=1",
@@ -373,7 +388,7 @@ static void test_a_line_grants_names_by_prefix (void **state)
     assert_non_null (keyring);
     const principal_t *shop = keyring_find (keyring, self->client.public_key);
     const principal_t *anna = keyring_find (keyring, self->other.public_key);
-    assert_int_equal (shop->quota, 7);
+    assert_int_equal (shop->grant.quota, 7);
     assert_true (principal_may_use (shop, "/shop/a", true));
     assert_true (principal_may_use (shop, "/bank", true));
     assert_true (principal_may_use (shop, "/shop/", false));
@@ -381,7 +396,7 @@ static void test_a_line_grants_names_by_prefix (void **state)
     assert_false (principal_may_use (shop, "/etc/a", true));
     assert_false (principal_may_use (shop, "/shop", false));
     assert_false (principal_may_use (shop, "/", false));
-    assert_int_equal (anna->quota, 1000);
+    assert_int_equal (anna->grant.quota, 1000);
     assert_false (principal_may_use (anna, "/shop/a", false));
     keyring_destroy (&keyring);
 }
@@ -442,6 +457,11 @@ static void test_agents_speak_for_their_own (void **state)
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &vote));
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &ask));
     assert_true (s_may (ROLE_AGENT, ROLE_AGENT, &ask)); /* it names the branch of the agent that it asks */
+    /* A false cursor or marker would make the leader reject its log for another agent's database. */
+    assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &(msg_t){.type = MSG_SWEEP_REQUEST, .rm = "other"}));
+    assert_true (s_may (ROLE_AGENT, ROLE_REPLICA, &(msg_t){.type = MSG_SWEEP_REQUEST, .rm = "mine"}));
+    assert_false (s_may (ROLE_AGENT, ROLE_AGENT, &(msg_t){.type = MSG_SWEEP, .rm = "mine"}));
+    assert_false (s_may (ROLE_CLIENT, ROLE_REPLICA, &(msg_t){.type = MSG_OWNER_DONE, .rm = "other"}));
     rm_entry_t entry = {.rm = "mine", .endpoint = "tcp://a:1"};
     msg_t hello = {.type = MSG_AGENT_HELLO, .agent_hello = {.agent = "2", .n_entries = 1, .entries = &entry}};
     assert_true (s_may (ROLE_AGENT, ROLE_REPLICA, &hello));

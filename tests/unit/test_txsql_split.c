@@ -94,12 +94,33 @@ static void test_open_and_reset (void **state)
     sql_split_destroy (&split);
 }
 
+/* txsql asks for a statement after each line.  Searching all lines each time would take many minutes here. */
+static void test_a_statement_of_many_lines (void **state)
+{
+    (void) state;
+    static const char *const lines[] = {"(1, ';", "'), /* ;", "*/ ($a$;", ";$a$), -- ;"};
+    sql_split_t *split = sql_split_new();
+    size_t size = 0;
+    for (size_t i = 0; i < 400000; i++) {
+        sql_split_feed (split, lines[i % 4]);
+        size += strlen (lines[i % 4]) + 1;
+        assert_null (sql_split_next (split));
+    }
+    sql_split_feed (split, "1; 2;");
+    char *first = sql_split_next (split), *second = sql_split_next (split);
+    assert_int_equal (strlen (first), size + 1);
+    assert_string_equal (second, "2");
+    free (first);
+    free (second);
+    sql_split_destroy (&split);
+}
+
 int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (test_statements),     cmocka_unit_test (test_commands),
         cmocka_unit_test (test_quotes),         cmocka_unit_test (test_comments),
-        cmocka_unit_test (test_open_and_reset),
+        cmocka_unit_test (test_open_and_reset), cmocka_unit_test (test_a_statement_of_many_lines),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

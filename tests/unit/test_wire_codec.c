@@ -12,33 +12,15 @@ static void s_branch (branch_ref_t *branch)
     memset (branch->endpoint, 0, sizeof branch->endpoint);
 }
 
-static void s_record (rec_t *record, rec_type_t type)
+static void s_branches (rec_t *record, uint32_t least)
 {
-    memset (record, 0, sizeof *record); /* the whole is compared, with its padding */
-    record->type = (uint8_t) type;
-    record->heur = (uint8_t) test_below (HEUR_HAZARD + 1);
-    record->count = test_below (BRANCHES_MAX + 1);
-    wire_sample_epoch (&record->epoch);
-    record->time_ms = wire_sample_u64();
-    record->clock = wire_sample_u64();
-    record->cluster = wire_sample_u64() | 1;
-    record->nonce = wire_sample_u64();
-    record->session = wire_sample_u64() | 1;
-    record->low = wire_sample_u64();
-    record->token = wire_sample_u64();
-    wire_sample_gtrid (&record->gtrid);
-    wire_sample_name (record->rm);
-    wire_sample_name (record->agent);
-    wire_sample_text (record->text, TEXT_MAX);
-    record->n_branches = type == REC_VOTE || type == REC_INTENT ? 1 + test_below (BRANCHES_MAX)
-                                                                : test_below (BRANCHES_MAX + 1);
+    record->n_branches = least + test_below (BRANCHES_MAX + 1 - least);
     for (uint32_t i = 0; i < record->n_branches; i++)
         s_branch (&record->branches[i]);
-    record->vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
-    record->number = wire_sample_u64() | 1;
-    record->n_members = 1 + test_below (REPLICAS_MAX);
-    for (uint32_t i = 0; i < record->n_members; i++)
-        wire_sample_member (&record->members[i]);
+}
+
+static void s_items (rec_t *record)
+{
     record->quota = (uint32_t) wire_sample_u64();
     record->max_names = (uint32_t) wire_sample_u64();
     record->n_items = test_below (4) ? 1 + test_below (100) : NAME_ITEMS_MAX;
@@ -46,30 +28,142 @@ static void s_record (rec_t *record, rec_type_t type)
         record->items[i] = (uint8_t) test_random();
 }
 
+static void s_name_branch (rec_t *record)
+{
+    wire_sample_gtrid (&record->gtrid);
+    wire_sample_name (record->rm);
+    record->token = wire_sample_u64();
+}
+
+static void s_record (rec_t *record, rec_type_t type)
+{
+    memset (record, 0, sizeof *record); /* the whole is compared, with its padding */
+    record->type = (uint8_t) type;
+    wire_sample_epoch (&record->epoch);
+    record->time_ms = wire_sample_u64();
+    record->clock = wire_sample_u64();
+    switch (type) {
+    case REC_FORMAT:
+        record->format.cluster = wire_sample_u64() | 1;
+        break;
+    case REC_MEMBERS:
+        record->disk.number = wire_sample_u64();
+        record->disk.replica = (uint32_t) wire_sample_u64();
+        record->n_members = 1 + test_below (REPLICAS_MAX);
+        for (uint32_t i = 0; i < record->n_members; i++)
+            wire_sample_member (&record->members[i]);
+        break;
+    case REC_SESSION_OPEN:
+        record->session = wire_sample_u64();
+        record->session_open.nonce = wire_sample_u64();
+        record->session_open.owner = wire_sample_u64();
+        break;
+    case REC_SESSION_CLOSE:
+        record->session = wire_sample_u64() | 1;
+        record->session_close.slot = wire_sample_u64();
+        break;
+    case REC_MARK:
+        record->session = wire_sample_u64() | 1;
+        record->mark.low = wire_sample_u64();
+        record->mark.known = wire_sample_u64();
+        record->mark.unsure = test_below (2);
+        break;
+    case REC_COMMIT:
+        wire_sample_gtrid (&record->gtrid);
+        s_branches (record, 0);
+        s_items (record);
+        break;
+    case REC_ABORT:
+        wire_sample_gtrid (&record->gtrid);
+        record->abort.several = test_below (2);
+        s_branches (record, 0);
+        break;
+    case REC_END:
+        wire_sample_gtrid (&record->gtrid);
+        record->end.marked = (uint32_t) wire_sample_u64();
+        record->end.slot = wire_sample_u64();
+        break;
+    case REC_HEURISTIC:
+        s_name_branch (record);
+        record->heuristic.heur = (uint8_t) test_below (HEUR_HAZARD + 1);
+        record->heuristic.unseen = test_below (2);
+        wire_sample_text (record->heuristic.text, TEXT_MAX);
+        break;
+    case REC_INTENT:
+    case REC_VOTE:
+        s_name_branch (record);
+        s_branches (record, 1);
+        break;
+    case REC_ELECTED:
+    case REC_PRE_DECIDED:
+        wire_sample_gtrid (&record->gtrid);
+        record->member.number = wire_sample_u64() | 1;
+        record->member.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+        break;
+    case REC_AGE:
+        record->age.max_history = wire_sample_u64();
+        break;
+    case REC_SWEPT:
+        wire_sample_name (record->rm);
+        record->swept.slot = wire_sample_u64();
+        break;
+    case REC_AGENT:
+        wire_sample_name (record->rm);
+        wire_sample_name (record->agent.name);
+        record->agent.database = wire_sample_u64() | 1;
+        record->agent.slot = wire_sample_u64();
+        break;
+    case REC_NAMES:
+        record->session = wire_sample_u64();
+        record->names.number = wire_sample_u64();
+        record->names.low = wire_sample_u64();
+        record->names.lease_ms = (uint32_t) wire_sample_u64();
+        s_items (record);
+        break;
+    case REC_LAPSE:
+        record->session = wire_sample_u64() | 1;
+        break;
+    case REC_BARRIER:
+    case REC_NOOP:
+    case REC_LOSS:
+    case REC_NONE:
+    case REC_TYPES:
+        break;
+    }
+}
+
+static void s_member (jrec_t *entry)
+{
+    entry->member.answers = wire_sample_u64();
+    wire_sample_epoch (&entry->member.epoch);
+    entry->member.elected = wire_sample_u64();
+    entry->member.attempt = wire_sample_u64();
+    entry->member.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+    entry->member.final = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+    entry->member.read_only = test_below (2);
+    entry->member.refused = test_below (2);
+    entry->member.n_branches = test_below (BRANCHES_MAX + 1);
+    for (uint32_t i = 0; i < entry->member.n_branches; i++)
+        wire_sample_branch (&entry->member.branches[i]);
+}
+
 static void s_entry (jrec_t *entry, journal_kind_t kind)
 {
     memset (entry, 0, sizeof *entry);
     entry->kind = (uint8_t) kind;
-    entry->heur = (uint8_t) test_below (HEUR_HAZARD + 1);
-    entry->code = (int32_t) wire_sample_u64();
-    entry->cluster = wire_sample_u64();
-    entry->token = wire_sample_u64();
-    wire_sample_epoch (&entry->epoch);
+    if (kind == JOURNAL_BIRTH) {
+        entry->birth.number = (uint32_t) wire_sample_u64();
+        entry->birth.answers = wire_sample_u64();
+        return;
+    }
     wire_sample_gtrid (&entry->gtrid);
-    entry->slot = wire_sample_u64();
     wire_sample_name (entry->rm);
-    wire_sample_text (entry->text, EVIDENCE_MAX);
-    entry->vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
-    entry->flags = (uint32_t) wire_sample_u64();
-    entry->number = wire_sample_u64();
-    entry->attempt = wire_sample_u64();
-    entry->n_branches = test_below (BRANCHES_MAX + 1);
-    for (uint32_t i = 0; i < entry->n_branches; i++) { /* members: their agents' endpoints, no evidence */
-        wire_sample_branch (&entry->branches[i]);
-        memset (entry->branches[i].evidence, 0, sizeof entry->branches[i].evidence);
-        entry->branches[i].vote_epoch = (epoch_t){0, 0};
-        entry->branches[i].vote = 0;
-        entry->branches[i].count = 0;
+    entry->token = wire_sample_u64();
+    if (kind == JOURNAL_MEMBER)
+        s_member (entry);
+    if (kind == JOURNAL_HEURISTIC) {
+        entry->heuristic.commit = test_below (2);
+        entry->heuristic.heur = (uint8_t) test_below (HEUR_HAZARD + 1);
     }
 }
 
@@ -111,8 +205,9 @@ static void s_entries_survive_the_round_trip (void **state)
             size_t size = journal_codec.encode (&entry, bytes);
             assert_true (size > 0 && size <= RECORD_MAX);
             assert_true (journal_codec.decode (bytes, size, &back));
-            assert_memory_equal (&entry, &back, offsetof (jrec_t, branches));
-            assert_memory_equal (entry.branches, back.branches, entry.n_branches * sizeof *entry.branches);
+            assert_memory_equal (&entry, &back, offsetof (jrec_t, member.branches));
+            assert_memory_equal (entry.member.branches, back.member.branches,
+                                 entry.member.n_branches * sizeof *entry.member.branches);
         }
     }
 }
@@ -127,40 +222,22 @@ static void s_equal_records_have_equal_bytes (void **state)
         s_record (&record, REC_COMMIT);
         if (i % 2)
             record.epoch = (epoch_t){0};
-        memset (&copy, 0xff, sizeof copy); /* other bytes in its padding */
+        memset (&copy, 0xff, sizeof copy); /* other bytes in its padding, and in the fields of other types */
         copy.type = record.type;
-        copy.heur = record.heur;
-        copy.count = record.count;
         copy.n_branches = record.n_branches;
-        copy.n_members = record.n_members;
-        for (uint32_t k = 0; k < record.n_members; k++) {
-            copy.members[k].id = record.members[k].id;
-            copy.members[k].disk = record.members[k].disk;
-            memcpy (copy.members[k].endpoint, record.members[k].endpoint, sizeof copy.members[k].endpoint);
-        }
         copy.epoch.round = record.epoch.round;
         copy.epoch.replica = record.epoch.replica;
         copy.time_ms = record.time_ms;
         copy.clock = record.clock;
-        copy.cluster = record.cluster;
-        copy.nonce = record.nonce;
-        copy.session = record.session;
-        copy.low = record.low;
-        copy.token = record.token;
-        copy.vote = record.vote;
         copy.quota = record.quota;
         copy.max_names = record.max_names;
         copy.n_items = record.n_items;
         memcpy (copy.items, record.items, record.n_items);
-        copy.number = record.number;
         copy.gtrid.cluster = record.gtrid.cluster;
         copy.gtrid.session = record.gtrid.session;
         copy.gtrid.n = record.gtrid.n;
         copy.gtrid.mode = record.gtrid.mode;
         copy.gtrid.recorded = record.gtrid.recorded;
-        strcpy (copy.rm, record.rm);
-        strcpy (copy.agent, record.agent);
-        strcpy (copy.text, record.text);
         memcpy (copy.branches, record.branches, sizeof copy.branches);
         size_t size = record_codec.encode (&record, a);
         assert_int_equal (record_codec.encode (&copy, b), size);
@@ -176,13 +253,15 @@ static void s_the_format_does_not_change (void **state)
         0x0a, 0x10, 0x09, 0x2e, 0x9c, 0x3a, 0x7f, 0,    0,
         0,    0,    0x10, 0xd2, 0x09, 0x18, 0x07, 0x20, 0x70, /* gtrid */
         0x22, 0x04, 0x08, 0x03, 0x10, 0x01,                   /* epoch */
-        0x60, 0x07,                                           /* END */
-        0x70, 0x80, 0x01,                                     /* time */
+        0x28, 0x07,                                           /* END */
+        0x30, 0x80, 0x01,                                     /* time */
+        0x50, 0x05,                                           /* marked */
     };
     rec_t record = {.type = REC_END,
                     .gtrid = {.cluster = 0x7f3a9c2e, .session = 0x4d2, .n = 7, .mode = MODE_2PC},
                     .epoch = {.round = 3, .replica = 1},
-                    .time_ms = 128};
+                    .time_ms = 128,
+                    .end.marked = 5};
     uint8_t bytes[RECORD_MAX];
     assert_int_equal (record_codec.encode (&record, bytes), sizeof expected);
     assert_memory_equal (bytes, expected, sizeof expected);
@@ -199,15 +278,14 @@ static void s_incomplete_records_are_refused (void **state)
         size_t size = txcoord__record__pack (&wire, bytes);
         assert_int_equal (record_codec.decode (bytes, size, &record),
                           type == REC_BARRIER || type == REC_SESSION_OPEN || type == REC_NOOP ||
-                              type == REC_AGE);
+                              type == REC_AGE || type == REC_LOSS);
     }
     jrec_t entry;
     for (int kind = 0; kind <= JOURNAL_KINDS; kind++) {
         Txcoord__JournalEntry wire = TXCOORD__JOURNAL_ENTRY__INIT;
         wire.kind = (Txcoord__JournalKind) kind;
         size_t size = txcoord__journal_entry__pack (&wire, bytes);
-        assert_int_equal (journal_codec.decode (bytes, size, &entry),
-                          kind == JOURNAL_EPOCH || kind == JOURNAL_LATCH || kind == JOURNAL_BIRTH);
+        assert_int_equal (journal_codec.decode (bytes, size, &entry), kind == JOURNAL_BIRTH);
     }
 }
 
@@ -243,8 +321,8 @@ static void s_damaged_records_are_survived (void **state)
             if (record.n_branches > 2)
                 record.n_branches = 2;
             record.n_items = 20;
-            if (entry.n_branches > 2)
-                entry.n_branches = 2;
+            if (entry.member.n_branches > 2)
+                entry.member.n_branches = 2;
             size_t size =
                 journal ? journal_codec.encode (&entry, bytes) : record_codec.encode (&record, bytes);
             for (size_t cut = 0; cut < size; cut++)

@@ -2,7 +2,7 @@
 #include "test.h"
 
 #include "base/version.h"
-#include "core/common/work.h"
+#include "core/common/markers.h"
 #include "wire/frame.h"
 #include "wire/txcoord.pb-c.h"
 #include "wire_sample.h"
@@ -121,10 +121,6 @@ static void s_fill_required (msg_t *message)
         message->deadlock.other = message->gtrid;
     else if (message->type == MSG_NAMES_READ)
         message->names_read.what = READ_NODE;
-    else if (message->type == MSG_OWNER_WORK)
-        message->owner_work.work = WORK_PREPARE;
-    else if (message->type == MSG_OWNER_WORD)
-        message->owner_word.work = WORK_PREPARE;
     else if (message->type >= MSG_PAXOS_PREVOTE && message->type <= MSG_PAXOS_VOTED)
         message->paxos.replica = 1;
 }
@@ -205,6 +201,23 @@ static void s_frame_of_the_whole_directory_can_be_read (void **state)
     assert_int_equal (s_read_count (frame), 1);
     frame_destroy (&frame);
     free (entries);
+}
+
+/* A daemon disconnects a peer whose frame exceeds PEER_FRAME_MAX.  The database would never be accepted. */
+static void s_the_longest_list_of_markers_is_not_too_large_for_a_daemon (void **state)
+{
+    (void) state;
+    enum { SIZE = MARKERS_MAX * MARKER_SIZE };
+    msg_t message = {.type = MSG_SWEEP_REQUEST, .rm = "bank", .body = blob_new (NULL, SIZE)};
+    memset (blob_edit (message.body), 1, SIZE);
+    frame_t *frame = frame_new();
+    assert_int_equal (frame_add (frame, &message), TXC_OK);
+    size_t size;
+    frame_data (frame, &size);
+    assert_in_range (size, SIZE, PEER_FRAME_MAX);
+    assert_int_equal (s_read_count (frame), 1);
+    frame_destroy (&frame);
+    blob_destroy (&message.body);
 }
 
 static void s_too_large_frame_is_refused_unread (void **state)
@@ -320,6 +333,7 @@ static void s_frame_of_another_version_is_refused (void **state)
 {
     (void) state;
     SPOILT (s_wire->frame.version = 0, TXC_EVERSION);
+    SPOILT (s_wire->frame.version = VERSION_OLDEST - 1, TXC_EVERSION);
     SPOILT (s_wire->frame.version = VERSION_READS + 1, TXC_EVERSION);
 }
 
@@ -368,13 +382,13 @@ static void s_texts_are_checked (void **state)
     text[TEXT_MAX] = '\0';
     SPOILT (s_wire->error.text = s_bytes (text), TXC_OK);
     SPOILT ((s_wire->error.text = s_bytes (text), s_wire->error.text.len++), TXC_ECORRUPT);
-    text[EVIDENCE_MAX + 1] = '\0';
-    SPOILT (s_wire->vote.evidence = s_bytes (text), TXC_ECORRUPT);
-    SPOILT (s_wire->branch.evidence = s_bytes (text), TXC_ECORRUPT);
-    text[EVIDENCE_MAX] = '\0';
-    SPOILT (s_wire->vote.evidence = s_bytes (text), TXC_OK);
-    SPOILT (s_wire->vote.evidence = s_bytes ("a\nb"), TXC_ECORRUPT);
-    SPOILT (s_wire->vote.evidence = s_bytes ("a\x7f"), TXC_ECORRUPT);
+    text[LABEL_MAX + 1] = '\0';
+    SPOILT (s_wire->commit.label = s_bytes (text), TXC_ECORRUPT);
+    SPOILT (s_wire->exec.label = s_bytes (text), TXC_ECORRUPT);
+    text[LABEL_MAX] = '\0';
+    SPOILT (s_wire->commit.label = s_bytes (text), TXC_OK);
+    SPOILT (s_wire->commit.label = s_bytes ("a\nb"), TXC_ECORRUPT);
+    SPOILT (s_wire->commit.label = s_bytes ("a\x7f"), TXC_ECORRUPT);
     SPOILT (s_wire->error.sqlstate = s_bytes ("40001"), TXC_OK);
     SPOILT (s_wire->error.sqlstate = s_bytes ("400010"), TXC_ECORRUPT);
     SPOILT (s_wire->error.sqlstate = s_bytes ("4000a"), TXC_ECORRUPT);
@@ -446,6 +460,7 @@ int main (void)
         cmocka_unit_test (s_full_frames_can_be_read),
         cmocka_unit_test (s_frame_of_the_largest_body_can_be_read),
         cmocka_unit_test (s_frame_of_the_whole_directory_can_be_read),
+        cmocka_unit_test (s_the_longest_list_of_markers_is_not_too_large_for_a_daemon),
         cmocka_unit_test (s_too_large_frame_is_refused_unread),
         cmocka_unit_test_setup_teardown (s_frame_of_another_version_is_refused, s_setup, s_teardown),
         cmocka_unit_test_setup_teardown (s_message_of_no_kind_is_refused, s_setup, s_teardown),

@@ -249,7 +249,7 @@ static void s_small_frames_get_little_memory (void **state)
     assert_int_equal (REPEATED ("\x1a\x00", 1 << 20), TXC_ELIMIT);
     assert_int_equal (REPEATED ("\x18\x01", 100), TXC_OK);
     /* The version, over and over: the last one counts. */
-    assert_int_equal (REPEATED ("\x08\x01", 1000), TXC_OK);
+    assert_int_equal (s_read_repeated ((char[]){0x08, VERSION_WRITES}, 2, 1000), TXC_OK);
     assert_true (arena_budget (0) <= 256 << 10);
     assert_true (arena_budget (FRAME_MAX) <= 160 << 20);
 }
@@ -307,7 +307,8 @@ static void s_results_get_memory_in_proportion (void **state)
     enum { SIZE = 1 << 20 };
     /* A Result of a million NULLs in one column; then the same number of columns. */
     uint8_t *bytes = calloc (1, SIZE + 64);
-    static const uint8_t head[] = {0x08, 1, 0x12, 0, 0x1a, 0x84, 0x80, 0x40, 0x0a, 0x80, 0x80, 0x40};
+    static const uint8_t head[] = {0x08, VERSION_WRITES, 0x12, 0,    0x1a, 0x84,
+                                   0x80, 0x40,           0x0a, 0x80, 0x80, 0x40};
     memcpy (bytes, head, sizeof head);
     rows_t *rows;
     s_asked = 0;
@@ -318,7 +319,7 @@ static void s_results_get_memory_in_proportion (void **state)
     rows_destroy (&rows);
 
     bytes[0] = 0x08;
-    bytes[1] = 1;
+    bytes[1] = VERSION_WRITES;
     for (size_t i = 2; i < SIZE; i += 2) {
         bytes[i] = 0x12;
         bytes[i + 1] = 0;

@@ -2,6 +2,7 @@
 #include "test.h"
 
 #include "base/txc_codes.h"
+#include "base/version.h"
 #include "wire/frame.h"
 #include "wire/rows.h"
 #include "wire/statement.h"
@@ -327,7 +328,7 @@ static void s_results_that_do_not_add_up_are_refused (void **state)
     char tag[TAG_MAX + 2] = "";
     for (size_t i = 0; i < COLUMNS_MAX + 1; i++)
         columns[i] = &column;
-    wire.version = 1;
+    wire.version = VERSION_WRITES;
     wire.columns = columns;
     wire.n_columns = 2;
     wire.values = &values;
@@ -335,9 +336,9 @@ static void s_results_that_do_not_add_up_are_refused (void **state)
     values.n_sizes = 4;
     values.data = (ProtobufCBinaryData){.len = 3, .data = (uint8_t *) "a\0\0"};
     assert_int_equal (s_read (&wire), TXC_OK);
-    wire.version = 2;
+    wire.version = VERSION_READS + 1;
     assert_int_equal (s_read (&wire), TXC_EVERSION);
-    wire.version = 1;
+    wire.version = VERSION_WRITES;
     wire.n_columns = 3; /* four values in rows of three */
     assert_int_equal (s_read (&wire), TXC_ECORRUPT);
     wire.n_columns = 0;

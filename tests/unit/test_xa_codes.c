@@ -154,8 +154,9 @@ static int s_setup (void **state)
     s_symbol = "scripted_xa";
     s_info = "a=b";
     txc_rm_error_t error;
-    assert_int_equal (s_plugin->open ("vendor", s_config, NULL, &fixture.rm, &error), TXC_RM_OK);
-    assert_int_equal (s_plugin->connect (fixture.rm, &fixture.conn, &error), TXC_RM_OK);
+    assert_int_equal (s_plugin->connection->open ("vendor", s_config, NULL, &fixture.rm, &error), TXC_RM_OK);
+    assert_int_equal (s_plugin->connection->connect (fixture.rm, TXC_RM_RECOVERY, &fixture.conn, &error),
+                      TXC_RM_OK);
     *state = &fixture;
     return 0;
 }
@@ -163,25 +164,24 @@ static int s_setup (void **state)
 static int s_teardown (void **state)
 {
     fixture_t *f = *state;
-    s_plugin->disconnect (&f->conn);
-    s_plugin->close (&f->rm);
+    s_plugin->connection->disconnect (&f->conn);
+    s_plugin->connection->close (&f->rm);
     assert_int_equal (s_script->closes, s_script->opens);
     assert_int_equal (s_script->strangers, 0);
     return 0;
 }
 
-static const txc_rm_xid_t s_xid = {0x54584331, "txc-1.2.3p", "vendor.0000000000000001"};
+static const txc_rm_xid_t s_xid = {0x54584331, "txc-1.2.3p", "vendor.0000000000000001", {0}, NULL};
 
-typedef txc_rm_status_t (finish_fn) (txc_rm_conn_t *, const txc_rm_xid_t *, const char *, txc_rm_error_t *);
-
-static void s_all_codes (fixture_t *f, xa_function_t function, finish_fn *finish, int *rc)
+static void s_all_codes (fixture_t *f, xa_function_t function, int *rc)
 {
     for (int code = XAER_OUTSIDE; code <= XA_RBEND; code++) {
         *rc = code;
         int heuristic;
         txc_rm_status_t expected = xa_code_meaning (function, code, &heuristic);
         txc_rm_error_t error = {0};
-        assert_int_equal (finish (f->conn, &s_xid, "", &error), expected);
+        assert_int_equal (s_plugin->recovery->finish (f->conn, &s_xid, function == XA_FN_COMMIT, &error),
+                          expected);
         if (expected == TXC_RM_HEURISTIC)
             assert_int_equal (error.native, heuristic);
         if (expected != TXC_RM_OK)
@@ -189,21 +189,23 @@ static void s_all_codes (fixture_t *f, xa_function_t function, finish_fn *finish
         if (code != XAER_RMFAIL)
             continue;
         /* The connection is over: no other call reaches the switch by it. */
-        assert_false (s_plugin->is_alive (f->conn));
+        assert_false (s_plugin->connection->is_alive (f->conn));
         unsigned calls = s_script->commits + s_script->rollbacks;
-        assert_int_equal (finish (f->conn, &s_xid, "", &error), TXC_RM_LOST);
+        assert_int_equal (s_plugin->recovery->finish (f->conn, &s_xid, function == XA_FN_COMMIT, &error),
+                          TXC_RM_LOST);
         assert_int_equal (s_script->commits + s_script->rollbacks, calls);
-        s_plugin->disconnect (&f->conn);
-        assert_int_equal (s_plugin->connect (f->rm, &f->conn, &error), TXC_RM_OK);
+        s_plugin->connection->disconnect (&f->conn);
+        assert_int_equal (s_plugin->connection->connect (f->rm, TXC_RM_RECOVERY, &f->conn, &error),
+                          TXC_RM_OK);
     }
 }
 
 static void commit_and_rollback_give_what_the_switch_gave (void **state)
 {
     fixture_t *f = *state;
-    s_all_codes (f, XA_FN_COMMIT, s_plugin->commit, &s_script->commit);
+    s_all_codes (f, XA_FN_COMMIT, &s_script->commit);
     assert_int_equal (s_script->commits, XA_RBEND - XAER_OUTSIDE + 1);
-    s_all_codes (f, XA_FN_ROLLBACK, s_plugin->rollback, &s_script->rollback);
+    s_all_codes (f, XA_FN_ROLLBACK, &s_script->rollback);
     assert_int_equal (s_script->flags, TMNOFLAGS);
     assert_int_equal (s_script->xid.formatID, s_xid.format_id);
     assert_int_equal (s_script->xid.gtrid_length, strlen (s_xid.gtrid));
@@ -216,11 +218,11 @@ static void a_heuristic_is_kept_until_it_is_forgotten (void **state)
     fixture_t *f = *state;
     txc_rm_error_t error;
     s_script->commit = XA_HEURMIX;
-    assert_int_equal (s_plugin->commit (f->conn, &s_xid, "", &error), TXC_RM_HEURISTIC);
+    assert_int_equal (s_plugin->recovery->finish (f->conn, &s_xid, true, &error), TXC_RM_HEURISTIC);
     assert_int_equal (s_script->forgets, 0); /* the agent says when */
-    assert_int_equal (s_plugin->forget (f->conn, &s_xid, &error), TXC_RM_OK);
+    assert_int_equal (s_plugin->recovery->forget (f->conn, &s_xid, &error), TXC_RM_OK);
     s_script->forget = XAER_NOTA;
-    assert_int_equal (s_plugin->forget (f->conn, &s_xid, &error), TXC_RM_OK);
+    assert_int_equal (s_plugin->recovery->forget (f->conn, &s_xid, &error), TXC_RM_OK);
     assert_int_equal (s_script->forgets, 2);
 }
 
@@ -260,7 +262,7 @@ static void a_scan_finds_all_of_them (void **state)
         s_script->n_listed = counts[i];
         s_n_found = 0;
         txc_rm_error_t error;
-        assert_int_equal (s_plugin->recover (f->conn, s_take, NULL, &error), TXC_RM_OK);
+        assert_int_equal (s_plugin->recovery->list_prepared (f->conn, s_take, NULL, &error), TXC_RM_OK);
         assert_int_equal (s_n_found, counts[i]);
     }
     assert_int_equal (s_script->scans, sizeof counts / sizeof *counts);
@@ -279,10 +281,10 @@ static void what_cannot_be_ours_is_passed_over (void **state)
     s_script->n_listed = 6;
     s_n_found = 0;
     txc_rm_error_t error;
-    assert_int_equal (s_plugin->recover (f->conn, s_take, NULL, &error), TXC_RM_OK);
+    assert_int_equal (s_plugin->recovery->list_prepared (f->conn, s_take, NULL, &error), TXC_RM_OK);
     assert_int_equal (s_n_found, 1);
     s_script->recover = XAER_RMERR;
-    assert_int_equal (s_plugin->recover (f->conn, s_take, NULL, &error), TXC_RM_LOST);
+    assert_int_equal (s_plugin->recovery->list_prepared (f->conn, s_take, NULL, &error), TXC_RM_LOST);
 }
 
 /* Either would have ended the agent, or kept it busy for ever. */
@@ -298,16 +300,17 @@ static void a_faulty_scan_is_an_error (void **state)
     s_script->n_listed = 3;
     s_script->boasts = 62;
     s_n_found = 0;
-    assert_int_equal (s_plugin->recover (f->conn, s_take, NULL, &error), TXC_RM_RETRY);
+    assert_int_equal (s_plugin->recovery->list_prepared (f->conn, s_take, NULL, &error), TXC_RM_RETRY);
     assert_non_null (strstr (error.text, "more branches than requested"));
     assert_int_equal (s_n_found, 0);
     s_script->boasts = 0;
     s_script->restarts = 1;
-    assert_int_equal (s_plugin->recover (f->conn, s_take, NULL, &error), TXC_RM_OK); /* all at once */
+    assert_int_equal (s_plugin->recovery->list_prepared (f->conn, s_take, NULL, &error),
+                      TXC_RM_OK); /* all at once */
     assert_int_equal (s_n_found, 3);
     s_script->n_listed = 100;
     s_n_found = 0;
-    assert_int_equal (s_plugin->recover (f->conn, s_take, NULL, &error), TXC_RM_RETRY);
+    assert_int_equal (s_plugin->recovery->list_prepared (f->conn, s_take, NULL, &error), TXC_RM_RETRY);
     assert_non_null (strstr (error.text, "begins again"));
     assert_int_equal (s_n_found, 64);
 }
@@ -316,7 +319,7 @@ static void *s_commit_elsewhere (void *arg)
 {
     fixture_t *f = arg;
     txc_rm_error_t error;
-    assert_int_equal (s_plugin->commit (f->conn, &s_xid, "", &error), TXC_RM_OK);
+    assert_int_equal (s_plugin->recovery->finish (f->conn, &s_xid, true, &error), TXC_RM_OK);
     return NULL;
 }
 
@@ -338,7 +341,7 @@ static void s_refused (const char *part)
 {
     txc_rm_t *rm = NULL;
     txc_rm_error_t error = {0};
-    assert_int_equal (s_plugin->open ("vendor", s_config, NULL, &rm, &error), TXC_RM_ERROR);
+    assert_int_equal (s_plugin->connection->open ("vendor", s_config, NULL, &rm, &error), TXC_RM_ERROR);
     assert_null (rm);
     if (!strstr (error.text, part))
         fail_msg ("%s", error.text);
@@ -374,7 +377,7 @@ static void a_resource_manager_that_does_not_open (void **state)
         s_script->open = codes[i];
         txc_rm_conn_t *conn = NULL;
         txc_rm_error_t error = {0};
-        assert_int_equal (s_plugin->connect (f->rm, &conn, &error), TXC_RM_LOST);
+        assert_int_equal (s_plugin->connection->connect (f->rm, TXC_RM_RECOVERY, &conn, &error), TXC_RM_LOST);
         assert_null (conn);
         assert_non_null (strstr (error.text, xa_code_name (codes[i])));
         s_script->opens--; /* is not closed */

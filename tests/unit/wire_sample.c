@@ -1,6 +1,5 @@
 #include "wire_sample.h"
 
-#include "core/common/work.h"
 #include "test.h"
 
 /* --- values ------------------------------------------------------------------ */
@@ -104,7 +103,9 @@ void wire_sample_branch (branch_ref_t *branch)
     branch->count = s_u32();
     branch->vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
     wire_sample_epoch (&branch->vote_epoch);
-    wire_sample_printable (branch->evidence, EVIDENCE_MAX);
+    branch->lock = s_u64();
+    branch->marked = s_bool();
+    branch->owned = s_bool();
     s_letters (branch->endpoint, 0, ENDPOINT_MAX, "tcp://[]0123456789abcdef.:*", 27);
 }
 
@@ -120,6 +121,21 @@ static void s_entry (rm_entry_t *entry)
     entry->last_resource = test_below (2);
     wire_sample_text (entry->trouble, TEXT_MAX);
     entry->trouble_ms = wire_sample_u64();
+    entry->markers = s_bool();
+    entry->ends_sessions = s_bool();
+    entry->lock = s_u64();
+    entry->database = s_u64();
+    entry->foreign = s_u32();
+    entry->code = s_i32();
+}
+
+/* Each field can be the only one that is set, because a cursor that is all 0 is not sent. */
+void wire_sample_cursor (cursor_t *cursor)
+{
+    if (s_bool())
+        wire_sample_epoch (&cursor->epoch);
+    cursor->slot = s_u64();
+    cursor->gap = s_bool();
 }
 
 void wire_sample_member (member_t *member)
@@ -259,7 +275,7 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
     case MSG_PAXOS_VOTED:
         s_branch (m);
         m->paxos.voted.vote = s_vote();
-        wire_sample_printable (m->paxos.voted.evidence, EVIDENCE_MAX);
+        m->paxos.voted.marked = s_bool();
         break;
     case MSG_PAXOS_ACCEPT:
     case MSG_PAXOS_CHOSEN:
@@ -290,12 +306,15 @@ static void s_fill_session (wire_sample_t *self, msg_type_t type)
         m->session_keepalive.session = s_u64();
         m->session_keepalive.cluster = s_u64();
         m->session_keepalive.low = s_u64();
+        m->session_keepalive.probe = s_u64();
         wire_sample_printable (m->session_keepalive.client, CLIENT_NAME_MAX);
         break;
     case MSG_SESSION_ALIVE:
+        wire_sample_epoch (&m->epoch);
         m->session_alive.session = s_u64();
         m->session_alive.cluster = s_u64();
         m->session_alive.low = s_u64();
+        m->session_alive.probe = s_u64();
         m->session_alive.directory = s_u64();
         m->session_alive.lease_ms = s_u32();
         m->session_alive.code = s_i32();
@@ -306,6 +325,7 @@ static void s_fill_session (wire_sample_t *self, msg_type_t type)
         m->session_close.cluster = s_u64();
         break;
     case MSG_DIRECTORY_REPLY:
+        wire_sample_epoch (&m->epoch);
         m->directory_reply.version = s_u64();
         m->directory_reply.entries = s_entries (self, &m->directory_reply.n_entries);
         break;
@@ -324,8 +344,9 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->commit.low = s_u64();
         m->commit.timeout_ms = s_u32();
         m->commit.decision_logged = s_bool();
+        m->commit.tell_client = s_bool();
         m->commit.branches = s_branches (self, &m->commit.n_branches);
-        wire_sample_printable (m->commit.label, EVIDENCE_MAX);
+        wire_sample_printable (m->commit.label, LABEL_MAX);
         m->body = s_items();
         break;
     case MSG_ROLLBACK:
@@ -336,6 +357,7 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->outcome_query.branches = s_branches (self, &m->outcome_query.n_branches);
         break;
     default: /* OUTCOME, DECISION */
+        wire_sample_epoch (&m->epoch);
         m->outcome.low = s_u64();
         m->outcome.question = s_u64();
         m->outcome.code = s_i32();
@@ -353,18 +375,12 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec.origin = s_u64();
         m->exec.seq = s_u32();
         m->exec.acked = s_u32();
-        wire_sample_printable (m->exec.label, EVIDENCE_MAX);
+        wire_sample_printable (m->exec.label, LABEL_MAX);
         m->exec.timeout_ms = s_u32();
         m->exec.isolation = s_below (4);
         m->exec.last = s_bool();
-        m->exec.enlist = s_bool();
-        m->exec.registers = s_bool();
-        m->exec.age_ms = s_u32();
-        m->exec.copy = s_u64();
         m->exec.incarnation = s_u64();
         m->exec.low = s_u64();
-        wire_sample_printable (m->exec.evidence, EVIDENCE_MAX);
-        wire_sample_printable (m->exec.identity, EVIDENCE_MAX);
         m->body = s_body();
         break;
     case MSG_EXEC_REPLY:
@@ -375,32 +391,20 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         m->exec_reply.code = s_i32();
         m->exec_reply.vote = s_vote();
         m->exec_reply.has_result = s_bool();
-        m->exec_reply.registered = s_bool();
+        m->exec_reply.marked = s_bool();
+        m->exec_reply.lock = s_u64();
         m->exec_reply.incarnation = s_u64();
-        wire_sample_printable (m->exec_reply.evidence, EVIDENCE_MAX);
         m->error = s_error (self);
         m->body = s_body();
         break;
     case MSG_BRANCH_COMMIT:
         m->branch_commit.count = s_u32();
         m->branch_commit.first = s_bool();
-        wire_sample_printable (m->branch_commit.evidence, EVIDENCE_MAX);
         break;
     case MSG_BRANCH_ENDED:
+        wire_sample_epoch (&m->epoch);
         m->branch_ended.code = s_i32();
-        m->error = s_error (self);
-        break;
-    case MSG_OWNER_WORK:
-        m->owner_work.work = (uint8_t) (WORK_PREPARE + test_below (4));
-        m->owner_work.outcome = s_bool();
-        break;
-    case MSG_OWNER_WORD:
-        m->owner_word.work = (uint8_t) (WORK_PREPARE + test_below (4));
-        m->owner_word.status = s_below (8);
-        m->owner_word.heur = s_heur();
-        m->owner_word.unregisters = s_bool();
-        m->owner_word.copy = s_u64();
-        wire_sample_printable (m->owner_word.evidence, EVIDENCE_MAX);
+        m->branch_ended.unmarked = s_bool();
         m->error = s_error (self);
         break;
     default: /* BRANCH_ROLLBACK */
@@ -415,9 +419,7 @@ static void s_fill_hello (wire_sample_t *self)
     wire_sample_name (m->agent_hello.agent);
     m->agent_hello.incarnation = s_u64();
     m->agent_hello.cluster = s_u64();
-    m->agent_hello.high_slot = s_u64();
     m->agent_hello.journal = s_u64();
-    m->agent_hello.code = s_i32();
     m->agent_hello.entries = s_entries (self, &m->agent_hello.n_entries);
     m->body = s_body();
 }
@@ -429,14 +431,32 @@ static void s_fill_welcome (wire_sample_t *self)
     wire_sample_epoch (&m->epoch);
     m->agent_welcome.incarnation = s_u64();
     m->agent_welcome.cluster = s_u64();
-    m->agent_welcome.high_slot = s_u64();
     m->agent_welcome.journal = s_u64();
-    wire_sample_epoch (&m->agent_welcome.prior);
-    m->agent_welcome.next = s_u64();
     m->agent_welcome.code = s_i32();
     m->error = s_error (self);
     m->agent_welcome.members = s_members (self, &m->agent_welcome.n_members);
     m->body = s_body();
+}
+
+static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    wire_sample_name (m->rm);
+    m->body = s_body();
+    if (type == MSG_SWEEP_REQUEST) {
+        m->sweep_request.lock = s_u64();
+        wire_sample_cursor (&m->sweep_request.cursor);
+        m->sweep_request.has_markers = s_bool();
+        return;
+    }
+    m->sweep.lock = s_u64();
+    m->sweep.standing = s_below (STANDING_REJECTED + 1);
+    wire_sample_cursor (&m->sweep.from);
+    wire_sample_cursor (&m->sweep.to);
+    m->sweep.more = s_bool();
+    m->sweep.has_markers = s_bool();
+    m->error = s_error (self);
 }
 
 /* Two-phase commit. */
@@ -449,27 +469,31 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
     case MSG_PREPARE:
         m->prepare.count = s_u32();
         m->prepare.last_resource = s_bool();
-        m->prepare.high_slot = s_u64();
         m->prepare.branches = s_branches (self, &m->prepare.n_branches);
         break;
     case MSG_VOTE:
         m->vote.vote = s_vote();
         wire_sample_epoch (&m->vote.cast);
         m->vote.journal = s_u64();
-        wire_sample_printable (m->vote.evidence, EVIDENCE_MAX);
+        m->vote.marked = s_bool();
+        m->vote.lock = s_u64();
         m->vote.branches = s_branches (self, &m->vote.n_branches);
         m->error = s_error (self);
         break;
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:
         m->phase2.read_only = s_bool();
-        m->phase2.record_only = s_bool();
-        m->phase2.high_slot = s_u64();
-        wire_sample_printable (m->phase2.evidence, EVIDENCE_MAX);
+        m->phase2.marked = s_bool();
+        m->phase2.tell_client = s_bool();
+        m->phase2.session_closed = s_bool();
         break;
     case MSG_PHASE2_DONE:
+    case MSG_OWNER_DONE:
         m->phase2_done.outcome = s_vote();
         m->phase2_done.heur = s_heur();
+        m->phase2_done.client_told = s_bool();
+        m->phase2_done.marked = s_bool();
+        m->phase2_done.lock = s_u64();
         m->error = s_error (self);
         break;
     case MSG_INQUIRY:
@@ -477,21 +501,18 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         m->inquiry.timeout_ms = s_u32();
         m->inquiry.read_only = s_bool();
         m->inquiry.finished = s_bool();
-        m->inquiry.record_only = s_bool();
+        m->inquiry.unvoted = s_bool();
+        m->inquiry.swept_slot = s_u64();
         m->inquiry.only = s_bool();
         m->inquiry.young = s_bool();
         m->inquiry.heur = s_heur();
         break;
     case MSG_INQUIRY_PENDING:
         m->inquiry_pending.code = s_i32();
-        m->inquiry_pending.finished = s_bool();
-        m->inquiry_pending.record_only = s_bool();
-        m->inquiry_pending.high_slot = s_u64();
         break;
     default: /* ENDED */
         m->ended.code = s_i32();
         m->ended.heur = s_heur();
-        m->ended.high_slot = s_u64();
     }
 }
 
@@ -611,8 +632,6 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_BRANCH_ROLLBACK:
     case MSG_BRANCH_COMMIT:
     case MSG_BRANCH_ENDED:
-    case MSG_OWNER_WORK:
-    case MSG_OWNER_WORD:
         s_fill_branch (self, type);
         break;
     case MSG_AGENT_HELLO:
@@ -620,6 +639,10 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
         break;
     case MSG_AGENT_WELCOME:
         s_fill_welcome (self);
+        break;
+    case MSG_SWEEP_REQUEST:
+    case MSG_SWEEP:
+        s_fill_sweep (self, type);
         break;
     case MSG_NOT_LEADER:
         m->not_leader.replica = s_u32();
@@ -631,6 +654,7 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:
     case MSG_PHASE2_DONE:
+    case MSG_OWNER_DONE:
     case MSG_INQUIRY:
     case MSG_INQUIRY_PENDING:
     case MSG_ENDED:
@@ -763,7 +787,7 @@ static void s_assert_branches_equal (const msg_t *a, const msg_t *b)
     assert_int_equal (n, m);
     for (uint32_t i = 0; i < n; i++, x++, y++) {
         assert_string_equal (x->rm, y->rm);
-        assert_string_equal (x->evidence, y->evidence);
+        assert_true (x->lock == y->lock && x->marked == y->marked && x->owned == y->owned);
         assert_string_equal (x->endpoint, y->endpoint);
         assert_true (x->token == y->token && x->count == y->count && x->vote == y->vote);
         assert_int_equal (epoch_compare (x->vote_epoch, y->vote_epoch), 0);
@@ -782,6 +806,8 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
         assert_string_equal (x->trouble, y->trouble);
         assert_true (x->incarnation == y->incarnation && x->up == y->up &&
                      x->last_resource == y->last_resource && x->trouble_ms == y->trouble_ms);
+        assert_true (x->markers == y->markers && x->ends_sessions == y->ends_sessions && x->lock == y->lock);
+        assert_true (x->database == y->database && x->foreign == y->foreign && x->code == y->code);
     }
 }
 

@@ -29,6 +29,7 @@ void wire_sample_assert_equal (const msg_t *a, const msg_t *b);
  * and all. */
 void wire_sample_gtrid (gtrid_t *gtrid);
 void wire_sample_epoch (epoch_t *epoch);
+void wire_sample_cursor (cursor_t *cursor);
 void wire_sample_branch (branch_ref_t *branch);
 void wire_sample_member (member_t *member);
 uint64_t wire_sample_u64 (void);

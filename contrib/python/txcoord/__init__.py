@@ -17,10 +17,11 @@ from .codes import Code, CommitReturn, Isolation, LockState, Mode
 from .enlist import MARIADB, POSTGRESQL, Driver, Reply
 from .errors import Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoNode, OutcomeError, OutcomeUnknown, RolledBack
 from .names import NO_NODE, Lock, Node, Nodes, Watch
+from .parameters import Json, Parameter
 from .result import Column, Result, Value
-from .transaction import Parameter, Transaction
+from .transaction import Transaction
 
-__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Error", "Forgotten", "Hazard", "Isolation", "Lock",
-           "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode", "NO_NODE", "NoNode", "Node", "Nodes",
+__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Error", "Forgotten", "Hazard", "Isolation", "Json",
+           "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode", "NO_NODE", "NoNode", "Node", "Nodes",
            "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Reply", "Result", "RolledBack", "Transaction",
            "Value", "Watch", "is_retryable", "run"]

@@ -6,8 +6,8 @@
             await tx.enlist("bank_pg", connection)  # of asyncpg, say
             await connection.execute("UPDATE acct SET bal = bal - 5 WHERE id = 1")
 
-Each call runs in a thread.  A task that is cancelled interrupts its call, and leaves the block when the transaction has ended:
-rolled back, or as Transaction.outcome tells if it was being committed.
+Each call runs in a worker thread (uninterrupted.py).  A task that is cancelled interrupts its call, and leaves the block when the
+transaction has ended: rolled back, or as Transaction.outcome tells if it was being committed.
 """
 from __future__ import annotations
 
@@ -15,10 +15,9 @@ import asyncio
 import contextlib
 import functools
 import sys
-from collections.abc import Awaitable, Callable, Generator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Awaitable, Callable, Generator, Iterable, Sequence
 from types import TracebackType
-from typing import Any, Optional, TypeVar, Union
+from typing import Any, Optional, TypeVar, Union, cast
 
 from . import client as blocking
 from . import names, transaction
@@ -26,12 +25,45 @@ from .aio_enlist import driver_for
 from .codes import Code, LockState
 from .names import Acquisition, Data, Node, Nodes, Wait
 from .native import plain_error
+from .parameters import Parameter
 from .result import Result
-from .transaction import Parameter
+from .uninterrupted import Call, in_background
 
 __all__ = ["Client", "Lock", "Transaction", "Watch", "run"]
 
 Returned = TypeVar("Returned")
+
+
+def _shield() -> Any:
+    """anyio, on which Starlette and FastAPI run, cancels a task again at each turn of the event loop until the task has left the
+    cancelled scope.  Only anyio's own shield stops this, and lets the event loop sleep.  The shield cannot cover
+    another task that waits for this one, for example in asyncio.gather."""
+    anyio = sys.modules.get("anyio")
+    return contextlib.nullcontext() if anyio is None else anyio.CancelScope(shield=True)
+
+
+async def _call(function: Callable[..., Returned], *arguments: Any, cancel: Optional[Callable[[], None]] = None,
+                **more: Any) -> Returned:
+    """Calls a function that blocks, and waits for its end, also if the task is cancelled meanwhile.  cancel ends it early then."""
+    woken = asyncio.Event()
+    wake = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, woken.set)
+    call = Call(functools.partial(function, *arguments, **more), cancel, wake)
+    try:
+        with contextlib.ExitStack() as shields:
+            while not call.advance():
+                try:
+                    await woken.wait()
+                except asyncio.CancelledError as interrupt:
+                    if not call.interrupts:
+                        shields.enter_context(_shield())
+                    call.interrupts.append(interrupt)
+                    del call.interrupts[:-1]
+                woken.clear()
+    except BaseException:  # the event loop ends, or the coroutine is closed: the task cannot wait any more
+        if cancel is not None:
+            in_background(cancel)
+        raise
+    return cast(Returned, call.result())
 
 
 class Client:
@@ -46,33 +78,6 @@ class Client:
                                           max_transactions=max_transactions, key=key, keyring=keyring,
                                           request_timeout=request_timeout)
         self._client: Optional[blocking.Client] = None
-        self._threads = self._new_threads()
-
-    @staticmethod
-    def _new_threads() -> ThreadPoolExecutor:
-        """A call may wait for a lock that another transaction of this program has, whose commit must never wait for a thread.
-        So there is no limit but that of open transactions, each of which needs one thread."""
-        return ThreadPoolExecutor(sys.maxsize, "txcoord")
-
-    async def _call(self, function: Callable[..., Returned], *arguments: Any,
-                    cancel: Optional[Callable[[], None]] = None, **more: Any) -> Returned:
-        """Calls a function that blocks, and waits for its end, also when the task is cancelled meanwhile: nothing goes on
-        behind its back.  cancel: what interrupts the call then."""
-        loop = asyncio.get_running_loop()
-        call = loop.run_in_executor(self._threads, functools.partial(function, *arguments, **more))
-        calls: set[asyncio.Future[Any]] = {call}
-        cancelled: Optional[asyncio.CancelledError] = None
-        while True:
-            try:
-                await asyncio.wait(calls)
-                break
-            except asyncio.CancelledError as error:
-                if cancel is not None and cancelled is None:
-                    calls.add(loop.run_in_executor(self._threads, cancel))
-                cancelled = error
-        if cancelled is not None:
-            raise cancelled from call.exception()
-        return call.result()
 
     def _opened(self) -> blocking.Client:
         if self._client is None:
@@ -80,15 +85,25 @@ class Client:
         return self._client
 
     async def open(self) -> None:
-        """Connects."""
+        """Connects.  A task that is cancelled meanwhile leaves no session open."""
+        if self._client is not None:
+            return
+        opened: list[blocking.Client] = []
+        try:
+            await _call(lambda: opened.append(self._connect()))
+        except asyncio.CancelledError:
+            if opened:
+                await _call(opened[0].close)
+            raise
         if self._client is None:
-            self._client = await self._call(self._connect)
+            self._client = opened[0]
+        else:  # another task was faster
+            await _call(opened[0].close)
 
     async def close(self) -> None:
         """Rolls back what is open and closes the session.  May be called again; a closed client stays closed."""
         if self._client is not None:
-            await self._call(self._client.close)
-            self._threads = self._new_threads()  # the old ones end with their executor
+            await _call(self._client.close)
 
     async def __aenter__(self) -> "Client":
         await self.open()
@@ -100,27 +115,28 @@ class Client:
 
     def begin(self, **options: Any) -> "Transaction":
         """Begins a transaction, for `async with`.  options: of txcoord.Client.begin."""
-        return Transaction(self, self._opened().begin(**options))
+        return Transaction(self._opened().begin(**options))
 
     async def join(self, ticket: str) -> "Transaction":
         """Joins a transaction of another process, which gave out the ticket (Transaction.export)."""
-        return Transaction(self, await self._call(self._opened().join, ticket))
+        return Transaction(await _call(self._opened().join, ticket))
 
     async def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
         """What became of a transaction; as txcoord.Client.outcome."""
-        return await self._call(self._opened().outcome, gtrid, timeout=timeout)
+        return await _call(self._opened().outcome, gtrid, timeout=timeout)
 
     async def get_node(self, name: str, *, cached: bool = False) -> Node:
         """Reads a node, or raises NoNode."""
-        return await self._call(self._opened().get_node, name, cached=cached)
+        wait = Wait(self._opened())
+        return await _call(self._opened()._get_node, wait, name, cached, cancel=wait.cancel)
 
     async def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
         """Creates or replaces a node, and returns its version."""
-        return await self._call(self._opened().put_node, name, data, expected=expected, ephemeral=ephemeral)
+        return await _call(self._opened().put_node, name, data, expected=expected, ephemeral=ephemeral)
 
     async def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
         """Deletes a node."""
-        await self._call(self._opened().delete_node, name, expected=expected)
+        await _call(self._opened().delete_node, name, expected=expected)
 
     async def list_nodes(self, prefix: str) -> Nodes:
         """Reads all nodes whose names begin with the prefix, at one moment, sorted by name."""
@@ -152,7 +168,7 @@ class Watch:
 
     async def __anext__(self) -> Nodes:
         wait = Wait(self._client._opened())
-        return self._watch._advance(await self._client._call(self._watch._read, wait, cancel=wait.cancel))
+        return self._watch._advance(await _call(self._watch._read, wait, cancel=wait.cancel))
 
 
 class Lock:
@@ -169,15 +185,14 @@ class Lock:
     def __del__(self) -> None:
         """A forgotten lock is released in a thread, so that the event loop does not wait."""
         if self._lock._handles:
-            with contextlib.suppress(RuntimeError):  # the program ends
-                self._client._threads.submit(self._lock._drop)
+            in_background(self._lock._drop)
 
     async def __aenter__(self) -> "Lock":
         return self
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
-        await self._client._call(self._lock.__exit__, kind, value, traceback)
+        await _call(self._lock.__exit__, kind, value, traceback)
 
     @property
     def state(self) -> LockState:
@@ -187,11 +202,11 @@ class Lock:
     async def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
         """Waits until the state differs from seen or is LOST, and returns it."""
         wait = Wait(self._client._opened(), self._lock)
-        return await self._client._call(self._lock._await, wait, seen, timeout, cancel=wait.cancel)
+        return await _call(self._lock._await, wait, seen, timeout, cancel=wait.cancel)
 
     async def release(self) -> None:
         """Releases the lock; raises LockLost if it was lost before."""
-        await self._client._call(self._lock.release)
+        await _call(self._lock.release)
 
 
 class _LockRequest:
@@ -208,9 +223,9 @@ class _LockRequest:
         client = self._client._opened()
         lock, wait = names.Lock(client, self._name), Wait(client)
         try:
-            await self._client._call(lock._acquire, wait, self._shared, self._timeout, cancel=wait.cancel)
+            await _call(lock._acquire, wait, self._shared, self._timeout, cancel=wait.cancel)
         except asyncio.CancelledError:
-            await self._client._call(lock._drop)  # it may have been granted at the same moment
+            await _call(lock._drop)  # it may have been granted at the same moment
             raise
         return Lock(self._client, lock)
 
@@ -229,8 +244,7 @@ class _LockRequest:
 class Transaction:
     """A txcoord.Transaction, whose methods say more; Client.begin makes one."""
 
-    def __init__(self, client: Client, blocked: transaction.Transaction) -> None:
-        self._client = client
+    def __init__(self, blocked: transaction.Transaction) -> None:
         self._transaction = blocked
         self.gtrid = blocked.gtrid
 
@@ -238,10 +252,9 @@ class Transaction:
         return f"<txcoord.aio.Transaction {self.gtrid}>"
 
     def __del__(self) -> None:
-        """One that was forgotten is rolled back, for which the event loop must go on."""
+        """A forgotten transaction is rolled back in a thread, because its enlisted connections need the event loop for that."""
         if hasattr(self, "_transaction") and self._transaction._handle.value:
-            with contextlib.suppress(RuntimeError):  # the program ends
-                self._client._threads.submit(self._transaction.close)
+            in_background(self._transaction.close)
 
     @property
     def outcome(self) -> Optional[Code]:
@@ -253,19 +266,24 @@ class Transaction:
 
     async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                         traceback: Optional[TracebackType]) -> None:
-        await self._client._call(self._transaction.__exit__, kind, value, traceback)
+        await _call(self._transaction.__exit__, kind, value, traceback)
 
     async def close(self) -> None:
         """Rolls back what is still open.  May be called again."""
-        await self._client._call(self._transaction.close)
+        await _call(self._transaction.close)
 
     async def _do(self, function: Callable[..., Returned], *arguments: Any, **more: Any) -> Returned:
         """A call before the end: a task that is cancelled interrupts it."""
-        return await self._client._call(function, *arguments, cancel=self._transaction.cancel, **more)
+        return await _call(function, *arguments, cancel=self._transaction.cancel, **more)
 
     async def execute(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> Result:
         """Runs a statement in the branch at a resource manager."""
         return await self._do(self._transaction.execute, rm, sql, params, last=last)
+
+    async def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
+        """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.  Another thread
+        reads rows."""
+        return await self._do(self._transaction.executemany, rm, sql, rows)
 
     async def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service, and returns its result."""
@@ -293,7 +311,12 @@ class Transaction:
 
     async def enlist(self, rm: str, connection: Any) -> None:
         """Makes a connection of asyncpg, psycopg or aiomysql, or of SQLAlchemy on top, the branch at a resource manager."""
-        await self._do(self._transaction.enlist, rm, await driver_for(connection))
+        try:
+            driver = await driver_for(connection)
+        except Exception as error:
+            await self._do(self._transaction._refuse, error)
+            raise
+        await self._do(self._transaction.enlist, rm, driver)
 
     async def fail(self, rm: str) -> None:
         """Says that a statement on the enlisted connection failed, where its driver cannot tell: the branch votes no."""
@@ -317,11 +340,15 @@ class Transaction:
 
     async def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits; raises what txcoord.Transaction.commit does."""
-        await self._client._call(self._transaction.commit, wait=wait)
+        await _call(self._transaction.commit, wait=wait)
 
     async def rollback(self) -> None:
         """Rolls back."""
-        await self._client._call(self._transaction.rollback)
+        await _call(self._transaction.rollback)
+
+    async def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
+        """Makes sure that the transaction never commits."""
+        await self._do(self._transaction.set_rollback_only, reason)
 
     async def export(self) -> str:
         """A ticket with which another process joins (Client.join)."""
@@ -333,7 +360,7 @@ class Transaction:
 
     async def reattach(self, ticket: str) -> None:
         """Takes back the ticket of a process that has detached."""
-        await self._do(self._transaction.reattach, ticket)
+        await _call(self._transaction.reattach, ticket)
 
 
 async def run(client: Client, function: Callable[[Transaction], Awaitable[Returned]], *, tries: int = 5,

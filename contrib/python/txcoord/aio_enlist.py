@@ -11,8 +11,9 @@ from collections.abc import AsyncIterator, Coroutine, Generator
 from typing import Any, TypeVar
 
 from .codes import Code
-from .enlist import (IN_TRANSACTION, MARIADB, MYSQL_LOST, POSTGRESQL, Driver, RefusesEnd, Reply, TellsLoss, after_begin, is_driver,
-                     psycopg_failure, psycopg_has_pipeline, psycopg_no_pipeline, psycopg_reply, psycopg_warnings, refuse_closed)
+from .enlist import (IN_TRANSACTION, MARIADB, MYSQL_LOST, POSTGRESQL, PSYCOPG_ENDS, Driver, RefusesEnd, Reply, TellsLoss,
+                     after_begin, is_driver, leaves_prepared, psycopg_failure, psycopg_has_pipeline, psycopg_no_pipeline,
+                     psycopg_reply, psycopg_warnings, refuse_closed)
 from .errors import server_number
 from .native import plain_error
 
@@ -23,6 +24,7 @@ class _OnLoop:
     """A Driver made of coroutines: _begin, _run, _end."""
 
     dialect: int
+    ENDS: tuple[str, ...] = ()  # as for the drivers of enlist.py
 
     def __init__(self, connection: Any) -> None:
         self.connection = connection
@@ -57,13 +59,6 @@ class _OnLoop:
     def backend_pid(self) -> int:
         return 0
 
-    def close(self) -> None:
-        with contextlib.suppress(ConnectionError):
-            self._wait(self._close())
-
-    async def _close(self) -> None:
-        raise NotImplementedError
-
     def end(self) -> None:
         with contextlib.suppress(ConnectionError):
             self._wait(self._end())
@@ -80,7 +75,10 @@ class _OnLoop:
 
 class _Asyncpg(_OnLoop):
     """asyncpg, and what its pool lends.  In its eyes the branch is a Transaction, so that the application's own are
-    savepoints in it."""
+    savepoints in it.
+
+    Its connection has no commit or rollback.  Its reset rolls back, and cannot be refused, because the connection accepts no
+    attributes.  So the next statement of the library looks for the trace of a reset."""
 
     dialect = POSTGRESQL
 
@@ -91,10 +89,6 @@ class _Asyncpg(_OnLoop):
 
     def backend_pid(self) -> int:
         return 0 if self._is_returned() or self.connection.is_closed() else int(self.connection.get_server_pid())
-
-    async def _close(self) -> None:
-        if not self._is_returned():
-            self.connection.terminate()
 
     async def _begin(self) -> None:
         if self.connection.is_in_transaction():
@@ -107,6 +101,10 @@ class _Asyncpg(_OnLoop):
         except self._module.InterfaceError:
             return True
         return False
+
+    def _was_reset(self) -> bool:
+        """A reset makes the connection forget its Transaction."""
+        return self._block is not None and self._block._connection._top_xact is not self._block
 
     async def _begin_branch(self, sql: str) -> None:
         self._block = self.connection.transaction()
@@ -130,6 +128,9 @@ class _Asyncpg(_OnLoop):
                 return Reply(tag=sql)
             return Reply(sqlstate="55000", text="the enlisted connection was returned to its pool, which rolled its work back, "
                                                 "before the transaction had ended")
+        if self._was_reset() and sql != "ROLLBACK":
+            return Reply(sqlstate="55000", text="the program called reset on the enlisted connection, which rolled its work back.  "
+                                                "Statements after the reset may have committed by themselves")
         warnings: list[Any] = []
 
         def notice(_connection: Any, message: Any) -> None:
@@ -159,6 +160,7 @@ class _Psycopg(_OnLoop, TellsLoss):
     """psycopg's AsyncConnection; as the synchronous one, a two-phase transaction in its eyes."""
 
     dialect = POSTGRESQL
+    ENDS = PSYCOPG_ENDS
 
     def __init__(self, connection: Any) -> None:
         super().__init__(connection)
@@ -176,10 +178,6 @@ class _Psycopg(_OnLoop, TellsLoss):
 
     def backend_pid(self) -> int:
         return 0 if self.connection.closed else int(self.connection.info.backend_pid)
-
-    async def _close(self) -> None:
-        self._given_up = True
-        await self.connection.close()
 
     async def _begin(self) -> None:
         refuse_closed(self.is_lost(), self.is_closed())
@@ -241,9 +239,10 @@ class _Psycopg(_OnLoop, TellsLoss):
 
 
 class _Aiomysql(_OnLoop):
-    """aiomysql, and what its pool lends.  The server itself refuses the application's commit and rollback."""
+    """aiomysql, and what its pool lends."""
 
     dialect = MARIADB
+    ENDS = ("commit", "rollback")
 
     def __init__(self, connection: Any) -> None:
         super().__init__(connection)
@@ -303,7 +302,7 @@ class _SqlAlchemy(_OnLoop):
 
     def __init__(self, connection: Any, pooled: Any, driver: _OnLoop) -> None:
         super().__init__(driver.connection)
-        self.dialect = driver.dialect
+        self.dialect, self.ENDS = driver.dialect, driver.ENDS
         self._driver = driver
         self._alchemist = connection
         self._guard = RefusesEnd(connection.sync_connection)
@@ -322,8 +321,8 @@ class _SqlAlchemy(_OnLoop):
 
     async def _run(self, sql: str) -> Reply:
         reply = await self._driver._run(sql)
-        if reply.lost or (sql.startswith("XA ") and not reply.native):
-            self._is_spoiled = reply.lost or sql.startswith("XA PREPARE")
+        if reply.lost or not reply.native:
+            self._is_spoiled = reply.lost or leaves_prepared(sql, self._is_spoiled)
         return reply
 
     def failed(self) -> int:
@@ -331,10 +330,6 @@ class _SqlAlchemy(_OnLoop):
 
     def backend_pid(self) -> int:
         return self._driver.backend_pid()
-
-    async def _close(self) -> None:
-        self._is_spoiled = True
-        await self._driver._close()
 
     async def _end(self) -> None:
         self._guard.end()

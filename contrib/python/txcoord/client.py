@@ -2,10 +2,7 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import random
-import threading
-import time
 import weakref
 from collections.abc import Callable, Iterator
 from ctypes import POINTER, byref, c_uint64, c_void_p
@@ -17,6 +14,7 @@ from .errors import Error, has_no_server, is_driver_error, server_number, with_c
 from .names import Data, Lock, Node, Nodes, Wait, Watch, check, expected_version, put_arguments, read_node
 from .native import CACHED, ClientOptions, ErrorInfo, NodeInfo, TxOptions, count, encode, lib, make_error, milliseconds, plain_error
 from .transaction import MARK, Transaction
+from .uninterrupted import PerProcess, finalize, sleep, uninterrupted
 
 Returned = TypeVar("Returned")
 
@@ -38,89 +36,99 @@ class Client:
                                 encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None,
                                 milliseconds(request_timeout, "request_timeout"))
         self._transactions: dict[int, weakref.ref[Transaction]] = {}
-        self._renew_locks()
-        self._uses = 1  # of the handle: this object, calls under way, transactions; the last one frees it
+        self._calls: PerProcess[set[Wait]] = PerProcess(set)
         self._closed = False
-        self._handle = c_void_p(lib.txc_client_new(encode(endpoints, "endpoints"), byref(options)))
+        self._open_session(encode(endpoints, "endpoints"), options)
+
+    @uninterrupted
+    def _open_session(self, endpoints: bytes, options: ClientOptions) -> None:
+        self._handle = c_void_p(lib.txc_client_new(endpoints, byref(options)))
         if not self._handle.value:
             raise make_error(lib.txc_last_error())
-        _clients.add(self)
-
-    def _renew_locks(self) -> None:
-        """Also in a forked child: the threads that had them are not there."""
-        self._lock = threading.RLock()  # a transaction may be collected, and leave, while this thread has it
-        self._waits: set[Wait] = set()
-        for one in list(self._transactions.values()):
-            transaction = one()
-            if transaction is not None:
-                transaction.renew_locks()
+        self._handles = [self._handle]  # the thread that takes the handle from here frees it
 
     def __enter__(self) -> "Client":
         return self
 
+    @uninterrupted
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                  traceback: Optional[TracebackType]) -> None:
         self.close()
 
     def __del__(self) -> None:
-        if getattr(self, "_handle", None):
-            self.close()
-
-    def close(self) -> None:
-        """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for locks and
-        watches.  May be called again."""
-        with self._lock:
-            if self._closed:
-                return
+        if getattr(self, "_handles", None):
             self._closed = True
-            transactions = [one() for one in list(self._transactions.values())]
+            finalize(self._free_if_unused)
+
+    @uninterrupted
+    def close(self) -> None:
+        """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for statements, locks
+        and watches.  May be called again."""
+        self._closed = True
         for wait in self._waits.copy():
             wait.cancel()
+        transactions = [transaction for one in self._transactions.copy().values() if (transaction := one()) is not None]
+        for transaction in transactions:  # all of them first: one may wait for a row that another one has locked
+            transaction.cancel()
         for transaction in transactions:
-            if transaction is not None:
-                transaction.close()
-        del transactions
-        self._unuse()
+            transaction.close()
+        self._free_if_unused()
 
     # --- uses of the handle
+    #
+    # A call first registers itself, and then checks that the client is open.  close does it in the opposite order.  So the handle is
+    # never freed during a call.  No lock is needed, which matters because the garbage collector calls _leave at any moment.
+
+    @property
+    def _waits(self) -> set[Wait]:
+        """The calls of this process that use the handle."""
+        return self._calls.get()
 
     def _check_open(self) -> None:
         if self._closed:
             raise plain_error(Code.EPROTO, "the client is closed")
 
-    def _use(self) -> c_void_p:
-        with self._lock:
+    @contextlib.contextmanager
+    def _use(self, wait: Optional[Wait] = None) -> Iterator[c_void_p]:
+        """Gives the handle to one call.  wait: the call, if close can end it early."""
+        wait = wait or Wait(self)
+        self._waits.add(wait)
+        try:
             self._check_open()
-            self._uses += 1
-            return self._handle
+            yield self._handle
+        finally:
+            self._waits.discard(wait)
+            self._free_if_unused()
 
-    def _unuse(self) -> None:
-        with self._lock:
-            self._uses -= 1
-            last = self._uses == 0
-        if last:
-            lib.txc_client_destroy(byref(self._handle))
+    def _free_if_unused(self) -> None:
+        if not self._closed or self._waits or self._transactions:
+            return
+        try:
+            handle = self._handles.pop()
+        except IndexError:
+            return
+        lib.txc_client_destroy(byref(handle))
 
     def _leave(self, transaction: Transaction) -> None:
-        """A transaction of this client is closed.  May be called again."""
-        with self._lock:
-            left = self._transactions.pop(id(transaction), None)
-        if left is not None:
-            self._unuse()
+        """Notes that a transaction of this client is closed.  May be called again."""
+        self._transactions.pop(id(transaction), None)
+        self._free_if_unused()
 
-    def _adopt(self, handle: Optional[int]) -> Transaction:
-        """A new transaction, which takes over the caller's use of the client."""
-        if not handle:
-            error: Error = make_error(lib.txc_last_error())
-            self._unuse()
-            raise error
-        transaction = Transaction(self, handle)
-        with self._lock:
+    def _new_transaction(self, function: Callable[..., Optional[int]], argument: object) -> Transaction:
+        with self._use() as client:
+            handle = function(client, argument)
+            if not handle:
+                raise make_error(lib.txc_last_error())
+            transaction = Transaction(self, handle)
             self._transactions[id(transaction)] = weakref.ref(transaction)
+            if self._closed:  # another thread has closed the client meanwhile, and may have missed this transaction
+                transaction.close()
+                self._check_open()
         return transaction
 
     # --- transactions
 
+    @uninterrupted
     def begin(self, *, timeout: Optional[float] = None, isolation: Union[Isolation, str] = Isolation.DEFAULT,
               commit_return: CommitReturn = CommitReturn.COMPLETED, mode: Union[Mode, str] = Mode.TWO_PHASE,
               recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None) -> Transaction:
@@ -135,22 +143,20 @@ class Client:
         options = TxOptions(milliseconds(timeout, "timeout"), isolation, commit_return, mode, recorded,
                             None if name is None else encode(name, "name"),
                             None if traceparent is None else encode(traceparent, "traceparent"))
-        return self._adopt(lib.txc_tx_begin(self._use(), byref(options)))
+        return self._new_transaction(lib.txc_tx_begin, byref(options))
 
+    @uninterrupted
     def join(self, ticket: str) -> Transaction:
         """Joins a transaction of another process, which gave out the ticket (Transaction.export)."""
-        text = encode(ticket, "ticket")
-        return self._adopt(lib.txc_tx_join(self._use(), text))
+        return self._new_transaction(lib.txc_tx_join, encode(ticket, "ticket"))
 
+    @uninterrupted
     def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
         """What became of a transaction: OK (committed), ROLLED_BACK, MIXED, HAZARD; UNKNOWN or PENDING when it cannot be told
         yet; FORGOTTEN when it is no longer kept.  timeout: seconds to wait for it [10]."""
         text, wait = encode(gtrid, "gtrid"), milliseconds(timeout, "timeout")
-        handle = self._use()
-        try:
+        with self._use() as handle:
             code = lib.txc_client_outcome(handle, text, wait)
-        finally:
-            self._unuse()
         if code < 0:
             said = f"{gtrid!r} is not a transaction's id: pass the gtrid of a Transaction" if code == Code.EINVAL else ""
             error = plain_error(code, said, gtrid)
@@ -160,19 +166,21 @@ class Client:
 
     # --- nodes and locks
 
+    @uninterrupted
     def _call(self, function: Callable[..., int], *arguments: object) -> None:
-        handle = self._use()
-        try:
+        with self._use() as handle:
             check(function(handle, *arguments))
-        finally:
-            self._unuse()
 
     def get_node(self, name: str, *, cached: bool = False) -> Node:
         """Reads a node, or raises NoNode.  cached: the library keeps the answer until the node changes.  The answer is never
         stale, but a change of the node then waits for this client, for one lease at most."""
+        return self._get_node(Wait(self), name, cached)
+
+    @staticmethod
+    def _get_node(wait: Wait, name: str, cached: bool) -> Node:
         node = POINTER(NodeInfo)()
         try:
-            self._call(lib.txc_node_get, encode(name, "name"), CACHED if cached else 0, byref(node))
+            wait.run(lib.txc_node_get, encode(name, "name"), CACHED if cached else 0, byref(node))
             return read_node(node.contents)
         finally:
             lib.txc_node_destroy(byref(node))
@@ -206,17 +214,6 @@ class Client:
         lock = Lock(self, name)
         lock._acquire(Wait(self), shared, timeout)
         return lock
-
-
-_clients: weakref.WeakSet[Client] = weakref.WeakSet()
-
-
-def _renew_locks() -> None:
-    for client in list(_clients):
-        client._renew_locks()
-
-
-os.register_at_fork(after_in_child=_renew_locks)
 
 
 def is_retryable(error: BaseException) -> bool:
@@ -267,5 +264,5 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
             with transaction:
                 returned = function(transaction)
             return returned
-        time.sleep(pause(i))
+        sleep(pause(i))
     raise ValueError("tries is to be at least 1")

@@ -2,105 +2,217 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
-from typing import Any, Optional
+import functools
+import weakref
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Optional, TypeVar
 
 from django.db import Error, connections, transaction  # type: ignore
+from django.db.backends.base.base import BaseDatabaseWrapper  # type: ignore
 
+from .block import DIALECTS, Block, Link, open_blocks, outside_of_blocks, strength
 from .client import Client
+from .client import run as run_transaction
 from .names import Acquisition
+from .refusals import intercept
 from .transaction import Transaction
 
+__all__ = ["atomic", "run"]
+
+Returned = TypeVar("Returned")
+
 
 @contextlib.contextmanager
-def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acquisition] = None, **options: Any) -> Iterator[str]:
-    """Commits what its block does in all the databases, or in none of them; for a function it is a decorator.
+def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acquisition] = None, savepoint: bool = True,
+           durable: bool = False, **options: Any) -> Iterator[str]:
+    """Commits the work of its block in all the databases, or in none of them.  It also works as a decorator.
 
     databases: the resource manager of each of Django's aliases, {"default": "bank_pg", "other": "bank_my"}; guard: a Lock,
-    as for Transaction.guard; options: of Client.begin.  Gives the transaction's gtrid.  Raises what Client.begin,
-    Transaction.enlist and Transaction.commit do.
+    as for Transaction.guard; savepoint, durable: as for Django's atomic; options: of Client.begin.  Gives the transaction's
+    gtrid.  Raises what Client.begin, Transaction.enlist and Transaction.commit do, and RolledBack after set_rollback.
 
-    Functions of on_commit run when all of it is committed.  A block within it, of this function or of Django's atomic, is a
-    savepoint.  It is itself in no block of Django's atomic, and so in no view of ATOMIC_REQUESTS.
+    Functions of on_commit run when all databases have committed.  An inner block, of this function or of Django's atomic, is a
+    savepoint.  The block must not begin inside of Django's atomic, and so not in a view of ATOMIC_REQUESTS.  Inside of
+    the block, other aliases for the same databases are refused.
     """
-    used = {alias: connections[alias] for alias in databases}
-    outer: set[str] = {getattr(connection, "txcoord", "") for connection in used.values()}
-    if outer == {""}:
-        with _outermost(client, databases, used, options) as gtrid:
-            _guard(used, guard)
-            yield gtrid
-        return
-    if len(outer) > 1:
-        raise transaction.TransactionManagementError("a block within a global transaction is to use only databases of that")
-    with contextlib.ExitStack() as savepoints:
-        for alias in databases:
-            savepoints.enter_context(transaction.atomic(using=alias))
-        _guard(used, guard)
-        yield outer.pop()
+    outer = _outer_block(databases)
+    if outer is None:
+        with client.begin(**options) as tx, _outermost(Block(tx, options), databases, guard):
+            yield tx.gtrid
+    else:
+        _check_isolation(outer, options)
+        with _inner(outer, databases, guard, savepoint, durable):
+            yield outer.tx.gtrid
 
 
-def _guard(used: dict[str, Any], lock: Optional[Acquisition]) -> None:
-    """Also the lock of an inner block guards the whole transaction."""
-    if lock is not None:
-        next(iter(used.values())).txcoord_tx.guard(lock)
+def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 5,
+        guard: Optional[Acquisition] = None, **options: Any) -> Returned:
+    """Calls function in a block of atomic, and returns its result.  After an error that may go away it does so again, as
+    txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.
+
+    Inside of another block it calls function only once, in a savepoint: only the whole transaction can be run again.
+    """
+    def once(tx: Transaction) -> Returned:
+        with _outermost(Block(tx, options), databases, guard):
+            return function()
+
+    if _outer_block(databases) is None:
+        return run_transaction(client, once, tries=tries, **options)
+    with atomic(client, databases, guard=guard, **options):
+        return function()
+
+
+def _outer_block(databases: Mapping[str, str]) -> Optional[Block]:
+    """Returns the block that already has these aliases, if there is one."""
+    blocks: set[Optional[Block]] = {getattr(connections[alias], "txcoord_block", None) for alias in databases}
+    if len(blocks) > 1:
+        raise transaction.TransactionManagementError(
+            "an inner block names a database that the outer block lacks: name all databases in the outer block")
+    return blocks.pop() if blocks else None
+
+
+def _check_isolation(outer: Block, options: Mapping[str, Any]) -> None:
+    """An inner block cannot change the isolation level.  Django's default is READ COMMITTED."""
+    if strength(options.get("isolation")) > (outer.isolation or strength("read committed")):
+        outer.refuse("an inner block asks for a stronger isolation level than the outer block: pass this level to the outer block")
 
 
 @contextlib.contextmanager
-def _outermost(client: Client, databases: Mapping[str, str], used: dict[str, Any], options: dict[str, Any]) -> Iterator[str]:
-    for alias, connection in used.items():
-        if connection.in_atomic_block or not connection.get_autocommit():
-            raise transaction.TransactionManagementError(
-                f"the database '{alias}' is in a transaction of its own: a global one is to begin outside of Django's atomic "
-                "(of a view of ATOMIC_REQUESTS: transaction.non_atomic_requests; of a test: TransactionTestCase)")
-    committed, hooks = False, []
+def _inner(outer: Block, databases: Mapping[str, str], guard: Optional[Acquisition], savepoint: bool,
+           durable: bool) -> Iterator[None]:
+    """A savepoint in each database.  Either all of them are released, or all are rolled back."""
+    is_releasing = False
     try:
-        with client.begin(**options) as tx:
-            for alias, connection in used.items():
-                tx.enlist(databases[alias], connection.connection)
-                _enter(connection, tx)
-            yield tx.gtrid
-            if any(one.needs_rollback and not one.closed_in_transaction for one in used.values()):
-                tx.rollback()  # as Django's atomic does, without an error
+        with contextlib.ExitStack() as savepoints:
+            for alias in databases:
+                savepoints.enter_context(transaction.atomic(alias, savepoint, durable))
+            if guard is not None:
+                outer.tx.guard(guard)  # which holds for the whole transaction
+            yield
+            if any(transaction.get_rollback(alias) for alias in databases):
+                for alias in databases:
+                    transaction.set_rollback(True, alias)
             else:
-                tx.commit()
-                committed = True
-    finally:
-        for connection in used.values():
-            hooks.append(_leave(connection))
-            if not committed:
-                _check(connection)
-    if committed:
-        try:
-            for connection, functions in zip(used.values(), hooks):
-                connection.run_on_commit = functions
-                connection.run_and_clear_commit_hooks()
-        except Exception as error:
-            tx.mark(error)
-            raise
+                is_releasing = True
+    except BaseException as error:
+        if is_releasing:
+            outer.set_rollback_only(f"an inner block could be kept only in some of its databases: {error}")
+        raise
 
 
-def _enter(connection: Any, tx: Transaction) -> None:
-    """For Django it is as within its own atomic: it refuses commit and rollback, and what begins there is a savepoint."""
-    connection.txcoord, connection.txcoord_tx = tx.gtrid, tx
+@contextlib.contextmanager
+def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acquisition]) -> Iterator[None]:
+    """Enlists the connections, ends the transaction, and runs the functions of on_commit."""
+    used = [connections[alias] for alias in databases]
+    for connection in used:
+        _make_ready(connection)
+    hooks: dict[Any, list[Any]] = {}
+    try:
+        with contextlib.ExitStack() as stack, block.tx:
+            stack.callback(block.close)
+            for connection in used:
+                with connection.wrap_database_errors:
+                    block.enlist(databases[connection.alias], _link(connection))
+                stack.enter_context(_in_atomic_block(connection, block, hooks))
+            if guard is not None:
+                block.tx.guard(guard)
+            block.open()
+            yield
+            for connection in used:
+                _pass_on_rollback(connection, block)
+    except BaseException:
+        for connection in used:
+            _close_if_broken(connection)
+        raise
+    for connection in used:
+        connection.run_on_commit = hooks[connection]
+        connection.run_and_clear_commit_hooks()
+
+
+def _make_ready(connection: Any) -> None:
+    """Connects, as Django's atomic would, and checks that the connection can be enlisted."""
+    if connection.in_atomic_block or not connection.get_autocommit():
+        raise transaction.TransactionManagementError(
+            f"the database '{connection.alias}' is in a transaction of its own: begin the global one outside of Django's atomic "
+            "(for a view of ATOMIC_REQUESTS use transaction.non_atomic_requests; for a test, TransactionTestCase)")
+    if hasattr(connection, "close_if_health_check_failed"):  # since Django 4.1
+        connection.close_if_health_check_failed()
+        connection.ensure_connection()
+    _refuse_outsider(connection)
+
+
+@contextlib.contextmanager
+def _in_atomic_block(connection: Any, block: Block, hooks: dict[Any, list[Any]]) -> Iterator[None]:
+    """Makes Django treat the connection as inside of its own atomic.  At the end, moves the functions of on_commit to hooks."""
+    def note_attempt(_name: str) -> None:
+        block.set_rollback_only(f"the program called commit, rollback or set_autocommit for the database '{connection.alias}' "
+                                "inside of the global transaction: leave the block instead")
+
+    connection.txcoord_block = block
     connection.autocommit = connection.needs_rollback = False
     connection.in_atomic_block = connection.commit_on_exit = True
+    attempts = intercept(connection, ["validate_no_atomic_block"], note_attempt)  # with which Django refuses these calls
+    try:
+        with transaction.atomic(connection.alias, savepoint=False):  # sends nothing; Django needs it to refuse a durable block
+            yield
+    finally:
+        attempts.remove()
+        connection.txcoord_block = None
+        connection.autocommit = True
+        connection.in_atomic_block = connection.needs_rollback = False
+        if connection.closed_in_transaction:
+            connection.connection = None
+        hooks[connection], connection.run_on_commit = connection.run_on_commit, []
 
 
-def _leave(connection: Any) -> list[Any]:
-    """Gives the functions of on_commit."""
-    connection.txcoord, connection.txcoord_tx = "", None
-    connection.autocommit = True
-    connection.in_atomic_block = connection.needs_rollback = False
+def _pass_on_rollback(connection: Any, block: Block) -> None:
+    """If Django would roll this database back, all are rolled back."""
     if connection.closed_in_transaction:
-        connection.connection = None
-    functions: list[Any] = connection.run_on_commit
-    connection.run_on_commit = []
-    return functions
+        block.set_rollback_only(f"the program closed the connection of the database '{connection.alias}' inside of the block")
+    elif connection.needs_rollback:
+        block.set_rollback_only(f"Django has marked the database '{connection.alias}' for rollback: the program called set_rollback, "
+                                "or caught an error without an inner atomic block")
 
 
-def _check(connection: Any) -> None:
-    """Behind an error a connection may be lost, or still hold a branch whose outcome is unknown: Django then connects anew."""
+def _close_if_broken(connection: Any) -> None:
+    """After an error a connection may be lost, or still hold a branch whose outcome is unknown.  Django then connects again."""
     try:
         connection.rollback()
     except Error:
         connection.close()
+
+
+# --- outsiders
+
+_notes: weakref.WeakKeyDictionary[Any, dict[Any, Any]] = weakref.WeakKeyDictionary()  # by the driver's connection
+
+
+def _link(connection: Any) -> Link:
+    dialect = DIALECTS.get(connection.vendor)
+    return Link(connection.connection, dialect, {} if dialect is None else _notes.setdefault(connection.connection, {}))
+
+
+def _refuse_outsider(connection: Any) -> None:
+    for block in open_blocks():
+        if connection.connection is None:
+            return
+        with connection.wrap_database_errors:
+            block.refuse_outsider(_link(connection), f"Django's connection '{connection.alias}'",
+                                  "inside of the block, use the alias that the block names")
+
+
+def _refusing_outsiders(method: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(method)
+    def checked(connection: Any, *arguments: Any) -> Any:
+        _refuse_outsider(connection)
+        return method(connection, *arguments)
+
+    return checked
+
+
+# Django calls _prepare_cursor for each new cursor, and validate_no_broken_transaction before each statement.  Its execute_wrappers
+# would miss callproc, COPY, and the connections of copy().  The statements of connect are not refused, because the connection would
+# then stay open without its settings, such as the time zone.
+BaseDatabaseWrapper._prepare_cursor = _refusing_outsiders(BaseDatabaseWrapper._prepare_cursor)
+BaseDatabaseWrapper.validate_no_broken_transaction = _refusing_outsiders(BaseDatabaseWrapper.validate_no_broken_transaction)
+BaseDatabaseWrapper.connect = outside_of_blocks()(BaseDatabaseWrapper.connect)

@@ -3,20 +3,31 @@ from __future__ import annotations
 
 import abc
 import contextlib
+import functools
 import importlib
 import inspect
 import os
 import re
+import sys
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple, Optional, Protocol, runtime_checkable
 
 from .codes import Code
-from .errors import server_number
+from .errors import Error, server_number
 from .native import (SQL_VALUE_SIZE, SQL_VALUES, EnlistDriver, FailedFunction, ReleaseFunction, RunFunction, SessionFunction,
                      SqlReply, plain_error)
+from .refusals import accepts_attributes, intercept
+from .uninterrupted import in_callers_hub
 
 POSTGRESQL, MARIADB = 1, 2  # dialects
 IN_TRANSACTION = "the connection is in a transaction of its own: commit or roll it back first"
+PLAIN_PSYCOPG2 = ("a plain connection of psycopg2 cannot be enlisted: import txcoord.psycopg2, and connect with psycopg2.connect(..., "
+                  "connection_factory=txcoord.psycopg2.Connection).  txcoord must replace the connection's rollback and commit to "
+                  "notice their calls, and psycopg2 allows this only in a subclass.  Any other subclass in Python, such as "
+                  "DictConnection, works too")
+
+# Each driver below has ENDS: the methods of its connection that would end the branch.  They are refused while it is enlisted.
+PSYCOPG_ENDS = ("commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback")
 
 
 class Reply(NamedTuple):
@@ -49,8 +60,8 @@ class Driver(Protocol):
     Calls come in this order: begin; run, whose first statements begin the branch (BEGIN, XA START); at the commit failed,
     and run again; end.  Each may come from another thread, but never two at the same time.
 
-    A driver of PostgreSQL may also have both backend_pid (), which returns the pid of the server process or 0, and close (),
-    which closes the connection.  Then further branches on the connection begin without a message to the agent.
+    A driver of PostgreSQL may also have backend_pid (), which returns the pid of the server process or 0.  With the pid the
+    library can tell that no pooler is in between.
     """
 
     dialect: int
@@ -72,11 +83,9 @@ class Driver(Protocol):
 
 @runtime_checkable
 class TellsSession(Protocol):
-    """A driver of PostgreSQL whose connection can be registered."""
+    """A driver of PostgreSQL that can name its server process."""
 
     def backend_pid(self) -> int: ...
-
-    def close(self) -> None: ...
 
 
 class TellsLoss(abc.ABC):
@@ -105,15 +114,22 @@ def after_begin(sql: str) -> str:
     return sql.replace("BEGIN", "SET TRANSACTION", 1) if " " in sql else ""
 
 
+def leaves_prepared(sql: str, before: bool) -> bool:
+    """True if a session of MariaDB has a prepared branch after this statement of the library has succeeded.  The library may join
+    several XA statements into one BEGIN NOT ATOMIC."""
+    return "XA PREPARE " in sql if "XA " in sql else before
+
+
 def one_line(said: Any) -> str:
     return " ".join(str(said).split())
 
 
 class _Psycopg(TellsLoss):
-    """What psycopg 2 and 3 have in common.  In their eyes the branch is a two-phase transaction of their own: so they refuse
-    the application's commit and rollback on the connection, and begin with its isolation level and access mode."""
+    """What psycopg 2 and 3 have in common.  In their eyes the branch is a two-phase transaction of their own.  So they begin it
+    with the connection's isolation level and access mode, and no commit or rollback reaches the server."""
 
     dialect = POSTGRESQL
+    ENDS: tuple[str, ...] = PSYCOPG_ENDS
     NAME = "txcoord"  # of the two-phase transaction
 
     def __init__(self, connection: Any, module: Any) -> None:
@@ -143,10 +159,6 @@ class _Psycopg(TellsLoss):
     def backend_pid(self) -> int:
         return 0 if self._connection.closed else int(self._connection.info.backend_pid)
 
-    def close(self) -> None:
-        self._given_up = True
-        self._connection.close()
-
     def is_lost(self) -> bool:
         return self._given_up or self._connection.closed == 2 or getattr(self._connection, "broken", False)
 
@@ -175,6 +187,7 @@ class _Psycopg(TellsLoss):
 
 
 class _Psycopg2(_Psycopg):
+    ENDS = (*PSYCOPG_ENDS, "reset", "set_isolation_level", "set_client_encoding")  # each of these three rolls back
     # Too long for the server, which so refuses tpc_prepare: behind it this driver would run none of the library's statements.
     NAME = "enlisted in a transaction of txcoord" + 200 * "."
 
@@ -195,7 +208,7 @@ class _Psycopg2(_Psycopg):
                     if not sql:
                         return Reply(tag="BEGIN")
                 if sql == "COMMIT" and self._status() == self._module.extensions.TRANSACTION_STATUS_INTRANS:
-                    self._connection.tpc_commit()  # says COMMIT, and is over for the driver, too
+                    self._tpc_commit()  # says COMMIT, and is over for the driver, too
                     self._begun = False
                     return Reply(tag=sql)
                 cursor.execute(sql)
@@ -207,6 +220,10 @@ class _Psycopg2(_Psycopg):
                 return CLOSED
             lost = self._connection.closed != 0 or not error.pgcode
             return Reply(lost=lost, sqlstate=error.pgcode or "", text=error.diag.message_primary or one_line(error))
+
+    def _tpc_commit(self) -> None:
+        """Calls the driver's own method, which is refused to the application."""
+        self._module.extensions.connection.tpc_commit(self._connection)
 
     def _status(self) -> int:
         """Of the session, as libpq knows it.  Without a failed statement COMMIT commits, or is an error."""
@@ -280,20 +297,9 @@ def psycopg_failure(connection: Any, error: Any) -> Reply:
 class _Psycopg3(_Psycopg):
     """It would begin a transaction in front of a statement of the library's, which so goes to libpq itself."""
 
-    ENDS = ("tpc_prepare", "tpc_commit", "tpc_rollback")
     _rolled_back = False
 
-    def _begin_branch(self, sql: str) -> str:
-        def refused(*_arguments: Any) -> None:
-            raise self._module.ProgrammingError("the connection is enlisted in a global transaction: end that")
-
-        rest = super()._begin_branch(sql)
-        vars(self._connection).update(dict.fromkeys(self.ENDS, refused))
-        return rest
-
     def end(self) -> None:
-        for name in self.ENDS:
-            vars(self._connection).pop(name, None)
         if self._rolled_back and not self._connection.closed:
             # What the driver rolls back itself makes it forget the statements that it has prepared.  One that a changed table has
             # made useless would fail for ever.
@@ -331,8 +337,10 @@ class _MySql:
     """PyMySQL and mysqlclient: connections with query, next_result, cursor, autocommit, get_autocommit."""
 
     dialect = MARIADB
+    # After the last four the server has rolled the branch back, and would commit each statement by itself.
+    ENDS = ("commit", "rollback", "change_user", "cmd_change_user", "reset_session", "cmd_reset_connection")
     SAVEPOINT = re.compile(rb"\s*(SAVEPOINT|ROLLBACK\s+TO(?:\s+SAVEPOINT)?)\s+(`[^`]+`|\w+)\s*;?\s*$", re.IGNORECASE)
-    NO_SUCH_VARIABLE, IN_TRANSACTION = 1193, 1568
+    NO_SUCH_VARIABLE, IN_TRANSACTION, END_REFUSED = 1193, 1568, 1399
     BRANCH_IS_GONE = (1397, 1402)  # XAER_NOTA, XA_RBROLLBACK
     ANSWERS: tuple[str, ...] = ("query", "next_result", "store_result", "use_result")  # how cursors get answers and errors
 
@@ -405,6 +413,8 @@ class _MySql:
             self._lost = self._lost or server_number(error) in MYSQL_LOST
             if not self._mine:
                 self._failed = self._failed or server_number(error) or 1
+                if server_number(error) == self.END_REFUSED:  # COMMIT or ROLLBACK as SQL: no savepoint undoes this attempt
+                    self._savepoints.clear()
             raise
 
     def _watched(self, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -439,8 +449,7 @@ class _MySql:
         try:
             with contextlib.closing(self._new_cursor()) as cursor:
                 cursor.execute(sql)
-                if sql.startswith("XA "):
-                    self._prepared = sql.startswith("XA PREPARE")
+                self._prepared = leaves_prepared(sql, self._prepared)
                 row = cursor.fetchone() if cursor.description else None
                 return Reply(values=tuple(row or ()))
         except self._errors as error:
@@ -471,8 +480,6 @@ class _Connector(_MySql):
 
     ANSWERS = ("cmd_query", "cmd_query_iter", "cmd_stmt_prepare", "cmd_stmt_execute", "cmd_stmt_fetch", "next_result", "get_row",
                "get_rows")
-    # They roll the branch back, and the statements after them would be committed one by one.
-    RESETS = ("reset_session", "cmd_reset_connection", "cmd_change_user")
 
     def __init__(self, connection: Any, module: Any) -> None:
         self._module = module
@@ -498,18 +505,6 @@ class _Connector(_MySql):
 
     def _is_closed(self) -> bool:
         return self._session() is None
-
-    def begin(self) -> None:
-        def refused(*_arguments: Any, **_more: Any) -> None:
-            raise self._module.ProgrammingError("the connection is enlisted in a global transaction: end that first")
-
-        super().begin()
-        vars(self._connection).update(dict.fromkeys(self.RESETS, refused))
-
-    def end(self) -> None:
-        for name in self.RESETS:
-            vars(self._connection).pop(name, None)
-        super().end()
 
 
 class ReturnsLater:
@@ -545,30 +540,48 @@ def unwrap(connection: Any) -> Any:
     return getattr(pooled, "driver_connection", connection)
 
 
+class Watched(NamedTuple):
+    """A driver's connection whose owner, a helper for a framework, notices the framework's own commit and rollback."""
+
+    connection: Any
+
+
+@functools.cache
+def refuse_changes_of_isolation() -> None:
+    """From now on, SQLAlchemy cannot change the isolation level of an enlisted connection.  psycopg2 would roll the branch back for
+    this, and after a change to AUTOCOMMIT each statement would commit by itself."""
+    def sets_options(connection: Any, options: Any) -> None:
+        if "isolation_level" not in options or connection.closed or connection.invalidated:
+            return
+        enlisted = _in_use.get(id(unwrap(connection)))
+        if enlisted is not None:
+            raise enlisted.refused("execution_options with an isolation_level")
+
+    sqlalchemy = importlib.import_module("sqlalchemy")
+    sqlalchemy.event.listen(sqlalchemy.engine.Engine, "set_connection_execution_options", sets_options)
+
+
 class RefusesEnd:
-    """SQLAlchemy's Connection, which rolls back before it returns to its pool.  Its commit and rollback are refused, and it gives up
-    the driver's connection then, since its pool might lend that to others with the branch open."""
+    """SQLAlchemy's Connection, whose commit, rollback and close are refused.  It then gives up the driver's connection, because its
+    pool might lend that to others with the branch open."""
+
+    # A Session and a Transaction call the last two.  Their events do not work on every Connection before SQLAlchemy 2.0.38.
+    ENDS = {"commit": "commit", "rollback": "rollback", "close": "close", "_commit_impl": "commit", "_rollback_impl": "rollback"}
 
     def __init__(self, connection: Any) -> None:
         self._connection = connection
-        self._event = importlib.import_module("sqlalchemy.event")
-        self._error = importlib.import_module("sqlalchemy.exc").InvalidRequestError  # before 2.0.38 not every connection has events
 
-    @staticmethod
-    def _refuse(connection: Any) -> None:
-        connection.invalidate()
-        raise plain_error(Code.EPROTO, "the connection is enlisted: neither commit, roll back nor close it before the global "
-                                       "transaction has ended.  If it comes from a pool, open its block before the transaction's")
+    def _refuse(self, method: str) -> None:
+        error = self._enlisted.refused(self.ENDS[method])
+        self._connection.invalidate()
+        raise error
 
     def begin(self) -> None:
-        for name in ("commit", "rollback"):
-            with contextlib.suppress(self._error):
-                self._event.listen(self._connection, name, self._refuse)
+        self._enlisted = _in_use[id(unwrap(self._connection))]
+        self._interception = intercept(self._connection, self.ENDS, self._refuse)
 
     def end(self) -> None:
-        for name in ("commit", "rollback"):
-            with contextlib.suppress(self._error):
-                self._event.remove(self._connection, name, self._refuse)
+        self._interception.remove()
 
 
 class _EndsQuietly(RefusesEnd):
@@ -576,6 +589,7 @@ class _EndsQuietly(RefusesEnd):
     the end of the connection's block.  If the connection is lost by then, this error would hide the outcome, and look retryable."""
 
     def begin(self) -> None:
+        refuse_changes_of_isolation()
         self._had_transaction = self._connection.in_transaction()  # the program's own block, which the program ends
         super().begin()
 
@@ -649,18 +663,24 @@ _in_use: dict[int, Enlisted] = {}  # by the id of each connection that is enlist
 class Enlisted:
     """One enlisted connection: keeps what the library calls until the transaction's handle is gone."""
 
+    @in_callers_hub
     def __init__(self, connection: Any) -> None:
         if is_driver(connection):
             self._connection, driver = getattr(connection, "connection", connection), connection
         else:
-            self._connection = unwrap(connection)
+            self._connection = connection.connection if isinstance(connection, Watched) else unwrap(connection)
             driver = _driver_for(self._connection)
         self._driver: Driver = driver
         self._guard = (_EndsQuietly(connection) if hasattr(connection, "get_execution_options") else  # SQLAlchemy's
                        ReturnsLater(connection) if _is_lent_by_connector(connection) else None)
+        self._ends: tuple[str, ...] = getattr(driver, "ENDS", ())
+        if self._ends and not accepts_attributes(self._connection):
+            if not isinstance(connection, Watched) and not isinstance(self._guard, RefusesEnd):
+                raise TypeError(PLAIN_PSYCOPG2)
+            self._ends = ()  # the framework's methods are watched instead
         self._process = 0  # that of which the connection is, once it is enlisted
-        self._has_other_role = False  # the agent's, to end a prepared branch
         self.failure: Optional[BaseException] = None  # a driver's own, which no caller has seen
+        self.refusal = ""  # why the transaction must not commit: the application has tried to end the branch
         self.table = EnlistDriver(dialect=driver.dialect, run=RunFunction(self._run), release=ReleaseFunction(self._release),
                                   failed=FailedFunction(self._failed), session=SessionFunction(self._session))
 
@@ -670,6 +690,7 @@ class Enlisted:
     def is_closed(self) -> bool:
         return isinstance(self._driver, TellsLoss) and self._driver.is_closed()
 
+    @in_callers_hub
     def begin(self) -> None:
         if _in_use.setdefault(id(self._connection), self) is not self:
             raise plain_error(Code.EPROTO, "the connection is enlisted in a transaction already")
@@ -680,7 +701,20 @@ class Enlisted:
         except BaseException:
             del _in_use[id(self._connection)]
             raise
+        self._interception = intercept(self._connection, self._ends, self._refuse)
         self._process = os.getpid()
+
+    def refused(self, method: str) -> Error:
+        """Notes that the application has called a method that would end the branch, and returns the error for this call."""
+        from .client import is_retryable  # which imports this module
+        reason = (f"the program called {method} on a connection that is enlisted, so the transaction can only be rolled back: end the "
+                  "global transaction instead.  If the connection comes from a pool, open its block before the transaction's")
+        self.refusal = self.refusal or reason
+        handled = sys.exc_info()[1]  # `except: connection.rollback(); raise` must not hide that a deadlock is worth another try
+        return Error(Code.EPROTO, reason, retryable=handled is not None and is_retryable(handled))
+
+    def _refuse(self, method: str) -> None:
+        raise self.refused(method)
 
     @contextlib.contextmanager
     def _kept(self) -> Iterator[None]:
@@ -690,34 +724,32 @@ class Enlisted:
         except BaseException as failure:
             self.failure = failure
 
+    @in_callers_hub
     def _run(self, _arg: Any, sql: bytes, reply: Any) -> None:
-        self._has_other_role |= b"set_config('role'" in sql
         with self._kept():
-            said = self._driver.run(sql.decode())
-            if sql.startswith((b"SET ROLE", b"RESET ROLE")) and not said.lost and not said.sqlstate:
-                self._has_other_role = False
-            _fill(reply.contents, said)
+            _fill(reply.contents, self._driver.run(sql.decode()))
 
+    @in_callers_hub
     def _failed(self, _arg: Any) -> int:
         failed = 1
         with self._kept():
             failed = int(self._driver.failed())
         return failed
 
+    @in_callers_hub
     def _session(self, _arg: Any) -> int:
-        """With its pid the library sees that no pooler is in between, and registers the connection at the agent."""
+        """With its pid the library sees that no pooler is in between."""
         pid = 0
         with self._kept():
             pid = self._driver.backend_pid() if isinstance(self._driver, TellsSession) else 0
         return pid << 32
 
+    @in_callers_hub
     def _release(self, _arg: Any) -> None:
         process, self._process = self._process, 0
+        if process:
+            self._interception.remove()
         if process == os.getpid():  # in a forked child the session is the parent's, and nothing is said on it
-            # A time-out of the driver has left it so: nobody else may get this session.
-            if self._has_other_role and isinstance(self._driver, TellsSession):
-                with self._kept():
-                    self._driver.close()
             with self._kept():
                 self._driver.end()
         if process:

@@ -4,8 +4,8 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import dataclasses
+import functools
 import operator
-import threading
 from collections.abc import Callable, Iterable
 from ctypes import POINTER, byref, c_void_p
 from types import TracebackType
@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Optional, Protocol, Union
 
 from .codes import Code, LockState
 from .errors import Error, Forgotten
-from .native import ANY_VERSION, EPHEMERAL, FOREVER, SHARED, NodeInfo, NodesInfo, encode, lib, make_error, milliseconds, text
-from .uninterrupted import interruptible, uninterrupted
+from .native import (ANY_VERSION, EPHEMERAL, FOREVER, SHARED, NodeInfo, NodesInfo, encode, lib, make_error, milliseconds, text,
+                     this_thread)
+from .uninterrupted import PerProcess, RLock, brief, finalize, interruptible, uninterrupted
 
 if TYPE_CHECKING:
     from .client import Client
@@ -85,51 +86,46 @@ def check(code: int) -> None:
 
 
 class Wait:
-    """One call that may wait without limit.  A signal handler that raises ends it, and so does cancel.
+    """One call of a client that may wait without limit.  An interrupt ends it, and so does cancel.
 
-    Client.close and Lock.release first mark their object, then cancel its calls, and then free the handle.  A call first registers
-    itself, and then reads the mark.  So no call uses a handle that was freed.
+    Lock.release first marks its lock, then cancels the lock's calls, and then frees the handle.  A call first registers itself, and
+    then reads the mark.  So no call uses a handle that was freed.
     """
 
     def __init__(self, client: "Client", lock: Optional["Lock"] = None) -> None:
         self.lock = lock  # which the call uses
         self._client = client
         self._canceled = False
-        self._thread = 0  # which runs it
-        self._calls = False  # it has found the client open
-        self._changed = threading.Condition()
+        self._running = RLock()  # held from before the call registers itself until it has ended
+        self._thread = 0  # which is in the library's function
+        self._thread_stays = RLock()  # held by cancel, which must not interrupt the next call of that thread
 
+    @interruptible
     def run(self, function: Callable[..., int], *arguments: object) -> None:
         """Calls function with the client's handle and the arguments, and raises its error."""
-        try:
-            interruptible(lambda: self._run(function, *arguments), self.cancel)
-        finally:
-            self.cancel()  # a signal may have come just when the other thread began
-
-    def _run(self, function: Callable[..., int], *arguments: object) -> None:
-        try:
-            self._thread = threading.get_ident()
-            self._client._waits.add(self)
-            self._calls = not self._canceled and not self._client._closed
-            code = function(self._client._handle, *arguments) if self._calls else Code.ECANCELED
-            error = None if code in (Code.OK, Code.ECANCELED) else make_error(lib.txc_last_error())
-        finally:
-            with self._changed:
-                self._thread = 0
-                self._changed.notify_all()
-            self._client._waits.discard(self)
-        if code != Code.OK:
-            self._client._check_open()
-            raise error or Error(Code.ECANCELED, "the call was interrupted")
+        with self._running, self._client._use(self) as handle:
+            self._thread = this_thread()
+            try:
+                code = Code.ECANCELED if self._canceled else function(handle, *arguments)
+            finally:
+                with self._thread_stays:
+                    self._thread = 0
+            if code != Code.OK:
+                self._client._check_open()
+            if code == Code.ECANCELED:
+                raise Error(Code.ECANCELED, "the call was interrupted")
+            check(code)
 
     def cancel(self) -> None:
         """Returns when the library's function has returned, or will not be called."""
-        with self._changed:
-            self._canceled = True
-            while self._thread:
-                if self._calls:
+        self._canceled = True
+        while True:
+            with self._thread_stays:
+                if self._thread:
                     lib.txc_client_interrupt(self._client._handle, self._thread)
-                self._changed.wait(0.01)  # then again: the call may not have begun to wait
+            if self._running.acquire(timeout=0.01):  # otherwise again: the call may not have begun to wait
+                self._running.release()
+                return
 
 
 class Watch:
@@ -190,6 +186,7 @@ class Lock:
         self._handle = c_void_p()
         self._handles = [self._handle]  # the one thread that takes it from here frees it
         self._released = False
+        self._marking = PerProcess(RLock)  # held while state uses the handle, and while _released is set
         self.name = name
         self.sequencer = 0  # every later acquisition has a higher one
 
@@ -208,6 +205,7 @@ class Lock:
     def __enter__(self) -> "Lock":
         return self
 
+    @uninterrupted
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                  traceback: Optional[TracebackType]) -> None:
         if kind is None:
@@ -217,12 +215,13 @@ class Lock:
 
     def __del__(self) -> None:
         if getattr(self, "_handle", None):
-            lib.txc_lock_release(byref(self._handle))
+            finalize(functools.partial(lib.txc_lock_release, byref(self._handle)))
 
     @property
+    @brief
     def state(self) -> LockState:
         """The state at this moment; costs no message.  LOST also after release, after Client.close, and in a forked child."""
-        with self._client._lock:
+        with self._marking.get():
             return LockState.LOST if self._released or self._client._closed else LockState(lib.txc_lock_state(self._handle))
 
     def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
@@ -240,19 +239,16 @@ class Lock:
         try:
             wait.run(call)
         except Error:
-            if not self._client._closed:
+            if not self._client._closed and not self._released:  # both cancel the wait, and the state is LOST then
                 raise
         return self.state
 
+    @uninterrupted
     def release(self) -> None:
         """Releases the lock; raises LockLost if it was lost before.  After ETIMEDOUT the library goes on trying.  May be called
         again.  In a forked child it does nothing to the parent's lock."""
-        with self._client._lock:  # in this thread, which may have that lock if a signal handler calls this
+        with self._marking.get():
             self._released = True
-        self._free()
-
-    @uninterrupted
-    def _free(self) -> None:
         for wait in self._client._waits.copy():
             if wait.lock is self:
                 wait.cancel()
@@ -262,6 +258,7 @@ class Lock:
             return
         check(lib.txc_lock_release(byref(handle)))
 
+    @uninterrupted
     def _drop(self) -> None:
         """Releases the lock, and raises no error of the library."""
         with contextlib.suppress(Error):

@@ -29,7 +29,7 @@ class TxOptions(ctypes.Structure):
 
 class Type(enum.IntEnum):
     """txcoord/txc_types.h"""
-    TEXT, INTEGER, DECIMAL, DOUBLE, BOOLEAN, BYTES, DATE, TIME, DATETIME, JSON = range(10)
+    TEXT, INTEGER, DECIMAL, DOUBLE, BOOLEAN, BYTES, DATE, TIME, DATETIME, JSON, ARRAY = range(11)
 
 
 class Param(ctypes.Structure):
@@ -61,9 +61,9 @@ SessionFunction = CFUNCTYPE(c_uint64, c_void_p)
 
 
 class EnlistDriver(ctypes.Structure):
-    # send, receive, affected, call: NULL; several: 0
+    # send, receive, call: NULL; several: 0
     _fields_ = [("dialect", c_int), ("run", RunFunction), ("send", c_void_p), ("receive", c_void_p), ("release", ReleaseFunction),
-                ("failed", FailedFunction), ("affected", c_void_p), ("several", c_int), ("session", SessionFunction),
+                ("failed", FailedFunction), ("several", c_int), ("session", SessionFunction),
                 ("call", c_void_p)]
 
 
@@ -90,6 +90,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_release_savepoint": (c_int, (c_void_p, c_char_p, c_char_p)),
     "txc_tx_commit_within": (c_int, (c_void_p, c_uint32)),
     "txc_tx_rollback": (c_int, (c_void_p,)),
+    "txc_tx_set_rollback_only": (c_int, (c_void_p, c_char_p)),
     "txc_tx_cancel": (c_int, (c_void_p,)),
     "txc_client_outcome": (c_int, (c_void_p, c_char_p, c_uint32)),
     "txc_tx_export": (c_int, (c_void_p, POINTER(c_void_p))),
@@ -102,10 +103,11 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_result_rows": (c_int, (c_void_p,)),
     "txc_result_columns": (c_int, (c_void_p,)),
     "txc_result_affected": (c_int64, (c_void_p,)),
+    "txc_result_insert_id": (c_uint64, (c_void_p,)),
     "txc_result_name": (c_char_p, (c_void_p, c_int)),
     "txc_result_type": (c_char_p, (c_void_p, c_int)),
     "txc_result_kind": (c_int, (c_void_p, c_int)),
-    "txc_result_value": (c_void_p, (c_void_p, c_int, c_int, POINTER(c_size_t))),
+    "txc_result_values": (c_void_p, (c_void_p, POINTER(c_void_p))),
     "txc_result_tag": (c_char_p, (c_void_p,)),
     "txc_node_get": (c_int, (c_void_p, c_char_p, c_uint, POINTER(POINTER(NodeInfo)))),
     "txc_node_destroy": (None, (POINTER(POINTER(NodeInfo)),)),
@@ -145,6 +147,12 @@ def _load() -> ctypes.CDLL:
 lib = _load()
 _libc = ctypes.CDLL(None)
 _libc.free.argtypes = (c_void_p,)
+_libc.pthread_self.restype = c_ulong
+
+
+def this_thread() -> int:
+    """Returns the pthread_t of the calling thread.  threading.get_ident does not, once gevent has replaced it."""
+    return int(_libc.pthread_self())
 
 
 def text(value: Optional[bytes]) -> str:

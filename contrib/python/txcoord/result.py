@@ -4,15 +4,19 @@ from __future__ import annotations
 import ctypes
 import datetime
 import decimal
+import functools
+import itertools
 import json
 import re
+import sys
 import uuid
-from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, Union, overload
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NamedTuple, Optional, Union, overload
 
 from .native import Type, lib, text
 
 Value = Union[None, str, bytes, int, float, bool, decimal.Decimal, datetime.date, datetime.datetime, Any]
+Converter = Callable[[bytes], Any]
 
 
 class Column(NamedTuple):
@@ -31,7 +35,7 @@ _CLOCK = re.compile(r"(.*\d\d:\d\d:\d\d)(\.\d{1,6})?([+-]\d\d)?(:\d\d)?(:\d\d)?"
 
 
 def _iso(value: str) -> str:
-    """As Python before 3.11 reads it: a fraction has six digits, and a distance from UTC has minutes."""
+    """Rewrites a time for Python before 3.11, which needs six digits in a fraction, and minutes in an offset from UTC."""
     parts = _CLOCK.fullmatch(value)
     if not parts:
         return value
@@ -39,37 +43,87 @@ def _iso(value: str) -> str:
     return clock + f"{fraction or '.':0<7}" + (hours and hours + (minutes or ":00") + seconds)
 
 
-def _length(value: str) -> datetime.timedelta:
+def _iso_reader(read: Callable[[str], Any]) -> Converter:
+    if sys.version_info >= (3, 11):
+        return _decoded(read)
+    return _decoded(lambda value: read(_iso(value)))
+
+
+def _duration(value: str) -> datetime.timedelta:
     """A TIME of MariaDB, which goes up to 838 hours and may be negative."""
     hours, minutes, seconds = value.lstrip("-").split(":")
-    length = datetime.timedelta(hours=int(hours), minutes=int(minutes), microseconds=int(decimal.Decimal(seconds) * 1000000))
-    return -length if value.startswith("-") else length
+    duration = datetime.timedelta(hours=int(hours), minutes=int(minutes), microseconds=int(decimal.Decimal(seconds) * 1000000))
+    return -duration if value.startswith("-") else duration
 
 
-def _or_text(convert: Callable[[str], Any]) -> Callable[[bytes], Any]:
-    """What the type cannot hold stays text: infinity, 24:00:00, 0000-00-00."""
-
-    def converted(value: bytes) -> Any:
-        try:
-            return convert(value.decode())
-        except (ValueError, ArithmeticError):
-            return _text(value)
-
-    return converted
+def _decoded(convert: Callable[[str], Any]) -> Converter:
+    return lambda value: convert(value.decode())
 
 
-_CONVERTERS: dict[int, Callable[[bytes], Any]] = {
+def _or_text(convert: Converter, value: bytes) -> Value:
+    """A value that the Python type cannot hold stays text: infinity, 24:00:00, 0000-00-00."""
+    try:
+        return convert(value)
+    except (ValueError, ArithmeticError):
+        return _text(value)
+
+
+# An array of PostgreSQL consists of braces, and of elements with or without quotes.  It may begin with its bounds: [0:1]={1,2}.
+_ARRAY_TOKEN = re.compile(rb'([{}])|"((?:[^"\\]|\\.)*)"|([^{},]+)', re.DOTALL)
+_ESCAPE = re.compile(rb"\\(.)", re.DOTALL)
+
+
+def _array(convert: Converter, value: bytes) -> list[Any]:
+    open_lists: list[list[Any]] = [[]]
+    for brace, quoted, bare in _ARRAY_TOKEN.findall(value, value.index(b"{")):
+        if brace == b"{":
+            open_lists.append([])
+        elif brace == b"}":
+            finished = open_lists.pop()
+            open_lists[-1].append(finished)
+        elif bare == b"NULL":
+            open_lists[-1].append(None)
+        else:
+            open_lists[-1].append(_or_text(convert, bare or _ESCAPE.sub(rb"\1", quoted)))
+    return list(open_lists[0][0])
+
+
+def _bytea(value: bytes) -> bytes:
+    """Reads an element of an array of bytea, in either format of bytea_output."""
+    if value.startswith(b"\\x"):
+        return bytes.fromhex(value[2:].decode())
+    return value.decode("unicode_escape").encode("latin-1")
+
+
+_CONVERTERS: dict[int, Converter] = {
+    Type.TEXT: bytes.decode,
     Type.INTEGER: int,
-    Type.DECIMAL: _or_text(decimal.Decimal),
+    Type.DECIMAL: _decoded(decimal.Decimal),
     Type.DOUBLE: float,
-    Type.BOOLEAN: lambda value: value == b"t",
+    Type.BOOLEAN: b"t".__eq__,
     Type.BYTES: bytes,
-    Type.DATE: _or_text(datetime.date.fromisoformat),
-    Type.TIME: _or_text(lambda value: datetime.time.fromisoformat(_iso(value))),
-    Type.DATETIME: _or_text(lambda value: datetime.datetime.fromisoformat(_iso(value))),
-    Type.JSON: _or_text(json.loads),
+    Type.DATE: _decoded(datetime.date.fromisoformat),
+    Type.TIME: _iso_reader(datetime.time.fromisoformat),
+    Type.DATETIME: _iso_reader(datetime.datetime.fromisoformat),
+    Type.JSON: _decoded(json.loads),
 }
-_BY_NAME: dict[str, Callable[[bytes], Any]] = {"TIME": _or_text(_length), "uuid": _or_text(uuid.UUID)}
+_BY_NAME: dict[str, Converter] = {"TIME": _decoded(_duration), "uuid": _decoded(uuid.UUID)}
+
+# PostgreSQL's name for an array is that of its elements, after an underscore.
+_ELEMENTS: dict[str, Converter] = {
+    "int2 int4 int8": int,
+    "float4 float8": float,
+    "numeric": _CONVERTERS[Type.DECIMAL],
+    "bool": _CONVERTERS[Type.BOOLEAN],
+    "bytea": _bytea,
+    "text varchar bpchar interval": bytes.decode,
+    "date": _CONVERTERS[Type.DATE],
+    "time timetz": _CONVERTERS[Type.TIME],
+    "timestamp timestamptz": _CONVERTERS[Type.DATETIME],
+    "json jsonb": _CONVERTERS[Type.JSON],
+    "uuid": _BY_NAME["uuid"],
+}
+_BY_NAME.update({f"_{name}": functools.partial(_array, convert) for names, convert in _ELEMENTS.items() for name in names.split()})
 
 
 class Result:
@@ -78,13 +132,16 @@ class Result:
     columns    names and types
     affected   rows that it changed, -1 if that is not known
     tag        the resource manager's command tag ("UPDATE 1"), "" if it has none
+    insert_id  the first value that it generated for an AUTO_INCREMENT column of MariaDB or MySQL, else None
     """
 
-    def __init__(self, columns: tuple[Column, ...], rows: list[tuple[Value, ...]], affected: int, tag: str) -> None:
+    def __init__(self, columns: tuple[Column, ...], rows: list[tuple[Value, ...]], affected: int, tag: str,
+                 insert_id: Optional[int] = None) -> None:
         self.columns = columns
         self.rows = rows
         self.affected = affected
         self.tag = tag
+        self.insert_id = insert_id
 
     def __len__(self) -> int:
         return len(self.rows)
@@ -125,14 +182,31 @@ def read_result(handle: ctypes.c_void_p) -> Result:
 
 
 def _read(handle: ctypes.c_void_p) -> Result:
-    indexes = range(lib.txc_result_columns(handle))
-    columns = tuple(Column(text(lib.txc_result_name(handle, i)), text(lib.txc_result_type(handle, i))) for i in indexes)
-    converters = [_BY_NAME.get(columns[i].type, _CONVERTERS.get(lib.txc_result_kind(handle, i), _text)) for i in indexes]
-    size = ctypes.c_size_t()
+    width, height = lib.txc_result_columns(handle), lib.txc_result_rows(handle)
+    columns = tuple(Column(text(lib.txc_result_name(handle, i)), text(lib.txc_result_type(handle, i))) for i in range(width))
+    values = _values(handle, width * height)
+    converted = []
+    for i, column in enumerate(columns):
+        convert = _BY_NAME.get(column.type, _CONVERTERS.get(Type(lib.txc_result_kind(handle, i)), _text))
+        converted.append(_convert(convert, values[i::width]))
+    rows = list(zip(*converted)) if columns else [()] * height
+    return Result(columns, rows, lib.txc_result_affected(handle), text(lib.txc_result_tag(handle)),
+                  lib.txc_result_insert_id(handle) or None)
 
-    def value(row: int, column: int) -> Value:
-        data = lib.txc_result_value(handle, row, column, ctypes.byref(size))
-        return None if data is None else converters[column](ctypes.string_at(data, size.value))
 
-    rows = [tuple(value(row, column) for column in indexes) for row in range(lib.txc_result_rows(handle))]
-    return Result(columns, rows, lib.txc_result_affected(handle), text(lib.txc_result_tag(handle)))
+def _values(handle: ctypes.c_void_p, count: int) -> Sequence[Optional[bytes]]:
+    """Copies all values, row by row, with one call of the library.  There, a value ends with a NUL byte, and NULL has no bytes."""
+    if count == 0:
+        return []
+    pointer = ctypes.c_void_p()
+    start = lib.txc_result_values(handle, ctypes.byref(pointer))
+    ends = memoryview(ctypes.string_at(pointer, 4 * count)).cast("I")
+    data = ctypes.string_at(start, ends[-1])
+    return [data[begin:end - 1] if begin != end else None for begin, end in zip(itertools.chain([0], ends), ends)]
+
+
+def _convert(convert: Converter, column: Sequence[Optional[bytes]]) -> list[Value]:
+    try:
+        return [None if value is None else convert(value) for value in column]
+    except (ValueError, ArithmeticError):  # rare, so that only this column pays for the slower way
+        return [None if value is None else _or_text(convert, value) for value in column]

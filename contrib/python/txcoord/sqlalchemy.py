@@ -3,28 +3,31 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Optional
+from contextvars import ContextVar
+from typing import Any, Optional, TypeVar
 
 from sqlalchemy import event
+from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.exc import InvalidRequestError
+from sqlalchemy.orm import scoped_session
+from sqlalchemy.pool import Pool
 
+from .block import DIALECTS, Block, Link, open_blocks, strength
 from .client import Client
-from .enlist import unwrap
+from .client import run as run_transaction
+from .codes import Code
+from .enlist import refuse_changes_of_isolation
+from .errors import Error, error_class
 from .names import Acquisition
+from .refusals import Replacement, intercept
+from .transaction import Transaction
 
+__all__ = ["begin", "run"]
 
-def _listen(connection: Any, what: str, function: Callable[[Any], None]) -> None:
-    """Has the function called before the connection commits, or rolls back."""
-    try:
-        event.listen(connection, what, function)
-    except InvalidRequestError:  # of SQLAlchemy before 2.0.38, where the engine comes from execution_options
-        does = getattr(connection, f"_{what}_impl")
+Returned = TypeVar("Returned")
 
-        def told(*arguments: Any, **more: Any) -> Any:
-            function(connection)
-            return does(*arguments, **more)
-
-        setattr(connection, f"_{what}_impl", told)
+# These execution options do not change what a statement does.  So the copies of an engine may differ in them.
+_HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer", "stream_results", "yield_per"}
 
 
 @contextlib.contextmanager
@@ -34,43 +37,224 @@ def begin(client: Client, session: Any, engines: Mapping[Any, str], *, guard: Op
 
     engines: the resource manager of each, {Engine: "bank_pg", Engine: "bank_my"}; guard: a Lock, as for Transaction.guard;
     options: of Client.begin.  Gives the transaction's gtrid.  Raises what Client.begin, Transaction.enlist and
-    Transaction.commit do.
+    Transaction.commit do, and RolledBack if the session was rolled back or closed inside of the block.
+
+    Inside of the block, only the session may use these databases.  Every other connection to them is refused.
     """
-    if getattr(session, "twophase", False):
-        raise InvalidRequestError("a session with twophase=True prepares by itself: a global transaction needs one without")
-    tx = client.begin(**options)
-    is_open, failure = True, None
+    with client.begin(**options) as tx, _SessionBlock(tx, session, options).begin(engines, guard):
+        yield tx.gtrid
 
-    def commit(_connection: Any) -> None:
-        """The session commits the first of its connections, or a later one; all that it has to say was flushed."""
-        nonlocal is_open, failure
-        if is_open:
-            is_open = False
-            try:
-                tx.commit()
-            except Exception as error:
-                failure = error
-                raise
 
-    def roll_back(_connection: Any) -> None:
-        nonlocal is_open
-        is_open = False
-        tx._roll_back()  # which tells tx.mark whether a part of it stays
-        tx.close()
+def run(client: Client, session: Any, engines: Mapping[Any, str], function: Callable[[Any], Returned], *, tries: int = 5,
+        guard: Optional[Acquisition] = None, **options: Any) -> Returned:
+    """Calls function with the session in a block of begin, and returns its result.  After an error that may go away it does so
+    again, as txcoord.run does.  Each rollback expires the session's objects, and removes the new ones."""
+    def once(tx: Transaction) -> Returned:
+        with _SessionBlock(tx, session, options).begin(engines, guard):
+            return function(session)
 
-    try:
-        with contextlib.closing(tx), session.begin():
-            if guard is not None:
-                tx.guard(guard)
-            for engine, rm in engines.items():
-                connection = session.connection(bind_arguments={"bind": engine})
-                _listen(connection, "commit", commit)
-                _listen(connection, "rollback", roll_back)
-                tx.enlist(rm, unwrap(connection))
-            yield tx.gtrid
-    except Exception as error:
-        if failure is not None:
-            raise failure  # the session may have found its connections lost when it rolled back
-        tx.mark(error)
-        tx.explain(error)
-        raise
+    return run_transaction(client, once, tries=tries, **options)
+
+
+class _SessionBlock(Block):
+    """Ends the global transaction when the session ends the first of its enlisted connections."""
+
+    def __init__(self, tx: Transaction, session: Any, options: Mapping[str, Any]) -> None:
+        super().__init__(tx, options)
+        self._session: Any = session() if isinstance(session, scoped_session) else session
+        self._connections: dict[Pool, Any] = {}  # SQLAlchemy's enlisted Connection from each pool
+        self._undo = contextlib.ExitStack()  # removes the listeners when the session's transaction has ended
+        self._failure: Optional[BaseException] = None  # of the commit
+
+    @contextlib.contextmanager
+    def begin(self, engines: Mapping[Any, str], guard: Optional[Acquisition]) -> Iterator[None]:
+        if self._session.twophase:
+            raise InvalidRequestError("a session with twophase=True prepares by itself: a global transaction needs one without")
+        try:
+            with self._undo, self._session.begin() as self._root:
+                self._undo.callback(self.close)
+                if guard is not None:
+                    self.tx.guard(guard)
+                for engine, rm in engines.items():
+                    self._enlist_engine(engine, rm)
+                self._watch_session()
+                try:
+                    yield
+                except BaseException:
+                    self.close()  # listeners of the rollback may use the engines
+                    raise
+                finally:
+                    if self._failure is not None and self._session.in_transaction():
+                        self._root.rollback()  # which expires the objects; SQLAlchemy would only close it after a failed commit
+        except Exception as error:
+            if self._failure is not None:
+                raise self._failure  # the session may have found its connections lost when it rolled back
+            self.tx.mark(error)
+            self.tx.explain(error)
+            raise
+        self._raise_unless_committed()
+
+    def _raise_unless_committed(self) -> None:
+        if self._failure is not None:
+            raise self._failure
+        if not self.has_ended:  # the block names no engine
+            self.tx.commit()
+        if self.tx.outcome != Code.OK:
+            outcome = self.tx.outcome or Code.ROLLED_BACK
+            reason = self.tx._reason or ("the session was rolled back or closed inside of the block, by the program or after a "
+                                         "failed flush")
+            raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO)
+
+    # --- the beginning
+
+    def _binds(self, pool: Any) -> list[Any]:
+        """Returns the session's binds that use this pool.  The copies of Engine.execution_options share the pool of their engine."""
+        by_mapper = getattr(self._session, "binds", None) or getattr(self._session, "_Session__binds", {})  # public since 2.1
+        return [bind for bind in (self._session.bind, *by_mapper.values()) if bind is not None and bind.engine.pool is pool]
+
+    def _enlist_engine(self, engine: Any, rm: str) -> None:
+        """Of the engine and its copies in the session, the one with the strongest isolation level gives the connection."""
+        pool = engine.engine.pool
+        bind = max([*self._binds(pool), engine], key=lambda one: strength(one.get_execution_options().get("isolation_level")))
+        known = len(self.branches)
+        token = _on_begin.set(lambda connection: self._enlist_connection(connection, rm))
+        try:
+            self._session.connection(bind_arguments={"bind": bind})
+        finally:
+            _on_begin.reset(token)
+        if len(self.branches) == known:
+            raise InvalidRequestError(f"the connection for '{rm}' is already in a transaction: end that first, and name each "
+                                      "engine only once")
+
+    def _enlist_connection(self, connection: Any, rm: str) -> None:
+        """Runs before the program's listeners of "begin" and "after_begin", so that their statements are part of the branch."""
+        _on_begin.set(None)
+        pooled = connection.connection
+        for outer in open_blocks():
+            outer.refuse_outsider(_link(pooled, connection.dialect), _WHO, _ADVICE)
+        try:
+            self.enlist(rm, _link(pooled, connection.dialect))
+        except connection.dialect.dbapi.Error as error:
+            connection._handle_dbapi_exception(error, None, None, None, None)  # raises, and tells the pool of a lost connection
+        self._connections[connection.engine.pool] = connection
+        # The events "commit" and "rollback" do not work on every Connection before SQLAlchemy 2.0.38.
+        self._undo.callback(intercept(connection, ["_commit_impl", "_rollback_impl"], self._end).remove)
+
+    def _watch_session(self) -> None:
+        """Makes the session use the enlisted connections, in whichever thread it runs."""
+        get_bind, connection_for_bind = self._session.get_bind, self._session._connection_for_bind
+
+        def get_enlisted_bind(*arguments: Any, **more: Any) -> Any:
+            return self._enlisted_bind(get_bind(*arguments, **more), {})
+
+        def enlisted_connection(bind: Any, execution_options: Any = None, **more: Any) -> Any:
+            """Session.connection calls this with the bind and the options that the program gave, and does not ask get_bind."""
+            if bind.engine.pool not in self._connections:
+                return connection_for_bind(bind, execution_options, **more)
+            return connection_for_bind(self._enlisted_bind(bind, execution_options or {}), **more)
+
+        methods = Replacement(self._session, {"get_bind": get_enlisted_bind, "_connection_for_bind": enlisted_connection})
+        self._undo.callback(methods.remove)
+        event.listen(self._session, "after_begin", self._after_begin)
+        self._undo.callback(event.remove, self._session, "after_begin", self._after_begin)
+        self.open()
+
+    # --- the session's connections
+
+    def _enlisted_bind(self, bind: Any, more_options: Mapping[str, Any]) -> Any:
+        """For a named engine or a copy of it, returns the engine of the enlisted connection.  Other binds stay as they are."""
+        connection = self._connections.get(bind.engine.pool)
+        if connection is None or self.has_ended:
+            return bind
+        if isinstance(bind, Connection) and bind is not connection:  # an outsider
+            return bind
+        self._check_options({**bind.engine.get_execution_options(), **more_options}, connection)
+        return connection.engine
+
+    def _check_options(self, wanted: Mapping[str, Any], connection: Any) -> None:
+        """Refuses execution options that the enlisted connection does not fulfil."""
+        default = connection.default_isolation_level
+        begun_with = self.isolation or strength(connection.get_execution_options().get("isolation_level")) or strength(default)
+        level = wanted.get("isolation_level", None if self.isolation else default)
+        if strength(level) > begun_with:
+            self.refuse(f"the session asks for the isolation level {level}, but the global transaction has begun with a weaker one: "
+                        "pass this level to begin, as isolation")
+        present = connection.engine.get_execution_options()
+        for name in sorted({*wanted, *present} - _HARMLESS_OPTIONS - {"isolation_level"}):
+            if wanted.get(name) != present.get(name):
+                self.refuse(f"the session asks for {name}={wanted.get(name)!r}, but its one connection to this database has "
+                            f"{present.get(name)!r}: bind the session to one copy of the engine, or give the option to the statement")
+
+    def _after_begin(self, _session: Any, transaction: Any, connection: Any) -> None:
+        """Refuses an outsider of the session.  The listeners below miss it if the session runs in another thread than the block."""
+        if transaction is not self._root or not self.is_open:
+            return
+        try:
+            self.refuse_outsider(_link(connection.connection, connection.dialect), _WHO, _ADVICE)
+        except Error:
+            connection.invalidate()  # the session keeps the connection, and would use it without asking again
+            raise
+
+    # --- the end
+
+    def _end(self, method: str) -> None:
+        """An enlisted connection is about to commit or to roll back."""
+        if self.has_ended:
+            return
+        self.has_ended = True
+        try:
+            if method == "_rollback_impl":
+                self.tx._roll_back()
+            elif self._root.is_active:  # the program commits one connection, so the session may have unflushed changes
+                self.set_rollback_only("the program committed one connection of the session: commit the session, or leave the block")
+                self._commit()
+            else:
+                self.close()
+                self._commit()
+        finally:
+            self.tx.close()  # before the connection returns to its pool
+
+    def _commit(self) -> None:
+        try:
+            self.tx.commit()
+        except Exception as error:
+            self._failure = error
+            raise
+
+
+# --- listeners for all engines and pools of the process.  Outside of a block they do nothing.
+
+_WHO = "another connection of SQLAlchemy"
+_ADVICE = "use the block's session or session.connection(), and session.begin_nested() for an inner block"
+
+_on_begin: ContextVar[Optional[Callable[[Any], None]]] = ContextVar("txcoord.on_begin", default=None)
+
+
+def _link(pooled: Any, dialect: Any) -> Link:
+    return Link(pooled.dbapi_connection, DIALECTS.get(getattr(dialect, "name", "")), pooled.info)
+
+
+def _refuse_outsider(pooled: Any, dialect: Any) -> None:
+    for block in open_blocks():
+        block.refuse_outsider(_link(pooled, dialect), _WHO, _ADVICE)
+
+
+def _begins(connection: Any) -> None:
+    enlist = _on_begin.get()
+    if enlist is not None:
+        enlist(connection)
+
+
+def _checks_out(_connection: Any, _record: Any, pooled: Any) -> None:
+    _refuse_outsider(pooled, pooled._pool._dialect)
+
+
+def _executes(connection: Any, *_statement: Any) -> None:
+    """Finds the outsiders that were checked out before the block."""
+    _refuse_outsider(connection.connection, connection.dialect)
+
+
+event.listen(Engine, "begin", _begins)
+event.listen(Pool, "checkout", _checks_out)
+event.listen(Engine, "before_cursor_execute", _executes)
+refuse_changes_of_isolation()

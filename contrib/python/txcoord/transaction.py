@@ -1,72 +1,43 @@
 """A global transaction."""
 from __future__ import annotations
 
-import ctypes
-import datetime
-import decimal
-import json
-import threading
-import uuid
-from collections.abc import Callable, Sequence
+import contextlib
+import functools
+import os
+from collections.abc import Callable, Iterable, Sequence
 from ctypes import byref, c_void_p
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Optional, Union
+from typing import TYPE_CHECKING, Any, Optional, TypeVar, Union, cast
 
 from .codes import Code
 from .enlist import Enlisted
 from .errors import Error, is_driver_error, with_causes
 from .names import Acquisition, Data, expected_version, number, put_arguments
-from .native import ErrorInfo, Param, Type, encode, lib, make_error, milliseconds, plain_error, take_string, text
+from .native import ErrorInfo, encode, lib, make_error, milliseconds, plain_error, take_string, text
+from .parameters import Json, Parameter, parameters
 from .result import Result, read_result
-from .uninterrupted import uninterrupted
+from .uninterrupted import PerProcess, RLock, brief, finalize, interruptible, uninterrupted
 
 if TYPE_CHECKING:
     from .client import Client
 
 MARK = "_txcoord_retryable"  # the attribute of an error that Transaction.mark sets
-Parameter = Union[None, str, bytes, bytearray, memoryview, bool, int, float, decimal.Decimal, datetime.date,
-                  datetime.time, datetime.timedelta, dict[str, Any], list[Any], uuid.UUID]
+Method = TypeVar("Method", bound=Callable[..., Any])
 
 
-def _length(value: datetime.timedelta) -> str:
-    """As hours, which PostgreSQL reads as an interval and MariaDB as a TIME."""
-    seconds, fraction = divmod(abs(value) // datetime.timedelta(microseconds=1), 1000000)
-    sign = "-" if value < datetime.timedelta(0) else ""
-    return f"{sign}{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}.{fraction:06}"
+def _adds_work(method: Method) -> Method:
+    """Decorates a method whose failure leaves only rollback, even if the program ignores the error of a wrong argument."""
+    @functools.wraps(method)
+    def call(self: "Transaction", *arguments: Any, **more: Any) -> Any:
+        try:
+            return method(self, *arguments, **more)
+        except Error:  # the library has noted its own errors
+            raise
+        except Exception as error:
+            self._refuse(error)
+            raise
 
-
-# What a parameter becomes; the first that it is an instance of counts.
-_PARAMETERS: tuple[tuple[Any, Type, Callable[[Any], str]], ...] = (
-    (str, Type.TEXT, str.__str__),
-    (bool, Type.BOOLEAN, lambda value: "01"[value]),
-    (int, Type.INTEGER, lambda value: f"{int(value)}"),  # of an IntEnum too its number
-    (float, Type.DOUBLE, float.__repr__),
-    (decimal.Decimal, Type.DECIMAL, lambda value: format(value, "f")),
-    (datetime.datetime, Type.DATETIME, lambda value: str(value.isoformat(sep=" "))),
-    (datetime.date, Type.DATE, datetime.date.isoformat),
-    (datetime.time, Type.TIME, datetime.time.isoformat),
-    (datetime.timedelta, Type.TIME, _length),
-    ((dict, list), Type.JSON, json.dumps),
-    (uuid.UUID, Type.TEXT, str),
-)
-
-
-def _parameter(value: Parameter) -> Param:
-    if value is None:
-        return Param()
-    if isinstance(value, (bytes, bytearray, memoryview)):
-        return Param(bytes(value), memoryview(value).nbytes, Type.BYTES)
-    for kinds, type_, convert in _PARAMETERS:
-        if isinstance(value, kinds):
-            data = convert(value).encode()
-            return Param(data, len(data), type_)
-    raise TypeError(f"a parameter of type {type(value).__name__}: make it a str, as the database reads it")
-
-
-def _parameters(values: Sequence[Parameter]) -> "ctypes.Array[Param]":
-    if not isinstance(values, Sequence) or isinstance(values, (str, bytes, bytearray, memoryview)):  # a dict gives its keys
-        raise TypeError(f"parameters are a sequence, (value,), and not a {type(values).__name__}")
-    return (Param * len(values))(*map(_parameter, values))
+    return cast(Method, call)
 
 
 class Transaction:
@@ -79,17 +50,19 @@ class Transaction:
     def __init__(self, client: "Client", handle: int) -> None:
         self._client = client
         self._handle = c_void_p(handle)
-        self.renew_locks()
+        self._pid = os.getpid()
+        self._locks = PerProcess(RLock)
+        self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
         self._enlisted: list[Enlisted] = []  # which the library calls until the handle is gone
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
         self._reason = ""  # why only a rollback was left, when it was rolled back
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
         self.gtrid: str = text(lib.txc_tx_gtrid(self._handle))
 
-    def renew_locks(self) -> None:
-        """Also in a forked child: the threads that had them are not there."""
-        self._lock = threading.RLock()
-        self._alive = threading.Lock()  # the handle is not freed while cancel uses it
+    @property
+    def _lock(self) -> RLock:
+        """Held during each call.  The main thread and greenlets never hold it: their calls run in workers."""
+        return self._locks.get()
 
     def __repr__(self) -> str:
         return f"<txcoord.Transaction {self.gtrid}>"
@@ -97,6 +70,7 @@ class Transaction:
     def __enter__(self) -> "Transaction":
         return self
 
+    @uninterrupted
     def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
                  traceback: Optional[TracebackType]) -> None:
         try:
@@ -115,7 +89,7 @@ class Transaction:
 
     @uninterrupted
     def _roll_back(self) -> None:
-        """Raises nothing: what fails here the time-out does."""
+        """Rolls back, and raises no error.  If the rollback fails, the transaction's time-out ends the transaction."""
         with self._lock:
             if self._handle.value:
                 self._note_rollback(lib.txc_tx_rollback(self._handle))
@@ -123,7 +97,7 @@ class Transaction:
                 self._reason = text(info.text) if info.code != Code.OK else ""
 
     def _note_rollback(self, code: int) -> None:
-        """What txc_tx_rollback gave: a part may stay that the application's own SQL has committed."""
+        """Notes the result of txc_tx_rollback.  It is not always ROLLED_BACK, because the program's own SQL may have committed."""
         if code >= 0:
             self.outcome, self._over = Code(code) if code != Code.OK else Code.ROLLED_BACK, True
 
@@ -131,39 +105,41 @@ class Transaction:
         return self.outcome not in (None, Code.ROLLED_BACK)
 
     def mark(self, error: BaseException) -> None:
-        """Notes on an error that leaves the transaction's block what it does not tell itself, for is_retryable."""
+        """Marks an error that leaves the transaction's block, for is_retryable.  The error is not retryable if the transaction may be
+        committed.  A driver's error is retryable if an enlisted connection was lost."""
         if self._may_be_committed():
             setattr(error, MARK, False)
         elif any(map(is_driver_error, with_causes(error))) and any(one.is_lost() for one in self._enlisted):
             setattr(error, MARK, True)
 
     def explain(self, error: BaseException) -> None:
-        """A driver says that the server closed the connection, and not that the transaction's time-out was why: adds that as a
-        note, which Python 3.11 and later show."""
+        """Adds the reason of the rollback to a driver's error, as a note that Python 3.11 and later show.  After the transaction's
+        time-out, for example, the driver says only that the server has closed the connection."""
         is_driver_s = any(is_driver_error(one) or hasattr(one, "sqlstate") for one in with_causes(error))  # asyncpg's have that only
         if self._reason and is_driver_s and hasattr(error, "add_note"):
             error.add_note(f"txcoord: {self._reason}")
 
     def __del__(self) -> None:
-        if hasattr(self, "_lock"):
-            self._free()  # in this thread, which may have locks that a driver needs
-            self._client._leave(self)
+        if getattr(self, "gtrid", None) and self._handle.value:
+            finalize(self._free)
 
+    @uninterrupted
     def close(self) -> None:
         """Frees the handle; a transaction that is still open is rolled back.  May be called again."""
-        uninterrupted(self._free)()
-        self._client._leave(self)  # in this thread, which has the client's lock if a signal handler closes the transaction
+        self._free()
 
     def _free(self) -> None:
         with self._lock:
-            if self._handle.value:
-                with self._alive:
-                    lib.txc_tx_destroy(byref(self._handle))
+            with self._alive.get():
+                handle, self._handle = self._handle, c_void_p()
+            if handle.value:
+                lib.txc_tx_destroy(byref(handle))
+        self._client._leave(self)
 
     # --- calls
 
     def _ask(self, function: Callable[..., int], *arguments: object) -> int:
-        """Calls a function of the library on the transaction; what it gave."""
+        """Calls a function of the library on the transaction, and returns its code."""
         if not self._handle.value:
             raise plain_error(Code.EPROTO, "the transaction is closed", self.gtrid)
         return function(self._handle, *arguments)
@@ -176,7 +152,7 @@ class Transaction:
     def _error(self, code: Optional[int] = None) -> BaseException:
         info: ErrorInfo = lib.txc_tx_error(self._handle)
         error = make_error(info, self.gtrid, code)
-        # A connection that the application closes before the end it closes each time, and may have said COMMIT before.
+        # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT before.
         closed = any(one.is_closed() for one in self._enlisted)
         error.retryable = error.retryable and not self._may_be_committed() and not closed
         failure = self._take_failure()
@@ -195,53 +171,69 @@ class Transaction:
 
     # --- statements
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def execute(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> Result:
         """Runs a statement in the branch at a resource manager.
 
         params: for $1, $2, ... of PostgreSQL, ? of MariaDB and MySQL; each is there what it is here.  last: it is the last one
         there, so that the prepare can travel with it.  After an error only rollback is left.
         """
-        values = _parameters(params)
+        values = parameters(params)
         result = c_void_p()
         with self._lock:
             self._call(lib.txc_tx_exec_last if last else lib.txc_tx_exec, encode(rm, "rm"), encode(sql, "sql"), len(values), values,
                        byref(result))
         return read_result(result)
 
+    def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
+        """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
+
+        Each takes one round trip.  After an error, also one that rows raises, only rollback is left.
+        """
+        try:
+            return sum(max(self.execute(rm, sql, params).affected, 0) for params in rows)
+        except BaseException as error:
+            self._refuse(error)
+            raise
+
     def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service (doc/services.md), and returns its result.  body: what json.dumps takes; send money as a str.
 
         A transaction can call each service once.  The call is confirmed if the transaction commits, and cancelled otherwise.
         """
-        return self.execute(rm, name, [json.dumps(body)], last=True).scalar()
+        return self.execute(rm, name, [Json(body)], last=True).scalar()
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def start(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> None:
         """Starts a statement, without its result: those at several resource managers run at the same time.  See wait."""
-        values = _parameters(params)
+        values = parameters(params)
         with self._lock:
             self._call(lib.txc_tx_exec_async, encode(rm, "rm"), encode(sql, "sql"), len(values), values, int(last))
 
-    @uninterrupted
+    @interruptible
     def wait(self) -> None:
         """Waits for every statement that was started; raises the first error."""
         with self._lock:
             self._call(lib.txc_tx_wait)
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def savepoint(self, rm: str, name: str) -> None:
         """Sets a savepoint at a resource manager.  name: [A-Za-z_][A-Za-z0-9_]*, at most 63 bytes."""
         with self._lock:
             self._call(lib.txc_tx_savepoint, encode(rm, "rm"), encode(name, "name"))
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def rollback_to(self, rm: str, name: str) -> None:
         """Undoes what was done since the savepoint.  It undoes work, not failures: after an error only rollback is left."""
         with self._lock:
             self._call(lib.txc_tx_rollback_to_savepoint, encode(rm, "rm"), encode(name, "name"))
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def release(self, rm: str, name: str) -> None:
         """Forgets a savepoint."""
         with self._lock:
@@ -249,23 +241,30 @@ class Transaction:
 
     # --- the application's own connections
 
-    @uninterrupted
+    @interruptible
     def enlist(self, rm: str, connection: Any) -> None:
         """Makes a driver's connection (or a Driver) the branch at a resource manager; doc/python.md lists the drivers.
 
-        Until the transaction has ended, statements on it belong to the transaction; it must be in no transaction now, and
-        neither committed nor rolled back by itself.  It is prepared and ended by commit and rollback here, and is then as
-        it was before.
+        The connection must have no open transaction.  Until this transaction ends, the connection's statements belong to it, and
+        the connection's own commit and rollback are refused.  Afterwards the connection is as it was before.  If it cannot be
+        enlisted, the transaction can only be rolled back.
         """
-        enlisted, name = Enlisted(connection), encode(rm, "rm")
+        if os.getpid() != self._pid:  # a statement on the connection would disturb the parent's session
+            raise plain_error(Code.EFORKED, "the transaction belongs to the parent process", self.gtrid)
         with self._lock:
-            if self._over or not self._handle.value:  # the connection is not touched
-                raise plain_error(Code.EPROTO, "the transaction is over", self.gtrid)
-            enlisted.begin()
+            try:
+                enlisted, name = Enlisted(connection), encode(rm, "rm")
+                if self._over or not self._handle.value:  # the connection is not touched
+                    raise plain_error(Code.EPROTO, "the transaction is over", self.gtrid)
+                enlisted.begin()
+            except Exception as error:
+                self._refuse(error)
+                raise
             self._enlisted.append(enlisted)  # before the library calls it
             self._call(lib.txc_tx_enlist_cb, name, byref(enlisted.table), None)
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def fail(self, rm: str) -> None:
         """Says that a statement on the enlisted connection failed, where its driver cannot tell: the branch votes no."""
         with self._lock:
@@ -273,7 +272,8 @@ class Transaction:
 
     # --- guards and nodes: these send nothing; the commit compares and changes all at once
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:
         """The transaction commits only if the lock is still held; otherwise the commit raises an error that is both RolledBack
         and LockLost.  lock: a Lock; or its name, with the sequencer, which may be another process's."""
@@ -284,20 +284,23 @@ class Transaction:
         with self._lock:
             self._call(lib.txc_tx_guard, encode(lock, "lock"), number(sequencer, "sequencer"))
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def check_node(self, name: str, expected: int) -> None:
         """The transaction commits only if the node has this version, or NO_NODE; otherwise the commit raises an error that is
         both RolledBack and Conflict."""
         with self._lock:
             self._call(lib.txc_tx_check_node, encode(name, "name"), number(expected, "expected"))
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> None:
         """Does the same as Client.put_node, if and when the transaction commits."""
         with self._lock:
             self._call(lib.txc_tx_put_node, *put_arguments(name, data, expected, ephemeral))
 
-    @uninterrupted
+    @_adds_work
+    @interruptible
     def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
         """Deletes the node, if and when the transaction commits.  Without expected it need not exist."""
         with self._lock:
@@ -313,6 +316,9 @@ class Transaction:
         Error with EATTACHED while another process is attached: nothing happened.
         """
         with self._lock:
+            for one in self._enlisted:
+                if one.refusal and self.outcome is None:
+                    self.set_rollback_only(one.refusal)
             code = self._ask(lib.txc_tx_commit_within, milliseconds(wait, "wait"))
             if code >= 0:
                 self.outcome = Code(code)
@@ -331,42 +337,51 @@ class Transaction:
                 raise self._error()
             self._raise_interrupt()
 
+    @uninterrupted
+    def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
+        """Makes sure that the transaction never commits: later statements fail, and commit raises RolledBack with the reason,
+        unless another error came first.  Raises Error if commit or rollback was called before."""
+        with self._lock:
+            self._call(lib.txc_tx_set_rollback_only, reason.replace("\0", "").encode(errors="replace"))
+
+    def _refuse(self, error: BaseException) -> None:
+        with contextlib.suppress(Error):  # the transaction has already ended
+            self.set_rollback_only(f"an earlier call has raised {type(error).__name__}: {error}")
+
+    @brief
     def cancel(self) -> None:
         """From another thread: interrupts the call that is under way, which raises, and leaves only rollback.  Nothing happens
         once commit was called."""
-        if not self._alive.acquire(blocking=False):
-            return  # it is being closed, or canceled, perhaps by this very thread, which a signal has interrupted
-        try:
+        with self._alive.get():
             if self._handle.value:
                 lib.txc_tx_cancel(self._handle)
-        finally:
-            self._alive.release()
 
     def _raise_interrupt(self) -> None:
-        """It all ended well; but an interrupt that came in a driver is not to be lost."""
+        """Raises an interrupt that a driver got during a call that has succeeded."""
         failure = self._take_failure()
         if failure is not None and not isinstance(failure, Exception):
             raise failure
 
     # --- one transaction in several processes
 
+    @interruptible
     def export(self) -> str:
         """A ticket with which another process joins (Client.join)."""
         return self._ticket(lib.txc_tx_export)
 
+    @interruptible
     def detach(self) -> str:
         """Ends the part of a process that joined; the ticket goes back to the owner, who calls reattach before commit."""
         ticket = self._ticket(lib.txc_tx_detach)
         self._over = True
         return ticket
 
-    @uninterrupted
+    @uninterrupted  # a cancelled transaction would refuse the ticket, and its rollback would miss the ticket's branches
     def reattach(self, ticket: str) -> None:
         """Takes back the ticket of a process that has detached."""
         with self._lock:
             self._call(lib.txc_tx_reattach, encode(ticket, "ticket"))
 
-    @uninterrupted
     def _ticket(self, function: Callable[..., int]) -> str:
         ticket = c_void_p()
         with self._lock:

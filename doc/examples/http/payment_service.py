@@ -63,15 +63,15 @@ def move(cursor, body, available=0, held=0):
 # --- The protocol.  This part is the same for every service.
 
 CREATE = {
-    "postgresql": "INSERT INTO txcoord_branch (branch, state) VALUES (%s, 'new') ON CONFLICT DO NOTHING",
-    "mariadb": "INSERT INTO txcoord_branch (branch, state) VALUES (%s, 'new') ON DUPLICATE KEY UPDATE state = state"}
+    "postgresql": "INSERT INTO txcoord_service (branch, state) VALUES (%s, 'new') ON CONFLICT DO NOTHING",
+    "mariadb": "INSERT INTO txcoord_service (branch, state) VALUES (%s, 'new') ON DUPLICATE KEY UPDATE state = state"}
 LOCK = {
     "postgresql": "SELECT state, request, answer, extract(epoch FROM clock_timestamp())"
-                  " FROM txcoord_branch WHERE branch = %s FOR UPDATE",
+                  " FROM txcoord_service WHERE branch = %s FOR UPDATE",
     "mariadb": "SELECT state, request, answer, UNIX_TIMESTAMP()"
-               " FROM txcoord_branch WHERE branch = %s FOR UPDATE"}
-CHANGE = "UPDATE txcoord_branch SET state = %s, request = %s, answer = %s, changed = now() WHERE branch = %s"
-LIST = "SELECT branch FROM txcoord_branch WHERE state = 'tried'"
+               " FROM txcoord_service WHERE branch = %s FOR UPDATE"}
+CHANGE = "UPDATE txcoord_service SET state = %s, request = %s, answer = %s, changed = now() WHERE branch = %s"
+LIST = "SELECT branch FROM txcoord_service WHERE state = 'tried'"
 
 
 def first_try(cursor, branch, request, now):
@@ -87,7 +87,7 @@ def first_try(cursor, branch, request, now):
 
 
 def serve_branch(connection, dialect, branch, verb, request):
-    """verb: try, confirm, cancel, or ask.  Returns the status and the answer, after the commit."""
+    """verb: try, confirm or cancel.  Returns the status and the answer, after the commit."""
     cursor = connection.cursor()
     if verb in ("try", "cancel"):
         cursor.execute(CREATE[dialect], [branch])
@@ -126,8 +126,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 cursor = connection.cursor()
                 cursor.execute(LIST)
                 return 200, {"service": NAME, "tried": [row[0] for row in cursor.fetchall()]}
-            case "GET", ["branches", branch]:
-                return serve_branch(connection, self.server.dialect, branch, "ask", None)
             case "PUT", ["branches", branch]:
                 return serve_branch(connection, self.server.dialect, branch, "try", json.loads(body))
             case "POST", ["branches", branch, "confirm" | "cancel" as verb]:

@@ -1,73 +1,83 @@
-#include "core/agent/member.h"
+/*
+ * Routes the agent's events to its machines, and passes the results of one
+ * machine to the next.  All decisions are made in the machines.
+ */
+#include "core/agent/agent.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/mem.h"
+#include "core/agent/context.h"
+#include "core/agent/database.h"
+#include "core/agent/leader.h"
+#include "core/agent/open.h"
+#include "core/agent/resolve.h"
+#include "core/agent/sessions.h"
+#include "core/agent/three_phase/three_phase.h"
+#include "core/common/hlc.h"
+#include "core/common/numbers.h"
 
 #define AGENT_MAGIC 0x7c0a6e27u
 
-enum { SESSIONS_MAX = 16384 };
+struct agent {
+    uint32_t magic;
+    bool started;
+    uint64_t clock; /* hybrid timestamp; the agent only passes on those that it receives */
+    context_t context;
+    registration_t *registration;
+    open_t *open;
+    resolve_t *resolve;
+    three_phase_t *three_phase;
+    database_t *databases[RMS_MAX];
+    sessions_t *sessions[RMS_MAX];
+};
 
-static uint32_t s_or (uint32_t value, uint32_t otherwise)
+static void s_default (uint32_t *setting, uint32_t value)
 {
-    return value ? value : otherwise;
+    if (*setting == 0)
+        *setting = value;
+}
+
+static void s_apply_defaults (agent_config_t *config)
+{
+    s_default (&config->hello_ms, 1000);
+    s_default (&config->inquiry_ms, 2000);
+    s_default (&config->sweep_ms, 1000);
+    s_default (&config->scan_ms, 10000);
+    s_default (&config->retry_ms, 50);
+    s_default (&config->timeout_ms, 60000);
+    s_default (&config->owner_ms, 3000);
+    s_default (&config->terminate_ms, 5000);
+    s_default (&config->max_queued, 64);
+    s_default (&config->max_ended, 100000);
+    for (uint32_t i = 0; i < config->n_rms; i++)
+        s_default (&config->rms[i].max_branches, 100);
 }
 
 agent_t *agent_new (const agent_config_t *config)
 {
-    ASSERT (config->incarnation != 0 && config->codec != NULL && config->n_rms <= RMS_MAX);
+    ASSERT (config->incarnation != 0 && config->n_rms <= RMS_MAX);
     agent_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, AGENT_MAGIC);
-    self->config = *config;
-    agent_config_t *c = &self->config;
-    c->hello_ms = s_or (c->hello_ms, 1000);
-    c->inquiry_ms = s_or (c->inquiry_ms, 2000);
-    c->scan_ms = s_or (c->scan_ms, 10000);
-    c->retry_ms = s_or (c->retry_ms, 50);
-    c->timeout_ms = s_or (c->timeout_ms, 60000);
-    c->owner_ms = s_or (c->owner_ms, 3000);
-    c->terminate_ms = s_or (c->terminate_ms, 5000);
-    c->max_queued = s_or (c->max_queued, 64);
-    c->max_ended = s_or (c->max_ended, 100000);
-    for (uint32_t i = 0; i < c->n_rms; i++)
-        c->rms[i].max_branches = s_or (c->rms[i].max_branches, 100);
-    self->random = config->seed ^ config->incarnation;
-    hash_init (&self->branches);
-    hash_init (&self->numbers_table);
-    hash_init (&self->sessions);
-    hash_init (&self->proofs);
-    list_init (&self->left);
-    hash_init (&self->registrations_table);
-    list_init (&self->registrations);
-    hash_init (&self->members);
-    list_init (&self->writing);
-    heap_init (&self->member_timers);
-    list_init (&self->open);
-    list_init (&self->ended);
-    hash_init (&self->commits_table);
-    heap_init (&self->timers);
-    heap_init (&self->proof_timers);
-    self->hello_due_ms = NEVER_MS;
-    leader_init (&self->leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators, c->n_coordinators);
-    for (uint32_t i = 0; i < RMS_MAX; i++) {
-        self->rms[i].due_ms = self->rms[i].waits_due_ms = NEVER_MS;
-        list_init (&self->rms[i].committed);
+    context_t *context = &self->context;
+    context->config = *config;
+    s_apply_defaults (&context->config);
+    context->random = config->seed ^ config->incarnation;
+    list_init (&context->notes);
+
+    self->registration = registration_new (context);
+    self->open = open_new (context);
+    self->resolve = resolve_new (context);
+    self->three_phase = three_phase_new (context);
+    for (uint8_t rm = 0; rm < config->n_rms; rm++) {
+        ASSERT (config->rms[rm].markers || !config->rms[rm].last_resource);
+        self->databases[rm] = database_new (context, rm);
+        self->sessions[rm] = sessions_new (context, rm);
     }
     return self;
-}
-
-static void s_branch_free (agent_t *self, branch_t *branch)
-{
-    heap_set (&self->timers, &branch->timer, NEVER_MS);
-    LIST_EACH (&branch->statements, link)
-    agent_statement_destroy (CONTAINER (link, agent_statement_t, link));
-    free (branch->error);
-    free (branch->obstacle);
-    free (branch->participants);
-    free (branch->label);
-    free (branch);
 }
 
 void agent_destroy (agent_t **self_p)
@@ -76,423 +86,736 @@ void agent_destroy (agent_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
-    MAGIC_CHECK (self, AGENT_MAGIC);
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->branches, &cursor); node;
-         node = hash_step (&self->branches, &cursor))
-        s_branch_free (self, CONTAINER (node, branch_t, node));
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor))
-        free (CONTAINER (node, agent_session_t, node));
-    for (hash_node_t *node = hash_begin (&self->proofs, &cursor); node;
-         node = hash_step (&self->proofs, &cursor))
-        free (CONTAINER (node, proof_t, node));
-    for (hash_node_t *node = hash_begin (&self->members, &cursor); node;
-         node = hash_step (&self->members, &cursor))
-        agent_member_free (self, CONTAINER (node, agent_member_t, node));
-    agent_copies_fini (self);
-    agent_registrations_fini (self);
-    hash_fini (&self->members);
-    heap_fini (&self->member_timers);
-    free (self->peers);
-    hash_fini (&self->branches);
-    hash_fini (&self->numbers_table);
-    hash_fini (&self->sessions);
-    hash_fini (&self->proofs);
-    heap_fini (&self->timers);
-    heap_fini (&self->proof_timers);
     MAGIC_CLEAR (self, AGENT_MAGIC);
+    for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
+        database_destroy (&self->databases[rm]);
+        sessions_destroy (&self->sessions[rm]);
+    }
+    three_phase_destroy (&self->three_phase);
+    resolve_destroy (&self->resolve);
+    open_destroy (&self->open);
+    registration_destroy (&self->registration);
     free (self);
 }
 
-/* --- events ------------------------------------------------------------------------- */
+/* --- requests about one branch ------------------------------------------------------------------- */
 
-/* How far the leader had applied the log. */
-static uint64_t s_high_slot_of (const msg_t *message)
-{
-    switch (message->type) {
-    case MSG_PREPARE:
-        return message->prepare.high_slot;
-    case MSG_PHASE2_COMMIT:
-    case MSG_PHASE2_ROLLBACK:
-        return message->phase2.high_slot;
-    case MSG_INQUIRY_PENDING:
-        return message->inquiry_pending.high_slot;
-    case MSG_ENDED:
-        return message->ended.high_slot;
-    default:
-        return 0;
-    }
-}
+/* A request goes to three_phase/ (in that mode), then to open.c, and last to resolve.c, which can ask the
+ * database about any branch. */
 
-/* The message may be the first that names a branch on a registered connection. */
-static void s_adopt_branch (agent_t *self, const msg_t *message)
+static void s_prepare (agent_t *self, const branch_id_t *id, const msg_t *prepare)
 {
-    int rm = agent_rm_index (self, message->rm);
-    branch_t *branch =
-        rm < 0 ? NULL : agent_branch_adopt (self, &message->gtrid, (uint8_t) rm, message->token);
-    bool is_over = message->type == MSG_OWNER_WORD && message->owner_word.work != WORK_PREPARE &&
-                   message->owner_word.status == WORK_OK;
-    if (branch && !is_over)
-        agent_proof_owner (self, branch);
-}
-
-static void s_from_leader (agent_t *self, const msg_t *message)
-{
-    if (!agent_obeys (self, message))
+    if (id->gtrid.mode == MODE_3PC && three_phase_prepare (self->three_phase, id, prepare))
         return;
-    agent_saw (self, s_high_slot_of (message));
-    switch (message->type) {
+    if (!context_serves (&self->context, id->rm))
+        context_drop (&self->context, prepare, "the agent does not serve this database now");
+    else if (!open_prepare (self->open, id, prepare))
+        resolve_prepare (self->resolve, id, prepare);
+}
+
+static void s_decide (agent_t *self, const branch_id_t *id, const msg_t *message)
+{
+    msg_t order = *message;
+    bool may_be_open = open_has (self->open, id) || resolve_is_in_doubt (self->resolve, id);
+    if (id->gtrid.mode == MODE_3PC && !three_phase_decide (self->three_phase, id, &order, may_be_open))
+        return;
+    if (!open_decide (self->open, id, &order))
+        resolve_decide (self->resolve, id, &order, open_client_route (self->open, id));
+}
+
+/* An application that rolls back before its first statement is answered does not know the token. */
+static void s_without_token (agent_t *self, const branch_id_t *id, const msg_t *request)
+{
+    context_t *context = &self->context;
+    if (request->type != MSG_PHASE2_ROLLBACK) {
+        context_drop (context, request, "the request names no branch");
+        return;
+    }
+    branch_id_t begun = *id;
+    begun.token = open_token (self->open, id);
+    if (begun.token != 0)
+        s_decide (self, &begun, request);
+    context_acknowledge (context, id, false, context->rms[id->rm].lock);
+}
+
+static void s_ended (agent_t *self, const branch_id_t *id, const msg_t *message)
+{
+    /* The log can no longer decide the transaction, so a read-only branch would keep its locks for ever. */
+    if (message->ended.code == TXC_FORGOTTEN)
+        open_release (self->open, id, TXC_EBRANCH, "the coordinator no longer knows the transaction");
+    three_phase_ended (self->three_phase, id, message);
+    resolve_ended (self->resolve, id, message);
+}
+
+/* True if the statement would begin a branch, and its sender already has as many as the keyring allows.  By
+ * default one key leaves a quarter of max_branches to the others. */
+static bool s_is_over_limit (const agent_t *self, const branch_id_t *id, const msg_t *exec)
+{
+    if (!exec->grant.key || id->token != 0 || open_token (self->open, id) != 0)
+        return false;
+    uint32_t all = self->context.config.rms[id->rm].max_branches;
+    uint32_t limit = exec->grant.branches ? exec->grant.branches : all - (all + 2) / 4;
+    return open_count_of (self->open, id->rm, exec->sender) +
+               resolve_count_of (self->resolve, id->rm, exec->sender) >=
+           limit;
+}
+
+static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t *request)
+{
+    if (id->token == 0 && request->type != MSG_EXEC && request->type != MSG_BRANCH_ROLLBACK) {
+        s_without_token (self, id, request);
+        return;
+    }
+    switch (request->type) {
+    case MSG_EXEC:
+        if (s_is_over_limit (self, id, request)) {
+            open_refuse (self->open, request, TXC_EOVERLOAD,
+                         "this key has as many branches here as it may have (branches= in the keyring)");
+            break;
+        }
+        open_exec (self->open, id, request);
+        sessions_statement_began (self->sessions[id->rm]);
+        break;
+    case MSG_BRANCH_ROLLBACK:
+        open_branch_rollback (self->open, id, request);
+        break;
+    case MSG_BRANCH_COMMIT:
+        if (!open_branch_commit (self->open, id, request))
+            resolve_branch_commit (self->resolve, id, request);
+        break;
     case MSG_PREPARE:
-        s_adopt_branch (self, message);
-        agent_prepare (self, message);
+        s_prepare (self, id, request);
         break;
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:
-        s_adopt_branch (self, message);
-        agent_phase2 (self, message, message->type == MSG_PHASE2_COMMIT);
+        s_decide (self, id, request);
         break;
     case MSG_INQUIRY_PENDING:
-        agent_pending (self, message);
+        if (request->inquiry_pending.code == TXC_FORGOTTEN)
+            open_release (self->open, id, TXC_EBRANCH, "the coordinator no longer knows the transaction");
+        resolve_pending (self->resolve, id, request);
+        break;
+    case MSG_ENDED:
+        s_ended (self, id, request);
+        break;
+    case MSG_DEADLOCK:
+        if (!open_deadlock (self->open, id, request))
+            sessions_deadlock (self->sessions[id->rm], id, request);
         break;
     default:
-        agent_ended (self, message);
+        three_phase_request (self->three_phase, id, request, resolve_is_in_doubt (self->resolve, id));
     }
 }
 
-/* From another participant of the transaction, or from the group as one of them. */
-static int s_from_other (agent_t *self, const msg_t *message)
-{
-    const agent_protocol_t *protocol = agent_protocol_in (message->gtrid.mode);
-    return protocol->from_other ? protocol->from_other (self, message) : TXC_EPROTO;
-}
+/* --- notes --------------------------------------------------------------------------------------- */
 
-/* A session belongs to the client that spoke first in it, as long as it has branches here. */
-static bool s_is_foreign (agent_t *self, const msg_t *message)
+static void s_vote (agent_t *self, const note_t *note)
 {
-    if (message->type != MSG_EXEC && message->type != MSG_BRANCH_ROLLBACK &&
-        message->type != MSG_BRANCH_COMMIT && message->type != MSG_OWNER_WORD)
-        return false;
-    agent_session_t *session = agent_session_of (self, message->gtrid.session);
-    if (!session->spoken || list_is_empty (&session->branches)) {
-        session->spoken = true;
-        session->sender = message->sender;
+    context_t *context = &self->context;
+    const msg_t *prepare = note->request;
+    const branch_vote_t *cast = &note->cast;
+    bool agrees = cast->vote == VOTE_YES || cast->vote == VOTE_READ_ONLY;
+    if (agrees && note->id.gtrid.mode == MODE_3PC) {
+        three_phase_vote (self->three_phase, &note->id, prepare, cast);
+        return;
     }
-    return message->sender && message->sender != session->sender;
+    msg_t *vote = context_message (context, MSG_VOTE, ROUTE_LEADER, &note->id);
+    vote->epoch = prepare->epoch;
+    vote->vote.vote = cast->vote;
+    vote->vote.marked = cast->marked;
+    vote->vote.lock = cast->lock;
+    vote->vote.journal = context->answers;
+    vote->error = context_error (context, &cast->error);
+
+    /* The leader needs all votes before it can go on, so they may as well share a frame. */
+    vote->may_wait = cast->vote == VOTE_YES && open_is_preparing (self->open, &note->id.gtrid);
+
+    /* In Paxos Commit, every replica is an acceptor of the vote, which names all participants. */
+    size_t size = prepare->prepare.n_branches * sizeof *prepare->prepare.branches;
+    if (agrees && note->id.gtrid.mode == MODE_PAXOS && size > 0) {
+        vote->route = context->all_replicas;
+        vote->vote.n_branches = prepare->prepare.n_branches;
+        vote->vote.branches = memcpy (update_alloc (context->update, size), prepare->prepare.branches, size);
+    }
 }
 
-static int s_message (agent_t *self, const msg_t *message)
+static void s_inquire (agent_t *self, const note_t *note)
 {
-    if (s_is_foreign (self, message)) {
-        agent_drop (self, message, "the session belongs to another client");
+    context_t *context = &self->context;
+    if (!context->registered || note->id.gtrid.cluster != context->cluster)
+        return;
+    context->inquiries++;
+    msg_t *inquiry = context_message (context, MSG_INQUIRY, ROUTE_LEADER, &note->id);
+    inquiry->inquiry = note->request->inquiry;
+    if (note->id.gtrid.mode == MODE_3PC)
+        three_phase_complete_inquiry (self->three_phase, &note->id, inquiry);
+
+    /* The leader may answer "roll back" at any later time, so the branch must never vote. */
+    if (inquiry->inquiry.unvoted)
+        resolve_disown (self->resolve, &note->id);
+}
+
+static void s_pass_notes (agent_t *self)
+{
+    for (list_t *link; (link = list_take_first (&self->context.notes)) != NULL;) {
+        note_t *note = CONTAINER (link, note_t, link);
+        if (note->kind == NOTE_REQUEST)
+            s_branch_request (self, &note->id, note->request);
+        else if (note->kind == NOTE_VOTE)
+            s_vote (self, note);
+        else if (note->kind == NOTE_HANDOVER)
+            resolve_adopt (self->resolve, &note->id, &note->handover);
+        else
+            s_inquire (self, note);
+        msg_destroy (&note->request);
+        free (note);
+    }
+}
+
+/* --- the leader ---------------------------------------------------------------------------------- */
+
+/* Reports the obstacle of the branch that has been stuck the longest.  database_describe overwrites this text
+ * if the database itself has trouble. */
+static bool s_note_obstacle (void *arg, const branch_view_t *view)
+{
+    rm_entry_t *entry = &((rm_entry_t *) arg)[view->id.rm];
+    if (view->obstacle[0] && view->waits_ms >= entry->trouble_ms) {
+        copy_text (entry->trouble, sizeof entry->trouble, view->obstacle);
+        entry->trouble_ms = view->waits_ms;
+    }
+    return true;
+}
+
+static void s_hello (agent_t *self)
+{
+    context_t *context = &self->context;
+    uint32_t n_rms = context->config.n_rms;
+    rm_entry_t *entries = update_alloc (context->update, (n_rms + 1) * sizeof *entries);
+    buffer_t sessions = {0};
+    agent_each (self, s_note_obstacle, entries);
+    for (uint32_t rm = 0; rm < n_rms; rm++) {
+        database_describe (self->databases[rm], &entries[rm]);
+        sessions_list (self->sessions[rm], &sessions);
+    }
+    open_list_sessions (self->open, &sessions);
+    resolve_list_sessions (self->resolve, &sessions);
+    three_phase_list_sessions (self->three_phase, &sessions);
+    registration_hello (self->registration, entries, &sessions);
+    free (sessions.bytes);
+}
+
+static void s_abandon (agent_t *self, uint8_t rm, bool is_same_cluster)
+{
+    open_abandon (self->open, rm, is_same_cluster);
+    resolve_abandon (self->resolve, rm);
+    sessions_scanned (self->sessions[rm], NULL);
+}
+
+static void s_sessions_closed (agent_t *self, const blob_t *body)
+{
+    context_t *context = &self->context;
+    size_t count = numbers_count (body);
+    if (count == 0)
+        return;
+    uint64_t *numbers = update_alloc (context->update, count * sizeof *numbers);
+    for (size_t i = 0; i < count; i++)
+        numbers[i] = numbers_at (body, i);
+    closed_sessions_t closed = {context->cluster, session_numbers_sort (numbers, count), numbers};
+
+    open_closed (self->open, &closed);
+    resolve_closed (self->resolve, &closed);
+    three_phase_closed (self->three_phase, &closed);
+    for (uint32_t rm = 0; rm < context->config.n_rms; rm++)
+        sessions_closed (self->sessions[rm], &closed);
+}
+
+static void s_welcome (agent_t *self, const msg_t *message, const char *from)
+{
+    bool had_cluster = self->context.cluster != 0;
+    welcome_t welcome = registration_welcome (self->registration, message, from);
+    if (welcome == WELCOME_IGNORED)
+        return;
+    three_phase_compare_journal (self->three_phase, message);
+    for (uint8_t rm = 0; welcome != WELCOME_AGAIN && rm < self->context.config.n_rms; rm++) {
+        database_new_leader (self->databases[rm], welcome == WELCOME_NEW_CLUSTER);
+        if (welcome == WELCOME_NEW_CLUSTER && had_cluster)
+            s_abandon (self, rm, false);
+    }
+    s_sessions_closed (self, message->body);
+}
+
+/* In a restored database, a committed branch can be prepared again, and its marker then blocks the sweep.
+ * The leader gives no other orders before this sweep is done, so its list serves as the decision. */
+static void s_commit_listed (agent_t *self, uint8_t rm, const blob_t *markers)
+{
+    for (size_t i = 0; i < markers_count (markers); i++) {
+        marker_t marker = markers_at (markers, i);
+        branch_id_t id = {marker_gtrid (&marker, self->context.cluster), marker.token, rm};
+        bool is_commit = marker.kind == MARKER_COMMITTED || marker.kind == MARKER_UNSURE ||
+                         marker.kind == MARKER_HEURISTIC;
+        if (is_commit && resolve_is_in_doubt (self->resolve, &id))
+            s_decide (self, &id, &(msg_t){.type = MSG_PHASE2_COMMIT});
+    }
+}
+
+static void s_sweep (agent_t *self, uint8_t rm, const msg_t *message)
+{
+    const rm_facts_t *facts = &self->context.rms[rm];
+    uint8_t before = facts->standing;
+    if (!database_sweep (self->databases[rm], message))
+        return;
+    if (facts->standing == STANDING_CHECKING)
+        s_commit_listed (self, rm, message->body);
+    if (facts->standing != before && context_serves (&self->context, rm))
+        resolve_inquire_all (self->resolve, rm);
+}
+
+/* --- messages ------------------------------------------------------------------------------------ */
+
+/* Passes on a message that names one of the agent's resource managers. */
+static int s_rm_message (agent_t *self, const msg_t *message)
+{
+    branch_id_t id = {.gtrid = message->gtrid, .token = message->token};
+    if (!context_find_rm (&self->context, message->rm, &id.rm)) {
+        static const char why[] = "this agent does not serve that resource manager";
         if (message->type == MSG_EXEC)
-            agent_exec_foreign (self, message);
-        return TXC_EPERM;
+            open_refuse (self->open, message, TXC_ENORM, why);
+        else
+            context_drop (&self->context, message, why);
+    } else if (message->type == MSG_SWEEP)
+        s_sweep (self, id.rm, message);
+    else if (gtrid_is_none (&id.gtrid))
+        context_drop (&self->context, message, "the message names no transaction");
+    else
+        s_branch_request (self, &id, message);
+    return TXC_OK;
+}
+
+static int s_from_client (agent_t *self, const msg_t *message)
+{
+    if (open_admits (self->open, message))
+        return s_rm_message (self, message);
+    context_drop (&self->context, message, "the session belongs to another client");
+    if (message->type == MSG_EXEC)
+        open_refuse (
+            self->open, message, TXC_EPERM,
+            "the transaction belongs to another client: programs can share one only if their keys have the "
+            "same name in the keyring");
+    return TXC_EPERM;
+}
+
+static int s_from_member (agent_t *self, const msg_t *message)
+{
+    if (message->gtrid.mode != MODE_3PC) {
+        context_drop (&self->context, message, "only three-phase commits have members");
+        return TXC_EPROTO;
     }
+    bool is_from_group = message->epoch.round != 0;
+    if (is_from_group && !registration_obeys (self->registration, message))
+        return TXC_OK;
+    if (message->type != MSG_MEMBER_STATE && message->type != MSG_PRE_DECIDED)
+        return s_rm_message (self, message);
+    three_phase_answer (self->three_phase, message);
+    return TXC_OK;
+}
+
+static int s_message (agent_t *self, const msg_t *message, const char *from)
+{
     switch (message->type) {
     case MSG_EXEC:
-        agent_exec (self, message);
-        return TXC_OK;
     case MSG_BRANCH_ROLLBACK:
-        s_adopt_branch (self, message);
-        agent_branch_rollback (self, message);
-        return TXC_OK;
-    case MSG_OWNER_WORD:
-        if (message->owner_word.unregisters) {
-            agent_connection_unregister (self, message);
-            return TXC_OK;
-        }
-        s_adopt_branch (self, message);
-        agent_owner_word (self, message);
-        return TXC_OK;
     case MSG_BRANCH_COMMIT:
-        s_adopt_branch (self, message);
-        agent_branch_commit (self, message);
-        return TXC_OK;
-    case MSG_DEADLOCK:
-        agent_deadlock (self, message);
-        return TXC_OK;
+        return s_from_client (self, message);
     case MSG_AGENT_WELCOME:
-        agent_welcome (self, message);
+        s_welcome (self, message, from);
         return TXC_OK;
     case MSG_NOT_LEADER:
-        agent_not_leader (self, message);
+        three_phase_compare_journal (self->three_phase, message);
+        registration_not_leader (self->registration, message);
         return TXC_OK;
     case MSG_PREPARE:
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:
     case MSG_INQUIRY_PENDING:
     case MSG_ENDED:
-        s_from_leader (self, message);
-        return TXC_OK;
+    case MSG_SWEEP:
+        return registration_obeys (self->registration, message) ? s_rm_message (self, message) : TXC_OK;
+    case MSG_DEADLOCK: /* A victim has not voted, so any leader may choose it. */
+        return s_rm_message (self, message);
     case MSG_TERMINATE:
     case MSG_MEMBER_STATE:
     case MSG_PRE_DECIDE:
     case MSG_PRE_DECIDED:
     case MSG_DECIDED:
-        return s_from_other (self, message);
+        return s_from_member (self, message);
     default:
-        agent_drop (self, message, "agents do not take it");
+        context_drop (&self->context, message, "agents do not take this message");
         return TXC_EPROTO;
     }
 }
 
-/* --- results of work ---------------------------------------------------------------- */
+/* --- results of work ----------------------------------------------------------------------------- */
 
-/* Operators are told why its end takes long. */
-static void s_note_obstacle (branch_t *branch, const work_done_t *done)
+static void s_scanned (agent_t *self, const work_done_t *done, bool is_first)
 {
-    free (branch->obstacle);
-    branch->obstacle = NULL;
-    bool failed = done->status == WORK_RETRY || done->status == WORK_ERROR || done->status == WORK_LOST;
-    if (!failed || done->op == WORK_EXEC)
-        return;
-    branch->obstacle = mem_alloc (sizeof *branch->obstacle);
-    *branch->obstacle = done->error;
-}
+    uint8_t rm = done->id.rm;
+    for (uint32_t i = 0; i < done->scan.n_prepared; i++) {
+        const found_t *found = &done->scan.prepared[i];
+        branch_id_t id = {found->gtrid, found->token, rm};
 
-/* The branch's old session was ended, and the RM looked through: on the way to a vote, or to an outcome. */
-static void s_looked (agent_t *self, branch_t *branch, const work_done_t *done)
-{
-    if (done->status == WORK_OK || done->status == WORK_ABSENT)
-        branch->connection = CONNECTION_NONE;
-    if (branch->state == BRANCH_LOOKING)
-        agent_look_done (self, branch, done);
-    else
-        agent_fenced (self, branch, done);
-}
-
-void agent_branch_done (agent_t *self, branch_t *branch, work_done_t *done)
-{
-    ASSERT (branch != NULL && branch->busy && !branch_is_ended (branch));
-    branch->busy = false;
-    if (done->connection_lost && branch->connection == CONNECTION_HELD)
-        branch->connection = CONNECTION_NONE;
-    s_note_obstacle (branch, done);
-    switch (done->op) {
-    case WORK_EXEC:
-        agent_exec_done (self, branch, done);
-        break;
-    case WORK_PREPARE:
-        agent_prepare_done (self, branch, done->status, done);
-        break;
-    case WORK_COMMIT:
-        agent_commit_done (self, branch, done);
-        break;
-    case WORK_COMMIT_ONE_PHASE:
-        agent_one_phase_done (self, branch, done);
-        break;
-    case WORK_ROLLBACK:
-        agent_rollback_done (self, branch, done);
-        break;
-    case WORK_FENCE_AND_LOOK:
-        s_looked (self, branch, done);
-        break;
-    case WORK_EVIDENCE:
-        if (branch->state == BRANCH_ONE_PHASE_LOST)
-            agent_one_phase_proved (self, branch, done);
-        else
-            agent_evidence_done (self, branch, done);
-        break;
-    default:
-        NEVER();
+        /* Until a leader names the cluster, only the journal knows which branches are the agent's. */
+        bool is_ours =
+            id.gtrid.cluster == self->context.cluster || three_phase_is_member (self->three_phase, &id);
+        if (!is_ours || id.token == 0 || open_has (self->open, &id))
+            continue;
+        resolve_found (self->resolve, &id, found->age_ms, is_first);
+        if (resolve_is_in_doubt (self->resolve, &id))
+            three_phase_found (self->three_phase, &id);
     }
+    resolve_scanned (self->resolve, rm, database_scan_began_ms (self->databases[rm]));
+    sessions_scanned (self->sessions[rm], &done->scan);
+}
+
+/* The members of a three-phase commit can commit before the log hears of it.  The leader must know which
+ * markers are theirs, so that it waits for their outcome instead of taking its log for an older copy. */
+static void s_flag_markers_of_members (agent_t *self, work_done_t *done)
+{
+    scan_t *scan = &done->scan;
+    marker_t *markers = update_alloc (self->context.update, (scan->n_markers + 1) * sizeof *markers);
+    for (uint32_t i = 0; i < scan->n_markers; i++) {
+        marker_t *marker = &markers[i];
+        *marker = scan->markers[i];
+        branch_id_t id = {marker_gtrid (marker, done->id.gtrid.cluster), marker->token, done->id.rm};
+        if (marker->kind == MARKER_COMMITTED && three_phase_reports_commit (self->three_phase, &id))
+            marker->kind = MARKER_MEMBER;
+    }
+    scan->markers = markers;
+}
+
+static void s_database_done (agent_t *self, const work_done_t *result)
+{
+    uint8_t rm = result->id.rm;
+    const rm_facts_t *facts = &self->context.rms[rm];
+    bool was_attached = facts->attached;
+    int trouble = facts->trouble.code;
+    work_done_t done = *result;
+    s_flag_markers_of_members (self, &done);
+
+    database_news_t news = database_work_done (self->databases[rm], &done);
+    if (news == DATABASE_SCANNED || news == DATABASE_FIRST_SCAN)
+        s_scanned (self, &done, news == DATABASE_FIRST_SCAN);
+    else if (done.op != WORK_SWEEP)
+        resolve_scanned (self->resolve, rm, 0);
+    if (news == DATABASE_TAKEN)
+        s_abandon (self, rm, true);
+    if (news == DATABASE_DETACHED)
+        sessions_scanned (self->sessions[rm], NULL);
+    if (facts->attached != was_attached || facts->trouble.code != trouble)
+        registration_hurry (self->registration);
+}
+
+static void s_lock_waits_done (agent_t *self, const work_done_t *done)
+{
+    size_t count = done->status == WORK_OK ? blob_size (done->body) / sizeof (wait_pair_t) : 0;
+    if (count > LOCK_WAITS_MAX)
+        count = LOCK_WAITS_MAX;
+    lock_wait_t *waits = update_alloc (self->context.update, (count + 1) * sizeof *waits);
+    for (size_t i = 0; i < count; i++) {
+        wait_pair_t pair;
+        memcpy (&pair, blob_data (done->body) + i * sizeof pair, sizeof pair);
+        waits[i].waiter = open_lock_party (self->open, &pair.waiter);
+        waits[i].blocker = open_lock_party (self->open, &pair.blocker);
+    }
+    sessions_waits_seen (self->sessions[done->id.rm], (work_status_t) done->status, waits, (uint32_t) count);
 }
 
 static void s_work_done (agent_t *self, work_done_t *done)
 {
     switch (done->op) {
+    case WORK_EXEC:
+    case WORK_PREPARE:
+    case WORK_COMMIT_ONE_PHASE:
+    case WORK_END:
+        open_work_done (self->open, done);
+        break;
+    case WORK_SETTLE:
+    case WORK_COMMIT:
+    case WORK_ROLLBACK:
+    case WORK_END_SESSION:
+        if (done->branch != 0) /* The sessions machine sees the result of its END_SESSION in the next scan. */
+            resolve_work_done (self->resolve, done);
+        break;
     case WORK_RECOVER:
     case WORK_SCAN:
-        agent_scan_done (self, done);
-        break;
-    case WORK_COMPARE:
-        agent_copy_compared (self, done);
-        break;
-    case WORK_VERIFY:
-        agent_copy_verified (self, done);
+    case WORK_SWEEP:
+    case WORK_RELEASE:
+        s_database_done (self, done);
         break;
     case WORK_LOCK_WAITS:
-        agent_lock_waits_done (self, done);
-        break;
-    case WORK_FORGET: /* what came of it shows in the next scan */
-        break;
-    case WORK_END_OWNER:
-        agent_proof_owner_ended (self, done);
-        break;
-    case WORK_END_STALLED:
-        agent_end_stalled_done (self, done);
+        s_lock_waits_done (self, done);
         break;
     default:
-        agent_branch_done (self, agent_branch_numbered (self, done->branch), done);
+        ASSERT (done->op == WORK_FORGET);
     }
     blob_destroy (&done->body);
 }
 
-/* --- time ------------------------------------------------------------------------------ */
-
-static void s_branch_due (agent_t *self, branch_t *branch)
-{
-    if (branch->reply_ms && branch->reply_ms <= self->now_ms) {
-        branch->reply_ms = 0;
-        agent_statements_answer (self, branch);
-        agent_branch_timer (self, branch);
-        return;
-    }
-    ASSERT (!branch_is_ended (branch));
-    if (branch->owner_op != WORK_NONE &&
-        (branch->owner_ask_ms <= self->now_ms || branch->owner_due_ms <= self->now_ms))
-        agent_owner_due (self, branch);
-    else if (branch->state == BRANCH_ACTIVE && branch->deadline_ms <= self->now_ms) {
-        branch->deadline_ms = NEVER_MS;
-        agent_give_up (self, branch, TXC_ETIMEDOUT,
-                       "the transaction's time-out passed before it was committed");
-    } else if (branch->state == BRANCH_ACTIVE && branch->inquire_ms <= self->now_ms) {
-        /* An Abort may be on record, an operator's or one whose leader died: its session is open still. */
-        branch->inquire_ms = self->now_ms + ACTIVE_INQUIRY_MS;
-        agent_branch_timer (self, branch);
-        agent_ask_leader (self, branch);
-    } else if (branch->retry_ms <= self->now_ms)
-        agent_phase2_try (self, branch);
-    else if (branch->inquire_ms <= self->now_ms)
-        agent_inquire (self, branch);
-    else
-        agent_branch_timer (self, branch);
-}
-
-/* Sessions without branches go when there are many: what they protect against, a first statement delivered
- * twice, is caught by the branch's token as well. */
-static void s_sweep_sessions (agent_t *self)
-{
-    if (self->sessions.count <= SESSIONS_MAX)
-        return;
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor)) {
-        agent_session_t *session = CONTAINER (node, agent_session_t, node);
-        if (!list_is_empty (&session->branches))
-            continue;
-        hash_remove (&self->sessions, &session->node);
-        free (session);
-    }
-}
+/* --- time ---------------------------------------------------------------------------------------- */
 
 static void s_tick (agent_t *self)
 {
-    agent_peers_tick (self);
-    for (heap_node_t *node; (node = heap_pop (&self->timers, self->now_ms)) != NULL;)
-        s_branch_due (self, CONTAINER (node, branch_t, timer));
-    for (heap_node_t *node; (node = heap_pop (&self->proof_timers, self->now_ms)) != NULL;)
-        agent_proof_ask (self, CONTAINER (node, proof_t, timer));
-    for (heap_node_t *node; (node = heap_pop (&self->member_timers, self->now_ms)) != NULL;)
-        agent_member_timer (self, CONTAINER (node, agent_member_t, timer));
-    for (uint32_t i = 0; i < self->config.n_rms; i++) {
-        if (self->rms[i].due_ms <= self->now_ms)
-            agent_scan (self, (uint8_t) i);
-        if (self->rms[i].waits_due_ms <= self->now_ms)
-            agent_lock_waits_ask (self, (uint8_t) i);
+    const context_t *context = &self->context;
+    three_phase_tick (self->three_phase);
+    open_tick (self->open);
+    resolve_tick (self->resolve);
+
+    /* The heartbeat comes first, because the leader takes a SWEEP_REQUEST only for a lock that it knows. */
+    if (registration_next_ms (self->registration) <= context->now_ms)
+        s_hello (self);
+    for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
+        database_tick (self->databases[rm]);
+        sessions_t *sessions = self->sessions[rm];
+        if (sessions_next_ms (sessions) <= context->now_ms)
+            sessions_tick (sessions,
+                           open_oldest_statement_ms (self->open, rm, sessions_covered_ms (sessions)));
     }
-    if (self->hello_due_ms <= self->now_ms)
-        agent_hello (self);
-    s_sweep_sessions (self);
 }
 
-static void s_start (agent_t *self)
+uint64_t agent_next_ms (const agent_t *self)
 {
-    self->started_ms = self->now_ms;
-    agent_proofs_start (self);
-    agent_registrations_start (self);
-    for (uint32_t i = 0; i < self->config.n_rms; i++)
-        agent_scan (self, (uint8_t) i);
-    agent_hello (self);
+    if (!self->started)
+        return NEVER_MS;
+    uint64_t next_ms =
+        earlier_ms (registration_next_ms (self->registration), three_phase_next_ms (self->three_phase));
+    next_ms = earlier_ms (next_ms, earlier_ms (open_next_ms (self->open), resolve_next_ms (self->resolve)));
+    for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
+        next_ms = earlier_ms (next_ms, database_next_ms (self->databases[rm]));
+        next_ms = earlier_ms (next_ms, sessions_next_ms (self->sessions[rm]));
+    }
+    return next_ms;
 }
 
-void agent_drop (agent_t *self, const msg_t *message, const char *why)
+/* --- operators ----------------------------------------------------------------------------------- */
+
+static int s_operator (agent_t *self, const branch_id_t *id, bool commit)
 {
-    self->dropped++;
-    update_refuse (self->update, message, TXC_OK, why);
+    if (id->rm >= self->context.config.n_rms || id->token == 0)
+        return TXC_EINVAL;
+    if (open_release (self->open, id, TXC_ECANCELED, "an operator rolled the branch back"))
+        return TXC_OK;
+    if (resolve_operator (self->resolve, id, commit))
+        return TXC_OK;
+    return !commit && sessions_end (self->sessions[id->rm], id) ? TXC_OK : TXC_ENOTA;
 }
 
-/* What holds between two steps. */
-static void s_check (const agent_t *self)
+typedef struct search {
+    uint8_t rm;
+    uint64_t age_ms;
+    bool found;
+} search_t;
+
+/* Looks for an undecided branch that has at least this age, or that waits for an operator. */
+static bool s_find_undecided (void *arg, const branch_view_t *view)
 {
-    INVARIANT (!self->registered || (!self->latched && !self->epoch_slot && self->cluster));
-    INVARIANT (self->kept <= self->said);
-    INVARIANT (self->noted_slot <= self->high_slot);
-    ASSERT (self->n_ended <= self->config.max_ended);
-    ASSERT (list_is_empty (&self->writing) || self->said > self->kept);
+    search_t *search = arg;
+    bool is_old = view->phase != BRANCH_ENDING && view->age_ms >= search->age_ms;
+    search->found = view->id.rm == search->rm && (is_old || view->quarantined);
+    return !search->found;
+}
+
+static int s_repaired (agent_t *self, uint8_t rm)
+{
+    if (rm >= self->context.config.n_rms || self->context.rms[rm].standing != STANDING_ACCEPTED)
+        return TXC_ENOTREADY;
+
+    /* Once the gap is cleared, the leader rolls back the branches whose commits it may have forgotten.  These
+     * came with the restored copy, so they are older than the gap. */
+    database_view_t view;
+    database_view (self->databases[rm], &view);
+    search_t search = {.rm = rm, .age_ms = view.gap_ms};
+    resolve_each (self->resolve, s_find_undecided, &search);
+    if (view.cursor.gap && search.found)
+        return TXC_EPROTO;
+    if (view.cursor.gap && view.swept_ms == UINT64_MAX)
+        return TXC_ENOTREADY; /* The markers behind the gap would stay, and reject the next leader's log. */
+    database_repaired (self->databases[rm]);
+    return TXC_OK;
+}
+
+/* --- steps --------------------------------------------------------------------------------------- */
+
+static int s_event (agent_t *self, const agent_event_t *event)
+{
+    switch (event->type) {
+    case AGENT_START:
+        self->started = true;
+        self->context.started_ms = self->context.now_ms;
+        three_phase_start (self->three_phase);
+        s_tick (self);
+        return TXC_OK;
+    case AGENT_MESSAGE:
+        return s_message (self, event->message, event->from);
+    case AGENT_WORK_DONE:
+        s_work_done (self, event->done);
+        return TXC_OK;
+    case AGENT_JOURNALED:
+        three_phase_journaled (self->three_phase, event->slot);
+        resolve_journaled (self->resolve, event->slot);
+        return TXC_OK;
+    case AGENT_TICK:
+        s_tick (self);
+        return TXC_OK;
+    case AGENT_OPERATOR:
+        return s_operator (self, &event->id, event->vote == VOTE_YES);
+    case AGENT_LOOK:
+        for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++)
+            database_look (self->databases[rm]);
+        return TXC_OK;
+    case AGENT_REPAIRED:
+        return s_repaired (self, event->id.rm);
+    case AGENT_REVOKED:
+        open_revoke (self->open, &event->id);
+        return TXC_OK;
+    case AGENT_DRAIN:
+        registration_drain (self->registration);
+        s_hello (self);
+        return TXC_OK;
+    default:
+        return TXC_EINVAL;
+    }
 }
 
 int agent_step (agent_t *self, const agent_event_t *event, update_t *update)
 {
     MAGIC_CHECK (self, AGENT_MAGIC);
-    int rc = TXC_OK;
-    self->update = update;
-    self->steps++;
-    if (event->now_ms > self->now_ms)
-        self->now_ms = event->now_ms;
+    context_t *context = &self->context;
+    context->update = update;
+    context->now_ms = later_ms (context->now_ms, event->now_ms);
     uint64_t seen = event->message ? event->message->clock : 0;
     self->clock = update->clock = hlc_next (hlc_seen (self->clock, seen, 0), 0);
-    switch (event->type) {
-    case AGENT_START:
-        s_start (self);
-        break;
-    case AGENT_MESSAGE:
-        self->from = event->from;
-        rc = s_message (self, event->message);
-        self->from = NULL;
-        break;
-    case AGENT_WORK_DONE:
-        s_work_done (self, event->done);
-        break;
-    case AGENT_JOURNALED:
-        agent_journaled (self, event->slot);
-        break;
-    case AGENT_TICK:
-        s_tick (self);
-        break;
-    case AGENT_OPERATOR:
-        agent_operator (self, event);
-        break;
-    case AGENT_LOOK:
-        for (uint32_t i = 0; i < self->config.n_rms; i++)
-            if (!self->rms[i].busy)
-                self->rms[i].due_ms = self->now_ms;
-        break;
-    case AGENT_REPAIRED:
-        agent_lost_repaired (self, event->rm);
-        break;
-    case AGENT_ACCEPT_LOG:
-        agent_accept_log (self);
-        break;
-    case AGENT_DRAIN:
-        self->draining = true;
-        agent_hello (self);
-        break;
-    default:
-        rc = TXC_EINVAL;
-    }
-    self->update = NULL;
-    s_check (self);
+
+    int rc = s_event (self, event);
+    s_pass_notes (self);
+    context->update = NULL;
     return rc;
 }
 
-uint64_t agent_next_ms (const agent_t *self)
+int agent_replay (agent_t *self, const void *bytes, size_t size)
 {
-    uint64_t next = heap_next_ms (&self->timers);
-    uint64_t proofs = heap_next_ms (&self->proof_timers);
-    if (proofs < next)
-        next = proofs;
-    if (self->hello_due_ms < next)
-        next = self->hello_due_ms;
-    uint64_t members = heap_next_ms (&self->member_timers);
-    if (members < next)
-        next = members;
-    for (uint32_t i = 0; i < self->config.n_rms; i++) {
-        if (self->rms[i].due_ms < next)
-            next = self->rms[i].due_ms;
-        if (self->rms[i].waits_due_ms < next)
-            next = self->rms[i].waits_due_ms;
-    }
-    return next;
+    context_t *context = &self->context;
+    ASSERT (context->config.codec != NULL && !self->started);
+    jrec_t record;
+    if (!context->config.codec->decode (bytes, size, &record))
+        return TXC_ECORRUPT;
+    context->journal_slot++;
+    branch_id_t id = {.gtrid = record.gtrid, .token = record.token};
+    if (record.kind != JOURNAL_BIRTH && !context_find_rm (context, record.rm, &id.rm))
+        return TXC_OK; /* The resource manager is no longer configured. */
+    if (record.kind == JOURNAL_HEURISTIC || record.kind == JOURNAL_HEURISTIC_END)
+        resolve_replay (self->resolve, &id, &record);
+    else
+        three_phase_replay (self->three_phase, &id, &record);
+    return TXC_OK;
+}
+
+void agent_checkpoint (agent_t *self, update_t *update)
+{
+    self->context.update = update;
+    three_phase_checkpoint (self->three_phase);
+    resolve_checkpoint (self->resolve);
+    self->context.update = NULL;
+}
+
+/* --- questions ----------------------------------------------------------------------------------- */
+
+const char *agent_leader (const agent_t *self)
+{
+    return registration_leader (self->registration);
+}
+
+const char *agent_coordinator_nth (const agent_t *self, uint32_t i)
+{
+    return registration_coordinator_nth (self->registration, i);
+}
+
+const char *agent_peer (const agent_t *self, uint64_t route)
+{
+    return three_phase_peer (self->three_phase, route);
+}
+
+uint64_t agent_silent_ms (const agent_t *self)
+{
+    return registration_silent_ms (self->registration);
+}
+
+typedef struct visitor {
+    const agent_t *agent;
+    branch_visit_fn *visit;
+    void *arg;
+} visitor_t;
+
+/* In a three-phase commit, only the member knows the reason why the branch waits. */
+static bool s_visit (void *arg, const branch_view_t *view)
+{
+    const visitor_t *visitor = arg;
+    branch_view_t shown = *view;
+    bool waits_for_outcome = view->phase == BRANCH_IN_DOUBT || view->phase == BRANCH_READ_ONLY;
+    if (view->id.gtrid.mode == MODE_3PC && waits_for_outcome && !view->quarantined)
+        shown.waits = three_phase_waits (visitor->agent->three_phase, &view->id);
+    return visitor->visit (visitor->arg, &shown);
+}
+
+void agent_each (const agent_t *self, branch_visit_fn *visit, void *arg)
+{
+    visitor_t visitor = {self, visit, arg};
+    bool goes_on =
+        open_each (self->open, s_visit, &visitor) && resolve_each (self->resolve, s_visit, &visitor);
+    for (uint32_t rm = 0; goes_on && rm < self->context.config.n_rms; rm++)
+        goes_on = sessions_each (self->sessions[rm], visit, arg);
+}
+
+const char *agent_label (const agent_t *self, const gtrid_t *gtrid)
+{
+    return open_label (self->open, gtrid);
+}
+
+void agent_database (const agent_t *self, uint32_t rm, database_view_t *view)
+{
+    ASSERT (rm < self->context.config.n_rms);
+    database_view (self->databases[rm], view);
+}
+
+bool agent_rm_is_up (const agent_t *self, uint32_t rm)
+{
+    return rm < self->context.config.n_rms && context_serves (&self->context, (uint8_t) rm);
+}
+
+static bool s_count (void *arg, const branch_view_t *view)
+{
+    agent_status_t *status = arg;
+    if (view->vote == VOTE_NONE)
+        status->active++;
+    else
+        status->prepared++;
+    status->quarantined += view->quarantined;
+    return true;
+}
+
+void agent_status (const agent_t *self, agent_status_t *status)
+{
+    const context_t *context = &self->context;
+    *status = (agent_status_t){.cluster = context->cluster,
+                               .incarnation = context->config.incarnation,
+                               .epoch = context->epoch,
+                               .registered = context->registered,
+                               .draining = context->draining,
+                               .ended = open_count_ended (self->open),
+                               .commits = context->commits,
+                               .rollbacks = context->rollbacks,
+                               .inquiries = context->inquiries,
+                               .heuristics = context->heuristics,
+                               .dropped = context->dropped,
+                               .terminations = context->terminations};
+    open_each (self->open, s_count, status);
+    resolve_each (self->resolve, s_count, status);
 }

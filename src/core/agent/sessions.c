@@ -1,99 +1,245 @@
-/*
- * Branches whose application is gone.
- *
- * Each heartbeat names the sessions of open branches, and the leader answers
- * which of them are closed on record.  A session is closed for ever, so that
- * the answer may come late, or twice.  Nobody will ask for the commit of its
- * transactions: a branch that was never asked to prepare is rolled back before
- * its time-out.  If a branch may have voted, the agent asks for its outcome.
- *
- * An enlisted branch that was begun under an earlier incarnation, and that no
- * scan has found prepared, may still be open: its database session holds locks
- * as long as the application sleeps.  Where the journal names this session, it
- * is ended in the same way.  The same holds for a branch on a registered
- * connection, which the agent may never have heard of.
- */
+#include "core/agent/sessions.h"
+
+#include <stdlib.h>
+
 #include "base/check.h"
-#include "core/agent/private.h"
-#include "core/common/numbers.h"
+#include "base/heap.h"
+#include "base/mem.h"
 
-static uint32_t s_count (const agent_t *self)
+enum {
+    PATIENCE_MS = 20,    /* a statement that takes longer may be waiting for a lock */
+    PAUSE_LEAST_MS = 25, /* between two questions */
+    POLL_MS = 250,       /* between two questions while nobody waits */
+    /* The pause is a multiple of the time that the last question took, so that a busy database is asked less
+     * often.  It is shorter while somebody waits. */
+    PAUSE_FACTOR = 50,
+    PAUSE_MOST_MS = 1000,
+    WAITING_PAUSE_FACTOR = 20,
+    WAITING_PAUSE_MOST_MS = 200,
+    REFUSED_PAUSE_MS = 60000 /* the agent's account may not see the waits */
+};
+
+/* An enlisted branch that is open. */
+typedef struct enlisted_branch {
+    branch_id_t id;
+    uint64_t seen_ms; /* when a scan first listed it */
+} enlisted_branch_t;
+
+struct sessions {
+    context_t *context;
+    uint8_t rm;
+
+    bool asking;         /* LOCK_WAITS is running */
+    bool anybody_waits;  /* the last report to the leader was not empty */
+    uint64_t asked_ms;   /* when the last question was asked */
+    uint64_t allowed_ms; /* no question is asked before this time */
+    uint64_t poll_ms;    /* at this time a question is asked in any case */
+    uint64_t due_ms;     /* when the machine next checks whether to ask; at most poll_ms */
+
+    enlisted_branch_t *open; /* ordered by token */
+    uint32_t n_open;
+    uint64_t inquire_ms; /* when the leader is next asked about them */
+};
+
+sessions_t *sessions_new (context_t *context, uint8_t rm)
 {
-    return self->n_active + self->n_prepared;
+    sessions_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->rm = rm;
+    return self;
 }
 
-/* Goes round: each heartbeat begins where the one before it had no more room. */
-static branch_t *s_next (agent_t *self)
+void sessions_destroy (sessions_t **self_p)
 {
-    list_t *link = list_take_first (&self->open);
-    ASSERT (link != NULL);
-    list_append (&self->open, link);
-    return CONTAINER (link, branch_t, link);
+    free ((*self_p)->open);
+    free (*self_p);
+    *self_p = NULL;
 }
 
-typedef struct named {
-    uint32_t n;
-    uint64_t *numbers;
-} named_t;
+/* --- waits for locks ----------------------------------------------------------------------------- */
 
-/* Adds the transaction's session to the named_t, once. */
-static void s_name (agent_t *self, const gtrid_t *gtrid, void *arg)
+static bool s_can_ask (const sessions_t *self)
 {
-    named_t *named = arg;
-    agent_session_t *session = agent_session_of (self, gtrid->session);
-    if (gtrid->cluster != self->cluster || session->named == self->steps || named->n == SESSIONS_NAMED)
+    const context_t *context = self->context;
+    return context->config.rms[self->rm].sessions && context_serves (context, self->rm) && !self->asking;
+}
+
+/* A database that shows new waits only after a pause is asked a little later than the others.  By then the
+ * second wait of a deadlock has usually begun, so that one question is enough. */
+static uint64_t s_patience_ms (const sessions_t *self)
+{
+    return PATIENCE_MS + (self->context->config.rms[self->rm].waits_ms ? PAUSE_LEAST_MS : 0);
+}
+
+uint64_t sessions_next_ms (const sessions_t *self)
+{
+    return s_can_ask (self) ? self->due_ms : NEVER_MS;
+}
+
+uint64_t sessions_covered_ms (const sessions_t *self)
+{
+    return self->asked_ms - earlier_ms (self->asked_ms, s_patience_ms (self));
+}
+
+void sessions_statement_began (sessions_t *self)
+{
+    uint64_t slow_ms = self->context->now_ms + s_patience_ms (self);
+    self->due_ms = earlier_ms (self->due_ms, later_ms (slow_ms, self->allowed_ms));
+}
+
+void sessions_tick (sessions_t *self, uint64_t oldest_ms)
+{
+    context_t *context = self->context;
+    ASSERT (sessions_next_ms (self) <= context->now_ms);
+    self->due_ms = self->poll_ms;
+    if (oldest_ms != NEVER_MS)
+        self->due_ms =
+            earlier_ms (self->poll_ms, later_ms (oldest_ms + s_patience_ms (self), self->allowed_ms));
+    if (self->due_ms > context->now_ms)
         return;
-    session->named = self->steps;
-    named->numbers[named->n++] = session->number;
+
+    self->asking = true;
+    self->asked_ms = context->now_ms;
+    branch_id_t id = context_rm_id (context, self->rm);
+    context_work (context, WORK_LOCK_WAITS, &id, 0);
 }
 
-blob_t *agent_sessions (agent_t *self)
+static uint64_t s_pause_ms (const sessions_t *self, work_status_t status)
 {
-    named_t named = {.numbers = update_alloc (self->update, SESSIONS_NAMED * sizeof *named.numbers)};
-    self->named = self->steps;
-    LIST_EACH (&self->left, link)
-    s_name (self, &CONTAINER (link, proof_t, left)->gtrid, &named);
-    for (uint32_t left = s_count (self); left > 0 && named.n < SESSIONS_NAMED; left--)
-        s_name (self, &s_next (self)->gtrid, &named);
-    agent_registrations_each (self, s_name, &named);
-    return numbers_pack (named.numbers, named.n);
+    const context_t *context = self->context;
+    if (status != WORK_OK)
+        return status == WORK_UNKNOWN ? REFUSED_PAUSE_MS : PAUSE_MOST_MS;
+    uint64_t took_ms = context->now_ms - self->asked_ms;
+    uint64_t pause_ms = self->anybody_waits
+                            ? earlier_ms (took_ms * WAITING_PAUSE_FACTOR, WAITING_PAUSE_MOST_MS)
+                            : earlier_ms (took_ms * PAUSE_FACTOR, PAUSE_MOST_MS);
+    return later_ms (pause_ms, context->config.rms[self->rm].waits_ms + PAUSE_LEAST_MS);
 }
 
-static void s_orphaned (agent_t *self, branch_t *branch)
+void sessions_waits_seen (sessions_t *self, work_status_t status, const lock_wait_t *waits, uint32_t n_waits)
 {
-    agent_owner_orphaned (self, branch);
-    switch (branch->state) {
-    case BRANCH_ACTIVE:
-        agent_give_up (self, branch, TXC_ESESSION,
-                       "the application's session was closed before it committed");
-        break;
-    case BRANCH_PREPARING:
-    case BRANCH_PREPARED:
-    case BRANCH_READ_ONLY:
-        agent_ask_leader (self, branch);
-        break;
-    default: /* it is being ended */
-        break;
+    context_t *context = self->context;
+    ASSERT (self->asking);
+    if (n_waits > 0 || self->anybody_waits) { /* An empty report withdraws the one before. */
+        msg_t *report =
+            context_message (context, MSG_LOCK_WAITS, ROUTE_LEADER, &(branch_id_t){.rm = self->rm});
+        report->lock_waits.n_waits = n_waits;
+        report->lock_waits.waits = waits;
     }
+    self->asking = false;
+    self->anybody_waits = n_waits > 0;
+    self->allowed_ms = context->now_ms + s_pause_ms (self, status);
+    self->poll_ms =
+        self->anybody_waits ? self->allowed_ms : later_ms (self->allowed_ms, context->now_ms + POLL_MS);
+    self->due_ms = self->allowed_ms;
 }
 
-void agent_sessions_closed (agent_t *self, const blob_t *numbers)
+void sessions_deadlock (sessions_t *self, const branch_id_t *id, const msg_t *message)
 {
-    size_t n = numbers_count (numbers);
-    for (size_t i = 0; i < n; i++)
-        agent_session_of (self, numbers_at (numbers, i))->closed = self->steps;
-    for (uint32_t left = n ? s_count (self) : 0; left > 0; left--) {
-        branch_t *branch = s_next (self);
-        if (branch->gtrid.cluster == self->cluster &&
-            agent_session_of (self, branch->gtrid.session)->closed == self->steps)
-            s_orphaned (self, branch);
+    ASSERT (message->type == MSG_DEADLOCK);
+    context_t *context = self->context;
+    if (!context->config.rms[self->rm].sessions || !context_serves (context, self->rm)) {
+        context_drop (context, message, "the agent cannot end sessions in this database");
+        return;
     }
-    LIST_EACH (&self->left, link)
-    {
-        const proof_t *proof = CONTAINER (link, proof_t, left);
-        if (proof->gtrid.cluster == self->cluster &&
-            agent_session_of (self, proof->gtrid.session)->closed == self->steps)
-            agent_proof_end_owner (self, proof);
+
+    /* The application is blocked in this branch, and only the end of its database session stops the wait.
+     * The application then rolls back its other branches. */
+    if (message->deadlock.waits)
+        context_work (context, WORK_END_SESSION, id, 0);
+}
+
+/* --- enlisted branches --------------------------------------------------------------------------- */
+
+static int s_compare (const void *left, const void *right)
+{
+    uint64_t a = ((const enlisted_branch_t *) left)->id.token,
+             b = ((const enlisted_branch_t *) right)->id.token;
+    return (a > b) - (a < b);
+}
+
+/* The transaction of an old branch may have been aborted while this agent was away, although the session of
+ * its application is still open.  If so, the leader's answer makes resolve.c end the database session. */
+static void s_inquire_about_old_branches (sessions_t *self)
+{
+    context_t *context = self->context;
+    if (context->now_ms < self->inquire_ms)
+        return;
+    self->inquire_ms = context->now_ms + OPEN_INQUIRY_MS;
+    for (uint32_t i = 0; i < self->n_open; i++)
+        if (self->open[i].seen_ms < context->now_ms)
+            context_inquire (context, &self->open[i].id)->inquiry.swept_slot =
+                context->rms[self->rm].swept_slot;
+}
+
+void sessions_scanned (sessions_t *self, const scan_t *scan)
+{
+    const context_t *context = self->context;
+    uint32_t n_open = scan ? scan->n_open : 0;
+    enlisted_branch_t *open = mem_calloc (n_open + 1, sizeof *open);
+    for (uint32_t i = 0; i < n_open; i++) {
+        open[i].id = (branch_id_t){.gtrid = marker_gtrid (&scan->open[i], context->cluster),
+                                   .token = scan->open[i].token,
+                                   .rm = self->rm};
+        const enlisted_branch_t *known =
+            self->n_open ? bsearch (&open[i], self->open, self->n_open, sizeof *open, s_compare) : NULL;
+        open[i].seen_ms = known ? known->seen_ms : context->now_ms;
     }
-    agent_registrations_closed (self);
+    qsort (open, n_open, sizeof *open, s_compare);
+    free (self->open);
+    self->open = open;
+    self->n_open = n_open;
+    s_inquire_about_old_branches (self);
+}
+
+bool sessions_end (sessions_t *self, const branch_id_t *id)
+{
+    for (uint32_t i = 0; i < self->n_open; i++)
+        if (branch_id_equal (&self->open[i].id, id)) {
+            context_work (self->context, WORK_END_SESSION, id, 0);
+            return true;
+        }
+    return false;
+}
+
+void sessions_list (const sessions_t *self, buffer_t *numbers)
+{
+    for (uint32_t i = 0; i < self->n_open; i++)
+        context_name_session (self->context, numbers, &self->open[i].id.gtrid);
+}
+
+/* END_SESSION spares a branch that was prepared meanwhile.  If it fails, the next scan lists the branch
+ * again. */
+void sessions_closed (sessions_t *self, const closed_sessions_t *closed)
+{
+    if (!context_serves (self->context, self->rm))
+        return;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < self->n_open; i++) {
+        if (closed_sessions_have (closed, &self->open[i].id.gtrid))
+            context_work (self->context, WORK_END_SESSION, &self->open[i].id, 0);
+        else
+            self->open[kept++] = self->open[i];
+    }
+    self->n_open = kept;
+}
+
+bool sessions_each (const sessions_t *self, branch_visit_fn *visit, void *arg)
+{
+    const context_t *context = self->context;
+    for (uint32_t i = 0; i < self->n_open; i++) {
+        uint64_t age_ms = context->now_ms - self->open[i].seen_ms;
+        branch_view_t view = {.id = self->open[i].id,
+                              .age_ms = age_ms,
+                              .waits_ms = age_ms,
+                              .rm = context->config.rms[self->rm].name,
+                              .state = "active",
+                              .waits = "the application",
+                              .label = "",
+                              .obstacle = "",
+                              .phase = BRANCH_ACTIVE};
+        if (!visit (arg, &view))
+            return false;
+    }
+    return true;
 }

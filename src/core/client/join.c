@@ -32,7 +32,7 @@ static blob_t *s_write (const session_t *self, const client_tx_t *tx, bool count
         const client_branch_t *branch = &tx->branches[i];
         const char *endpoint = session_endpoint (self, branch->route);
         at += snprintf (text + at, (size_t) (TICKET_MAX - at), " %s %" PRIx64 " %" PRIx64 " %u %d %s",
-                        branch->ref.rm, branch->incarnation, client_branch_token (branch),
+                        branch->ref.rm, branch->incarnation, branch->ref.token,
                         counts ? branch->ref.count : 0, branch->last, endpoint ? endpoint : "-");
     }
     return at > 0 && at < TICKET_MAX ? blob_new (text, (size_t) at) : NULL;
@@ -130,7 +130,7 @@ void client_tx_export (session_t *self, const session_event_t *event)
         s_refuse (self, event, TXC_EPROTO, "only the owner of an open transaction exports it");
         return;
     }
-    if (client_tx_is_waited_for (tx)) {
+    if (client_tx_is_busy (tx)) {
         s_refuse (self, event, TXC_EPROTO, "a statement is still running: wait for it first");
         return;
     }

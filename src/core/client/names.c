@@ -688,9 +688,7 @@ void client_tx_add_item (session_t *self, const session_event_t *event)
         s_fail (self, event->operation, TXC_EPROTO, "the transaction is over, or being ended");
         return;
     }
-    if (!item)
-        error = *event->error;
-    else if (tx->joined)
+    if (tx->joined)
         error_set (&error, TXC_EPROTO, "only the process that began a transaction can add guards and nodes");
     else if (tx->gtrid.mode != MODE_2PC)
         error_set (&error, TXC_EMODE,

@@ -1,515 +1,384 @@
-/*
- * Enlisted branches, on the application's side.  The session says what must be
- * done with them.  The caller does it on its own connections, and reports the
- * result.
- *
- * In two-phase commit they are prepared first, and the request to commit takes
- * their votes to the leader.  They are committed as soon as the leader says so,
- * and their agents hear of it afterwards.  In Paxos Commit their agents vote,
- * and ask for the commit.
- *
- * A prepared branch is rolled back only when its agent asks: only the agent
- * notices if the leader's log was restored from an old copy, whose "rolled back"
- * means nothing.
- */
-#include <stdlib.h>
+/* Enlisted branches.  owner.h lists their states. */
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/client/private.h"
 
-enum {
-    OWNER_WAIT_MS = 5000, /* how long a decided transaction waits for the agents of its branches */
-    /* after this time, an agent that asks again is told that the caller is still working */
-    SLOW_MS = 1000,
-    HUNG_MS = 20000 /* after this time it is no longer told so, and ends the branch itself */
-};
+/* An agent that loses its lock tells the leader within a scan, and the leader notices a dead agent after 2 s.
+ * If the directory still lists a lock after this time, the agent holds it on another server than the one that
+ * the application has reached. */
+enum { STALE_LOCK_MS = 3000 };
 
-bool client_tx_has_enlisted (const client_tx_t *tx)
+static _Thread_local uint64_t s_reached[STATES_MAX][STATES_MAX];
+
+#define STATE_NAME(name, text) text,
+
+const transitions_t *owner_transitions (void)
+{
+    static _Thread_local transitions_t table = {
+        .machine = "enlisted branch",
+        .n_states = OWNER_STATES,
+        .names = {OWNER_MAP (STATE_NAME)},
+        .allowed =
+            {
+                [OWNER_NONE] = {[OWNER_WAITING] = true},
+                [OWNER_WAITING] = {[OWNER_OPEN] = true, [OWNER_ROLLED_BACK] = true},
+                [OWNER_OPEN] = {[OWNER_WAITING] = true,
+                                [OWNER_READ_ONLY] = true,
+                                [OWNER_PREPARED] = true,
+                                [OWNER_COMMITTED] = true,
+                                [OWNER_ROLLED_BACK] = true,
+                                [OWNER_HEURISTIC] = true,
+                                [OWNER_DISCONNECTED] = true,
+                                [OWNER_IN_DOUBT] = true},
+                [OWNER_READ_ONLY] =
+                    {[OWNER_COMMITTED] = true, [OWNER_ROLLED_BACK] = true, [OWNER_DISCONNECTED] = true},
+                [OWNER_PREPARED] = {[OWNER_COMMITTED] = true,
+                                    [OWNER_ROLLED_BACK] = true,
+                                    [OWNER_IN_DOUBT] = true,
+                                    [OWNER_MISSING] = true},
+            },
+    };
+    table.reached = &s_reached;
+    return &table;
+}
+
+static void s_move (client_branch_t *branch, owner_state_t to)
+{
+    transitions_check (owner_transitions(), branch->owner.state, to);
+    branch->owner.state = (uint8_t) to;
+    branch->tries = 0;
+    branch->due_ms = 0;
+}
+
+/* --- questions ------------------------------------------------------------------------ */
+
+static bool s_is_held (const client_branch_t *branch)
+{
+    uint8_t state = branch->owner.state;
+    return state == OWNER_OPEN || state == OWNER_READ_ONLY || state == OWNER_PREPARED;
+}
+
+static bool s_is_left (const client_branch_t *branch)
+{
+    uint8_t state = branch->owner.state;
+    return state == OWNER_DISCONNECTED || state == OWNER_IN_DOUBT || state == OWNER_MISSING;
+}
+
+bool owner_has (const client_tx_t *tx, owner_state_t state)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (tx->branches[i].enlisted)
+        if (tx->branches[i].owner.state == state)
             return true;
     return false;
 }
 
-static bool s_is_open (const client_branch_t *branch)
-{
-    return branch->enlisted && !branch->ended && !branch->lost;
-}
-
-static bool s_is_prepared (const client_branch_t *branch)
-{
-    return branch->prepare_told && branch->prepared == WORK_OK;
-}
-
-/* Only what is open is worked on, one thing after the other. */
-static void s_check (const client_branch_t *branch)
-{
-    ASSERT (branch->want == WORK_NONE || s_is_open (branch));
-    ASSERT (branch->next == WORK_NONE || branch->want != WORK_NONE);
-    ASSERT (branch->enlisted || !branch->prepare_told);
-}
-
-static void s_want (client_branch_t *branch, work_op_t op)
-{
-    if (!s_is_open (branch) || branch->want == op)
-        return;
-    if (branch->want != WORK_NONE)
-        branch->next = (uint8_t) op; /* the caller may be working on the last operation */
-    else
-        branch->want = (uint8_t) op;
-    s_check (branch);
-}
-
-void client_tx_owner_want (client_tx_t *tx, work_op_t op)
+bool owner_holds (const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        s_want (&tx->branches[i], op);
+        if (s_is_held (&tx->branches[i]))
+            return true;
+    return false;
 }
 
-static bool s_is_awaited (const client_branch_t *branch)
+bool owner_needs_leader (const client_tx_t *tx)
 {
-    return s_is_open (branch) && !branch->prepare_told;
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (s_is_left (&tx->branches[i]))
+            return true;
+    return owner_has (tx, OWNER_HEURISTIC);
 }
 
-bool client_tx_owner_votes (const client_tx_t *tx)
+void owner_describe (const client_branch_t *branch, branch_ref_t *ref)
 {
-    bool any = false;
+    ASSERT (branch->owner.state != OWNER_NONE);
+    /* A request has no field for a heuristic end.  For an owned branch the leader sends its decision at once,
+     * and the owner's answer reports that end. */
+    ref->owned = s_is_held (branch) || branch->owner.state == OWNER_HEURISTIC;
+    ref->vote = branch->owner.state == OWNER_ROLLED_BACK ? VOTE_NO : branch->ref.vote;
+}
+
+/* True if a branch that has voted yes is now in this state. */
+static bool s_has_voter (const client_tx_t *tx, owner_state_t state)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].owner.state == state && tx->branches[i].ref.vote == VOTE_YES)
+            return true;
+    return false;
+}
+
+static bool s_has_heur (const client_tx_t *tx, heur_t heur)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].owner.heur == heur)
+            return true;
+    return false;
+}
+
+/* True if each branch that wrote was enlisted, and its resource manager has rolled it back by itself. */
+static bool s_is_undone (const client_tx_t *tx)
+{
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
-        if (!branch->enlisted && branch->ref.vote == VOTE_NONE)
-            return false; /* its agent can prepare it meanwhile */
-        any = any || s_is_awaited (branch);
+        if (branch->owner.heur != HEUR_ROLLED_BACK && branch->ref.vote != VOTE_READ_ONLY)
+            return false;
     }
-    return any && tx->gtrid.mode == MODE_2PC;
+    return s_has_heur (tx, HEUR_ROLLED_BACK);
 }
 
-bool client_branch_is_owned (const client_branch_t *branch)
+static int s_contradicted (errinfo_t *error, const char *text)
 {
-    return s_is_awaited (branch) || (s_is_open (branch) && branch->prepared == WORK_OK);
+    if (error->code == TXC_OK)
+        error_set (error, TXC_MIXED, "%s: compare the data", text);
+    return TXC_MIXED;
 }
 
-void client_tx_owner_commit (session_t *self, client_tx_t *tx)
+int owner_outcome (const client_tx_t *tx, int code, errinfo_t *error)
 {
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        client_branch_t *branch = &tx->branches[i];
-        if (branch->prepare_told && (branch->prepared == WORK_OK || branch->prepared == WORK_READ_ONLY))
-            s_want (branch, WORK_COMMIT);
+    /* The leader sees heuristic ends, but for the application this is an ordinary rollback. */
+    if ((code == TXC_OK || code == TXC_MIXED) && s_is_undone (tx))
+        return TXC_ROLLED_BACK;
+    /* The agent may have answered first, and cannot see the rollback of a branch without a marker. */
+    if (code == TXC_OK && s_has_heur (tx, HEUR_ROLLED_BACK))
+        return s_contradicted (error, "the outcome is commit, but a resource manager has rolled back");
+    /* A leader with a restored log can contradict the decision that the owner has carried out. */
+    if (code == TXC_OK && s_has_voter (tx, OWNER_ROLLED_BACK))
+        return s_contradicted (error, "the outcome is commit, but an enlisted branch was rolled back before");
+    if (code != TXC_ROLLED_BACK)
+        return code;
+    if (s_has_voter (tx, OWNER_COMMITTED))
+        return s_contradicted (error, "the outcome is rollback, but an enlisted branch was committed before");
+    if (s_has_heur (tx, HEUR_MIXED))
+        return TXC_MIXED;
+    return owner_has (tx, OWNER_HEURISTIC) ? TXC_HAZARD : code;
+}
+
+/* --- enlisting ------------------------------------------------------------------------ */
+
+/* Lets a waiting branch begin, if the directory offers its resource manager with a lock that may be held. */
+static bool s_try_open (session_t *self, client_branch_t *branch)
+{
+    const rm_entry_t *entry = session_entry (self, branch->ref.rm);
+    if (!entry || !entry->up)
+        return false;
+    if (entry->last_resource || !entry->ends_sessions)
+        return false;
+    if (branch->owner.lock && entry->lock == branch->owner.lock)
+        return false;
+    branch->owner.lock = entry->lock;
+    branch->owner.database = entry->database;
+    branch->owner.markers = entry->markers;
+    branch->route = session_route (self, entry->endpoint);
+    s_move (branch, OWNER_OPEN);
+    session_complete (self, branch->owner.operation, TXC_OK, NULL);
+    return true;
+}
+
+void owner_enlist (session_t *self, client_tx_t *tx, client_branch_t *branch, const session_event_t *event)
+{
+    ASSERT (event->op == OP_ENLIST && tx->state == CLIENT_TX_ACTIVE);
+    if (branch->owner.state == OWNER_NONE)
+        branch->ref.token = random_next (&self->random) | 1;
+    s_move (branch, OWNER_WAITING);
+    branch->owner.operation = event->operation;
+    branch->owner.since_ms = self->now_ms;
+    s_try_open (self, branch);
+}
+
+/* The leader sends a changed directory unasked, but that message can be lost. */
+uint64_t owner_pump (session_t *self, client_branch_t *branch)
+{
+    ASSERT (branch->owner.state == OWNER_WAITING);
+    if (branch->due_ms <= self->now_ms) {
+        session_want_directory (self);
+        branch->due_ms = self->now_ms + session_backoff (self, branch->tries++ > 0);
     }
-    client_tx_owner_wake (self, tx);
+    return branch->due_ms;
 }
 
-void client_tx_owner_wake (session_t *self, client_tx_t *tx)
+/* Returns TXC_OK if waiting can help.  Otherwise returns the reason why the branch cannot begin. */
+static int s_obstacle (const session_t *self, const client_branch_t *branch, errinfo_t *error)
 {
-    bool any = false;
+    const char *rm = branch->ref.rm;
+    const rm_entry_t *entry = session_entry (self, rm);
+    if (!entry)
+        return session_unknown_rm (rm, error);
+    if (entry->last_resource)
+        return error_set (error, TXC_EMODE,
+                          "\"%s\" is a last resource, which only its agent can commit: run the statement "
+                          "with txc_tx_exec",
+                          rm);
+    if (entry->code == TXC_ELOGLOSS)
+        return error_set (error, TXC_ELOGLOSS,
+                          "the database of \"%s\" has commits that the coordinator's log lacks: an operator "
+                          "must look at \"txctl status\"",
+                          rm);
+    if (entry->code == TXC_ECONFIG)
+        return error_set (error, TXC_ECONFIG,
+                          "the agent of \"%s\" cannot serve its database until an operator acts: \"txctl "
+                          "status\" says why",
+                          rm);
+    if (entry->up && !entry->ends_sessions)
+        return error_set (error, TXC_EPERM,
+                          "the agent of \"%s\" could not end this session if the application stopped: grant "
+                          "CONNECTION ADMIN to its recovery account (roles.sql with @app does that)",
+                          rm);
+    if (entry->up && self->now_ms >= branch->owner.since_ms + STALE_LOCK_MS)
+        return error_set (error, TXC_ERMFAIL,
+                          "the connection leads to a copy of the database that the agent of \"%s\" does not "
+                          "serve, such as a replica or an old primary: connect to the agent's server",
+                          rm);
+    return TXC_OK;
+}
+
+void owner_directory (session_t *self, client_tx_t *tx, client_branch_t *branch)
+{
+    ASSERT (branch->owner.state == OWNER_WAITING);
+    if (s_try_open (self, branch))
+        return;
+    errinfo_t error;
+    int code = s_obstacle (self, branch, &error);
+    if (code == TXC_OK)
+        return;
+    copy_text (error.rm, sizeof error.rm, branch->ref.rm);
+    client_tx_blame (tx, code, &error, NULL);
+    client_tx_statements_fail (self, tx, code, &error);
+}
+
+void owner_fail (session_t *self, client_branch_t *branch, int code, const errinfo_t *error)
+{
+    ASSERT (branch->owner.state == OWNER_WAITING);
+    s_move (branch, OWNER_ROLLED_BACK);
+    session_complete (self, branch->owner.operation, code, error);
+}
+
+session_enlistment_t session_enlistment (const session_t *self, uint64_t handle, const char *rm)
+{
+    client_tx_t *tx = client_tx_by_handle (self, handle);
+    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
+    if (!branch)
+        return (session_enlistment_t){0};
+    return (session_enlistment_t){.token = branch->ref.token,
+                                  .lock = branch->owner.lock,
+                                  .database = branch->owner.database,
+                                  .markers = branch->owner.markers,
+                                  .left_ms = client_tx_left_ms (self, tx)};
+}
+
+/* --- reports to the leader -------------------------------------------------------------- */
+
+/* True if somebody waits until the leader has heard of the end: another process that has worked in the
+ * transaction, a lock that it guards, or the caller, whose answer must come from the leader. */
+static bool s_is_end_awaited (const client_tx_t *tx)
+{
+    return tx->exported || tx->items.size > 0 || owner_needs_leader (tx);
+}
+
+/* A report is not repeated by a timer.  If it is lost, the leader asks the agent. */
+static void s_report (session_t *self, const client_tx_t *tx, const client_branch_t *branch)
+{
+    ASSERT (!s_is_held (branch));
+    msg_t *message = update_message (self->update, MSG_OWNER_DONE, ROUTE_LEADER);
+    message->gtrid = tx->gtrid;
+    message->epoch = self->epoch;
+    message->token = branch->ref.token;
+    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+    if (branch->owner.state == OWNER_MISSING && branch->owner.heur == HEUR_ROLLED_BACK) {
+        /* The resource manager may keep no trace of this, so the agent would count it as committed. */
+        errinfo_t *why = update_alloc (self->update, sizeof *why);
+        error_set (why, TXC_HAZARD,
+                   "the resource manager has rolled the branch back instead of committing it");
+        memcpy (why->rm, branch->ref.rm, sizeof why->rm);
+        message->phase2_done.outcome = VOTE_YES;
+        message->phase2_done.heur = HEUR_ROLLED_BACK;
+        message->error = why;
+        return;
+    }
+    if (s_is_left (branch))
+        return; /* the outcome is VOTE_NONE */
+    if (branch->owner.state == OWNER_COMMITTED) {
+        message->phase2_done.outcome = VOTE_YES;
+        message->phase2_done.client_told = true;
+        message->may_wait = !s_is_end_awaited (tx);
+        return;
+    }
+    message->phase2_done.outcome = VOTE_NO;
+    message->phase2_done.heur = branch->owner.heur;
+    if (branch->owner.state == OWNER_HEURISTIC) {
+        errinfo_t *why = update_alloc (self->update, sizeof *why);
+        *why = tx->error;
+        message->error = why;
+    }
+}
+
+void owner_report_all (session_t *self, const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].owner.state != OWNER_NONE && !s_is_held (&tx->branches[i]))
+            s_report (self, tx, &tx->branches[i]);
+}
+
+/* Ends the owner's part in a branch.  Before the decision the leader needs no report: the next request
+ * describes the branch, and the decision is answered with reports of all branches. */
+static void s_release (session_t *self, const client_tx_t *tx, client_branch_t *branch, owner_state_t to)
+{
+    s_move (branch, to);
+    if (tx->decision != TXC_PENDING && tx->outcome == TXC_PENDING)
+        s_report (self, tx, branch);
+}
+
+void owner_leave_prepared (session_t *self, client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].owner.state == OWNER_PREPARED)
+            s_release (self, tx, &tx->branches[i], OWNER_IN_DOUBT);
+}
+
+void owner_leave_all (session_t *self, client_tx_t *tx)
+{
+    owner_leave_prepared (self, tx);
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (s_is_held (&tx->branches[i]))
+            s_release (self, tx, &tx->branches[i],
+                       tx->state == CLIENT_TX_ONE_PHASE ? OWNER_IN_DOUBT : OWNER_DISCONNECTED);
+}
+
+/* --- the caller's work ------------------------------------------------------------------- */
+
+/* Returns the operation that is due on the branch's connection, or WORK_NONE. */
+static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
+{
+    if (!s_is_held (branch))
+        return WORK_NONE;
+    switch (tx->state) {
+    case CLIENT_TX_ONE_PHASE:
+        return WORK_COMMIT_ONE_PHASE;
+    case CLIENT_TX_PREPARING:
+        return branch->owner.state == OWNER_OPEN ? WORK_PREPARE : WORK_NONE;
+    case CLIENT_TX_ROLLING_BACK:
+        return WORK_ROLLBACK;
+    case CLIENT_TX_COMMITTING:
+        if (tx->decision != TXC_PENDING)
+            return tx->decision == TXC_OK ? WORK_COMMIT : WORK_ROLLBACK;
+        if (tx->outcome == TXC_PENDING)
+            return WORK_NONE;
+        /* The leader's last answer has no decision, so the prepared branches were left to their agents. */
+        ASSERT (branch->owner.state == OWNER_READ_ONLY);
+        return WORK_ROLLBACK;
+    default:
+        return WORK_NONE;
+    }
+}
+
+void owner_wake (session_t *self, client_tx_t *tx)
+{
     for (uint32_t i = 0; tx->operation && i < tx->n_branches; i++) {
-        client_branch_t *branch = &tx->branches[i];
-        if (branch->want == WORK_NONE)
+        if (s_work (tx, &tx->branches[i]) == WORK_NONE)
             continue;
-        if (!branch->taken)
-            branch->taken_ms = self->now_ms;
-        branch->taken = any = true;
-    }
-    if (any) {
         session_complete (self, tx->operation, SESSION_WORK, NULL);
         tx->operation = 0;
     }
-}
-
-/* the answer to the agent */
-
-static msg_t *s_tell (session_t *self, uint64_t route, const gtrid_t *gtrid, const char *rm, uint64_t token,
-                      uint8_t op, uint8_t status, const client_branch_t *branch)
-{
-    if (!route)
-        return NULL;
-    msg_t *message = update_message (self->update, MSG_OWNER_WORD, route);
-    message->gtrid = *gtrid;
-    message->token = token;
-    message->owner_word.work = op;
-    message->owner_word.status = status;
-    copy_text (message->rm, sizeof message->rm, rm);
-    if (!branch)
-        return message;
-    memcpy (message->owner_word.evidence, branch->ref.evidence, sizeof message->owner_word.evidence);
-    message->owner_word.heur = branch->heur;
-    message->owner_word.by_hand = branch->by_hand;
-    message->owner_word.copy = branch->ref.copy;
-    if (branch->why && status != WORK_OK) {
-        errinfo_t *copy = update_alloc (self->update, sizeof *copy);
-        *copy = *branch->why;
-        message->error = copy;
-    }
-    return message;
-}
-
-static msg_t *s_say (session_t *self, const client_tx_t *tx, const client_branch_t *branch, work_op_t op,
-                     uint8_t status)
-{
-    return s_tell (self, branch->route, &tx->gtrid, branch->ref.rm, client_branch_token (branch),
-                   (uint8_t) op, status, branch);
-}
-
-static void s_say_prepared (session_t *self, const client_tx_t *tx, const client_branch_t *branch)
-{
-    uint8_t status = branch->prepared;
-    INVARIANT (branch->prepare_told);
-    s_say (self, tx, branch, WORK_PREPARE, status);
-}
-
-/* An agent that was restarted learns in this way who owns a branch that it has found prepared. */
-uint64_t client_tx_owner_pump (session_t *self, client_tx_t *tx)
-{
-    uint64_t next = NEVER_MS;
-    for (uint32_t i = 0; tx->state == CLIENT_TX_COMMITTING && i < tx->n_branches; i++) {
-        client_branch_t *branch = &tx->branches[i];
-        if (!s_is_open (branch) || !branch->prepare_told || branch->want != WORK_NONE)
-            continue;
-        if (branch->due_ms <= self->now_ms) {
-            session_doubt_agent (self);
-            branch->due_ms = self->now_ms + session_backoff (self, branch->tries++);
-            s_say_prepared (self, tx, branch);
-        }
-        if (branch->due_ms < next)
-            next = branch->due_ms;
-    }
-    return next;
-}
-
-/* the end of the transaction */
-
-/* Each branch was committed on the caller's connection, or its agent has said that it is committed.  Then
- * there is nothing left to wait for. */
-static bool s_is_all_committed (const client_tx_t *tx)
-{
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        const client_branch_t *branch = &tx->branches[i];
-        bool here = branch->ended && !branch->by_hand && branch->end_op == WORK_COMMIT &&
-                    branch->end_status == WORK_OK;
-        if (!here && !branch->done)
-            return false;
-    }
-    return tx->n_branches > 0; /* of one that has only guards and nodes, the leader alone can tell */
-}
-
-static bool s_is_any_open (const client_tx_t *tx)
-{
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (s_is_open (&tx->branches[i]))
-            return true;
-    return false;
-}
-
-/* If the transaction was canceled, the leader may roll it back before the caller does so on its
- * connections. */
-static bool s_is_for_leader (const client_tx_t *tx)
-{
-    return tx->state == CLIENT_TX_COMMITTING || (tx->state == CLIENT_TX_ROLLING_BACK && tx->by_leader);
-}
-
-bool client_tx_check_end (session_t *self, client_tx_t *tx)
-{
-    if (!s_is_for_leader (tx) || s_is_any_open (tx))
-        return false;
-    if (tx->decided != TXC_PENDING)
-        client_tx_end (self, tx, tx->decided, tx->error.code != TXC_OK ? &tx->error : NULL);
-    else if (tx->state == CLIENT_TX_COMMITTING && s_is_all_committed (tx))
-        client_tx_end (self, tx, TXC_OK, NULL);
-    else
-        return false;
-    return true;
-}
-
-/* A branch that was not prepared can be ended without its agent. */
-static void s_end_unprepared (client_tx_t *tx)
-{
-    for (uint32_t i = 0; tx->decided != TXC_PENDING && i < tx->n_branches; i++) {
-        client_branch_t *branch = &tx->branches[i];
-        if (!branch->prepare_told)
-            continue;
-        if (tx->decided != TXC_ROLLED_BACK && branch->prepared == WORK_READ_ONLY)
-            s_want (branch, WORK_COMMIT);
-        if (tx->decided == TXC_ROLLED_BACK && !s_is_prepared (branch))
-            s_want (branch, WORK_ROLLBACK);
-    }
-}
-
-/* All branches have acknowledged the commit.  If one still waits here, its agent has ended it. */
-static void s_end_completed (client_tx_t *tx)
-{
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (s_is_open (&tx->branches[i]) && tx->branches[i].want == WORK_NONE)
-            tx->branches[i].lost = true;
-}
-
-bool client_tx_owner_decide (session_t *self, client_tx_t *tx, int code, const errinfo_t *error)
-{
-    bool known = code == TXC_OK || code == TXC_ROLLED_BACK || code == TXC_MIXED || code == TXC_HAZARD;
-    if (!s_is_for_leader (tx) || !known || !s_is_any_open (tx))
-        return false;
-    tx->decided = code;
-    if (error && code != TXC_OK && tx->error.code == TXC_OK) {
-        tx->error = *error;
-        tx->error.code = error->code != TXC_OK ? error->code : code;
-    }
-    s_end_unprepared (tx);
-    if (code == TXC_OK && !tx->decision_logged)
-        s_end_completed (tx);
-    if (client_tx_check_end (self, tx))
-        return true;
-    if (code == TXC_OK)
-        client_tx_owner_commit (self, tx);
-    if (tx->wait_ms > self->now_ms + OWNER_WAIT_MS)
-        tx->wait_ms =
-            self->now_ms + OWNER_WAIT_MS; /* its agent may be down, or may have forgotten the branch */
-    client_tx_owner_wake (self, tx);
-    client_tx_pump (self, tx);
-    return true;
-}
-
-bool client_tx_owner_give_up (session_t *self, client_tx_t *tx)
-{
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        client_branch_t *branch = &tx->branches[i];
-        if (!s_is_open (branch))
-            continue;
-        branch->lost = true;
-        branch->want = branch->next = WORK_NONE;
-        s_say (self, tx, branch, s_is_prepared (branch) ? WORK_COMMIT : WORK_ROLLBACK, WORK_LOST);
-    }
-    return client_tx_check_end (self, tx);
-}
-
-/* the result of the caller's work */
-
-static void s_keep_why (client_branch_t *branch, const errinfo_t *error)
-{
-    if (branch->why || error->code == TXC_OK)
-        return;
-    branch->why = mem_alloc (sizeof *branch->why);
-    *branch->why = *error;
-}
-
-static void s_end_branch (client_branch_t *branch, work_op_t op, uint8_t status)
-{
-    ASSERT (s_is_open (branch));
-    branch->ended = true;
-    branch->end_status = status;
-    branch->end_op = (uint8_t) op;
-    branch->want = branch->next = WORK_NONE;
-    if (op == WORK_ROLLBACK)
-        branch->ref.vote = VOTE_NONE; /* a repeated commit request must not say yes for it */
-}
-
-static void s_prepared (session_t *self, client_tx_t *tx, client_branch_t *branch, uint8_t status)
-{
-    branch->prepare_told = true;
-    branch->prepared = status;
-    branch->tries = 0;
-    branch->due_ms = self->now_ms + session_backoff (self, branch->tries++);
-    if (status == WORK_ROLLED_BACK)
-        s_end_branch (branch, WORK_ROLLBACK, WORK_OK);
-    else if (status == WORK_HEURISTIC)
-        s_end_branch (branch, WORK_ROLLBACK, status);
-    else if (status != WORK_OK && status != WORK_READ_ONLY)
-        branch->lost = true;
-    if (branch->why && tx->error.code == TXC_OK)
-        tx->error = *branch->why;
-    if (status == WORK_OK && tx->gtrid.mode == MODE_2PC)
-        branch->ref.vote = VOTE_YES;
-    else
-        s_say_prepared (self, tx, branch);
-    if (!client_tx_owner_votes (tx)) /* the leader can have them all now */
-        tx->due_ms = 0;
-}
-
-static void s_committed_in_one (session_t *self, client_tx_t *tx, client_branch_t *branch,
-                                const work_done_t *done)
-{
-    int code;
-    INVARIANT (tx->state == CLIENT_TX_ONE_PHASE);
-    if (branch->why && tx->error.code == TXC_OK)
-        tx->error = *branch->why;
-    switch (done->status) {
-    case WORK_OK:
-        code = TXC_OK;
-        break;
-    case WORK_ROLLED_BACK:
-        code = TXC_ROLLED_BACK;
-        break;
-    case WORK_HEURISTIC:
-        code = tx->heuristic;
-        break;
-    case WORK_ERROR: /* the connection was lost before the commit was sent, and its session may still be alive
-                      */
-        branch->lost = true;
-        s_say (self, tx, branch, WORK_ROLLBACK, WORK_LOST);
-        if (branch->why)
-            tx->error = *branch->why;
-        client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
-        return;
-    default: /* only evidence can tell, so the agent is asked */
-        branch->lost = true;
-        branch->due_ms = 0;
-        return;
-    }
-    s_end_branch (branch, WORK_COMMIT_ONE_PHASE, done->status);
-    s_say (self, tx, branch, WORK_COMMIT_ONE_PHASE, done->status);
-    client_tx_end (self, tx, code, NULL);
-}
-
-/* The caller has its answer as soon as it knows that each branch is committed.  If another process has worked
- * in one, the leader answers, when it has heard of all ends.  And a lock may wait for them. */
-static bool s_is_awaited_elsewhere (const client_tx_t *tx, const client_branch_t *branch)
-{
-    return branch->asked || tx->exported || tx->items.size > 0;
-}
-
-static void s_finished (session_t *self, client_tx_t *tx, client_branch_t *branch, work_op_t op,
-                        uint8_t status)
-{
-    if (status == WORK_OK || status == WORK_ABSENT || status == WORK_ROLLED_BACK || status == WORK_HEURISTIC)
-        s_end_branch (branch, op, status);
-    else {
-        branch->lost = true;
-        branch->end_op = (uint8_t) op;
-        branch->end_status = status; /* a refusal is told as often as the agent asks */
-    }
-    msg_t *word = s_say (self, tx, branch, op, status);
-    if (word && op == WORK_COMMIT && status == WORK_OK && !s_is_awaited_elsewhere (tx, branch))
-        word->may_wait = word->owner_word.unhurried = true;
-}
-
-static void s_owned (session_t *self, client_tx_t *tx, client_branch_t *branch, const work_done_t *done)
-{
-    ASSERT (!tx->forgotten); /* or it could be gone before this returns */
-    branch->want = branch->next;
-    branch->next = WORK_NONE;
-    branch->taken = false;
-    if (done->evidence[0])
-        memcpy (branch->ref.evidence, done->evidence, sizeof branch->ref.evidence);
-    s_keep_why (branch, &done->error);
-    branch->heur = done->heur;
-    if (done->status == WORK_HEURISTIC) {
-        tx->heuristic = done->heur == HEUR_MIXED ? TXC_MIXED : TXC_HAZARD;
-        tx->error = done->error;
-    }
-    if (done->op == WORK_PREPARE)
-        s_prepared (self, tx, branch, done->status);
-    else if (done->op == WORK_COMMIT_ONE_PHASE)
-        s_committed_in_one (self, tx, branch, done);
-    else
-        s_finished (self, tx, branch, (work_op_t) done->op, done->status);
-    if (branch->lost)
-        branch->want = branch->next = WORK_NONE;
-    s_check (branch);
-    s_end_unprepared (tx);
-}
-
-void client_tx_owned (session_t *self, const session_event_t *event)
-{
-    ASSERT (event->op == OP_OWNED);
-    client_tx_t *tx = client_tx_by_handle (self, event->tx);
-    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
-    bool asked = branch && s_is_open (branch) && branch->want == event->done->op;
-    /* If a branch could not begin, it is rolled back without a request. */
-    bool unasked =
-        branch && s_is_open (branch) && tx->state == CLIENT_TX_ACTIVE && event->done->op == WORK_ROLLBACK;
-    session_complete (self, event->operation, asked || unasked ? TXC_OK : TXC_EPROTO, NULL);
-    if (!asked && !unasked)
-        return;
-    if (unasked)
-        client_tx_blame (tx, TXC_EBRANCH, event->done->error.code ? &event->done->error : NULL,
-                         "an enlisted branch was rolled back");
-    s_owned (self, tx, branch, event->done);
-    if (client_tx_is_over (tx))
-        return; /* tx may be freed */
-    if (!client_tx_check_end (self, tx) && (tx->state != CLIENT_TX_COMMITTING || tx->due_ms == 0))
-        client_tx_pump (self, tx);
-}
-
-/* requests of the agent */
-
-/* The answer about a branch that has already ended. */
-static uint8_t s_past (const client_branch_t *branch, uint8_t op)
-{
-    if (branch->lost)
-        return branch->end_op == op && branch->end_status == WORK_ERROR ? WORK_ERROR : WORK_LOST;
-    return branch->end_op == op ? branch->end_status : WORK_UNKNOWN;
-}
-
-/* The agent wants to roll back because of a time-out, not because of an outcome.  The library obeys only if
- * the branch can no longer be prepared, since a prepared branch has voted yes. */
-static bool s_may_obey (const client_tx_t *tx, const client_branch_t *branch)
-{
-    bool asked_to_commit = tx->state != CLIENT_TX_ACTIVE && tx->state != CLIENT_TX_ROLLING_BACK;
-    return !asked_to_commit || (branch->prepare_told && branch->prepared == WORK_READ_ONLY);
-}
-
-/* The caller is still working on the last operation.  So the agent does not mistake a slow database for a
- * dead application. */
-static bool s_is_at_it (const session_t *self, const client_branch_t *branch)
-{
-    return branch->want != WORK_NONE && branch->taken && self->now_ms >= branch->taken_ms + SLOW_MS &&
-           self->now_ms < branch->taken_ms + HUNG_MS;
-}
-
-void client_tx_owner_work (session_t *self, const msg_t *message)
-{
-    ASSERT (message->type == MSG_OWNER_WORK);
-    client_tx_t *tx = client_tx_by_gtrid (self, &message->gtrid);
-    client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
-    if (!branch || !branch->enlisted || client_branch_token (branch) != message->token) {
-        const rm_entry_t *entry = session_entry (self, message->rm);
-        uint64_t route = branch ? branch->route : entry ? session_route (self, entry->endpoint) : 0;
-        s_tell (self, route, &message->gtrid, message->rm, message->token, message->owner_work.work,
-                WORK_UNKNOWN, NULL);
-        return;
-    }
-    if (message->owner_work.work == WORK_COMMIT_ONE_PHASE)
-        return; /* no agent asks for it */
-    if (message->owner_work.work == WORK_PREPARE) {
-        if (branch->prepare_told)
-            s_say_prepared (self, tx, branch);
-        else if (branch->ended || branch->lost)
-            s_say (self, tx, branch, WORK_PREPARE, branch->lost ? WORK_LOST : WORK_ROLLED_BACK);
-        return; /* the branch is being prepared */
-    }
-    if (!s_is_open (branch)) {
-        bool committed = branch->ended && branch->end_op == WORK_COMMIT && branch->end_status == WORK_OK;
-        work_op_t op =
-            committed ? WORK_COMMIT : (work_op_t) message->owner_work.work; /* it may not know that */
-        s_say (self, tx, branch, op, s_past (branch, (uint8_t) op));
-        return;
-    }
-    if (message->owner_work.work == WORK_COMMIT && !branch->prepare_told)
-        return; /* a branch that has not voted cannot be committed */
-    if (message->owner_work.work == WORK_ROLLBACK && !message->owner_work.outcome &&
-        !s_may_obey (tx, branch)) {
-        if (s_is_prepared (branch))
-            s_say_prepared (self, tx, branch);
-        return; /* the result will be sent when the caller has finished */
-    }
-    branch->asked = true;
-    if (message->owner_work.work == WORK_ROLLBACK) /* an operator may have asked for it: that is a no */
-        branch->ref.vote = VOTE_NONE;
-    branch->by_hand = message->owner_work.work == WORK_COMMIT && !message->owner_work.outcome;
-    if (tx->state == CLIENT_TX_ACTIVE) {
-        errinfo_t error;
-        error_set (
-            &error, TXC_ETIMEDOUT, "%s",
-            self->now_ms >= tx->deadline_ms
-                ? "the transaction's time-out passed: its agents roll it back, and end the sessions of "
-                  "enlisted connections that are busy"
-                : "the agent gave the enlisted branch up, and rolls it back");
-        client_tx_blame (tx, TXC_ETIMEDOUT, &error, NULL);
-    }
-    if (s_is_at_it (self, branch))
-        s_say (self, tx, branch, (work_op_t) message->owner_work.work, WORK_RETRY);
-    s_want (branch, (work_op_t) message->owner_work.work);
-    client_tx_owner_wake (self, tx);
 }
 
 uint32_t session_work (const session_t *self, uint64_t handle, session_work_t *work)
@@ -518,24 +387,96 @@ uint32_t session_work (const session_t *self, uint64_t handle, session_work_t *w
     uint32_t n = 0;
     for (uint32_t i = 0; tx && i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
-        if (branch->want == WORK_NONE)
+        work_op_t op = s_work (tx, branch);
+        if (op == WORK_NONE)
             continue;
-        memcpy (work[n].rm, branch->ref.rm, sizeof work[n].rm);
-        work[n].op = branch->want;
-        work[n++].prepared = s_is_prepared (branch);
+        const rm_entry_t *entry = session_entry (self, branch->ref.rm);
+        work[n] = (session_work_t){.op = (uint8_t) op,
+                                   .prepared = branch->owner.state == OWNER_PREPARED,
+                                   .lock = entry ? entry->lock : 0};
+        memcpy (work[n++].rm, branch->ref.rm, sizeof work->rm);
     }
     return n;
 }
 
-uint64_t session_token (const session_t *self, uint64_t handle, const char *rm)
+/* Returns the state of an open branch after this result. */
+static owner_state_t s_after_open (const work_done_t *done)
 {
-    client_tx_t *tx = client_tx_by_handle (self, handle);
-    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
-    return branch ? client_branch_token (branch) : 0;
+    if (done->status == WORK_ROLLED_BACK)
+        return OWNER_ROLLED_BACK;
+    if (done->status == WORK_HEURISTIC)
+        return OWNER_HEURISTIC;
+    switch (done->op) {
+    case WORK_EXEC:
+        return done->status == WORK_LOST ? OWNER_DISCONNECTED : OWNER_ROLLED_BACK;
+    case WORK_PREPARE:
+        if (done->status == WORK_READ_ONLY)
+            return OWNER_READ_ONLY;
+        return done->status == WORK_OK ? OWNER_PREPARED : OWNER_IN_DOUBT;
+    case WORK_COMMIT_ONE_PHASE:
+        if (done->status == WORK_ERROR)
+            return OWNER_DISCONNECTED;
+        return done->status == WORK_OK ? OWNER_COMMITTED : OWNER_IN_DOUBT;
+    default:
+        return done->status == WORK_OK ? OWNER_ROLLED_BACK : OWNER_DISCONNECTED;
+    }
 }
 
-uint64_t session_left_ms (const session_t *self, uint64_t handle)
+/* Returns the state of a branch that has voted, after this result of its commit or rollback. */
+static owner_state_t s_after_vote (const client_branch_t *branch, const work_done_t *done)
 {
-    const client_tx_t *tx = client_tx_by_handle (self, handle);
-    return tx && tx->deadline_ms > self->now_ms ? tx->deadline_ms - self->now_ms : 1;
+    bool commit = done->op == WORK_COMMIT;
+    if (done->status == WORK_OK)
+        return commit ? OWNER_COMMITTED : OWNER_ROLLED_BACK;
+    if (done->status == WORK_ROLLED_BACK && !commit)
+        return OWNER_ROLLED_BACK;
+    if (branch->owner.state == OWNER_READ_ONLY)
+        return OWNER_DISCONNECTED;
+    return done->status == WORK_ABSENT || done->heur != HEUR_NONE ? OWNER_MISSING : OWNER_IN_DOUBT;
+}
+
+/* The transaction can be canceled, or can pass its time-out, while the caller begins or prepares a branch. */
+static bool s_is_requested (const client_tx_t *tx, const client_branch_t *branch, work_op_t op)
+{
+    bool is_open = branch->owner.state == OWNER_OPEN;
+    if (op == WORK_EXEC)
+        return is_open && (tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_ROLLING_BACK);
+    if (op == WORK_PREPARE && tx->state == CLIENT_TX_ROLLING_BACK)
+        return is_open;
+    return op != WORK_NONE && op == s_work (tx, branch);
+}
+
+/* Keeps the first reason why the transaction fails.  A heuristic end matters more than any earlier reason. */
+static void s_keep_reason (client_tx_t *tx, const work_done_t *done, owner_state_t to)
+{
+    if (done->op == WORK_EXEC)
+        client_tx_blame (tx, TXC_EBRANCH, done->error.code != TXC_OK ? &done->error : NULL,
+                         "an enlisted branch could not begin");
+    if (done->error.code == TXC_OK)
+        return;
+    bool was_to_commit = done->op == WORK_PREPARE || done->op == WORK_COMMIT_ONE_PHASE;
+    if (to == OWNER_HEURISTIC || (was_to_commit && tx->error.code == TXC_OK))
+        tx->error = done->error;
+}
+
+bool owner_take_result (session_t *self, client_tx_t *tx, client_branch_t *branch, const work_done_t *done)
+{
+    if (!s_is_requested (tx, branch, (work_op_t) done->op))
+        return false;
+    owner_state_t to = branch->owner.state == OWNER_OPEN ? s_after_open (done) : s_after_vote (branch, done);
+    s_keep_reason (tx, done, to);
+    if (to == OWNER_HEURISTIC)
+        branch->owner.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
+    else if (to == OWNER_MISSING)
+        branch->owner.heur = done->heur;
+    if (to != OWNER_PREPARED && to != OWNER_READ_ONLY) {
+        s_release (self, tx, branch, to);
+        return true;
+    }
+    /* The vote names the lock that the database has tested, which may be older than the directory's. */
+    branch->ref.vote = to == OWNER_PREPARED ? VOTE_YES : VOTE_READ_ONLY;
+    branch->ref.lock = done->lock;
+    branch->ref.marked = to == OWNER_PREPARED && done->marked;
+    s_move (branch, to);
+    return true;
 }

@@ -4,10 +4,10 @@
  *
  *   session.c      start, session, directory, dispatch of events
  *   transaction.c  transactions: table, states, statements
- *   commit.c       commit, rollback, outcomes
+ *   commit.c       commit and rollback
+ *   owner.c        enlisted branches (owner.h)
+ *   query.c        questions about outcomes
  *   join.c         one transaction in several processes
- *   owner.c        enlisted branches: the work on the application's connections
- *   registration.c registered connections, on which branches begin without a message
  *
  * names.c and cache.c have a header of their own.
  */
@@ -20,16 +20,18 @@
 #include "core/common/hlc.h"
 #include "core/common/leader.h"
 #include "core/client/names.h"
+#include "core/client/owner.h"
 #include "core/client/session.h"
 #include "core/common/transitions.h"
 
 /* clang-format off */
 #define CLIENT_TX_MAP(X)                                                                                     \
     X (NEW, "new")                                                                                           \
-    X (ACTIVE, "active")              /* no commit was ever sent                                          */ \
-    X (COMMITTING, "committing")      /* the leader was asked to commit                                   */ \
-    X (ONE_PHASE, "one-phase commit") /* the only branch's agent was asked to commit                      */ \
-    X (ROLLING_BACK, "rolling back")  /* no commit was sent, and none will be */                             \
+    X (ACTIVE, "active")              /* statements can run */                                               \
+    X (PREPARING, "preparing")        /* the owner prepares its branches; no commit request was sent */      \
+    X (COMMITTING, "committing")      /* the leader was asked to commit */                                   \
+    X (ONE_PHASE, "one-phase commit") /* the only branch is committed by its owner or its agent */           \
+    X (ROLLING_BACK, "rolling back")  /* no commit request was sent, and none will be */                     \
     X (COMMITTED, "committed")                                                                               \
     X (ROLLED_BACK, "rolled back")                                                                           \
     X (HEURISTIC, "heuristic")                                                                               \
@@ -50,46 +52,34 @@ typedef struct client_statement {
     blob_t *body;
 } client_statement_t;
 
-typedef struct client_registration client_registration_t;
+/* How far the agent has come with the end of a branch. */
+typedef enum client_phase {
+    BRANCH_ACTIVE,     /* the library has not asked the agent to end the branch */
+    BRANCH_COMMITTING, /* BRANCH_COMMIT was sent */
+    BRANCH_CANCELING,  /* BRANCH_ROLLBACK is sent until the agent answers */
+    BRANCH_LEFT,       /* the branch may be prepared, so the leader rolls it back */
+    BRANCH_ENDED       /* the agent has confirmed the end */
+} client_phase_t;
 
-typedef struct client_tx_branch {
+typedef struct client_branch {
     branch_ref_t ref;
+    uint8_t phase; /* client_phase_t */
+    owner_t owner; /* OWNER_NONE: the agent runs the statements */
+    /* The agent, and the request that it has not answered */
     uint64_t route, incarnation;
-    uint32_t seq;     /* number of the last statement that this process has sent */
-    uint32_t acked;   /* number of the last statement with a reply */
-    bool last;        /* the last statement was marked as such, so the branch may be prepared */
-    bool done;        /* has acknowledged its end */
-    bool sent;        /* the first statement in the queue was sent at least once */
-    bool not_ready;   /* the agent answers, but cannot begin a branch in its database yet */
-    bool refused;     /* the agent does not serve the resource manager, so another one is looked for */
-    bool commit_sent; /* its agent was asked to commit it in one phase */
+    uint64_t lock; /* the agent's lock when the directory last listed the resource manager as up */
     uint32_t tries;
-    uint32_t stale; /* copies of its first statement that were sent to an earlier incarnation */
     uint64_t due_ms;
-    list_t statements;  /* the first one is running, the others wait */
-    bool enlisted;      /* it is on the application's own connection */
-    uint64_t drawn;     /* the token that the library has given it */
-    bool ended;         /* it was committed or rolled back there */
-    bool lost;          /* this connection is lost, so the agent ends the branch */
-    uint8_t want;       /* work_op_t: the next operation for the application */
-    uint8_t next;       /* and the one after it */
-    bool taken;         /* the application has got this operation, */
-    uint64_t taken_ms;  /* at this time, and is working on it */
-    uint8_t end_op;     /* the operation that ended the branch, */
-    uint8_t end_status; /* and its result */
-    uint8_t heur;       /* heur_t */
-    bool by_hand;       /* an operator has committed it, which decides nothing */
-    bool asked;         /* by its agent, to end it */
-    bool prepare_told;
-    uint8_t prepared;                /* work_status_t: the result of PREPARE, if prepare_told */
-    errinfo_t *why;                  /* the reason why it could not be prepared */
-    char identity[EVIDENCE_MAX + 1]; /* enlisted: of the copy of the data that its connection leads to */
-    client_registration_t
-        *registration; /* of this connection, until the agent knows the branch; NULL: none */
-    /* It began without a message: */
-    uint64_t began_ms;
-    uint64_t announce_ms; /* when its ENLIST is due; 0: never */
-    uint32_t announced;   /* how often that was sent */
+    bool asked_once; /* the only BRANCH_COMMIT so far said `first` */
+    /* Statements */
+    list_t statements; /* the first one is running, the others wait */
+    uint32_t seq;      /* number of the last statement that this process has sent */
+    uint32_t acked;    /* number of the last statement with a reply */
+    uint32_t stale;    /* copies of the first statement that were sent to an earlier incarnation */
+    bool last;         /* the last statement was marked as such, so the branch may be prepared */
+    bool sent;         /* the first statement in the queue was sent at least once */
+    bool not_ready;    /* the agent answers, but cannot begin a branch in its database yet */
+    bool refused;      /* the agent does not serve the resource manager, so another one is looked for */
 } client_branch_t;
 
 typedef struct client_tx {
@@ -102,29 +92,35 @@ typedef struct client_tx {
     /* identifies the sender of its statements; random, because the session's number can change */
     uint64_t origin;
     uint8_t state, isolation;
-    bool joined; /* another process began it */
-    bool exported;
-    bool rollback_only;
-    bool forgotten;    /* the application has released its handle */
-    bool by_leader;    /* the rollback must go through the log */
-    int heuristic;     /* TXC_MIXED, TXC_HAZARD: how an enlisted branch ended, whatever the leader says */
-    int decision;      /* the final decision, while branches are still being ended; TXC_PENDING: none yet */
-    uint32_t attached; /* exported tickets that have not come back */
-    bool decision_logged; /* the application waits for the decision only, not for the branches */
-    bool postponed; /* commit was called, and an agent has not said yet that it knows an enlisted branch */
-    char label[EVIDENCE_MAX + 1]; /* for logs and operators */
+    char label[LABEL_MAX + 1]; /* for logs and operators */
     uint64_t deadline_ms;
-    uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
-    uint32_t tries;
-    uint64_t due_ms; /* when the request to the leader is due */
-    int code;        /* the outcome, after the end */
-    int decided;     /* the outcome, while enlisted branches must still be ended; TXC_PENDING: none */
-    errinfo_t error; /* the reason for the rollback */
-    errinfo_t
-        waits; /* what the transaction waits for, as the coordinator or an agent has said; code 0: nothing */
     buffer_t items; /* its guards and nodes */
     uint32_t n_branches;
     client_branch_t *branches;
+    /* Other processes */
+    bool joined;       /* another process began the transaction */
+    bool exported;     /* another process may work in it */
+    uint32_t attached; /* exported tickets that have not come back */
+    /* The caller */
+    uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
+    char until[RM_NAME_MAX + 1]; /* the caller waits only for the commit of this branch; "": of all */
+    bool decision_logged;        /* the caller waits for the decision only, not for the branches */
+    bool forgotten;              /* the application has released its handle */
+    /* The request to the leader */
+    bool by_leader; /* ROLLING_BACK: the rollback goes through the log */
+    uint32_t tries;
+    uint64_t due_ms;
+    /* ONE_PHASE: the agent has found no marker under the leader of this epoch, and the answer to this probe
+     * must confirm that (commit.c).  0: the agent has not said so */
+    uint64_t probe;
+    epoch_t probe_epoch;
+    /* The result.  Each of the three codes is TXC_PENDING until it is known, and then stays */
+    bool rollback_only;
+    int decision;    /* TXC_OK or TXC_ROLLED_BACK: the leader's first decision, which the owner obeys */
+    int outcome;     /* the leader's final answer; the owner may still have to end its branches */
+    int code;        /* the answer to the application */
+    errinfo_t error; /* why the transaction did not commit */
+    errinfo_t waits; /* why the answer is delayed, as the leader or an agent has said */
 } client_tx_t;
 
 /* A caller waits for an outcome that this process does not know. */
@@ -157,12 +153,14 @@ struct session {
     uint64_t next_n, mark; /* mark: the recorded low-water mark */
     uint64_t request_ms;   /* when SESSION_OPEN, KEEPALIVE or CLOSE is due */
     uint32_t tries;
+    uint64_t probe; /* the number that keepalives carry; it grows when a newer answer is needed */
     /* the directory */
     rm_entry_t *entries;
     uint32_t n_entries;
     bool directory_wanted, directory_known;
     uint64_t directory_ms, directory_heard_ms;
-    uint64_t directory;
+    uint64_t directory; /* its version, */
+    epoch_t epoch;      /* and the epoch of the leader that has sent it */
     char (*endpoints)[ENDPOINT_MAX + 1];
     uint32_t n_endpoints;
     /* operations that wait for the session */
@@ -174,10 +172,8 @@ struct session {
     hash_t by_handle, by_gtrid;
     list_t transactions;
     heap_t timers;
-    hash_t registrations_table;
-    list_t registrations; /* those that have not expired */
     list_t queries;
-    uint64_t asked; /* the latest query's stamp */
+    uint64_t asked; /* the number of the latest question */
     struct {
         gtrid_t gtrid;
         int code;
@@ -190,119 +186,88 @@ struct session {
 /* A request to the leader must be repeated, so the leader may be gone: tries another replica after some
  * time. */
 void session_doubt (session_t *self);
-/* Repeats all requests to the leader at the latest after this time. */
-void client_tx_hurry (session_t *self, uint64_t after_ms);
-void session_query_hurry (session_t *self, uint64_t after_ms);
-
+/* An agent does not answer and may be gone: asks for a new directory, but not too often. */
+void session_doubt_agent (session_t *self);
 /* Returns the time until the next repetition. */
 uint64_t session_backoff (const session_t *self, uint32_t tries);
 void session_complete (session_t *self, uint64_t operation, int code, const errinfo_t *error);
+/* Sends a keepalive now.  Returns a number: an answer with at least this probe was given after this call. */
+uint64_t session_probe (session_t *self);
 void session_want_directory (session_t *self);
 const rm_entry_t *session_entry (const session_t *self, const char *rm);
+/* Sets the error for a resource manager that the directory lacks.  Returns TXC_ENORM. */
+int session_unknown_rm (const char *rm, errinfo_t *error);
+/* Returns the route to an agent.  0: the endpoint is empty, because the leader has not heard this agent. */
 uint64_t session_route (session_t *self, const char *endpoint);
-/* Returns the lowest n of this session whose transaction has not ended. */
+/* Returns the lowest n of this session whose transaction is neither decided nor ended. */
 uint64_t session_low (const session_t *self);
 /* Returns the mark for the agents.  They keep their answers for a branch until its transaction has ended. */
 uint64_t session_over_low (const session_t *self);
 
-/* --- transactions */
+/* --- transaction.c */
 client_tx_t *client_tx_add (session_t *self, const gtrid_t *gtrid);
 client_tx_t *client_tx_by_handle (const session_t *self, uint64_t handle);
 client_tx_t *client_tx_by_gtrid (const session_t *self, const gtrid_t *gtrid);
 void client_tx_move (client_tx_t *tx, client_tx_state_t to);
-/* Ends a transaction with this outcome: completes the waiting operation, and lets the mark pass. */
-void client_tx_end (session_t *self, client_tx_t *tx, int code, const errinfo_t *error);
 bool client_tx_is_over (const client_tx_t *tx);
 void client_tx_remove (session_t *self, client_tx_t *tx);
 /* Frees an ended transaction if the application has released its handle. */
 void client_tx_release (session_t *self, client_tx_t *tx);
 client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm);
 client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm);
+/* Makes the transaction rollback-only.  Keeps the first reason: error, or else code and text. */
 void client_tx_blame (client_tx_t *tx, int code, const errinfo_t *error, const char *text);
-/* True if a statement is running, or a connection is being enlisted. */
+/* True if a statement is running, or an ENLIST waits. */
 bool client_tx_is_busy (const client_tx_t *tx);
-/* True if the caller waits for one of them. */
-bool client_tx_is_waited_for (const client_tx_t *tx);
-/* The token of the branch; an enlisted one has it before its agent knows it. */
-uint64_t client_branch_token (const client_branch_t *branch);
+/* Returns the time until the transaction's time-out; at least 1. */
+uint32_t client_tx_left_ms (const session_t *self, const client_tx_t *tx);
 uint64_t client_tx_begin (session_t *self, const session_event_t *event);
 void client_tx_exec (session_t *self, const session_event_t *event);
+void client_tx_enlist (session_t *self, const session_event_t *event);
 void client_tx_add_item (session_t *self, const session_event_t *event);
-/* An EXEC to the branch's agent, without its statement. */
-msg_t *client_branch_exec (session_t *self, const client_tx_t *tx, const client_branch_t *branch,
-                           uint32_t seq);
-/* Makes it an ENLIST. */
-void client_branch_name_session (const client_branch_t *branch, msg_t *exec);
 void client_tx_exec_reply (session_t *self, const msg_t *message);
-/* Sends the messages that are due, and sets the timer. */
-void client_tx_pump (session_t *self, client_tx_t *tx);
-void client_tx_timer (session_t *self, client_tx_t *tx);
-/* A new directory has arrived: sends the statements that waited for it, or lets them fail. */
-void client_tx_directory (session_t *self);
-/* An agent does not answer and may be gone: asks for a new directory, but not too often. */
-void session_doubt_agent (session_t *self);
+/* Sends the statements of an active transaction that are due.  Returns the next due time. */
+uint64_t client_tx_pump_statements (session_t *self, client_tx_t *tx);
+/* Completes all statements, and an ENLIST that waits, with this error. */
 void client_tx_statements_fail (session_t *self, client_tx_t *tx, int code, const errinfo_t *error);
+void client_tx_timer (session_t *self, client_tx_t *tx);
+/* A new directory has arrived: unanswered requests go to the agents that it names. */
+void client_tx_directory (session_t *self);
 
-/* the end of transactions */
+/* --- commit.c */
+/* Draws the conclusions from a change of the transaction, sends the messages that are due, and sets the
+ * timer.  This can end the transaction and free tx. */
+void client_tx_advance (session_t *self, client_tx_t *tx);
 void client_tx_commit (session_t *self, const session_event_t *event);
 void client_tx_rollback (session_t *self, const session_event_t *event);
 void client_tx_cancel (session_t *self, const session_event_t *event);
+void client_tx_set_rollback_only (session_t *self, const session_event_t *event);
 void client_tx_forget (session_t *self, const session_event_t *event);
-void client_tx_begin_commit (session_t *self, client_tx_t *tx);
+void client_tx_owned (session_t *self, const session_event_t *event);
 void client_tx_begin_rollback (session_t *self, client_tx_t *tx);
 void client_tx_outcome (session_t *self, const msg_t *message);
 void client_tx_decision (session_t *self, const msg_t *message);
 void client_tx_branch_ended (session_t *self, const msg_t *message);
-/* Answers a caller who has waited long enough.  True: this has ended tx, which may be freed. */
-bool client_tx_end_expire (session_t *self, client_tx_t *tx);
-/* Sends the requests to end branches that are due.  Returns the next due time. */
-uint64_t client_tx_end_pump (session_t *self, client_tx_t *tx);
-void session_ask (session_t *self, const session_event_t *event);
-void session_query_tick (session_t *self);
-uint64_t session_query_next (const session_t *self);
-void session_remember (session_t *self, const client_tx_t *tx);
+/* The leader has answered a keepalive with a probe, and the session is open. */
+void client_tx_probed (session_t *self, const msg_t *message);
+/* Repeats all requests to the leader at the latest after this time. */
+void client_tx_hurry (session_t *self, uint64_t after_ms);
+/* Returns the branches as a request to the leader lists them.  The list belongs to the update. */
+const branch_ref_t *client_tx_refs (session_t *self, const client_tx_t *tx);
 
-/* --- enlisted branches */
-bool client_tx_has_enlisted (const client_tx_t *tx);
-/* The application must do this with each of its branches that has not ended. */
-void client_tx_owner_want (client_tx_t *tx, work_op_t op);
-/* True if the request to commit waits until they are prepared, since it takes their votes along. */
-bool client_tx_owner_votes (const client_tx_t *tx);
-/* Its library still prepares it, or ends it. */
-bool client_branch_is_owned (const client_branch_t *branch);
-/* The leader has decided: they are committed without a word of their agents. */
-void client_tx_owner_commit (session_t *self, client_tx_t *tx);
-/* Completes the waiting operation if there is work for the application. */
-void client_tx_owner_wake (session_t *self, client_tx_t *tx);
-/* An outcome has arrived.  True: enlisted branches must still be ended. */
-bool client_tx_owner_decide (session_t *self, client_tx_t *tx, int code, const errinfo_t *error);
-/* Ends the transaction if nothing is left to wait for.  True: it has ended, and tx may be freed. */
-bool client_tx_check_end (session_t *self, client_tx_t *tx);
-/* The application gives up its connections.  True: this has ended tx, which may be freed. */
-bool client_tx_owner_give_up (session_t *self, client_tx_t *tx);
-/* Reports again that branches are prepared.  Returns the next due time. */
-uint64_t client_tx_owner_pump (session_t *self, client_tx_t *tx);
-void client_tx_owned (session_t *self, const session_event_t *event);
-void client_tx_owner_work (session_t *self, const msg_t *message);
+/* --- query.c */
+void query_begin (session_t *self, const session_event_t *event);
+/* Takes an OUTCOME of a transaction that is not running in this process. */
+void query_outcome (session_t *self, const msg_t *message);
+/* Answers the questions about a transaction that has just ended in this process. */
+void query_answer_all (session_t *self, const client_tx_t *tx);
+/* Keeps the outcome of a transaction whose handle is released. */
+void query_remember (session_t *self, const client_tx_t *tx);
+void query_hurry (session_t *self, uint64_t after_ms);
+void query_tick (session_t *self);
+uint64_t query_next (const session_t *self);
 
-/* --- registered connections */
-/* Gives the new branch its token.  True: its connection is registered, and it is enlisted now.  False: its
- * ENLIST is to register the connection. */
-bool client_branch_try_registration (session_t *self, const client_tx_t *tx, client_branch_t *branch);
-/* Makes the ENLIST that is being sent ask for the registration. */
-void client_branch_ask_registration (client_branch_t *branch, msg_t *enlist);
-/* The agent has accepted this ENLIST. */
-void client_branch_accepted (session_t *self, client_branch_t *branch, const msg_t *reply);
-/* Sends the ENLIST of branches that began without one, and are still open.  Returns the next due time. */
-uint64_t client_tx_announce (session_t *self, client_tx_t *tx);
-void client_branch_announced (session_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
-/* The transaction has ended: its branches need their registrations no longer. */
-void client_tx_release_registrations (session_t *self, client_tx_t *tx);
-uint64_t client_registrations_next_ms (const session_t *self);
-/* Expires the registrations that end at or before until_ms.  NEVER_MS expires all. */
-void client_registrations_expire (session_t *self, uint64_t until_ms);
-
-/* --- joining */
+/* --- join.c */
 void client_tx_export (session_t *self, const session_event_t *event);
 uint64_t client_tx_join (session_t *self, const session_event_t *event);
 void client_tx_detach (session_t *self, const session_event_t *event);

@@ -33,8 +33,6 @@ session_t *session_new (const session_config_t *config)
     hash_init (&self->by_gtrid);
     list_init (&self->transactions);
     heap_init (&self->timers);
-    hash_init (&self->registrations_table);
-    list_init (&self->registrations);
     list_init (&self->queries);
     client_names_init (&self->names);
     leader_init (&self->leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators, c->n_coordinators);
@@ -53,8 +51,6 @@ void session_destroy (session_t **self_p)
     LIST_EACH (&self->queries, link)
     free (CONTAINER (link, query_t, link));
     ASSERT (self->by_handle.count == 0 && self->by_gtrid.count == 0 && self->timers.count == 0);
-    client_registrations_expire (self, NEVER_MS);
-    hash_fini (&self->registrations_table);
     client_names_fini (&self->names);
     hash_fini (&self->by_handle);
     hash_fini (&self->by_gtrid);
@@ -126,7 +122,10 @@ static void s_not_leader (session_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_NOT_LEADER);
     uint64_t after_ms = 0;
-    leader_learn (&self->leader, message->not_leader.members, message->not_leader.n_members);
+    const member_t *members = message->not_leader.members;
+    uint32_t n_members = message->not_leader.n_members;
+    if (message->not_leader.replica != 0 || !leader_knows_newer (&self->leader, members, n_members))
+        leader_learn (&self->leader, members, n_members);
     self->refusal = message->not_leader.replica == 0 ? TXC_ENOTLEADER : TXC_OK;
     if (message->not_leader.replica == 0) { /* an election is running */
         after_ms = self->config.retry_ms / 4 + 1;
@@ -143,7 +142,7 @@ static void s_not_leader (session_t *self, const msg_t *message)
     if (self->directory_wanted && self->directory_ms > self->now_ms + after_ms)
         self->directory_ms = self->now_ms + after_ms;
     client_tx_hurry (self, after_ms);
-    session_query_hurry (self, after_ms);
+    query_hurry (self, after_ms);
     client_names_hurry (self, after_ms);
 }
 
@@ -167,6 +166,7 @@ static void s_request (session_t *self)
         message->session_keepalive.session = self->number;
         message->session_keepalive.cluster = self->cluster;
         message->session_keepalive.low = session_low (self);
+        message->session_keepalive.probe = self->probe;
         memcpy (message->session_keepalive.client, self->config.client,
                 sizeof message->session_keepalive.client);
     }
@@ -174,6 +174,15 @@ static void s_request (session_t *self)
     if (self->open && !self->closing && wait > self->lease_ms / 4)
         wait = self->lease_ms / 4;
     self->request_ms = self->now_ms + wait;
+}
+
+uint64_t session_probe (session_t *self)
+{
+    ASSERT (self->open);
+    self->probe++;
+    if (!self->closing)
+        s_request (self);
+    return self->probe;
 }
 
 static void s_close_completed (session_t *self)
@@ -194,7 +203,6 @@ static void s_lost (session_t *self)
         return;
     }
     uint64_t lost = self->number;
-    client_registrations_expire (self, NEVER_MS);
     client_names_end (self);
     self->open = false;
     self->number = 0;
@@ -257,6 +265,8 @@ static void s_alive (session_t *self, const msg_t *message)
         self->lease_ms = message->session_alive.lease_ms;
     if (message->session_alive.low > self->mark)
         self->mark = message->session_alive.low;
+    if (message->session_alive.code == TXC_OK && message->session_alive.probe)
+        client_tx_probed (self, message);
     if (self->closing)
         return;
     if (message->session_alive.directory != self->directory)
@@ -295,7 +305,6 @@ static void s_close (session_t *self, const session_event_t *event)
     self->closing_op.operation = event->operation;
     self->closing_op.wait_ms = self->now_ms + (event->timeout_ms ? event->timeout_ms : 2000);
     self->wanted = false;
-    client_registrations_expire (self, NEVER_MS);
     if (!self->open) {
         s_close_completed (self);
         return;
@@ -331,8 +340,20 @@ const rm_entry_t *session_entry (const session_t *self, const char *rm)
     return NULL;
 }
 
+int session_unknown_rm (const char *rm, errinfo_t *error)
+{
+    error_set (error, TXC_ENORM,
+               "no agent serves a resource manager \"%s\": check the name, and that its agent runs; \"txctl "
+               "status\" lists what is served",
+               rm);
+    copy_text (error->rm, sizeof error->rm, rm);
+    return TXC_ENORM;
+}
+
 uint64_t session_route (session_t *self, const char *endpoint)
 {
+    if (!endpoint[0])
+        return 0;
     for (uint32_t i = 0; i < self->n_endpoints; i++)
         if (strcmp (self->endpoints[i], endpoint) == 0)
             return i + 1;
@@ -362,19 +383,33 @@ static void s_take_entries (session_t *self, const msg_t *message)
         bool named = false;
         for (uint32_t k = 0; k < message->directory_reply.n_entries && !named; k++)
             named = strcmp (entries[k].rm, self->entries[i].rm) == 0;
-        if (!named)
-            entries[n++] = self->entries[i];
+        if (named)
+            continue;
+        entries[n] = self->entries[i];
+        entries[n].up = false;
+        entries[n++].code = TXC_ENOTREADY;
     }
     free (self->entries);
     self->entries = entries;
     self->n_entries = n;
 }
 
+/* Directories can overtake each other.  An answer that was asked for may have a lower epoch, because the log
+ * can be restored or installed anew. */
+static bool s_is_outdated (const session_t *self, const msg_t *message)
+{
+    int order = epoch_compare (message->epoch, self->epoch);
+    if (self->directory_wanted)
+        return order == 0 && message->directory_reply.version < self->directory;
+    return order < 0 || (order == 0 && message->directory_reply.version <= self->directory);
+}
+
 static void s_directory (session_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DIRECTORY_REPLY);
-    if (!self->directory_wanted)
+    if (s_is_outdated (self, message))
         return;
+    self->epoch = message->epoch;
     self->directory_wanted = false;
     self->directory_known = true;
     self->directory_ms = NEVER_MS;
@@ -419,6 +454,8 @@ static int s_message (session_t *self, const msg_t *message)
     case MSG_DECISION:
         if (message->gtrid.session == self->number && message->outcome.low > self->mark)
             self->mark = message->outcome.low;
+        if (epoch_compare (message->epoch, self->epoch) > 0)
+            session_want_directory (self); /* the votes of enlisted branches need this leader's epoch */
         (message->type == MSG_OUTCOME ? client_tx_outcome : client_tx_decision) (self, message);
         return TXC_OK;
     case MSG_NAMES_REPLY:
@@ -427,9 +464,6 @@ static int s_message (session_t *self, const msg_t *message)
     case MSG_NAMES_RENEWED:
         if (!client_names_renewed (self, message))
             s_lost (self);
-        return TXC_OK;
-    case MSG_OWNER_WORK:
-        client_tx_owner_work (self, message);
         return TXC_OK;
     case MSG_BRANCH_ENDED:
         client_tx_branch_ended (self, message);
@@ -481,17 +515,16 @@ static void s_tick (session_t *self)
     }
     for (heap_node_t *node; (node = heap_pop (&self->timers, self->now_ms)) != NULL;)
         client_tx_timer (self, CONTAINER (node, client_tx_t, timer));
-    client_registrations_expire (self, self->now_ms);
-    session_query_tick (self);
+    query_tick (self);
     client_names_tick (self);
 }
 
-/* What holds between two steps. */
+/* Checks what must hold between two steps. */
 static void s_check (const session_t *self)
 {
     ASSERT (!self->open || (self->number && self->cluster));
     ASSERT (self->open || !self->closing);
-    /* Whoever wants an answer goes on asking. */
+    /* A request without an answer is always repeated. */
     ASSERT (!self->wanted || self->request_ms != NEVER_MS);
     ASSERT (self->directory_wanted == (self->directory_ms != NEVER_MS));
     ASSERT (self->by_handle.count == self->by_gtrid.count);
@@ -519,8 +552,10 @@ int session_step (session_t *self, const session_event_t *event, uint64_t *tx, u
         handle = client_tx_begin (self, event);
         break;
     case OP_EXEC:
-    case OP_ENLIST:
         client_tx_exec (self, event);
+        break;
+    case OP_ENLIST:
+        client_tx_enlist (self, event);
         break;
     case OP_OWNED:
         client_tx_owned (self, event);
@@ -534,8 +569,11 @@ int session_step (session_t *self, const session_event_t *event, uint64_t *tx, u
     case OP_CANCEL:
         client_tx_cancel (self, event);
         break;
+    case OP_SET_ROLLBACK_ONLY:
+        client_tx_set_rollback_only (self, event);
+        break;
     case OP_OUTCOME:
-        session_ask (self, event);
+        query_begin (self, event);
         break;
     case OP_FORGET:
         client_tx_forget (self, event);
@@ -590,8 +628,7 @@ uint64_t session_next_ms (const session_t *self)
     uint64_t next = heap_next_ms (&self->timers);
     next = s_min (next, self->request_ms);
     next = s_min (next, self->directory_ms);
-    next = s_min (next, session_query_next (self));
-    next = s_min (next, client_registrations_next_ms (self));
+    next = s_min (next, query_next (self));
     next = s_min (next, client_names_next_ms (&self->names));
     if (self->opening.operation)
         next = s_min (next, self->opening.wait_ms);
@@ -631,7 +668,9 @@ int session_progress (const session_t *self, uint64_t handle, const char *rm)
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
     if (!branch || (tx->code != TXC_OK && (tx->code != TXC_PENDING || tx->decision != TXC_OK)))
         return TXC_UNKNOWN;
-    return branch->done || (tx->code == TXC_OK && !tx->decision_logged) ? TXC_OK : TXC_PENDING;
+    if (branch->phase == BRANCH_ENDED || branch->owner.state == OWNER_COMMITTED)
+        return TXC_OK;
+    return tx->code == TXC_OK && !tx->decision_logged ? TXC_OK : TXC_PENDING;
 }
 
 int session_outcome (const session_t *self, uint64_t handle)

@@ -46,20 +46,26 @@ typedef enum op {
     /* tx rm flags(LAST) body -> body: the encoded result; the statements of a branch run in order */
     OP_EXEC,
     /* tx flags(DECISION_LOGGED, if not set by BEGIN) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN;
-     * EATTACHED, EPROTO: nothing was done */
+     * EATTACHED, EPROTO: nothing was done.  With rm: UNKNOWN as soon as session_progress says OK for it */
     OP_COMMIT,
     OP_ROLLBACK, /* tx -> TXC_ROLLED_BACK; an error if a commit was sent */
     /* tx: cancels its statements and begins to roll back; completes at once; an error if a commit was sent */
     OP_CANCEL,
+    /* tx error: a later commit rolls back, and reports the first such error; completes at once */
+    OP_SET_ROLLBACK_ONLY,
     OP_OUTCOME,  /* gtrid -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
     OP_FORGET,   /* tx: the application releases its handle; completes at once */
     OP_EXPORT,   /* tx -> body: a ticket for another process */
     OP_JOIN,     /* body: a ticket -> tx */
     OP_DETACH,   /* tx -> body: a ticket with the work of this process, for REATTACH; ends tx */
     OP_REATTACH, /* tx body: a ticket from DETACH */
-    /* tx rm evidence identity: begins a branch on the caller's own connection, and gets its token */
+    /* tx rm: adds a branch for the caller's own connection.  Completes when the directory says that the
+     * resource manager is up.  The caller then reads session_enlistment, and begins the branch.  If the
+     * agent's lock is not held in the database, the caller repeats ENLIST with this `lock`, which then
+     * completes when the directory has another one.  Any other failure to begin is reported with OWNED */
     OP_ENLIST,
-    /* tx rm done: the result of the caller's work on an enlisted branch (session_work); completes at once */
+    /* tx rm done: the result of the work that session_work has listed.  Or done.op is WORK_EXEC: the branch
+     * could not begin.  Completes at once */
     OP_OWNED,
     /* item: a put or a delete -> number: the version.  Or a lock, with timeout_ms if it waits (UINT32_MAX:
      * for ever) -> number: its handle */
@@ -70,7 +76,7 @@ typedef enum op {
     OP_LOCK_RELEASE, /* lock */
     OP_LOCK_AWAIT,   /* lock seen timeout_ms -> number: its state, when that differs or the time has passed */
     OP_INTERRUPT, /* caller: its read, LOCK_AWAIT or request for a lock ends with TXC_ECANCELED.  At once */
-    OP_TX_ITEM,   /* tx item: a guard or a node, for the commit; or error: why there is none.  At once */
+    OP_TX_ITEM,   /* tx item: a guard or a node, for the commit.  At once */
     OP_MESSAGE,   /* message */
     OP_TICK
 } op_t;
@@ -91,13 +97,11 @@ typedef struct session_event {
     blob_t *body; /* borrowed */
     gtrid_t gtrid;
     const msg_t *message;
-    const char *evidence;    /* ENLIST: identifies the database session of the connection */
-    const char *identity;    /* ENLIST: identifies the copy of the data at this connection; NULL: unknown */
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
-    const work_done_t *done; /* OWNED: the result, in op, status, evidence and error */
+    const work_done_t *done; /* OWNED: the result (session_work_t) */
     const name_item_t *item; /* its name is valid, and its data not too large */
-    const errinfo_t *error;
-    uint64_t lock;   /* the handle from NAMES_CHANGE */
+    const errinfo_t *error;  /* SET_ROLLBACK_ONLY: the reason */
+    uint64_t lock;   /* the handle from NAMES_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
     uint8_t seen;    /* lock_state_t */
     uint64_t caller; /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
 } session_event_t;
@@ -106,12 +110,29 @@ typedef struct session_event {
  * session_work lists, reports each result with OWNED, and then repeats COMMIT or ROLLBACK. */
 enum { SESSION_WORK = 100 };
 
-/* Work on an enlisted branch, which the caller must do on the branch's connection. */
+/* Work on an enlisted branch, which the caller must do on the branch's connection.  Its results are:
+ *
+ *   PREPARE           OK, with `marked`, and in `lock` the lock that was tested in this transaction (with 0
+ *                     the leader asks the agent); READ_ONLY: the branch is still open; ROLLED_BACK;
+ *                     HEURISTIC; any other: the branch may be prepared
+ *   COMMIT_ONE_PHASE  OK; ROLLED_BACK; HEURISTIC; ERROR: the connection was lost before the commit was sent;
+ *                     any other: the branch may be committed
+ *   COMMIT, ROLLBACK  OK; any other, also ABSENT: the agent must end the branch, or find out how it ended
+ */
 typedef struct session_work {
     char rm[RM_NAME_MAX + 1];
     uint8_t op;    /* WORK_PREPARE, COMMIT, COMMIT_ONE_PHASE, ROLLBACK */
-    bool prepared; /* ROLLBACK: the branch is prepared */
+    bool prepared; /* COMMIT, ROLLBACK: the branch is prepared; otherwise it is open */
+    uint64_t lock; /* the agent's lock, as the directory has it now */
 } session_work_t;
+
+/* The facts that the caller needs to begin an enlisted branch. */
+typedef struct session_enlistment {
+    uint64_t token;
+    uint64_t lock, database; /* these three are from the directory (rm_entry_t) when ENLIST completed */
+    bool markers;
+    uint64_t left_ms; /* of the transaction's time; at least 1 */
+} session_enlistment_t;
 
 session_t *session_new (const session_config_t *config);
 void session_destroy (session_t **self_p);
@@ -140,10 +161,11 @@ gtrid_t session_gtrid (const session_t *self, uint64_t tx);
  * until OWNED reports its result. */
 uint32_t session_work (const session_t *self, uint64_t tx, session_work_t *work);
 
+/* Returns the facts about a branch whose ENLIST has completed, or all 0 if there is no such branch. */
+session_enlistment_t session_enlistment (const session_t *self, uint64_t tx, const char *rm);
+
 /* Returns the token of a branch, or 0 if it has none yet. */
 uint64_t session_token (const session_t *self, uint64_t tx, const char *rm);
-/* What is left of the transaction's time; at least 1. */
-uint64_t session_left_ms (const session_t *self, uint64_t tx);
 
 /* True if the transaction can only be rolled back. */
 bool session_rollback_only (const session_t *self, uint64_t tx);

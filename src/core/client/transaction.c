@@ -19,17 +19,18 @@ const transitions_t *client_tx_transitions (void)
         .allowed =
             {
                 [CLIENT_TX_NEW] = {[CLIENT_TX_ACTIVE] = true},
-                [CLIENT_TX_ACTIVE] = {[CLIENT_TX_COMMITTING] = true,
+                [CLIENT_TX_ACTIVE] = {[CLIENT_TX_PREPARING] = true,
+                                      [CLIENT_TX_COMMITTING] = true,
                                       [CLIENT_TX_ONE_PHASE] = true,
                                       [CLIENT_TX_ROLLING_BACK] = true,
-                                      [CLIENT_TX_COMMITTED] = true, /* it had no branches */
+                                      [CLIENT_TX_COMMITTED] = true, /* without branches */
                                       [CLIENT_TX_DETACHED] = true},
+                [CLIENT_TX_PREPARING] = {[CLIENT_TX_COMMITTING] = true, [CLIENT_TX_ROLLING_BACK] = true},
                 [CLIENT_TX_COMMITTING] = {[CLIENT_TX_COMMITTED] = true,
                                           [CLIENT_TX_ROLLED_BACK] = true,
                                           [CLIENT_TX_HEURISTIC] = true,
                                           [CLIENT_TX_LOST] = true},
-                [CLIENT_TX_ONE_PHASE] = {[CLIENT_TX_ROLLING_BACK] = true, /* a joined transaction, whose owner
-                                                                             never sent the commit */
+                [CLIENT_TX_ONE_PHASE] = {[CLIENT_TX_ROLLING_BACK] = true, /* its owner could not commit */
                                          [CLIENT_TX_COMMITTED] = true,
                                          [CLIENT_TX_ROLLED_BACK] = true,
                                          [CLIENT_TX_HEURISTIC] = true,
@@ -52,15 +53,16 @@ bool client_tx_is_over (const client_tx_t *tx)
     return tx->state >= CLIENT_TX_COMMITTED;
 }
 
-/* What a transaction may be when it enters a state. */
+/* Checks what must hold when a transaction enters its state. */
 static void s_check (const client_tx_t *tx)
 {
     switch (tx->state) {
-    case CLIENT_TX_ONE_PHASE: /* nobody else works in its only branch, or asks for a record */
-        INVARIANT (tx->n_branches == 1 && !tx->branches[0].last && !tx->exported && !tx->gtrid.recorded &&
-                   !tx->items.size);
+    case CLIENT_TX_ONE_PHASE:
+        INVARIANT (tx->n_branches == 1 && !tx->branches[0].last);
+        INVARIANT (!tx->exported && !tx->gtrid.recorded && !tx->items.size);
         /* fall through */
-    case CLIENT_TX_COMMITTING: /* the application's own rollback can no longer be right */
+    case CLIENT_TX_PREPARING:
+    case CLIENT_TX_COMMITTING:
         INVARIANT (!tx->joined && !tx->rollback_only && tx->attached == 0);
         /* fall through */
     case CLIENT_TX_ROLLING_BACK:
@@ -70,9 +72,9 @@ static void s_check (const client_tx_t *tx)
         INVARIANT (tx->code == TXC_OK && !tx->rollback_only);
         break;
     case CLIENT_TX_ROLLED_BACK:
-        INVARIANT (tx->code == TXC_ROLLED_BACK && !tx->heuristic);
+        INVARIANT (tx->code == TXC_ROLLED_BACK && !owner_has (tx, OWNER_HEURISTIC));
         break;
-    case CLIENT_TX_DETACHED: /* its owner tells the outcome */
+    case CLIENT_TX_DETACHED: /* the process that began it tells the outcome */
         INVARIANT (tx->joined && tx->code == TXC_PENDING && !client_tx_is_busy (tx));
         break;
     case CLIENT_TX_GONE:
@@ -104,7 +106,7 @@ client_tx_t *client_tx_add (session_t *self, const gtrid_t *gtrid)
     tx->handle = ++self->handles;
     tx->gtrid = *gtrid;
     tx->origin = random_next (&self->random);
-    tx->code = tx->decided = tx->decision = TXC_PENDING;
+    tx->code = tx->outcome = tx->decision = TXC_PENDING;
     hash_add (&self->by_handle, &tx->node, mix64 (tx->handle));
     hash_add (&self->by_gtrid, &tx->gtrid_node, gtrid_hash (gtrid));
     list_append (&self->transactions, &tx->link);
@@ -138,11 +140,9 @@ static void s_statement_destroy (client_statement_t *statement)
 
 void client_tx_remove (session_t *self, client_tx_t *tx)
 {
-    client_tx_release_registrations (self, tx);
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         LIST_EACH (&tx->branches[i].statements, link)
         s_statement_destroy (CONTAINER (link, client_statement_t, link));
-        free (tx->branches[i].why);
     }
     heap_set (&self->timers, &tx->timer, NEVER_MS);
     hash_remove (&self->by_handle, &tx->node);
@@ -157,7 +157,7 @@ void client_tx_release (session_t *self, client_tx_t *tx)
 {
     if (!tx->forgotten || !client_tx_is_over (tx))
         return;
-    session_remember (self, tx);
+    query_remember (self, tx);
     client_tx_move (tx, CLIENT_TX_GONE);
     client_tx_remove (self, tx);
 }
@@ -214,21 +214,19 @@ bool client_tx_is_busy (const client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (!list_is_empty (&tx->branches[i].statements))
             return true;
-    return false;
+    return owner_has (tx, OWNER_WAITING);
 }
 
-bool client_tx_is_waited_for (const client_tx_t *tx)
+uint32_t client_tx_left_ms (const session_t *self, const client_tx_t *tx)
 {
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        LIST_EACH ((list_t *) &tx->branches[i].statements, link)
-    if (CONTAINER (link, const client_statement_t, link)->operation)
-        return true;
-    return false;
+    return tx->deadline_ms > self->now_ms ? (uint32_t) (tx->deadline_ms - self->now_ms) : 1;
 }
 
-uint64_t client_branch_token (const client_branch_t *branch)
+uint64_t session_token (const session_t *self, uint64_t handle, const char *rm)
 {
-    return branch->ref.token ? branch->ref.token : branch->drawn;
+    client_tx_t *tx = client_tx_by_handle (self, handle);
+    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
+    return branch ? branch->ref.token : 0;
 }
 
 uint64_t client_tx_begin (session_t *self, const session_event_t *event)
@@ -262,88 +260,101 @@ uint64_t client_tx_begin (session_t *self, const session_event_t *event)
 
 /* --- statements ----------------------------------------------------------------------- */
 
-static client_statement_t *s_enqueue (const client_tx_t *tx, client_branch_t *branch,
-                                      const session_event_t *event, uint32_t flags)
+/* Checks that the transaction can take more work at the event's resource manager. */
+static int s_check_work (const session_t *self, const client_tx_t *tx, const session_event_t *event,
+                         errinfo_t *error)
 {
-    client_statement_t *statement = mem_calloc (1, sizeof *statement);
-    statement->operation = event->operation;
-    statement->seq = ++branch->seq;
-    statement->flags = flags;
-    statement->isolation = tx->isolation;
-    statement->body = blob_ref (event->body);
-    branch->last = branch->last || flags & FLAG_LAST;
-    list_append (&branch->statements, &statement->link);
-    return statement;
+    if (!tx)
+        return error_set (error, TXC_EPROTO, "there is no such transaction");
+    bool is_late = tx->deadline_ms <= self->now_ms;
+    /* The library itself begins the rollback at the time-out, which is no mistake of the caller. */
+    if (tx->state != CLIENT_TX_ACTIVE && !(is_late && tx->rollback_only && !client_tx_is_over (tx)))
+        return error_set (error, TXC_EPROTO, "the transaction is over, or being ended");
+    if (tx->rollback_only) {
+        *error = tx->error;
+        return TXC_EBRANCH;
+    }
+    if (is_late)
+        return error_set (error, TXC_ETIMEDOUT, "the transaction's time-out passed");
+    if (!name_is_valid (event->rm))
+        return error_set (error, TXC_ENORM, "not the name of a resource manager");
+    return TXC_OK;
 }
 
-/* The caller waits for the agent only if that has never accepted this connection. */
-static void s_enlist (session_t *self, const client_tx_t *tx, client_branch_t *branch,
-                      const session_event_t *event)
+static int s_check_statement (const client_branch_t *branch, errinfo_t *error)
 {
-    copy_text (branch->ref.evidence, sizeof branch->ref.evidence, event->evidence);
-    copy_text (branch->identity, sizeof branch->identity, event->identity);
-    if (!(event->flags & FLAG_REGISTER))
-        branch->drawn = random_next (&self->random) | 1;
-    else if (client_branch_try_registration (self, tx, branch)) {
-        session_complete (self, event->operation, TXC_OK, NULL);
-        return;
-    }
-    client_statement_t *statement = s_enqueue (tx, branch, event, FLAG_ENLIST);
-    branch->enlisted = event->flags & FLAG_KNOWN;
-    if (branch->enlisted) {
-        session_complete (self, statement->operation, TXC_OK, NULL);
-        statement->operation = 0;
-    }
+    if (branch && branch->owner.state != OWNER_NONE)
+        return error_set (error, TXC_EPROTO,
+                          "a connection is enlisted for this resource manager: run the statement on it");
+    if (branch && branch->last)
+        return error_set (error, TXC_EPROTO, "the last statement of this branch was sent already");
+    return TXC_OK;
+}
+
+static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch, const session_event_t *event,
+                           errinfo_t *error)
+{
+    if (tx->joined)
+        return error_set (error, TXC_EPROTO,
+                          "only the process that began a transaction can enlist connections in it");
+    if (tx->gtrid.mode != MODE_2PC)
+        return error_set (error, TXC_EMODE,
+                          "connections can be enlisted only in two-phase commit: begin the transaction as "
+                          "2pc, or run the statement with txc_tx_exec");
+    bool is_retry = branch && event->lock && branch->owner.state == OWNER_OPEN;
+    if (branch && !is_retry)
+        return error_set (error, TXC_EPROTO, "the transaction has a branch at this resource manager already");
+    return TXC_OK;
+}
+
+/* Returns the branch for EXEC or ENLIST, which it adds if necessary.  NULL: the operation was refused. */
+static client_branch_t *s_admit (session_t *self, client_tx_t *tx, const session_event_t *event)
+{
+    errinfo_t error;
+    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
+    int code = s_check_work (self, tx, event, &error);
+    if (code == TXC_OK)
+        code = event->op == OP_ENLIST ? s_check_enlist (tx, branch, event, &error)
+                                      : s_check_statement (branch, &error);
+    if (code == TXC_OK && !branch && tx->n_branches == BRANCHES_MAX)
+        code = error_set (&error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
+    if (code == TXC_OK)
+        return branch ? branch : client_tx_branch_add (tx, event->rm);
+    /* A part of the work is missing now, so the transaction can only be rolled back. */
+    if (tx && tx->state == CLIENT_TX_ACTIVE)
+        client_tx_blame (tx, code, &error, NULL);
+    session_complete (self, event->operation, code, &error);
+    return NULL;
 }
 
 void client_tx_exec (session_t *self, const session_event_t *event)
 {
-    ASSERT (event->op == OP_EXEC || event->op == OP_ENLIST);
+    ASSERT (event->op == OP_EXEC);
     client_tx_t *tx = client_tx_by_handle (self, event->tx);
-    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
-    errinfo_t error;
-    int code = TXC_OK;
-    if (!tx || tx->state != CLIENT_TX_ACTIVE)
-        code = error_set (&error, TXC_EPROTO, "the transaction is over, or being ended");
-    else if (tx->rollback_only) {
-        error = tx->error;
-        code = TXC_EBRANCH;
-    } else if (tx->deadline_ms <= self->now_ms)
-        code = error_set (&error, TXC_ETIMEDOUT, "the transaction's time-out passed");
-    else if (!name_is_valid (event->rm))
-        code = error_set (&error, TXC_ENORM, "not the name of a resource manager");
-    else if (event->op == OP_ENLIST && tx->joined)
-        code =
-            error_set (&error, TXC_EPROTO,
-                       "a connection is enlisted by the process that began the transaction: it prepares it");
-    else if (event->op == OP_ENLIST && tx->gtrid.mode == MODE_3PC)
-        code = error_set (&error, TXC_EMODE,
-                          "no connection is enlisted in a three-phase commit, which agents end by "
-                          "themselves: begin it as 2pc or paxos, or run the statement with txc_tx_exec");
-    else if (event->op == OP_ENLIST && branch)
-        code =
-            error_set (&error, TXC_EPROTO, "the transaction has a branch at this resource manager already");
-    else if (branch && branch->enlisted)
-        code = error_set (&error, TXC_EPROTO,
-                          "a connection is enlisted for this resource manager: run the statement on it");
-    else if (branch && branch->last)
-        code = error_set (&error, TXC_EPROTO, "the last statement of this branch was sent already");
-    else if (!branch && !(branch = client_tx_branch_add (tx, event->rm)))
-        code = error_set (&error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
-    if (code != TXC_OK) {
-        if (code == TXC_ETIMEDOUT ||
-            code ==
-                TXC_ELIMIT) /* a part of the work is missing, so the transaction can only be rolled back */
-            client_tx_blame (tx, code, &error, error.text);
-        session_complete (self, event->operation, code, &error);
+    client_branch_t *branch = s_admit (self, tx, event);
+    if (!branch)
         return;
-    }
-    if (event->op == OP_ENLIST)
-        s_enlist (self, tx, branch, event);
-    else /* in 3pc the prepare request names the members, so the branch cannot be prepared with its last
-            statement */
-        s_enqueue (tx, branch, event, tx->gtrid.mode == MODE_3PC ? 0 : event->flags & FLAG_LAST);
-    client_tx_pump (self, tx);
+    client_statement_t *statement = mem_calloc (1, sizeof *statement);
+    statement->operation = event->operation;
+    statement->seq = ++branch->seq;
+    /* In 3pc the prepare request names the members, so a branch cannot be prepared with its statement. */
+    statement->flags = tx->gtrid.mode == MODE_3PC ? 0 : event->flags & FLAG_LAST;
+    statement->isolation = tx->isolation;
+    statement->body = blob_ref (event->body);
+    branch->last = statement->flags & FLAG_LAST;
+    list_append (&branch->statements, &statement->link);
+    client_tx_advance (self, tx);
+}
+
+void client_tx_enlist (session_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_ENLIST);
+    client_tx_t *tx = client_tx_by_handle (self, event->tx);
+    client_branch_t *branch = s_admit (self, tx, event);
+    if (!branch)
+        return;
+    owner_enlist (self, tx, branch, event);
+    client_tx_advance (self, tx);
 }
 
 /* Finds the branch's agent.  False if the directory has none, or only one that has refused the branch. */
@@ -352,39 +363,14 @@ static bool s_locate (session_t *self, client_branch_t *branch)
     if (branch->route)
         return true;
     const rm_entry_t *entry = session_entry (self, branch->ref.rm);
-    if (!entry || (branch->refused && self->directory_wanted)) {
+    if (!entry || !entry->endpoint[0] || (branch->refused && self->directory_wanted)) {
         session_want_directory (self);
         return false;
     }
     branch->route = session_route (self, entry->endpoint);
     branch->incarnation = entry->incarnation;
+    branch->lock = entry->up ? entry->lock : 0;
     return branch->route != 0;
-}
-
-msg_t *client_branch_exec (session_t *self, const client_tx_t *tx, const client_branch_t *branch,
-                           uint32_t seq)
-{
-    msg_t *message = update_message (self->update, MSG_EXEC, branch->route);
-    message->gtrid = tx->gtrid;
-    message->token = client_branch_token (branch);
-    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
-    message->exec.origin = tx->origin;
-    message->exec.seq = seq;
-    message->exec.acked = branch->acked;
-    message->exec.incarnation = branch->incarnation;
-    message->exec.timeout_ms =
-        tx->deadline_ms > self->now_ms ? (uint32_t) (tx->deadline_ms - self->now_ms) : 1;
-    message->exec.low = tx->joined ? 0 : session_over_low (self);
-    if (seq == 1)
-        memcpy (message->exec.label, tx->label, sizeof message->exec.label);
-    return message;
-}
-
-void client_branch_name_session (const client_branch_t *branch, msg_t *exec)
-{
-    exec->exec.enlist = true;
-    memcpy (exec->exec.evidence, branch->ref.evidence, sizeof exec->exec.evidence);
-    memcpy (exec->exec.identity, branch->identity, sizeof exec->exec.identity);
 }
 
 static void s_send_statement (session_t *self, client_tx_t *tx, client_branch_t *branch)
@@ -400,47 +386,45 @@ static void s_send_statement (session_t *self, client_tx_t *tx, client_branch_t 
      * little. */
     branch->due_ms = self->now_ms + 2 * session_backoff (self, branch->tries++);
     branch->sent = true;
-    msg_t *message = client_branch_exec (self, tx, branch, statement->seq);
+    msg_t *message = update_message (self->update, MSG_EXEC, branch->route);
+    message->gtrid = tx->gtrid;
+    message->token = branch->ref.token;
+    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+    message->exec.origin = tx->origin;
+    message->exec.seq = statement->seq;
+    message->exec.acked = branch->acked;
+    message->exec.incarnation = branch->incarnation;
+    message->exec.timeout_ms = client_tx_left_ms (self, tx);
+    message->exec.low = tx->joined ? 0 : session_over_low (self);
     message->exec.isolation = statement->isolation;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
+    if (statement->seq == 1)
+        memcpy (message->exec.label, tx->label, sizeof message->exec.label);
     message->body = blob_ref (statement->body);
-    if (statement->flags & FLAG_ENLIST) {
-        client_branch_name_session (branch, message);
-        client_branch_ask_registration (branch, message);
-    }
 }
 
-void client_tx_pump (session_t *self, client_tx_t *tx)
+/* Sends what is due for one branch.  Returns the next due time. */
+static uint64_t s_pump_branch (session_t *self, client_tx_t *tx, client_branch_t *branch)
 {
-    if (tx->postponed && tx->operation && !client_tx_is_busy (tx)) {
-        client_tx_begin_commit (self, tx);
-        return;
+    if (branch->owner.state == OWNER_WAITING)
+        return owner_pump (self, branch);
+    if (list_is_empty (&branch->statements))
+        return NEVER_MS;
+    if (branch->due_ms <= self->now_ms)
+        s_send_statement (self, tx, branch);
+    return branch->due_ms;
+}
+
+uint64_t client_tx_pump_statements (session_t *self, client_tx_t *tx)
+{
+    ASSERT (tx->state == CLIENT_TX_ACTIVE);
+    uint64_t next = client_tx_is_busy (tx) ? tx->deadline_ms : NEVER_MS;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        uint64_t due_ms = s_pump_branch (self, tx, &tx->branches[i]);
+        if (due_ms < next)
+            next = due_ms;
     }
-    uint64_t next = client_tx_is_over (tx) ? NEVER_MS : client_tx_announce (self, tx);
-    if (tx->state == CLIENT_TX_ACTIVE) {
-        for (uint32_t i = 0; i < tx->n_branches; i++) {
-            client_branch_t *branch = &tx->branches[i];
-            if (list_is_empty (&branch->statements))
-                continue;
-            if (branch->due_ms <= self->now_ms)
-                s_send_statement (self, tx, branch);
-            if (branch->due_ms < next)
-                next = branch->due_ms;
-            if (tx->deadline_ms < next)
-                next = tx->deadline_ms;
-        }
-        if (tx->postponed && tx->operation && tx->wait_ms <= self->now_ms) { /* another commit waits on */
-            session_complete (self, tx->operation, TXC_UNKNOWN, NULL);
-            tx->operation = 0;
-        } else if (tx->postponed && tx->operation && tx->wait_ms < next)
-            next = tx->wait_ms;
-    } else if (!client_tx_is_over (tx)) {
-        if (client_tx_end_expire (self, tx))
-            return;
-        uint64_t end_ms = client_tx_end_pump (self, tx);
-        next = end_ms < next ? end_ms : next;
-    }
-    heap_set (&self->timers, &tx->timer, next);
+    return next;
 }
 
 /* The first statement of the queue has its answer. */
@@ -467,9 +451,13 @@ static void s_answer (session_t *self, client_branch_t *branch, int code, const 
 
 void client_tx_statements_fail (session_t *self, client_tx_t *tx, int code, const errinfo_t *error)
 {
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        while (!list_is_empty (&tx->branches[i].statements))
-            s_answer (self, &tx->branches[i], code, error, NULL);
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        client_branch_t *branch = &tx->branches[i];
+        if (branch->owner.state == OWNER_WAITING)
+            owner_fail (self, branch, code, error);
+        while (!list_is_empty (&branch->statements))
+            s_answer (self, branch, code, error, NULL);
+    }
 }
 
 /* Another incarnation of the agent may have run the first statement and prepared the branch with it.  If
@@ -516,11 +504,6 @@ void client_tx_exec_reply (session_t *self, const msg_t *message)
     ASSERT (message->type == MSG_EXEC_REPLY);
     client_tx_t *tx = client_tx_by_gtrid (self, &message->gtrid);
     client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
-    if (branch && branch->announce_ms && !client_tx_is_over (tx)) {
-        client_branch_announced (self, tx, branch, message);
-        client_tx_pump (self, tx);
-        return;
-    }
     if (!branch || tx->state != CLIENT_TX_ACTIVE || list_is_empty (&branch->statements) ||
         message->exec_reply.origin != tx->origin)
         return;
@@ -531,7 +514,7 @@ void client_tx_exec_reply (session_t *self, const msg_t *message)
     if (branch->not_ready && message->error)
         tx->waits = *message->error;
     if (branch->not_ready || s_is_renewed (branch, message) || s_is_elsewhere (self, branch, message)) {
-        client_tx_pump (self, tx); /* sent again, at once or a little later */
+        client_tx_advance (self, tx); /* sent again, at once or a little later */
         return;
     }
     if (branch->ref.token && message->token != branch->ref.token)
@@ -541,15 +524,12 @@ void client_tx_exec_reply (session_t *self, const msg_t *message)
         return; /* an earlier branch at another agent, which is no longer needed */
     if (message->exec_reply.code == TXC_OK) {
         branch->ref.token = message->token;
-        branch->enlisted = branch->enlisted || statement->flags & FLAG_ENLIST;
         branch->incarnation = message->exec_reply.incarnation;
         branch->ref.count++;
         branch->ref.vote = message->exec_reply.vote;
         branch->ref.vote_epoch = message->epoch;
-        branch->ref.copy = message->exec_reply.copy;
-        client_branch_accepted (self, branch, message);
-        if (!branch->enlisted)
-            memcpy (branch->ref.evidence, message->exec_reply.evidence, sizeof branch->ref.evidence);
+        branch->ref.lock = message->exec_reply.lock;
+        branch->ref.marked = message->exec_reply.marked;
         s_answer (self, branch, TXC_OK, NULL, message->exec_reply.has_result ? message->body : NULL);
     } else {
         if (!branch->ref.token)
@@ -559,33 +539,54 @@ void client_tx_exec_reply (session_t *self, const msg_t *message)
         s_answer (self, branch, code, message->error ? message->error : &tx->error, NULL);
         client_tx_statements_fail (self, tx, TXC_EBRANCH, &tx->error);
     }
-    client_tx_pump (self, tx);
+    client_tx_advance (self, tx);
 }
 
-/* The agent has a new endpoint, or another agent serves the resource manager: unanswered requests go there.
- * If a branch had begun and was not prepared, it is lost, and the new agent says so. */
-static void s_follow (session_t *self, client_tx_t *tx)
+static void s_fail_all (session_t *self, client_tx_t *tx, const errinfo_t *error)
 {
-    for (uint32_t i = 0; i < tx->n_branches; i++) {
-        client_branch_t *branch = &tx->branches[i];
-        const rm_entry_t *entry = branch->route ? session_entry (self, branch->ref.rm) : NULL;
-        uint64_t route = entry ? session_route (self, entry->endpoint) : 0;
-        if (!route || route == branch->route)
-            continue;
-        if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, 0)) {
-            errinfo_t error;
-            error_set (&error, TXC_EBRANCH,
-                       "the agent of \"%s\" has moved, and may have run the statement before: begin the "
-                       "transaction again",
-                       branch->ref.rm);
-            client_tx_blame (tx, TXC_EBRANCH, &error, NULL);
-            client_tx_statements_fail (self, tx, TXC_EBRANCH, &error);
-            return;
-        }
-        branch->route = route;
-        branch->incarnation = branch->ref.token ? branch->incarnation : entry->incarnation;
-        branch->tries = 0;
+    client_tx_blame (tx, error->code, error, NULL);
+    client_tx_statements_fail (self, tx, error->code, error);
+}
+
+/* The directory names another agent, or the same one with a new lock: an unanswered request goes there at
+ * once.  If the branch had begun and was not prepared, it is lost, and the agent says so. */
+static void s_follow (session_t *self, client_tx_t *tx, client_branch_t *branch, const rm_entry_t *entry)
+{
+    if (entry->up && entry->lock != branch->lock) {
+        branch->lock = entry->lock;
         branch->due_ms = 0;
+    }
+    uint64_t route = session_route (self, entry->endpoint);
+    if (!route || route == branch->route)
+        return;
+    if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, 0)) {
+        errinfo_t error;
+        error_set (&error, TXC_EBRANCH,
+                   "the agent of \"%s\" has moved, and may have run the statement before: begin the "
+                   "transaction again",
+                   branch->ref.rm);
+        s_fail_all (self, tx, &error);
+        return;
+    }
+    branch->route = route;
+    branch->incarnation = branch->ref.token ? branch->incarnation : entry->incarnation;
+    branch->tries = 0;
+    branch->due_ms = 0;
+}
+
+static void s_directory (session_t *self, client_tx_t *tx, client_branch_t *branch)
+{
+    const rm_entry_t *entry = session_entry (self, branch->ref.rm);
+    if (branch->owner.state == OWNER_WAITING)
+        owner_directory (self, tx, branch);
+    else if (entry && branch->route)
+        s_follow (self, tx, branch, entry);
+    else if (entry && entry->endpoint[0])
+        branch->due_ms = 0;
+    else if (!entry && !branch->route && !list_is_empty (&branch->statements)) {
+        errinfo_t error;
+        session_unknown_rm (branch->ref.rm, &error);
+        s_fail_all (self, tx, &error);
     }
 }
 
@@ -596,24 +597,9 @@ void client_tx_directory (session_t *self)
         client_tx_t *tx = CONTAINER (link, client_tx_t, link);
         if (client_tx_is_over (tx))
             continue;
-        s_follow (self, tx);
-        for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
-            client_branch_t *branch = &tx->branches[i];
-            if (list_is_empty (&branch->statements) || branch->route)
-                continue;
-            branch->due_ms = 0;
-            if (session_entry (self, branch->ref.rm))
-                continue;
-            errinfo_t error;
-            error_set (&error, TXC_ENORM,
-                       "no agent serves a resource manager \"%s\": check the name, and that its agent runs "
-                       "and accepts this coordinator's log; \"txctl status\" lists what is served",
-                       branch->ref.rm);
-            copy_text (error.rm, sizeof error.rm, branch->ref.rm);
-            client_tx_blame (tx, TXC_ENORM, &error, NULL);
-            client_tx_statements_fail (self, tx, TXC_ENORM, &error);
-        }
-        client_tx_pump (self, tx);
+        for (uint32_t i = 0; i < tx->n_branches; i++)
+            s_directory (self, tx, &tx->branches[i]);
+        client_tx_advance (self, tx);
     }
 }
 
@@ -622,10 +608,15 @@ static void s_too_late (const session_t *self, const client_tx_t *tx, errinfo_t 
 {
     ASSERT (client_tx_is_busy (tx));
     const client_branch_t *branch = tx->branches;
-    while (list_is_empty (&branch->statements))
+    while (list_is_empty (&branch->statements) && branch->owner.state != OWNER_WAITING)
         branch++;
     const char *endpoint = session_endpoint (self, branch->route);
-    if (!endpoint)
+    if (branch->owner.state == OWNER_WAITING)
+        error_set (error, TXC_ETIMEDOUT,
+                   "the transaction's time-out passed before an agent served the database of \"%s\" at this "
+                   "connection: \"txctl status\" says why",
+                   branch->ref.rm);
+    else if (!endpoint)
         error_set (
             error, TXC_ETIMEDOUT,
             "the transaction's time-out passed before a coordinator said which agent serves the resource "
@@ -650,8 +641,7 @@ void client_tx_timer (session_t *self, client_tx_t *tx)
     if (tx->state == CLIENT_TX_ACTIVE && tx->deadline_ms <= self->now_ms && client_tx_is_busy (tx)) {
         errinfo_t error;
         s_too_late (self, tx, &error);
-        client_tx_blame (tx, TXC_ETIMEDOUT, &error, NULL);
-        client_tx_statements_fail (self, tx, TXC_ETIMEDOUT, &error);
+        s_fail_all (self, tx, &error);
     }
-    client_tx_pump (self, tx);
+    client_tx_advance (self, tx);
 }

@@ -74,6 +74,19 @@ void leader_learn (leader_t *self, const member_t *members, uint32_t n)
     s_check (self);
 }
 
+static uint32_t s_highest (const member_t *members, uint32_t n)
+{
+    uint32_t highest = 0;
+    for (uint32_t i = 0; i < n; i++)
+        highest = members[i].id > highest ? members[i].id : highest;
+    return highest;
+}
+
+bool leader_knows_newer (const leader_t *self, const member_t *members, uint32_t n)
+{
+    return s_highest (self->places, self->n_members) > s_highest (members, n);
+}
+
 bool leader_is (leader_t *self, uint32_t id)
 {
     for (uint32_t i = 0; i < self->n_members; i++)

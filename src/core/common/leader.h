@@ -31,6 +31,10 @@ const char *leader_nth (const leader_t *self, uint32_t i);
 /* Takes the members that a replica named.  The replica that is being asked does not change. */
 void leader_learn (leader_t *self, const member_t *members, uint32_t n);
 
+/* True if these members are probably from before the known ones.  A replica that knows no leader may have
+ * been removed, and then names former members.  Each new member gets a higher id than all before it. */
+bool leader_knows_newer (const leader_t *self, const member_t *members, uint32_t n);
+
 /* This replica leads.  True if this was not known. */
 bool leader_is (leader_t *self, uint32_t id);
 

@@ -31,9 +31,10 @@
     X (PAXOS_ACCEPT, 34) X (PAXOS_ACCEPTED, 35) X (PAXOS_REJECT, 36) X (PAXOS_HEARTBEAT, 37)                 \
     X (PAXOS_GRANT, 38) X (PAXOS_FETCH, 39) X (PAXOS_CHOSEN, 40) X (PAXOS_SNAPSHOT_FETCH, 41)                \
     X (PAXOS_SNAPSHOT, 42) X (PAXOS_TRANSFER, 43) X (PAXOS_JOIN, 44) X (PAXOS_VOTED, 45)                     \
-    X (OWNER_WORK, 46) X (OWNER_WORD, 47) X (TERMINATE, 48) X (MEMBER_STATE, 49) X (PRE_DECIDE, 50)          \
+    X (OWNER_DONE, 46) X (SWEEP_REQUEST, 47) X (TERMINATE, 48) X (MEMBER_STATE, 49) X (PRE_DECIDE, 50)       \
     X (PRE_DECIDED, 51) X (DECIDED, 52) X (LOCK_WAITS, 53) X (DEADLOCK, 54) X (DECISION, 55)      \
-    X (NAMES_CHANGE, 56) X (NAMES_READ, 57) X (NAMES_REPLY, 58) X (NAMES_RENEW, 59) X (NAMES_RENEWED, 60)
+    X (NAMES_CHANGE, 56) X (NAMES_READ, 57) X (NAMES_REPLY, 58) X (NAMES_RENEW, 59) X (NAMES_RENEWED, 60) \
+    X (SWEEP, 61)
 /* clang-format on */
 
 #define MESSAGE_ENUM(name, value) MSG_##name = (value),
@@ -63,21 +64,25 @@ const char *heur_name (heur_t heur);
 enum {
     FLAG_DECISION_LOGGED = 1, /* a commit returns when the decision is durable */
     FLAG_LAST = 2,            /* the branch's last statement; prepare travels with it */
-    FLAG_ENLIST = 4,          /* no statement: it begins a branch on the application's own connection */
     FLAG_RECORDED = 8,        /* the outcome is recorded, however many branches the transaction has */
-    FLAG_KNOWN = 16,          /* ENLIST: its agent knows this connection, and is not waited for */
-    FLAG_CACHED = 32,         /* a node may be read from the cache, and kept there */
-    FLAG_REGISTER = 64        /* ENLIST: no pooler lends the connection's database session to others */
+    FLAG_CACHED = 32          /* a node may be read from the cache, and kept there */
 };
 
-/* For so long after a connection was registered, branches begin on it without a message. */
-enum { REGISTRATION_MS = 1000 };
+/* How far the markers of a database have been swept.  The cursor is stored in this database, so it goes back
+ * when the database is restored. */
+typedef struct cursor {
+    epoch_t epoch; /* of the leader that ordered the last sweep; round 0: there was no sweep yet */
+    uint64_t slot; /* the commits that ended up to this slot of the log have been checked */
+    bool gap;      /* some commits were forgotten by the log before they were checked in this database */
+} cursor_t;
 
-/* The number of the registration that a token belongs to: the low bits count its branches. */
-static inline uint64_t registration_of (uint64_t token)
-{
-    return token >> 20 << 20;
-}
+/* What the leader says about one agent at one database. */
+typedef enum standing {
+    STANDING_STANDBY,  /* the leader has not chosen this agent, or not with this lock */
+    STANDING_CHECKING, /* the agent serves the database, whose markers are not compared with the log yet */
+    STANDING_ACCEPTED, /* the agent serves the database, and the log has every commit that it shows */
+    STANDING_REJECTED  /* the database shows commits that the log lacks; an operator must accept the log */
+} standing_t;
 
 /* What NAMES_READ asks for. */
 typedef enum names_read {
@@ -104,14 +109,13 @@ typedef struct branch_ref {
     char rm[RM_NAME_MAX + 1];
     uint64_t token;
     uint32_t count;     /* statements whose replies the application has */
-    uint8_t vote;       /* vote_t that came with the last statement's reply, or NONE */
-    epoch_t vote_epoch; /* the epoch that vote was cast in */
-    /* COMMIT: on the application's own connection.  Its library votes, and ends it when it hears the
-     * decision: the agent is asked only if that takes long */
+    uint8_t vote;       /* vote_t: from the reply to the last statement, or from the owner; or NONE */
+    epoch_t vote_epoch; /* a yes counts only for the leader of this epoch, */
+    uint64_t lock;      /* and only while this lock is the one in the directory (rm_entry_t) */
+    bool marked;        /* the branch has voted yes, and has a marker */
+    /* COMMIT, ROLLBACK: the branch is still on a connection of the application, whose library prepares and
+     * ends it.  The leader asks the agent only if the library takes long */
     bool owned;
-    uint64_t copy; /* of the data at which an enlisted branch was begun, as its agent names it; 0: it is not
-                      enlisted */
-    char evidence[EVIDENCE_MAX + 1];
     char endpoint[ENDPOINT_MAX + 1]; /* of its agent, where members of a transaction talk; "": not known */
 } branch_ref_t;
 
@@ -121,9 +125,18 @@ typedef struct rm_entry {
     char agent[AGENT_NAME_MAX + 1];
     char endpoint[ENDPOINT_MAX + 1];
     uint64_t incarnation;
-    bool up;            /* recovery is over and the RM is reachable */
+    bool up;            /* the agent holds its lock there; in the directory: branches can begin */
     bool last_resource; /* it cannot prepare: asked last, it commits */
-    uint64_t database;  /* Registration: which one it is, the same for all its copies; 0: not known yet */
+    bool markers;       /* its branches insert markers */
+    bool ends_sessions; /* the agent's account may end the sessions of applications, or need not do so */
+    /* A random number that the agent holds as a lock in the database, drawn anew for each connection that
+     * takes it.  A branch can insert its marker only on the server where this lock is held.  0: none yet */
+    uint64_t lock;
+    uint64_t database; /* identifies the database, and is the same for all its copies; 0: not known yet */
+    uint32_t foreign;  /* how many branches of other clusters are prepared there */
+    /* Directory: why the resource manager is not up.  TXC_ENOTREADY passes by itself; TXC_ELOGLOSS and
+     * TXC_ECONFIG need an operator.  An agent's registration has TXC_OK or TXC_ECONFIG */
+    int32_t code;
     /* Registration: what keeps branches from beginning or ending there, and for how long; "": nothing. */
     char trouble[TEXT_MAX + 1];
     uint64_t trouble_ms;
@@ -134,7 +147,7 @@ typedef struct rm_entry {
 typedef struct lock_party {
     gtrid_t gtrid;
     uint64_t token;
-    uint32_t statement; /* how many of its statements have ended */
+    uint32_t statement; /* how many of its statements have ended; 0 for an enlisted branch */
 } lock_party_t;
 
 /* A branch waits for a lock of another one in the same resource manager. */
@@ -156,17 +169,25 @@ typedef struct member {
 #define ROUTE_PEER(i)     (UINT64_C (1) << 62 | (uint64_t) (i))  /* an agent: agent_peer (i) */
 #define ROUTE_REPLICA(id) (UINT64_C (1) << 63 | (uint64_t) (id)) /* replicas among themselves */
 
+/* The limits that the keyring sets for the key of a message's sender.  All 0: the sender needed no key. */
+typedef struct key_grant {
+    uint64_t key;        /* digest of the key itself; msg_t.sender is the same for all keys of one owner */
+    uint32_t quota;      /* of nodes and locks */
+    uint32_t branches;   /* at one resource manager; 0: three quarters of its max_branches */
+    uint32_t timeout_ms; /* after this time, an agent rolls back a branch that has not voted */
+} key_grant_t;
+
 typedef struct msg {
     uint8_t type;   /* msg_type_t */
     uint64_t route; /* where it came from or goes to, given by the shell; 0: the leader (for C and A) */
     uint64_t peer;  /* names the process or the address that it came from, given by the shell; 0: not known */
-    uint64_t sender; /* digest of whose key it came with, given by the shell; 0: it needed none */
-    uint64_t clock;  /* when it left, by its sender's hybrid clock (common/hlc.h) */
-    bool denied;     /* this key may not use one of the message's names, given by the shell */
-    uint32_t quota;  /* of nodes and locks of this key, given by the shell; 0: it has none */
-    bool may_wait;   /* in an update: it may wait up to 20 ms for other messages to the same peer */
-    epoch_t epoch;   /* the ballot that its sender leads, stands or follows under */
-    gtrid_t gtrid;   /* with rm and token: the branch that it is about */
+    uint64_t sender;   /* digest of whose key it came with, given by the shell; 0: it needed none */
+    uint64_t clock;    /* when it left, by its sender's hybrid clock (common/hlc.h) */
+    bool denied;       /* this key may not use one of the message's names, given by the shell */
+    key_grant_t grant; /* of this key, given by the shell */
+    bool may_wait;     /* in an update: it may wait up to 20 ms for other messages to the same peer */
+    epoch_t epoch;     /* the ballot that its sender leads, stands or follows under */
+    gtrid_t gtrid;     /* with rm and token: the branch that it is about */
     char rm[RM_NAME_MAX + 1];
     uint64_t token;
     const errinfo_t *error; /* borrowed; NULL: none */
@@ -192,7 +213,8 @@ typedef struct msg {
         /* SESSION_KEEPALIVE (C -> L): renew the lease. */
         struct {
             uint64_t session, cluster;
-            uint64_t low; /* mark: every n of the session below it is over, and the application knows how */
+            uint64_t low;   /* mark: every n of the session below it is over, and the application knows how */
+            uint64_t probe; /* a number that the answer repeats, which proves that the answer is newer */
             char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
         } session_keepalive;
 
@@ -201,6 +223,7 @@ typedef struct msg {
             uint64_t session, cluster;
             uint64_t low;       /* the mark on record */
             uint64_t directory; /* the version of the directory */
+            uint64_t probe;     /* of the SESSION_KEEPALIVE that it answers; 0: of none */
             uint32_t lease_ms;
             int32_t code; /* TXC_ESESSION: the session is closed */
             uint32_t n_members;
@@ -214,7 +237,8 @@ typedef struct msg {
 
         /* DIRECTORY (C -> L): which agent serves which resource manager? */
 
-        /* DIRECTORY_REPLY (L -> C): the answer. */
+        /* DIRECTORY_REPLY (L -> C): the answer, with the leader's epoch.  The leader also sends it unasked
+         * when the directory changes. */
         struct {
             uint64_t version;
             uint32_t n_entries;
@@ -232,10 +256,10 @@ typedef struct msg {
             bool tell_client;     /* the agents tell the client that their branches are committed */
             uint32_t n_branches;
             const branch_ref_t *branches;
-            char label[EVIDENCE_MAX + 1]; /* what the application calls the transaction; "": nothing */
+            char label[LABEL_MAX + 1]; /* what the application calls the transaction; "": nothing */
         } commit;
 
-        /* ROLLBACK (C -> L): roll back through the log (exported transactions). */
+        /* ROLLBACK (C -> L): roll back through the log. */
         struct {
             uint32_t n_branches;
             const branch_ref_t *branches;
@@ -267,14 +291,8 @@ typedef struct msg {
             uint32_t timeout_ms;
             uint8_t isolation; /* txc_isolation_t of txcoord.h; 0: the RM's default */
             bool last;         /* the branch's last statement; prepare travels with it */
-            bool enlist;       /* begins a branch on the application's own connection, which evidence names */
-            bool registers;    /* with enlist: the connection is to be registered */
-            uint32_t age_ms; /* with enlist, of a branch on a registered connection: it began so long ago, */
-            uint64_t copy;   /* and at this copy of the data; 0: it begins now */
             uint64_t incarnation, low;
-            char evidence[EVIDENCE_MAX + 1];
-            char identity[EVIDENCE_MAX + 1]; /* with enlist: of the copy of the data; "": not known */
-            char label[EVIDENCE_MAX + 1];    /* with the first statement, as in commit */
+            char label[LABEL_MAX + 1]; /* with the first statement, as in commit */
         } exec;
 
         /* EXEC_REPLY (A -> C): the answer. */
@@ -283,58 +301,43 @@ typedef struct msg {
             uint32_t seq;
             uint32_t count; /* statements of the branch that were answered */
             int32_t code;
-            uint8_t vote;    /* vote_t, answers last: cast in this epoch */
+            uint8_t vote;    /* vote_t, answers last: cast in the message's epoch */
+            bool marked;     /* with the vote, as in branch_ref_t */
+            uint64_t lock;   /* with the vote, as in branch_ref_t */
             bool has_result; /* in body */
-            bool registered; /* the connection of the enlisted branch */
             uint64_t incarnation;
-            uint64_t copy; /* enlisted: see branch_ref_t */
-            char evidence[EVIDENCE_MAX + 1];
         } exec_reply;
 
-        /* BRANCH_ROLLBACK (C -> A): the application's own rollback; no commit was ever sent. */
+        /* BRANCH_ROLLBACK (C -> A): the application's own rollback; no commit was ever sent.  Token 0 stands
+         * for the branch whose first statement is not answered yet. */
 
         /* BRANCH_COMMIT (C -> A): one-phase commit of the only branch, if it has not voted, no other
-         * process has joined, and the gtrid is not recorded. */
+         * process has joined, and the gtrid is not recorded.  The owner of an enlisted branch sends it when
+         * it has lost the answer of its own commit. */
         struct {
             uint32_t count; /* statements whose replies the application has */
-            bool first;     /* no agent was asked before */
-            char evidence[EVIDENCE_MAX + 1];
+            bool first;     /* nobody was asked to commit the branch before, not even its database */
         } branch_commit;
 
         /* BRANCH_ENDED (A -> C): answers BRANCH_ROLLBACK and BRANCH_COMMIT.  Also sent after PHASE2_COMMIT
-         * with tell_client. */
+         * with tell_client.  (L -> C): a branch is committed, and the commit waits for others. */
         struct {
+            /* TXC_PENDING answers BRANCH_ROLLBACK: the branch may be prepared, so the leader must end it. The
+             * answer then has the branch's token */
             int32_t code;
+            /* TXC_ROLLED_BACK rests on a missing marker.  The sweep deletes the markers of closed sessions,
+             * so the library believes it only if the leader confirms afterwards that the session is open */
+            bool unmarked;
         } branch_ended;
-
-        /* OWNER_WORK (A -> C): end the enlisted branch on the connection that it is on. */
-        struct {
-            uint8_t work; /* work_op_t */
-            bool outcome; /* it rests on an outcome: it is to be done though the branch is prepared */
-        } owner_work;
-
-        /* OWNER_WORD (C -> A): what the owner did, asked or not. */
-        struct {
-            uint8_t work;     /* work_op_t */
-            uint8_t status;   /* work_status_t */
-            uint8_t heur;     /* heur_t */
-            bool by_hand;     /* an operator had it committed: there may be no decision */
-            bool unhurried;   /* nobody waits for the end of the branch */
-            bool unregisters; /* ends the registration that token names; the message concerns no branch */
-            uint64_t copy;    /* see branch_ref_t */
-            char evidence[EVIDENCE_MAX + 1];
-        } owner_word;
 
         /* --- agents --- */
 
         /* AGENT_HELLO (A -> L): the agent registers; repeated as heartbeat.  body: the sessions of its open
-         * branches and registered connections (common/numbers.h). */
+         * branches (common/numbers.h). */
         struct {
             char agent[AGENT_NAME_MAX + 1];
             uint64_t incarnation, cluster;
-            uint64_t high_slot; /* how far it has seen the log go under that epoch */
-            uint64_t journal;   /* how much was ever said by its members of three-phase commits */
-            int32_t code;       /* TXC_ELOGLOSS: it refuses this leader's log until an operator acts */
+            uint64_t journal; /* how much was ever said by its members of three-phase commits */
             uint32_t n_entries;
             const rm_entry_t *entries;
         } agent_hello;
@@ -344,14 +347,29 @@ typedef struct msg {
             /* who is welcomed: for the leader's own report, it is not sent */
             char agent[AGENT_NAME_MAX + 1];
             uint64_t incarnation, cluster;
-            uint64_t high_slot; /* applied */
-            uint64_t journal;   /* what the replica has heard of the agent's */
-            epoch_t prior;      /* the one that the hello named */
-            uint64_t next;      /* where the leadership behind it begins; 0: this log never had it */
-            int32_t code;       /* not TXC_OK: refused */
+            uint64_t journal; /* what the replica has heard of the agent's */
+            int32_t code;     /* not TXC_OK: refused */
             uint32_t n_members;
             const member_t *members;
         } agent_welcome;
+
+        /* SWEEP_REQUEST (A -> L): which markers of the database rm are due?  body: with has_markers, the
+         * markers that were read after the cursor (common/markers.h). */
+        struct {
+            uint64_t lock; /* see rm_entry_t */
+            cursor_t cursor;
+            bool has_markers; /* body has all markers of the kinds COMMITTED, MEMBER and ONE_PHASE */
+        } sweep_request;
+
+        /* SWEEP (L -> A): the answer.  body: the markers that are due (common/markers.h).  error: why the log
+         * is rejected. */
+        struct {
+            uint64_t lock;     /* of the request */
+            uint8_t standing;  /* standing_t; only CHECKING and ACCEPTED order a sweep */
+            cursor_t from, to; /* the cursor of the request, and the cursor after this sweep */
+            bool more;         /* further markers are due after this sweep */
+            bool has_markers;  /* of the request: body has all markers of the kind UNLOGGED */
+        } sweep;
 
         /* NOT_LEADER (R -> C, A): the receiver asked a replica that does not lead. */
         struct {
@@ -367,9 +385,8 @@ typedef struct msg {
         struct {
             uint32_t count;     /* statements whose replies the application has */
             bool last_resource; /* all others voted yes: commit, or never */
-            uint64_t high_slot; /* applied, like in all that a leader says to agents */
             uint32_t n_branches;
-            const branch_ref_t *branches; /* all participants */
+            const branch_ref_t *branches; /* 3pc and Paxos Commit: all participants */
         } prepare;
 
         /* VOTE (A -> L): the branch's vote; answers PREPARE. */
@@ -377,55 +394,58 @@ typedef struct msg {
             uint8_t vote;     /* vote_t */
             epoch_t cast;     /* 3pc: the epoch of the first PREPARE that this vote answered */
             uint64_t journal; /* as in AGENT_HELLO */
-            char evidence[EVIDENCE_MAX + 1];
+            bool marked;      /* as in branch_ref_t */
+            uint64_t lock;    /* as in branch_ref_t */
             uint32_t n_branches;
             const branch_ref_t *branches; /* Paxos Commit: as PREPARE had them */
         } vote;
 
         /* PHASE2_COMMIT, PHASE2_ROLLBACK (L -> A): end the branch; also answers to INQUIRY. */
         struct {
-            bool read_only;   /* so it had voted */
-            bool record_only; /* so it had asked */
-            bool tell_client; /* as COMMIT had it */
-            uint64_t high_slot;
-            uint64_t copy; /* of the vote: see branch_ref_t */
-            char evidence[EVIDENCE_MAX + 1];
+            bool read_only;      /* the branch has voted read-only */
+            bool marked;         /* the branch is known to have a marker */
+            bool tell_client;    /* as COMMIT had it */
+            bool session_closed; /* the application is considered dead, so nobody waits for it */
         } phase2;
 
-        /* PHASE2_DONE (A -> L): the branch has ended. */
+        /* PHASE2_DONE (A -> L): the branch has ended.
+         * OWNER_DONE (C -> L): the library has ended its enlisted branch; outcome VOTE_NONE: it could not,
+         * and the agent must do it.  lock and marked are not used. */
         struct {
-            uint8_t
-                outcome;  /* the outcome that the agent acknowledges.  VOTE_YES: commit, VOTE_NO: rollback */
-            uint8_t heur; /* heur_t: the branch ended so instead */
+            uint8_t outcome;  /* the outcome that it acknowledges.  VOTE_YES: commit, VOTE_NO: rollback */
+            uint8_t heur;     /* heur_t: the branch ended so instead */
             bool client_told; /* the client knows that the branch is committed */
+            bool marked;      /* the branch has a marker, or should have one */
+            uint64_t lock;    /* the lock under which the database was asked (rm_entry_t) */
         } phase2_done;
 
         /* INQUIRY (A -> L): a branch is in doubt: what became of its transaction? */
         struct {
             uint64_t age_ms; /* how long the branch has been in doubt */
             uint32_t timeout_ms;
-            bool read_only;   /* so it had voted */
-            bool finished;    /* phase 2 is done here; may it be forgotten? */
-            bool record_only; /* the RM is another copy of itself: nothing may be presumed */
-            bool only; /* the only branch of its transaction, as it was told for its vote; or it has not voted
-                        */
-            bool young;   /* the branch began under the leadership of its epoch */
-            uint8_t heur; /* heur_t: how it ended, of which the leader may not have heard */
+            /* The slot of the database's cursor, read before the branch was seen.  0: the database has a gap,
+             * or can have gone back unnoticed.  The leader presumes no rollback if it may have forgotten a
+             * commit after this slot */
+            uint64_t swept_slot;
+            bool read_only; /* the branch has voted read-only */
+            bool finished;  /* the branch has ended here; may the agent forget that? */
+            bool only;      /* 3pc: the transaction has no other branch, or this one is still open */
+            bool unvoted;   /* 3pc: the branch is prepared, and the journal proves that it has no vote */
+            bool young;     /* the branch began under the leadership of the message's epoch */
+            uint8_t heur;   /* heur_t: how it ended, of which the leader may not have heard */
         } inquiry;
 
         /* INQUIRY_PENDING (L -> A): no outcome can be told. */
         struct {
-            int32_t code;  /* TXC_PENDING, TXC_EFOREIGN (no such session), TXC_FORGOTTEN */
-            bool finished; /* as the question had it, like record_only */
-            bool record_only;
-            uint64_t high_slot;
+            int32_t
+                code; /* TXC_PENDING; TXC_EFOREIGN (no such session), TXC_FORGOTTEN: an operator decides */
         } inquiry_pending;
 
-        /* ENDED (L -> A): the end is on record: the agent may forget the branch. */
+        /* ENDED (L -> A): the end is on record, so the agent may forget a member of a three-phase commit, or
+         * a heuristic end. */
         struct {
             int32_t code; /* TXC_FORGOTTEN, 3pc: nobody here knows any more */
             uint8_t heur; /* heur_t: on record */
-            uint64_t high_slot;
         } ended;
 
         /* --- locks --- */
@@ -507,8 +527,7 @@ typedef struct msg {
          * MEMBER_STATE: answers it; vote: of the last attempt, or the final state.
          * PRE_DECIDE: take PreCommit (VOTE_YES) or PreAbort (VOTE_NO).
          * PRE_DECIDED: answers it: the attempt is durable, or refused.
-         * DECIDED: vote is the final state.
-         * Participants of 2pc use TERMINATE (without number and branches) and a final MEMBER_STATE. */
+         * DECIDED: vote is the final state. */
         struct {
             uint64_t number;  /* the terminator's (common/quorum.h) */
             uint64_t elected; /* last_elected of the member that answers; not number: refused */
@@ -599,7 +618,7 @@ typedef struct msg {
                 /* PAXOS_VOTED: Paxos Commit: this vote is held here, durably. */
                 struct {
                     uint8_t vote; /* vote_t */
-                    char evidence[EVIDENCE_MAX + 1];
+                    bool marked;
                 } voted;
             };
         } paxos;

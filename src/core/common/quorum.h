@@ -15,7 +15,7 @@
  * attempt only under last_elected.
  *
  * This module only computes.  It has no state of a member, and sends nothing.
- * Agents (agent/terminate.c) and the leader (coordinator/three_phase.c) use it.
+ * Agents (agent/three_phase/terminate.c) and the leader (coordinator/three_phase.c) use it.
  */
 #ifndef CORE_COMMON_QUORUM_H
 #define CORE_COMMON_QUORUM_H

@@ -14,60 +14,9 @@
 
 /* clang-format off */
 #define RECORD_MAP(X)                                                                                        \
-    /* cluster: the first record of a group */                                                               \
-    X (FORMAT, 1)                                                                                            \
-    /* epoch: a leadership begins; later values of older epochs are void */                                  \
-    X (BARRIER, 2)                                                                                           \
-    /* nonce token: token: whose key opened it, 0: none was needed; in snapshots also session */             \
-    X (SESSION_OPEN, 3)                                                                                      \
-    /* session */                                                                                            \
-    X (SESSION_CLOSE, 4)                                                                                     \
-    /* gtrid branches items quota max_names: the branches that voted yes, with their evidence.  If a         \
-     * condition of the items fails, it is applied as an Abort */                                            \
-    X (COMMIT, 5)                                                                                            \
-    /* gtrid branches count: branches: may be empty; count: the number of branches, as far as known */       \
-    X (ABORT, 6)                                                                                             \
-    /* gtrid: every branch has acknowledged the outcome */                                                   \
-    X (END, 7)                                                                                               \
-    /* session low count:                                                                                    \
-     * low: the low-water mark; count 1: an agent has not accepted the log yet, and may know of lost         \
-     * commits below the mark */                                                                             \
-    X (MARK, 8)                                                                                              \
-    /* gtrid rm token heur text count:                                                                       \
-     * the heuristic end of a branch.  text: evidence, or the operator who resolved it; count 1: an          \
-     * operator has answered, but not yet the agent */                                                       \
-    X (HEURISTIC, 9)                                                                                         \
-    /* members: the members of the group for all later slots */                                              \
-    X (MEMBERS, 11)                                                                                          \
-    /* an empty value, for a slot that an earlier leader has left open */                                    \
-    X (NOOP, 12)                                                                                             \
-    /* gtrid rm token branches:                                                                              \
-     * never a value of the log: a vote of Paxos Commit, as an acceptor stores it.  branches: all            \
-     * participants, this one with its vote and evidence */                                                  \
-    X (VOTE, 13)                                                                                             \
-    /* gtrid number: 3pc: the group grants this number, also to itself */                                    \
-    X (ELECTED, 14)                                                                                          \
-    /* gtrid number vote: 3pc: the group accepts PreCommit (YES) or PreAbort (NO) under this number */       \
-    X (PRE_DECIDED, 15)                                                                                      \
-    /* gtrid rm token branches:                                                                              \
-     * the last resource (rm, token) may have been asked to commit.  From now on only its own answer can     \
-     * roll the transaction back.  branches: those that voted yes, and the last resource */                  \
-    X (INTENT, 16)                                                                                           \
-    /* number:                                                                                               \
-     * a sixtieth of transaction/keep has passed.  number: how many outcomes are kept at most; 0: no         \
-     * limit */                                                                                              \
-    X (AGE, 17)                                                                                              \
-    /* number count:                                                                                         \
-     * an agent has seen values in the epoch (number, count) that this log lacks: it was restored from       \
-     * an older copy */                                                                                      \
-    X (LOSS, 21)                                                                                             \
-    /* agent count: 1: this agent takes part; 0: an operator has removed it.  agent rm number: it has reached this      \
-     * database (rm_entry_t) */                                                                              \
-    X (AGENT, 22)                                                                                            \
-    /* session number low count items quota max_names:                                                       \
-     * a session's request about a node or a lock; count: its lease in ms.  session 0: the leader's own */   \
-    X (NAMES, 23)                                                                                            \
-    /* session: its lease is over, and its SessionClose must wait; its locks are released */                 \
+    X (FORMAT, 1) X (BARRIER, 2) X (SESSION_OPEN, 3) X (SESSION_CLOSE, 4) X (COMMIT, 5) X (ABORT, 6)         \
+    X (END, 7) X (MARK, 8) X (HEURISTIC, 9) X (SWEPT, 10) X (MEMBERS, 11) X (NOOP, 12) X (VOTE, 13)          \
+    X (ELECTED, 14) X (PRE_DECIDED, 15) X (INTENT, 16) X (AGE, 17) X (LOSS, 21) X (AGENT, 22) X (NAMES, 23)  \
     X (LAPSE, 24)
 /* clang-format on */
 
@@ -77,24 +26,124 @@ typedef enum rec_type { REC_NONE, RECORD_MAP (RECORD_ENUM) REC_TYPES } rec_type_
 
 const char *rec_name (rec_type_t type);
 
+/* A record is a common head, one struct of its own, and lists that several kinds share.  The comment of each
+ * kind names, in parentheses, the fields of the head and the lists that it uses. */
 typedef struct rec {
-    uint8_t type; /* rec_type_t */
-    uint8_t heur; /* heur_t */
-    uint8_t vote; /* vote_t */
-    uint32_t count;
-    uint32_t n_branches, n_members, n_items;
-    uint32_t quota, max_names; /* nodes and locks: of the session's key (0: no limit), and of all */
-    epoch_t epoch;             /* the epoch in which the value was first proposed */
-    uint64_t time_ms;          /* time of day of the proposer, for operators; no rule uses it */
+    uint8_t type;     /* rec_type_t */
+    epoch_t epoch;    /* the epoch in which the value was first proposed */
+    uint64_t time_ms; /* time of day of the proposer, for operators; no rule uses it */
     /* hybrid timestamp (common/hlc.h), higher than that of every earlier value (except void values and NOOP,
      * which has none) */
     uint64_t clock;
-    uint64_t cluster, nonce, session, low, token;
-    uint64_t number; /* of a terminator (common/quorum.h) */
-    gtrid_t gtrid;
+    uint64_t session; /* the session that the record is about, if it has no gtrid */
+    gtrid_t gtrid;    /* with rm and token: the branch that the record is about */
     char rm[RM_NAME_MAX + 1];
-    char agent[AGENT_NAME_MAX + 1];
-    char text[TEXT_MAX + 1];
+    uint64_t token;
+
+    union {
+        /* FORMAT: the first record of a group. */
+        struct {
+            uint64_t cluster;
+        } format;
+
+        /* BARRIER: a leadership begins.  Later values of older epochs are void. */
+
+        /* NOOP: an empty value, for a slot that an earlier leader has left open. */
+
+        /* MEMBERS (members): the members of the group for all later slots.  The first entry of a replica's
+         * log also says whose log this is. */
+        struct {
+            uint64_t number; /* as in member_t; 0 in a value of the log */
+            uint32_t replica;
+        } disk;
+
+        /* SESSION_OPEN (in a snapshot: session): a session is opened. */
+        struct {
+            uint64_t nonce;
+            uint64_t owner; /* digest of the key that opened it; 0: no key was needed */
+        } session_open;
+
+        /* SESSION_CLOSE (session): the session is closed. */
+        struct {
+            uint64_t slot; /* only in a snapshot: the slot of the original record */
+        } session_close;
+
+        /* MARK (session): the low-water mark of the session moves. */
+        struct {
+            uint64_t low;
+            uint64_t known; /* only in a snapshot: outcomes below this number may have been forgotten */
+            bool unsure;    /* a database has not accepted the log yet, and may show commits below the mark */
+        } mark;
+
+        /* COMMIT (gtrid, branches, items): the branches that voted yes must commit.  If a condition of the
+         * items fails, the record is applied as an Abort. */
+
+        /* ABORT (gtrid; in a snapshot: branches): the transaction is rolled back. */
+        struct {
+            bool several; /* the transaction is known to have two or more branches */
+        } abort;
+
+        /* END (gtrid): every branch has acknowledged the commit, so its marker is due for the sweep. */
+        struct {
+            uint32_t marked; /* one bit for each branch of the Commit that has a marker */
+            uint64_t slot;   /* only in a snapshot: the slot of the original record */
+        } end;
+
+        /* HEURISTIC (gtrid, rm, token): the heuristic end of a branch. */
+        struct {
+            uint8_t heur;            /* heur_t */
+            bool unseen;             /* an operator has answered for the branch, but its agent has not */
+            char text[TEXT_MAX + 1]; /* how this became known, for operators */
+        } heuristic;
+
+        /* INTENT (gtrid, rm, token, branches): the last resource (rm, token) may have been asked to commit.
+         * From now on only its own answer can roll the transaction back.  The list has the branches that
+         * voted yes, and the last resource. */
+
+        /* VOTE (gtrid, rm, token, branches): a vote of Paxos Commit, as an acceptor stores it; never a value
+         * of the log.  The list has all participants, and this one has `vote` and `marked`. */
+
+        /* ELECTED (gtrid): the group, as a member of a three-phase commit, grants this number, also to
+         * itself. PRE_DECIDED (gtrid): the group accepts PreCommit or PreAbort under this number. */
+        struct {
+            uint64_t number; /* of a terminator (common/quorum.h) */
+            uint8_t vote;    /* PRE_DECIDED.  VOTE_YES: PreCommit, VOTE_NO: PreAbort */
+        } member;
+
+        /* AGE: a sixtieth of transaction/keep has passed. */
+        struct {
+            uint64_t max_history; /* how many entries the history keeps at most; 0: no limit */
+        } age;
+
+        /* SWEPT (rm): the cursor of this database.  The history keeps the entries after it, however old. */
+        struct {
+            uint64_t slot;
+        } swept;
+
+        /* LOSS: an operator has accepted that this log is an older copy.  The log may lack commits of every
+         * epoch before the record's own, and of every session that was opened in these epochs. */
+
+        /* AGENT (rm): the leader has chosen the agent that serves this resource manager. */
+        struct {
+            char name[AGENT_NAME_MAX + 1]; /* "": an operator has removed the resource manager */
+            uint64_t database;             /* as in rm_entry_t */
+            uint64_t slot;                 /* only in a snapshot: reg_rm_t.replaced_slot */
+        } agent;
+
+        /* NAMES (session, items): a request about a node or a lock.  Session 0 stands for the leader. */
+        struct {
+            uint64_t number, low; /* as in NAMES_CHANGE */
+            uint32_t lease_ms;
+        } names;
+
+        /* LAPSE (session): the lease is over, and SessionClose must wait.  The session's locks are released.
+         */
+    };
+
+    uint32_t quota,
+        max_names; /* with items: nodes and locks of the session's key (0: no limit), and of all */
+    uint32_t n_branches, n_members, n_items;
+    /* The lists are large, so only the fields above them are cleared. */
     branch_ref_t branches[BRANCHES_MAX];
     member_t members[REPLICAS_MAX];
     uint8_t items[NAME_ITEMS_MAX]; /* n_items bytes (common/name_items.h) */

@@ -21,8 +21,10 @@ typedef struct transitions {
 } transitions_t;
 
 const transitions_t *gtx_transitions (void);       /* global transaction, coordinator's side */
-const transitions_t *branch_transitions (void);    /* branch, agent's side */
+const transitions_t *open_transitions (void);      /* open branch, agent's side */
+const transitions_t *resolve_transitions (void);   /* branch that may be prepared, agent's side */
 const transitions_t *client_tx_transitions (void); /* transaction, application's side */
+const transitions_t *owner_transitions (void);     /* enlisted branch, application's side */
 
 /* Asserts that the change is allowed, and counts it. */
 void transitions_check (const transitions_t *self, unsigned from, unsigned to);

@@ -6,9 +6,14 @@
  * returns the result as AGENT_WORK_DONE.  The items of one branch are requested
  * one after the other, except CANCEL.
  *
- * A branch stays on the connection of its first item until UNPIN, or until this
- * connection is lost.  The items of a branch without a connection (prepared,
- * recovered, or lost) run on any connection of the resource manager.
+ * A branch stays on the connection of its first EXEC until UNPIN, or until this
+ * connection is lost.  If it was lost, the caller ends its session at the server
+ * before it runs the next item of this branch.  SETTLE and END_SESSION always
+ * run on another connection.  RECOVER, SCAN and SWEEP run one after the other,
+ * on the connection that holds the agent's lock.
+ *
+ * Each item names the agent's lock.  The caller uses only connections to the
+ * server on which this lock was seen.  Otherwise the result is LOST.
  */
 #ifndef CORE_COMMON_WORK_H
 #define CORE_COMMON_WORK_H
@@ -17,58 +22,55 @@
 #include <stdint.h>
 
 #include "base/blob.h"
+#include "core/common/markers.h"
 #include "core/common/message.h"
 
 /* clang-format off */
 #define WORK_MAP(X)                                                                                          \
-    /* branch body isolation flags:                                                                          \
-     * run a statement.  The first one begins the branch.  With FLAG_LAST also prepare it.  Result:          \
-     * status, reply, evidence, with FLAG_LAST also prepare_status */                                        \
+    /* Runs the statement in body.  The first one begins the branch.  With `last`, also prepares it.         \
+     * Result: OK, ERROR, ROLLED_BACK or LOST; body; with `last` also prepare_status */                      \
     X (EXEC, 1)                                                                                              \
-    /* branch: end and prepare.  Result: OK, READ_ONLY, ROLLED_BACK, LOST */                                 \
+    /* Inserts the marker and prepares the branch; a last resource commits it instead.  Result: OK,          \
+     * READ_ONLY, ROLLED_BACK, LOST */                                                                       \
     X (PREPARE, 2)                                                                                           \
-    /* branch: commit a prepared branch, or end a read-only one */                                           \
+    /* Commits a prepared branch.  Result: OK, ABSENT, HELD, RETRY, HEURISTIC, LOST */                       \
     X (COMMIT, 3)                                                                                            \
-    /* branch: commit an active branch in one phase */                                                       \
+    /* Inserts the marker and commits an open branch.  Result: OK, ROLLED_BACK, LOST */                      \
     X (COMMIT_ONE_PHASE, 4)                                                                                  \
-    /* branch: roll back, prepared or not */                                                                 \
+    /* Rolls a prepared branch back.  Result: as for COMMIT */                                               \
     X (ROLLBACK, 5)                                                                                          \
-    /* branch: release its connection; no result */                                                          \
+    /* Releases the branch's connection.  No result */                                                       \
     X (UNPIN, 6)                                                                                             \
-    /* branch: cancel the running operation of its connection; runs at once; no result */                    \
+    /* Cancels the running operation of the branch, at once.  No result */                                   \
     X (CANCEL, 7)                                                                                            \
-    /* branch refuse:                                                                                        \
-     * end the lost session of the branch, wait until it is gone, then look for the branch.  OK: it is       \
-     * prepared; ABSENT: it is not; LOST, RETRY: unknown.  With refuse, at a last resource, ABSENT also      \
-     * means that it can never commit */                                                                     \
-    X (FENCE_AND_LOOK, 8)                                                                                    \
-    /* branch evidence: has it committed?  OK: yes; ROLLED_BACK: no; UNKNOWN: there is no proof; LOST */     \
-    X (EVIDENCE, 9)                                                                                          \
-    /* rm: end all sessions of earlier incarnations, then scan.  Result: found[] */                          \
+    /* Ends a branch that is not prepared: rolls it back, or with `commit` commits a read-only one.  The     \
+     * result is always OK, since a lost connection ends such a branch, too */                               \
+    X (END, 8)                                                                                               \
+    /* Asks the database about a branch, in this order: is it listed as prepared (PREPARED, and `marked`),   \
+     * is it open in a session (HELD), what does its marker say (OK: committed, HELD, ABSENT: never)?        \
+     * Without markers the last answer is UNKNOWN.  With `refuse`, ABSENT also means that the branch can     \
+     * never commit.  Other results: RETRY, LOST */                                                          \
+    X (SETTLE, 9)                                                                                            \
+    /* Checks the database, takes the lock, ends the sessions of earlier agents, and then scans.  Result:    \
+     * as for SCAN */                                                                                        \
     X (RECOVER, 10)                                                                                          \
-    /* rm: list the prepared branches.  Result: found[] */                                                   \
+    /* Reads, in this order: the cursor, with `read_markers` the markers, the prepared branches, and the     \
+     * open enlisted branches.  Result: OK and `scan`; any other status means that the lock is given up */   \
     X (SCAN, 11)                                                                                             \
-    /* rm gtrid token:                                                                                       \
-     * the heuristic end of the branch is recorded, so the resource manager can forget it.  The result       \
-     * is ignored: the next scan lists the branch again if necessary */                                      \
+    /* Lets the resource manager forget a heuristic end.  The result is ignored: the next scan lists the     \
+     * branch again if necessary */                                                                          \
     X (FORGET, 12)                                                                                           \
-    /* rm evidence body:                                                                                     \
-     * the copy of the data that evidence identifies was replaced by another one.  Does the new copy         \
-     * have the commits in body (part_t)?  Result: body, with the answers; OK, UNKNOWN, LOST, RETRY */       \
-    X (COMPARE, 13)                                                                                          \
-    /* rm evidence body:                                                                                     \
-     * the same question on a new connection to the same copy: was an earlier state of it restored? */       \
-    X (VERIFY, 14)                                                                                           \
-    /* rm gtrid token evidence:                                                                              \
-     * an application began the branch on its own connection.  If the branch is still open there, end this   \
-     * session; never disturb one that has another branch by now.  OK: the branch is not open any more */    \
-    X (END_OWNER, 15)                                                                                        \
-    /* rm: which branches wait for locks of which others?  Result: body (wait_pair_t); OK, UNKNOWN, LOST */  \
-    X (LOCK_WAITS, 16)                                                                                       \
-    /* rm evidence age_ms:                                                                                   \
-     * end this session of an application if it has been in one transaction for so long.  OK: it is not in   \
-     * such a transaction any more */                                                                        \
-    X (END_STALLED, 17)
+    /* Deletes the markers in body and moves the cursor, in one transaction.  Result: OK; RETRY: a listed    \
+     * branch is still prepared, or the cursor is not at `from`; ERROR; LOST */                              \
+    X (SWEEP, 13)                                                                                            \
+    /* Closes the connection that holds the agent's lock.  The result is always OK */                        \
+    X (RELEASE, 14)                                                                                          \
+    /* Ends the database session that has this branch, and no other.  With `prepared`, COMMIT or ROLLBACK    \
+     * has just answered HELD; otherwise a prepared branch is left alone.  Result: OK, RETRY, LOST */        \
+    X (END_SESSION, 15)                                                                                      \
+    /* Finds the branches that wait for locks of other branches.  Result: OK and body (wait_pair_t);         \
+     * UNKNOWN: the account may not see them; LOST */                                                        \
+    X (LOCK_WAITS, 16)
 /* clang-format on */
 
 #define WORK_ENUM(name, value) WORK_##name = (value),
@@ -79,86 +81,93 @@ const char *work_name (work_op_t op);
 
 typedef enum work_status {
     WORK_OK,
-    WORK_READ_ONLY, /* PREPARE: the branch wrote nothing, and is still open */
-    /* EXEC: the statement failed, and the branch can still be rolled back; COMMIT and ROLLBACK of an owner:
-     * refused, and not tried again; COMMIT_ONE_PHASE of an owner: not done, and its session may still have
-     * the branch */
-    WORK_ERROR,
+    WORK_READ_ONLY,   /* the branch wrote nothing, and is still open */
+    WORK_ERROR,       /* the operation has failed; after EXEC, the branch can still be rolled back */
     WORK_ROLLED_BACK, /* the resource manager has certainly rolled the branch back */
     WORK_LOST,        /* the connection was lost, or there is none: the result is unknown */
-    WORK_ABSENT,      /* the resource manager does not list the branch */
-    /* the branch is listed, but cannot be ended now (held, busy, read-only server): try again */
-    WORK_RETRY,
-    WORK_UNKNOWN,  /* EVIDENCE: unknown */
-    WORK_HEURISTIC /* the resource manager reports a heuristic end, in heur */
+    WORK_ABSENT,      /* the resource manager does not have the branch */
+    WORK_RETRY,       /* the operation is not possible now, for example on a read-only server */
+    WORK_UNKNOWN,     /* the resource manager cannot tell */
+    WORK_HEURISTIC,   /* the resource manager reports a heuristic end, in heur */
+    WORK_HELD,        /* another session has the branch */
+    WORK_PREPARED     /* the branch is prepared */
 } work_status_t;
 
-/* A branch that the resource manager lists as prepared.  Only branches with txcoord's formatID and a valid
- * name are reported. */
+/* Identifies a branch at an agent. */
+typedef struct branch_id {
+    gtrid_t gtrid;
+    uint64_t token;
+    uint8_t rm; /* index in the agent's configuration */
+} branch_id_t;
+
+static inline bool branch_id_equal (const branch_id_t *a, const branch_id_t *b)
+{
+    return a->rm == b->rm && a->token == b->token && gtrid_equal (&a->gtrid, &b->gtrid);
+}
+
+/* A branch that the resource manager lists as prepared, with txcoord's formatID and this resource manager's
+ * name. */
 typedef struct found {
     gtrid_t gtrid;
     uint64_t token;
     uint64_t age_ms; /* 0: not known */
-    char evidence[EVIDENCE_MAX + 1];
 } found_t;
 
-/* COMPARE, VERIFY: a committed branch, and whether this copy of the data has it. */
-typedef struct part {
-    gtrid_t gtrid;
-    uint64_t token, stamp; /* stamp: hybrid timestamp of the commit */
-    uint64_t behind;       /* a position of the database's log after the commit; 0: unknown */
-    bool elsewhere;        /* committed at a copy that had another identity */
-    bool lacked;           /* a copy has lacked it since */
-    bool retried;          /* not committed at the first attempt */
-    enum { PART_HERE, PART_LOST, PART_UNSURE } here;
-    char evidence[EVIDENCE_MAX + 1];
-} part_t;
+/* The result of RECOVER and SCAN.  Its lists are borrowed. */
+typedef struct scan {
+    uint64_t database;  /* see rm_entry_t */
+    bool ends_sessions; /* see rm_entry_t */
+    cursor_t cursor;    /* all 0 without markers, before the first sweep, or if the cluster is not known */
+    const found_t *prepared;
+    uint32_t n_prepared;
+    uint32_t n_foreign;   /* prepared branches of other clusters, under any name of a resource manager */
+    const marker_t *open; /* enlisted branches that are open and not prepared, of the kind MARKER_OPEN */
+    uint32_t n_open;
+    /* With read_markers: the markers of the kinds COMMITTED, LOST and UNSURE, and one ONE_PHASE for each
+     * session that has such markers.  At most MARKERS_MAX; if there are more, `truncated` is set */
+    const marker_t *markers;
+    uint32_t n_markers;
+    bool truncated;
+} scan_t;
 
-/* LOCK_WAITS: two branches, as work_t.branch numbers them. */
+/* The result of LOCK_WAITS is a list of these. */
 typedef struct wait_pair {
-    uint64_t waiter, blocker;
+    branch_id_t waiter, blocker;
 } wait_pair_t;
 
 typedef struct work {
     uint8_t op; /* work_op_t */
-    uint8_t rm; /* index in the agent's configuration */
-    uint8_t isolation;
-    bool first;     /* EXEC: starts the branch */
-    bool refuse;    /* FENCE_AND_LOOK: also make sure that the branch cannot commit later */
-    bool read_only; /* COMMIT, ROLLBACK: the branch was not prepared */
-    bool one_phase; /* EVIDENCE: the branch was to commit in one phase, so there is no other decision */
-    uint32_t flags;
+    /* Items that concern the whole resource manager have only rm and gtrid.cluster, which is 0 until the
+     * agent knows its cluster */
+    branch_id_t id;
+    uint64_t branch;     /* the core's number for the branch, unique in this incarnation; 0: there is none */
+    uint64_t lock;       /* see rm_entry_t; RECOVER takes this lock */
+    uint64_t sender;     /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
     uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
-    uint32_t age_ms;     /* END_STALLED */
-    /* the core's number for the branch, unique in this incarnation; 0: the item concerns the resource
-     * manager */
-    uint64_t branch;
-    uint64_t scan;     /* RECOVER, SCAN, END_OWNER, END_STALLED: returned with the result */
-    uint64_t position; /* RECOVER, SCAN, EVIDENCE: the last known position of this copy's log; 0: unknown */
-    gtrid_t gtrid;
-    uint64_t token;
-    char evidence[EVIDENCE_MAX + 1];
-    blob_t *body; /* EXEC: the encoded statement; one reference, which the caller must release */
+    uint8_t isolation;   /* EXEC */
+    bool first, last;    /* EXEC */
+    bool own;            /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
+    bool commit;         /* END */
+    bool refuse;         /* SETTLE */
+    bool prepared;       /* END_SESSION */
+    bool read_markers;   /* SCAN */
+    cursor_t from, to;   /* SWEEP */
+    blob_t *body; /* EXEC: the encoded statement; SWEEP: markers.  The caller releases this reference */
+    char traceparent[TRACEPARENT_SIZE + 1]; /* EXEC, COMMIT, ROLLBACK: of the transaction; "": not known */
 } work_t;
 
 typedef struct work_done {
-    uint8_t op, rm;
+    uint8_t op; /* op, id, branch and lock are those of the work item */
+    branch_id_t id;
+    uint64_t branch, lock;
     uint8_t status;         /* work_status_t */
-    uint8_t prepare_status; /* EXEC with LAST: the result of the prepare */
-    uint8_t heur;
-    bool connection_lost; /* the branch no longer has a connection, whatever the status is */
-    uint64_t branch, scan;
-    char evidence[EVIDENCE_MAX + 1];
-    errinfo_t error;
-    blob_t *body;         /* EXEC: the encoded result; one reference, which the core must release */
-    const found_t *found; /* RECOVER, SCAN: borrowed */
-    uint32_t n_found;
-    char identity[EVIDENCE_MAX + 1]; /* RECOVER, SCAN: identifies this copy of the data */
-    uint64_t position;               /* RECOVER, SCAN: the present position of its log; 0: unknown */
-    bool went_back; /* this position is lower than in the work item: an earlier state was restored */
-    bool powerless; /* RECOVER, SCAN: the agent's account cannot end sessions of other accounts */
-    /* RECOVER, SCAN: the first scan on this connection; the server may have been restarted */
-    bool reconnected;
+    uint8_t prepare_status; /* EXEC with `last`: the result of the prepare */
+    uint8_t heur;           /* heur_t */
+    bool marked;            /* SETTLE, and the prepare of an enlisted branch: the branch has a marker */
+    bool connection_lost;   /* the branch no longer has a connection, whatever the status is */
+    errinfo_t error;        /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
+    blob_t *body;           /* EXEC: the encoded result; LOCK_WAITS.  The core releases this reference */
+    scan_t scan;
 } work_done_t;
 
 #endif

@@ -8,8 +8,7 @@
 
 enum {
     ROLLBACK_TRIES = 5, /* then the branches learn the outcome by asking (presumed abort) */
-    OWNED_MS = 500, /* after this time the agent is asked for what the application's library has not done */
-    EXTENSIONS = 6  /* of the deadline, while an agent that must accept the log is away */
+    EXTENSIONS = 6      /* of the deadline, while a database that must accept the log is away */
 };
 
 gtx_t *replica_transaction (const replica_t *self, const gtrid_t *gtrid)
@@ -60,6 +59,7 @@ msg_t *replica_answer (replica_t *self, uint64_t route, const gtrid_t *gtrid, in
         return NULL;
     msg_t *reply = update_message (self->update, MSG_OUTCOME, route);
     reply->gtrid = *gtrid;
+    reply->epoch = self->epoch;
     reply->outcome.code = code;
     const reg_session_t *session = registry_session (&self->registry, gtrid->session);
     reply->outcome.low = session ? session->low : 0;
@@ -96,9 +96,9 @@ void replica_answer_waiting (replica_t *self, gtx_t *gtx, int code)
     gtx->route = 0;
 }
 
-/* Phase 2 takes long.  The caller of commit still waits, but its library now counts the transaction as
- * decided, so that the session's mark can pass it. */
-static void s_tell_decision (replica_t *self, const gtx_t *gtx)
+/* The caller of commit still waits, but its library now counts the transaction as decided.  So the library
+ * can end its enlisted branches, and the session's mark can pass the transaction. */
+void replica_tell_decision (replica_t *self, const gtx_t *gtx)
 {
     if (!gtx->route || !gtx_is_decided (gtx))
         return;
@@ -107,43 +107,88 @@ static void s_tell_decision (replica_t *self, const gtx_t *gtx)
     message->type = MSG_DECISION;
 }
 
+/* Tells the waiting client that an agent has committed a branch.  The final answer can come much later,
+ * because another branch may end only after the client has acted (txc_tx_commit_until). */
+static void s_tell_branch_ended (replica_t *self, const gtx_t *gtx, const gtx_branch_t *branch)
+{
+    if (!gtx->route || gtx->state != GTX_COMMITTING || branch->ref.owned)
+        return;
+    if (!branch->done || branch->heur != HEUR_NONE)
+        return;
+    msg_t *message = update_message (self->update, MSG_BRANCH_ENDED, gtx->route);
+    message->gtrid = gtx->gtrid;
+    message->epoch = self->epoch;
+    message->token = branch->ref.token;
+    copy_text (message->rm, sizeof message->rm, branch->ref.rm);
+    message->branch_ended.code = TXC_OK;
+}
+
 /* --- what is sent, and sent again ------------------------------------------------ */
 
-static void s_fill_prepare (const replica_t *self, const gtx_t *gtx, const gtx_branch_t *branch,
-                            msg_t *message)
+static msg_t *s_order (replica_t *self, msg_type_t type, uint64_t route, const gtrid_t *gtrid, const char *rm,
+                       uint64_t token)
 {
-    message->prepare.count = branch->ref.count;
-    message->prepare.last_resource = gtx->state == GTX_LAST_ASKED;
-    message->prepare.high_slot = self->registry.applied_slot;
+    INVARIANT (self->leading); /* the agent obeys this epoch */
+    msg_t *message = update_message (self->update, type, route);
+    message->gtrid = *gtrid;
+    message->epoch = self->epoch;
+    copy_text (message->rm, sizeof message->rm, rm);
+    message->token = token;
+    return message;
+}
+
+msg_t *replica_order_end (replica_t *self, uint64_t route, const gtrid_t *gtrid, const char *rm,
+                          uint64_t token, bool commit)
+{
+    const reg_session_t *session = registry_session (&self->registry, gtrid->session);
+    msg_t *message =
+        s_order (self, commit ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK, route, gtrid, rm, token);
+    message->phase2.session_closed = !session || session->closed || session->closing;
+    return message;
+}
+
+/* A member of a three-phase commit lives in the journal of the agent that has run its branch, and this agent
+ * may be a standby by now.  So every agent of the resource manager is asked.  All but that one abstain. */
+static void s_ask_member (replica_t *self, gtx_t *gtx, const branch_ref_t *ref, msg_type_t type)
+{
+    LIST_EACH (&self->agents, link)
+    {
+        const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
+        if (agent->route && replica_agent_offer (agent, ref->rm) && replica_agent_is_ours (self, agent))
+            protocol_of (&gtx->gtrid)
+                ->fill (self, gtx, s_order (self, type, agent->route, &gtx->gtrid, ref->rm, ref->token));
+    }
 }
 
 static void s_send (replica_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_type_t type)
 {
-    const replica_agent_t *agent = replica_agent_of (self, branch->ref.rm);
+    const branch_ref_t *ref = &branch->ref;
+    const replica_agent_t *agent = replica_server_of (self, ref->rm);
     uint64_t wait = (uint64_t) self->config.retry_ms << (branch->tries < 16 ? branch->tries : 16);
     branch->due_ms = self->now_ms + (wait < self->config.retry_max_ms ? wait : self->config.retry_max_ms);
     branch->tries++;
     if (!agent || !agent->route)
         return;
-    INVARIANT (self->leading); /* its agents obey this epoch */
-    const protocol_t *protocol = protocol_of (&gtx->gtrid);
-    if (type == MSG_PREPARE && protocol->is_ready && !protocol->is_ready (self, gtx))
-        return;
-    msg_t *message = update_message (self->update, type, agent->route);
-    message->gtrid = gtx->gtrid;
-    message->epoch = self->epoch;
-    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
-    message->token = branch->ref.token;
-    if (type == MSG_PREPARE)
-        s_fill_prepare (self, gtx, branch, message);
-    else if (type == MSG_PHASE2_COMMIT || type == MSG_PHASE2_ROLLBACK) {
+    if (type == MSG_PHASE2_COMMIT || type == MSG_PHASE2_ROLLBACK) {
+        bool commit = type == MSG_PHASE2_COMMIT;
+        msg_t *message = replica_order_end (self, agent->route, &gtx->gtrid, ref->rm, ref->token, commit);
         message->phase2.read_only = branch->vote == VOTE_READ_ONLY;
-        message->phase2.high_slot = self->registry.applied_slot;
-        message->phase2.copy = branch->ref.copy;
-        message->phase2.tell_client = gtx->tell_client && gtx->route && type == MSG_PHASE2_COMMIT;
-        memcpy (message->phase2.evidence, branch->ref.evidence, sizeof message->phase2.evidence);
+        message->phase2.marked = ref->marked;
+        message->phase2.tell_client = commit && gtx->tell_client && gtx->route;
+        return;
     }
-    protocol->fill (self, gtx, message);
+    if (type != MSG_PREPARE) {
+        s_ask_member (self, gtx, ref, type);
+        return;
+    }
+    const protocol_t *protocol = protocol_of (&gtx->gtrid);
+    if (protocol->is_ready && !protocol->is_ready (self, gtx))
+        return;
+    msg_t *message = s_order (self, type, agent->route, &gtx->gtrid, ref->rm, ref->token);
+    message->prepare.count = ref->count;
+    message->prepare.last_resource = gtx->state == GTX_LAST_ASKED;
+    if (protocol->fill)
+        protocol->fill (self, gtx, message);
 }
 
 /* The message that a branch needs in this state of the transaction, or NONE. */
@@ -159,18 +204,11 @@ static msg_type_t s_message_of (const replica_t *self, const gtx_t *gtx, const g
     case GTX_ABORTING:
         return branch->done || branch->heur || branch->vote == VOTE_NO ? MSG_NONE : MSG_PHASE2_ROLLBACK;
     case GTX_TOLD: /* all branches were read-only and have voted, so they can end */
-        return branch->tries == 0 && gtx->answer == TXC_OK ? MSG_PHASE2_COMMIT : MSG_NONE;
+        return branch->tries == 0 && gtx->answer == TXC_OK && !branch->ref.owned ? MSG_PHASE2_COMMIT
+                                                                                 : MSG_NONE;
     default:
         return replica_member_message (gtx, (uint32_t) (branch - gtx->branches));
     }
-}
-
-/* What the application's library does by itself. */
-static void s_leave_to_owner (const replica_t *self, gtx_t *gtx)
-{
-    for (uint32_t i = 0; i < gtx->n_branches; i++)
-        if (gtx->branches[i].ref.owned)
-            gtx->branches[i].due_ms = self->now_ms + OWNED_MS;
 }
 
 /* Sends the messages that are due, and sets the timer to the next one. */
@@ -190,21 +228,29 @@ void replica_pump (replica_t *self, gtx_t *gtx)
     heap_set (&self->timers, &gtx->timer, next);
 }
 
-void replica_transaction_wake (replica_t *self, gtx_t *gtx, const replica_agent_t *agent)
+static void s_wake (replica_t *self, gtx_t *gtx, const char *rm)
 {
-    bool any = false;
     if (replica_last_try (self, gtx))
         return;
     replica_votes_decide (self, gtx);
-    for (uint32_t i = 0; i < gtx->n_branches; i++)
-        if (replica_agent_of (self, gtx->branches[i].ref.rm) == agent &&
-            s_message_of (self, gtx, &gtx->branches[i]) != MSG_NONE) {
-            gtx->branches[i].due_ms = 0;
-            gtx->branches[i].tries = 0;
-            any = true;
-        }
-    if (any)
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        gtx_branch_t *branch = &gtx->branches[i];
+        /* A branch without any try is not due yet: its library has some time left. */
+        if (strcmp (branch->ref.rm, rm) != 0 || branch->tries == 0 ||
+            s_message_of (self, gtx, branch) == MSG_NONE)
+            continue;
+        branch->due_ms = 0;
+        branch->tries = 0;
         replica_pump (self, gtx);
+    }
+}
+
+void replica_transactions_wake (replica_t *self, const char *rm)
+{
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->transactions, &cursor); node;
+         node = hash_step (&self->transactions, &cursor))
+        s_wake (self, CONTAINER (node, gtx_t, node), rm);
 }
 
 /* --- decisions --------------------------------------------------------------------- */
@@ -257,8 +303,7 @@ static bool s_aborting_is_over (const replica_t *self, const gtx_t *gtx)
     return true;
 }
 
-/* Sends what is due.  A rollback ends when there is no branch left to tell. */
-static void s_go_on (replica_t *self, gtx_t *gtx)
+void replica_go_on (replica_t *self, gtx_t *gtx)
 {
     replica_pump (self, gtx);
     if (gtx->state != GTX_ABORTING || !s_aborting_is_over (self, gtx))
@@ -288,9 +333,13 @@ void replica_rolled_back (replica_t *self, gtx_t *gtx)
 {
     gtx_move (gtx, GTX_ABORTING);
     s_measure (self, gtx, PHASE_DECIDED);
+    if (registry_session_state (&self->registry, gtx->gtrid.session) == SESSION_OPEN)
+        replica_leave_to_owner (self, gtx);
     if (!s_waits (self, gtx))
         replica_answer_waiting (self, gtx, replica_result (self, gtx, false));
-    s_go_on (self, gtx);
+    else if (gtx_is_owned (gtx))
+        replica_tell_decision (self, gtx);
+    replica_go_on (self, gtx);
 }
 
 void replica_forgotten (replica_t *self, gtx_t *gtx)
@@ -311,7 +360,7 @@ void replica_unknown (replica_t *self, gtx_t *gtx)
     errinfo_t error;
     error_set (
         &error, TXC_UNKNOWN,
-        "an agent that may know the outcome is unreachable, or the coordinator's log is an older copy");
+        "a database that may show the outcome is unreachable, or the coordinator's log is an older copy");
     gtx_blame (gtx, &error);
     replica_answer_waiting (self, gtx, TXC_UNKNOWN);
     replica_transaction_remove (self, gtx);
@@ -323,7 +372,7 @@ void replica_abort (replica_t *self, gtx_t *gtx)
     heap_set (&self->timers, &gtx->timer, NEVER_MS);
     rec_t *record = replica_record (self, REC_ABORT);
     record->gtrid = gtx->gtrid;
-    record->count = gtx->several ? 2 : 1;
+    record->abort.several = gtx->several;
     replica_propose (self, record, true);
 }
 
@@ -331,13 +380,9 @@ rec_t *replica_commit_record (replica_t *self, const gtx_t *gtx)
 {
     rec_t *record = replica_record (self, REC_COMMIT);
     record->gtrid = gtx->gtrid;
-    record->count = gtx->n_branches;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
-        if (gtx->branches[i].vote == VOTE_YES) {
-            record->branches[record->n_branches] = gtx->branches[i].ref;
-            record->branches[record->n_branches++].owned =
-                false; /* a later leader does not know whether it is */
-        }
+        if (gtx->branches[i].vote == VOTE_YES)
+            record->branches[record->n_branches++] = gtx_branch_recorded (&gtx->branches[i]);
     return record;
 }
 
@@ -367,6 +412,21 @@ static bool s_is_told (const gtx_t *gtx)
     return true;
 }
 
+/* Returns the branches of the Commit that have markers.  A Commit that was learned from members does not
+ * list them. */
+static uint32_t s_marked (const replica_t *self, const gtx_t *gtx)
+{
+    const outcome_t *outcome = registry_outcome (&self->registry, &gtx->gtrid);
+    uint32_t marked = 0;
+    for (uint32_t i = 0; outcome && i < gtx->n_branches; i++) {
+        const branch_ref_t *ref = &gtx->branches[i].ref;
+        int place = outcome_find (outcome, ref->rm, ref->token);
+        if (place >= 0 && ref->marked)
+            marked |= UINT32_C (1) << place;
+    }
+    return marked;
+}
+
 /* Every branch has ended.  The End record must follow the record that it completes. */
 static void s_propose_end (replica_t *self, gtx_t *gtx)
 {
@@ -382,6 +442,7 @@ static void s_propose_end (replica_t *self, gtx_t *gtx)
     heap_set (&self->timers, &gtx->timer, NEVER_MS);
     rec_t *record = replica_record (self, REC_END);
     record->gtrid = gtx->gtrid;
+    record->end.marked = s_marked (self, gtx);
     replica_propose (self, record,
                      names_is_fenced (self->registry.names, &gtx->gtrid)); /* a lock waits for it */
 }
@@ -390,15 +451,11 @@ static void s_committed (replica_t *self, gtx_t *gtx)
 {
     gtx_move (gtx, GTX_COMMITTING);
     s_measure (self, gtx, PHASE_DECIDED);
-    if (gtx->recorded) /* else only the votes have decided: that is told to those who cast them */
-        s_leave_to_owner (self, gtx);
-    for (uint32_t i = 0; gtx->recorded && i < gtx->n_branches; i++)
-        if (gtx->branches[i].ref.owned)
-            replica_agent_bypassed (self, &gtx->gtrid, gtx->branches[i].ref.rm);
+    replica_leave_to_owner (self, gtx);
     if (gtx->decision_logged)
         replica_answer_waiting (self, gtx, TXC_OK);
-    else if (gtx_is_owned (gtx))
-        s_tell_decision (self, gtx);
+    else if (gtx_has_enlisted (gtx))
+        replica_tell_decision (self, gtx);
     replica_pump (self, gtx);
     if (gtx_is_acknowledged (gtx))
         s_propose_end (self, gtx);
@@ -504,67 +561,57 @@ void replica_ended (replica_t *self, const gtrid_t *gtrid)
     gtx_t *gtx = replica_transaction (self, gtrid);
     if (!gtx || gtx->state != GTX_ENDING)
         return;
-    for (uint32_t i = 0; i < gtx->n_branches; i++)
-        if (gtx->branches[i].vote == VOTE_YES)
-            replica_tell_ended (self, gtrid, gtx->branches[i].ref.rm, gtx->branches[i].ref.token, HEUR_NONE);
+    /* An agent remembers only the members of three-phase commits, and heuristic ends. */
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        const gtx_branch_t *branch = &gtx->branches[i];
+        if (branch->vote == VOTE_YES && (protocol_of (gtrid)->members_decide || branch->heur))
+            replica_tell_ended (self, gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur);
+    }
     replica_transaction_remove (self, gtx);
 }
 
 /* --- the commit request --------------------------------------------------------------- */
 
+gtx_t *replica_transaction_again (replica_t *self, const msg_t *request, const branch_ref_t *branches,
+                                  uint32_t n_branches)
+{
+    reg_session_t *session = registry_session (&self->registry, request->gtrid.session);
+    bool is_open = session && !session->closed; /* the history can outlive the session */
+    if (!is_open || n_branches > BRANCHES_MAX || self->transactions.count >= self->config.max_transactions)
+        return NULL;
+    gtx_t *gtx = gtx_new (&request->gtrid, n_branches, branches, self->now_ms);
+    replica_transaction_add (self, session, gtx);
+    gtx->route = request->route;
+    gtx->recovered = true;
+    for (uint32_t i = 0; i < n_branches; i++)
+        gtx->branches[i].vote = branches[i].vote == VOTE_NO ? VOTE_NO : VOTE_YES;
+    return gtx;
+}
+
 /* The transaction is rolled back, but this leader does not know how its branches ended, so it asks them.
  * False: the client does not need to know. */
 static bool s_roll_back_again (replica_t *self, const msg_t *message)
 {
-    reg_session_t *session = registry_session (&self->registry, message->gtrid.session);
-    if (session->closed ||
-        ((message->commit.decision_logged || message->commit.n_branches == 0) && !message->body) ||
-        message->commit.n_branches > BRANCHES_MAX ||
-        self->transactions.count >= self->config.max_transactions)
+    if ((message->commit.decision_logged || message->commit.n_branches == 0) && !message->body)
         return false;
     gtx_t *gtx =
-        gtx_new (&message->gtrid, message->commit.n_branches, message->commit.branches, self->now_ms);
-    replica_transaction_add (self, session, gtx);
-    gtx->route = message->route;
-    gtx->recovered = true;
+        replica_transaction_again (self, message, message->commit.branches, message->commit.n_branches);
+    if (!gtx)
+        return false;
     gtx->decision_logged = message->commit.decision_logged;
-    for (uint32_t i = 0; i < gtx->n_branches; i++)
-        gtx->branches[i].vote = VOTE_YES;
     if (message->body && !message->denied) /* the reason would tell of nodes that it may not read */
         replica_names_blame (self, gtx, message->body, false);
     replica_rolled_back (self, gtx);
     return true;
 }
 
-/* Counts the votes that came with the request, if they were cast in this epoch.  A branch that its library
- * has prepared without such a vote is asked for at its agent, and not left to the library any longer. */
-static void s_take_votes (replica_t *self, gtx_t *gtx, const msg_t *message)
-{
-    ASSERT (gtx->state == GTX_PREPARING);
-    const protocol_t *protocol = protocol_of (&gtx->gtrid);
-    for (uint32_t i = 0; protocol->votes_travel && i < message->commit.n_branches; i++) {
-        const branch_ref_t *ref = &message->commit.branches[i];
-        int place = gtx_find (gtx, ref->rm, ref->token);
-        gtx_branch_t *branch = place < 0 ? NULL : &gtx->branches[place];
-        if (!branch || branch->vote != VOTE_NONE)
-            continue;
-        if (!replica_agent_of (self, ref->rm))
-            continue; /* no such agent is registered: the commit would wait for ever */
-        bool voted = ref->vote == VOTE_YES || ref->vote == VOTE_READ_ONLY;
-        if (voted && epoch_compare (ref->vote_epoch, self->epoch) == 0) {
-            branch->vote = ref->vote;
-            memcpy (branch->ref.evidence, ref->evidence, sizeof branch->ref.evidence);
-        } else if (branch->ref.owned && (voted || !ref->owned))
-            branch->due_ms = 0;
-        branch->ref.owned = ref->owned;
-    }
-}
-
 /* Decides, or asks for the votes that are missing. */
 static void s_go_on_preparing (replica_t *self, gtx_t *gtx)
 {
+    /* Without a branch there are no members and no votes, so the record alone decides in every mode. */
+    const protocol_t *protocol = gtx->n_branches > 0 ? protocol_of (&gtx->gtrid) : &protocol_2pc;
     if (gtx_is_agreed (gtx))
-        protocol_of (&gtx->gtrid)->agreed (self, gtx);
+        protocol->agreed (self, gtx);
     else if (!replica_last_try (self, gtx))
         replica_pump (self, gtx);
 }
@@ -599,24 +646,42 @@ static bool s_repeated (replica_t *self, const msg_t *message)
             gtx->route = message->route;
             s_tell_why (self, gtx);
         }
+        replica_take_owners (gtx, message->commit.branches, message->commit.n_branches);
+        if (gtx_is_owned (gtx))
+            replica_tell_decision (self, gtx);
+        for (uint32_t i = 0; i < gtx->n_branches; i++)
+            s_tell_branch_ended (self, gtx, &gtx->branches[i]);
         if (gtx->state == GTX_PREPARING) {
-            s_take_votes (self, gtx, message);
+            replica_take_votes (self, gtx, message);
             s_go_on_preparing (self, gtx);
-        }
+        } else if (gtx->state == GTX_COMMITTING || gtx->state == GTX_ABORTING)
+            replica_go_on (self, gtx);
         return true;
     }
     decision_t decision;
     bool decided = registry_recall (&self->registry, &message->gtrid, &decision);
-    if (decided && (decision.commit || !decision.outcome || !s_roll_back_again (self, message)))
+    if (decided && (decision.commit || !s_roll_back_again (self, message)))
         replica_answer (self, message->route, &message->gtrid, decision.code, NULL);
     return decided;
+}
+
+/* True if the branches of this commit request can decide without the group. */
+static bool s_has_members (const msg_t *message)
+{
+    return protocol_of (&message->gtrid)->members_decide && message->commit.n_branches > 0;
+}
+
+/* True if there is no reason to send this commit request: it has no branch, no item, and needs no record. */
+static bool s_is_pointless (const msg_t *message)
+{
+    return message->commit.n_branches == 0 && !message->body && !message->gtrid.recorded;
 }
 
 /* The group may learn a three-phase commit from any agent before the request arrives.  A real member knows
  * the token of a branch that the request lists; an agent that lies cannot guess one. */
 static bool s_is_invented (const replica_t *self, const msg_t *message)
 {
-    if (!protocol_of (&message->gtrid)->members_decide)
+    if (!s_has_members (message))
         return false;
     const gtx_t *gtx = replica_transaction (self, &message->gtrid);
     decision_t decision;
@@ -654,26 +719,27 @@ static reg_session_t *s_admit (replica_t *self, const msg_t *message)
 {
     const gtrid_t *gtrid = &message->gtrid;
     reg_session_t *session = registry_session (&self->registry, gtrid->session);
-    bool closed = (!session || session->closed) && !protocol_of (gtrid)->members_decide;
+    bool closed = (!session || session->closed) && !s_has_members (message);
     if (gtrid->cluster != self->registry.cluster ||
         registry_session_state (&self->registry, gtrid->session) == SESSION_NEVER)
         s_refuse (self, message, TXC_EFOREIGN, "this group never opened that session");
     else if (registry_is_lost (&self->registry, gtrid))
         s_refuse (self, message, TXC_UNKNOWN, "the coordinator's log was restored from an older copy");
     else if (closed && !replica_may_presume (self, gtrid))
-        replica_drop (self, message, "not every agent has accepted the log yet: the application asks again");
+        replica_drop (self, message,
+                      "not every database has accepted the log yet: the application asks again");
     else if (closed && !registry_is_forgotten (&self->registry, gtrid))
         s_refuse (self, message,
                   message->commit.n_branches >= 2 || gtrid->recorded || message->body ? TXC_ROLLED_BACK
                                                                                       : TXC_UNKNOWN,
                   "the session was closed before the transaction was decided");
-    else if (registry_is_over (&self->registry, session, gtrid->n))
+    else if (closed || registry_is_over (&self->registry, session, gtrid->n))
         s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
     else if (gtrid->n < session->told_low)
         s_refuse (self, message, TXC_FORGOTTEN, "the client's low-water mark has passed this transaction");
     else if (registry_is_beyond (session, gtrid->n))
         s_refuse (self, message, TXC_EOVERLOAD, "too many transactions beyond the low-water mark");
-    else if ((message->commit.n_branches == 0 && !message->body) || message->commit.n_branches > BRANCHES_MAX)
+    else if (s_is_pointless (message) || message->commit.n_branches > BRANCHES_MAX)
         s_refuse (self, message, TXC_EINVAL, "a commit names 1 to 32 branches");
     else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > NAME_ITEMS_MAX ||
                                !name_items_fit_commit (name_items_of (message->body))))
@@ -699,6 +765,26 @@ static bool s_has_twins (const msg_t *message)
     return false;
 }
 
+/* Refuses the commit if one of its databases has not swept its markers for too long.  Every further commit
+ * there would add an entry that the history cannot forget. */
+static bool s_refuse_overdue (replica_t *self, const msg_t *message)
+{
+    for (uint32_t i = 0; i < message->commit.n_branches; i++) {
+        const char *rm = message->commit.branches[i].rm;
+        if (!replica_is_overdue (self, rm))
+            continue;
+        errinfo_t error;
+        error_set (
+            &error, TXC_EOVERLOAD,
+            "the markers of %s have not been swept for too long: see txctl status for its agent's error", rm);
+        copy_text (error.rm, sizeof error.rm, rm);
+        self->refused++;
+        replica_answer (self, message->route, &message->gtrid, error.code, &error);
+        return true;
+    }
+    return false;
+}
+
 void replica_commit (replica_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_COMMIT);
@@ -716,6 +802,8 @@ void replica_commit (replica_t *self, const msg_t *message)
         s_refuse (self, message, TXC_EINVAL, "a commit names each resource manager once");
         return;
     }
+    if (s_refuse_overdue (self, message))
+        return;
     const protocol_t *protocol = protocol_of (&message->gtrid);
     int admitted = protocol->admit ? protocol->admit (self, session) : TXC_OK;
     if (admitted == TXC_EOVERLOAD) {
@@ -748,13 +836,21 @@ void replica_commit (replica_t *self, const msg_t *message)
     gtx_move (gtx, GTX_PREPARING);
     if (message->body && !replica_names_admit (self, gtx, message))
         return;
-    if (protocol->votes_travel)
-        s_leave_to_owner (self, gtx);
-    s_take_votes (self, gtx, message);
+    replica_take_votes (self, gtx, message);
     s_go_on_preparing (self, gtx);
 }
 
 /* --- votes and acknowledgements ---------------------------------------------------------- */
+
+/* A yes, or "the branch is not here", is true only of the server on which the agent holds this lock.  An open
+ * branch votes read-only or a final no without asking the database, unless it is a last resource. */
+static bool s_vote_counts (const replica_t *self, const gtx_t *gtx, const msg_t *message)
+{
+    bool is_own_word = message->vote.vote == VOTE_READ_ONLY || message->vote.vote == VOTE_NO;
+    if (is_own_word && gtx->state != GTX_LAST_ASKED)
+        return replica_server_of (self, message->rm) != NULL;
+    return replica_lock_counts (self, message->rm, message->vote.lock);
+}
 
 void replica_vote (replica_t *self, const msg_t *message)
 {
@@ -762,6 +858,11 @@ void replica_vote (replica_t *self, const msg_t *message)
     gtx_t *gtx = replica_transaction (self, &message->gtrid);
     int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
     bool mine = epoch_compare (message->epoch, self->epoch) == 0;
+    if (place >= 0 && !s_vote_counts (self, gtx, message)) {
+        replica_drop (self, message,
+                      "the vote is not from the database's accepted agent: it is requested again");
+        return;
+    }
     if (place >= 0 && mine && gtx->state == GTX_LAST_ASKED && place == gtx->last) {
         replica_last_vote (self, gtx, message);
         return;
@@ -782,7 +883,7 @@ void replica_vote (replica_t *self, const msg_t *message)
     switch (message->vote.vote) {
     case VOTE_YES:
     case VOTE_READ_ONLY:
-        memcpy (branch->ref.evidence, message->vote.evidence, sizeof branch->ref.evidence);
+        branch->ref.marked = message->vote.marked;
         if (gtx_is_agreed (gtx))
             protocol->agreed (self, gtx);
         else
@@ -793,7 +894,7 @@ void replica_vote (replica_t *self, const msg_t *message)
         protocol->refused (self, gtx);
         break;
     case VOTE_NO_NOT_FINAL: /* the branch may still be prepared, so an Abort must be recorded first */
-        if (!replica_may_abort (self, gtx)) { /* or it has committed, and the agent has forgotten it */
+        if (!replica_may_abort (self, gtx)) { /* or it has committed, and a sweep has deleted its marker */
             branch->vote = VOTE_NONE;
             break;
         }
@@ -811,15 +912,40 @@ void replica_phase2_done (replica_t *self, const msg_t *message)
     ASSERT (message->type == MSG_PHASE2_DONE);
     gtx_t *gtx = replica_transaction (self, &message->gtrid);
     int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
-    if (epoch_compare (message->epoch, self->epoch) == 0)
-        replica_heuristic_seen (self, message);
-    bool told = place >= 0 && gtx->state == GTX_TOLD && gtx->answer != TXC_OK; /* rolled back */
-    if (place < 0 || epoch_compare (message->epoch, self->epoch) != 0 ||
-        (gtx->state != GTX_COMMITTING && gtx->state != GTX_ABORTING &&
-         !(told && message->phase2_done.heur != HEUR_NONE)))
+    if (epoch_compare (message->epoch, self->epoch) != 0)
         return;
+    bool is_read_only = place >= 0 && gtx->branches[place].vote == VOTE_READ_ONLY;
+    if (!is_read_only && !replica_lock_counts (self, message->rm, message->phase2_done.lock)) {
+        replica_drop (self, message, "the report is not from the database's accepted agent");
+        return;
+    }
+    replica_heuristic_seen (self, message);
+    if (place < 0)
+        return; /* after End a sweep may have deleted the marker, so a missing marker means nothing */
     gtx_branch_t *branch = &gtx->branches[place];
-    if (branch->done || branch->heur)
+    branch->ref.marked |= message->phase2_done.marked;
+    replica_acknowledged (self, gtx, branch, message);
+}
+
+/* True if the transaction still takes this report of a branch. */
+static bool s_awaits_report (const gtx_t *gtx, const msg_t *message)
+{
+    switch (gtx->state) {
+    case GTX_COMMITTING:
+        return message->phase2_done.outcome == VOTE_YES;
+    case GTX_ABORTING:
+        return message->phase2_done.outcome == VOTE_NO;
+    case GTX_TOLD: /* nobody waits any more, but a heuristic end of a rollback must be recorded */
+        return gtx->answer != TXC_OK && message->phase2_done.outcome == VOTE_NO && message->phase2_done.heur;
+    default:
+        return false;
+    }
+}
+
+void replica_acknowledged (replica_t *self, gtx_t *gtx, gtx_branch_t *branch, const msg_t *message)
+{
+    ASSERT (message->type == MSG_PHASE2_DONE || message->type == MSG_OWNER_DONE);
+    if (branch->done || branch->heur || !s_awaits_report (gtx, message))
         return;
     branch->client_told = message->phase2_done.client_told;
     if (message->phase2_done.heur != HEUR_NONE && branch->vote != VOTE_READ_ONLY)
@@ -833,10 +959,14 @@ void replica_branch_done (replica_t *self, gtx_t *gtx, gtx_branch_t *branch)
     branch->done = true;
     if (gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING && !gtx_is_awaited (gtx))
         replica_answer_waiting (self, gtx, replica_result (self, gtx, false));
-    if (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx))
+    if (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx)) {
         s_propose_end (self, gtx);
-    else
-        s_go_on (self, gtx);
+        return;
+    }
+    if (gtx_branch_is_enlisted (
+            branch)) /* its agent has run no statement, so it has no route to the client */
+        s_tell_branch_ended (self, gtx, branch);
+    replica_go_on (self, gtx);
 }
 
 /* --- time ---------------------------------------------------------------------------------- */
@@ -851,7 +981,7 @@ void replica_timer (replica_t *self, gtx_t *gtx)
     if (waits && gtx->deadline_ms <= self->now_ms && !replica_may_abort (self, gtx)) {
         gtx->deadline_ms = self->now_ms + self->config.retry_max_ms;
         /* The client is told "unknown", so that its mark can pass the transaction.  The branches ask later,
-         * and wait until the missing agent has accepted the log. */
+         * and wait until the missing database has accepted the log. */
         if (gtx->extended++ == EXTENSIONS && protocol_of (&gtx->gtrid)->may_be_unknown) {
             replica_unknown (self, gtx);
             return;
@@ -864,6 +994,6 @@ void replica_timer (replica_t *self, gtx_t *gtx)
         protocol_of (&gtx->gtrid)->give_up (self, gtx);
         return;
     }
-    s_tell_decision (self, gtx);
-    s_go_on (self, gtx);
+    replica_tell_decision (self, gtx);
+    replica_go_on (self, gtx);
 }

@@ -2,10 +2,10 @@
  * Heuristic ends: branches that an operator or the resource manager ended
  * differently from their transaction.
  *
- * As in X/Open's specification, an agent remembers such an end until the
- * coordinator has recorded it.  The end is recorded even if the outcome of the
- * transaction is no longer kept: operators can then see it, and the agent can
- * forget it.
+ * In a database with markers, the marker is the lasting trace of such an end.
+ * Otherwise the agent or the resource manager remembers it until the coordinator
+ * has recorded it, as in X/Open's specification.  The end is recorded even if
+ * the outcome of the transaction is no longer kept, so that operators see it.
  */
 #include <string.h>
 
@@ -13,35 +13,44 @@
 #include "base/mem.h"
 #include "core/coordinator/private.h"
 
-void replica_propose_heuristic (replica_t *self, const gtrid_t *gtrid, const branch_ref_t *branch,
+void replica_propose_heuristic (replica_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token,
                                 heur_t heur, const char *text, bool seen)
 {
     ASSERT (heur != HEUR_NONE);
     rec_t *record = replica_record (self, REC_HEURISTIC);
     record->gtrid = *gtrid;
-    record->heur = (uint8_t) heur;
-    record->token = branch->token;
-    record->count = !seen;
-    memcpy (record->rm, branch->rm, sizeof record->rm);
-    copy_text (record->text, sizeof record->text, text);
+    record->token = token;
+    copy_text (record->rm, sizeof record->rm, rm);
+    record->heuristic.heur = (uint8_t) heur;
+    record->heuristic.unseen = !seen;
+    copy_text (record->heuristic.text, sizeof record->heuristic.text, text);
     replica_propose (self, record, true);
+}
+
+/* Returns the heuristic end that a report of phase 2 means.  After a Loss, a missing marker of an older
+ * session proves no rollback: a sweep that the lost part of the log has ordered may have deleted it. */
+static heur_t s_reported (const replica_t *self, const msg_t *message)
+{
+    bool is_missing =
+        message->phase2_done.outcome == VOTE_YES && message->phase2_done.heur == HEUR_ROLLED_BACK;
+    return is_missing && message->gtrid.session < self->registry.lost ? HEUR_HAZARD
+                                                                      : (heur_t) message->phase2_done.heur;
 }
 
 /* The heuristic counts as the branch's acknowledgement once it is recorded.  It needs a recorded outcome, so
  * a presumed abort is recorded first. */
 void replica_heuristic (replica_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message)
 {
-    ASSERT (message->type == MSG_PHASE2_DONE);
     decision_t decision;
     ASSERT (!branch->done && branch->heur == HEUR_NONE);
-    branch->heur = message->phase2_done.heur;
+    branch->heur = (uint8_t) s_reported (self, message);
     if (gtx->state != GTX_COMMITTING && !registry_recall (&self->registry, &gtx->gtrid, &decision)) {
         rec_t *record = replica_record (self, REC_ABORT);
         record->gtrid = gtx->gtrid;
-        record->count = gtx->several ? 2 : 1;
+        record->abort.several = gtx->several;
         replica_propose (self, record, true);
     }
-    replica_propose_heuristic (self, &gtx->gtrid, &branch->ref, (heur_t) branch->heur,
+    replica_propose_heuristic (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur,
                                message->error ? message->error->text : "", true);
 }
 
@@ -70,12 +79,10 @@ bool replica_inquiry_heuristic (replica_t *self, const msg_t *question, const re
     }
     if (!s_heuristic_is_news (question, decision))
         return false;
-    branch_ref_t branch = {.token = question->token};
-    copy_text (branch.rm, sizeof branch.rm, question->rm);
-    replica_propose_heuristic (self, &question->gtrid, &branch, (heur_t) question->inquiry.heur,
-                               decision ? "told after the transaction was over"
-                                        : "how its transaction ended is off the record",
-                               true);
+    replica_propose_heuristic (
+        self, &question->gtrid, question->rm, question->token, (heur_t) question->inquiry.heur,
+        decision ? "told after the transaction was over" : "how its transaction ended is off the record",
+        true);
     return true; /* the answer follows when the record is applied */
 }
 
@@ -85,13 +92,34 @@ void replica_heuristic_seen (replica_t *self, const msg_t *message)
     ASSERT (message->type == MSG_PHASE2_DONE);
     const outcome_t *outcome = registry_outcome (&self->registry, &message->gtrid);
     int place = outcome ? outcome_find (outcome, message->rm, message->token) : -1;
-    if (place < 0 || !(outcome->unseen >> place & 1))
+    if (place < 0 || !outcome_is_unseen (outcome, (uint32_t) place))
         return;
-    heur_t heur = message->phase2_done.heur                  ? (heur_t) message->phase2_done.heur
+    heur_t heur = message->phase2_done.heur                  ? s_reported (self, message)
                   : message->phase2_done.outcome == VOTE_YES ? HEUR_COMMITTED
                                                              : HEUR_ROLLED_BACK;
-    replica_propose_heuristic (self, &message->gtrid, &outcome->branches[place], heur,
+    replica_propose_heuristic (self, &message->gtrid, message->rm, message->token, heur,
                                "told by its agent, behind the operator", true);
+}
+
+/* An agent knows nothing of a branch that is no longer prepared, so it would never report it by itself. */
+void replica_ask_unseen (replica_t *self, const char *rm)
+{
+    const replica_agent_t *agent = replica_server_of (self, rm);
+    if (!agent || !agent->route || self->registry.heuristics == 0)
+        return;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->registry.outcomes, &cursor); node;
+         node = hash_step (&self->registry.outcomes, &cursor)) {
+        const outcome_t *outcome = CONTAINER (node, outcome_t, node);
+        for (uint32_t i = 0; outcome->unseen && i < outcome->n_branches; i++) {
+            const branch_ref_t *branch = &outcome->branches[i];
+            if (!outcome_is_unseen (outcome, i) || strcmp (branch->rm, rm) != 0)
+                continue;
+            bool commit = outcome->heur[i] == HEUR_COMMITTED;
+            replica_order_end (self, agent->route, &outcome->gtrid, rm, branch->token, commit)
+                ->phase2.marked = branch->marked;
+        }
+    }
 }
 
 void replica_heuristic_applied (replica_t *self, const rec_t *record)
@@ -103,9 +131,9 @@ void replica_heuristic_applied (replica_t *self, const rec_t *record)
     int place = gtx ? gtx_find (gtx, record->rm, record->token) : -1;
     if (!gtx || gtx->state == GTX_ABORTING ||
         gtx->state == GTX_TOLD) /* otherwise the End record will answer the agent */
-        replica_tell_ended (self, &record->gtrid, record->rm, record->token, (heur_t) record->heur);
+        replica_tell_ended (self, &record->gtrid, record->rm, record->token, (heur_t) record->heuristic.heur);
     if (place < 0)
         return;
-    gtx->branches[place].heur = record->heur;
+    gtx->branches[place].heur = record->heuristic.heur;
     replica_branch_done (self, gtx, &gtx->branches[place]);
 }

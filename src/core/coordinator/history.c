@@ -7,38 +7,30 @@
 #include "base/id.h"
 #include "base/mem.h"
 
-enum {
-    BLOCK_FULL = 16384,
-    BLOCK_FIRST = 64,
-    PART = 4 /* number of branches whose digests share one entry */
-};
+enum { BLOCK_FULL = 16384, BLOCK_FIRST = 64 };
 
-/* The value of past_t.n for one part of a transaction's branches. */
-#define KEY(n, part) (((n) | (uint64_t) (part) << PAST_N_BITS) & ((UINT64_C (1) << 55) - 1))
-
+/* A group is never split between two blocks, and neither are the due entries of a slot. */
 typedef struct s_block {
     list_t link;
     uint64_t last_slot, last_session;  /* of the latest entry */
     uint64_t min_session, max_session; /* of all entries */
+    uint64_t due;                      /* s_bit of each resource manager that has a due entry here */
     uint32_t count, room;
-    past_t *entries; /* of the last block; NULL in all others */
-    blob_t *sealed;  /* sorted by session and n; a sealed block does not change */
+    past_t *entries; /* of the last block, in the order of slots; NULL in all others */
+    blob_t *sealed;  /* sorted by session, n and slot */
 } s_block_t;
 
-/* The header of a block in a snapshot.  All headers come before the entries.  A header of zeros ends the
- * list. */
-typedef struct s_block_header {
-    uint64_t last_slot, last_session;
-    uint32_t count, sealed;
-} s_block_header_t;
+_Static_assert(sizeof (past_t) == 32, "an hour of commits is millions of these");
 
-_Static_assert(sizeof (past_t) == 24, "an hour of outcomes is millions of these");
+static uint64_t s_bit (uint32_t rm)
+{
+    return UINT64_C (1) << rm % 64;
+}
 
 void history_init (history_t *self)
 {
+    memset (self, 0, sizeof *self);
     list_init (&self->blocks);
-    self->count = 0;
-    self->forgotten = 0;
 }
 
 static void s_remove (history_t *self, s_block_t *block)
@@ -56,6 +48,85 @@ void history_fini (history_t *self)
     LIST_EACH (&self->blocks, link)
     s_remove (self, CONTAINER (link, s_block_t, link));
     ASSERT (self->count == 0);
+    for (uint32_t i = 0; i < self->n_rms; i++)
+        free (self->rms[i].unswept.bytes);
+    free (self->rms);
+}
+
+/* --- resource managers ---------------------------------------------------------- */
+
+const history_rm_t *history_rm (const history_t *self, uint32_t rm)
+{
+    static const history_rm_t none;
+    return rm > 0 && rm <= self->n_rms ? &self->rms[rm - 1] : &none;
+}
+
+static history_rm_t *s_rm (history_t *self, uint32_t rm)
+{
+    ASSERT (rm > 0);
+    if (rm > self->n_rms) {
+        self->rms = mem_realloc (self->rms, rm * sizeof *self->rms);
+        memset (self->rms + self->n_rms, 0, (rm - self->n_rms) * sizeof *self->rms);
+        self->n_rms = rm;
+    }
+    return &self->rms[rm - 1];
+}
+
+static past_t *s_unswept (const history_rm_t *rm)
+{
+    return (past_t *) (void *) rm->unswept.bytes;
+}
+
+static size_t s_n_unswept (const history_rm_t *rm)
+{
+    return rm->unswept.size / sizeof (past_t);
+}
+
+/* Returns the index of the first unswept entry after this slot. */
+static size_t s_unswept_after (const history_rm_t *rm, uint64_t slot)
+{
+    size_t low = 0, high = s_n_unswept (rm);
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (s_unswept (rm)[middle].slot <= slot)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+void history_swept (history_t *self, uint32_t number, uint64_t slot)
+{
+    history_rm_t *rm = s_rm (self, number);
+    size_t swept = s_unswept_after (rm, slot);
+    rm->swept_slot = slot;
+    if (swept == 0)
+        return;
+    rm->forgotten_slot = s_unswept (rm)[swept - 1].slot;
+    buffer_t rest = {0};
+    if (swept < s_n_unswept (rm))
+        buffer_add (&rest, s_unswept (rm) + swept, (s_n_unswept (rm) - swept) * sizeof (past_t));
+    free (rm->unswept.bytes);
+    rm->unswept = rest;
+}
+
+size_t history_count_unswept (const history_t *self, uint32_t number, uint64_t slot)
+{
+    const history_rm_t *rm = history_rm (self, number);
+    return s_n_unswept (rm) - s_unswept_after (rm, slot);
+}
+
+bool history_is_unswept (const history_t *self, uint32_t number, uint64_t session, uint64_t n, uint64_t token)
+{
+    const history_rm_t *rm = history_rm (self, number);
+    for (size_t i = 0; i < s_n_unswept (rm); i++) {
+        const past_t *past = &s_unswept (rm)[i];
+        bool is_committed = past->due == DUE_COMMITTED || past->due == DUE_UNSURE;
+        if (is_committed && past->token == token && past->session == session && past->n == n)
+            return true;
+    }
+    return false;
 }
 
 /* --- adding ------------------------------------------------------------------ */
@@ -73,12 +144,26 @@ static s_block_t *s_open (history_t *self)
     return block;
 }
 
-static int s_compare (const void *left, const void *right)
+static int s_order (uint64_t a, uint64_t b)
+{
+    return a < b ? -1 : a > b;
+}
+
+static int s_by_transaction (const past_t *a, const past_t *b)
+{
+    return a->session != b->session ? s_order (a->session, b->session) : s_order (a->n, b->n);
+}
+
+static int s_by_slot (const void *left, const void *right)
 {
     const past_t *a = left, *b = right;
-    if (a->session != b->session)
-        return a->session < b->session ? -1 : 1;
-    return a->n < b->n ? -1 : a->n > b->n;
+    return a->slot != b->slot ? s_order (a->slot, b->slot) : s_order (a->token, b->token);
+}
+
+static int s_by_transaction_and_slot (const void *left, const void *right)
+{
+    int order = s_by_transaction (left, right);
+    return order ? order : s_by_slot (left, right);
 }
 
 static blob_t *s_blob (const void *entries, uint32_t count)
@@ -93,7 +178,7 @@ void history_seal (history_t *self)
     s_block_t *block = s_last (self);
     if (!block || block->sealed)
         return;
-    qsort (block->entries, block->count, sizeof *block->entries, s_compare);
+    qsort (block->entries, block->count, sizeof *block->entries, s_by_transaction_and_slot);
     block->sealed = s_blob (block->entries, block->count);
     free (block->entries);
     block->entries = NULL;
@@ -110,6 +195,8 @@ static void s_count (history_t *self, s_block_t *block, const past_t *past)
         block->min_session = past->session;
     if (past->session > block->max_session)
         block->max_session = past->session;
+    if (past->due)
+        block->due |= s_bit (past->rm);
     block->count++;
     self->count++;
 }
@@ -124,20 +211,45 @@ static void s_append (history_t *self, s_block_t *block, const past_t *past)
     s_count (self, block, past);
 }
 
-void history_add (history_t *self, uint64_t slot, uint64_t session, const past_t *past)
+void history_add (history_t *self, uint64_t newest, const past_t *past)
 {
     s_block_t *block = s_last (self);
-    ASSERT (!block || slot >= block->last_slot);
-    if (block && block->count >= BLOCK_FULL)
+    ASSERT (!block || past->slot >= block->last_slot);
+    if (block && block->count >= BLOCK_FULL && past->slot > block->last_slot)
         history_seal (self);
     if (!block || block->sealed)
         block = s_open (self);
-    block->last_slot = slot;
-    block->last_session = session;
+    block->last_slot = past->slot;
+    block->last_session = newest;
     s_append (self, block, past);
+    if (past->due)
+        s_rm (self, past->rm)->last_slot = past->slot;
 }
 
-void history_forget (history_t *self, uint64_t slot, void (*gone) (void *arg, const past_t *past), void *arg)
+/* --- forgetting ---------------------------------------------------------------- */
+
+/* Keeps the due entries of the block that their databases have not swept, and notes how far the others go. */
+static void s_keep_unswept (history_t *self, const s_block_t *block)
+{
+    past_t *kept = mem_alloc (block->count * sizeof *kept);
+    size_t n_kept = 0;
+    for (uint32_t i = 0; i < block->count; i++) {
+        const past_t *past = &s_entries (block)[i];
+        if (!past->due)
+            continue;
+        history_rm_t *rm = s_rm (self, past->rm);
+        if (past->slot > rm->swept_slot)
+            kept[n_kept++] = *past;
+        else if (past->slot > rm->forgotten_slot)
+            rm->forgotten_slot = past->slot;
+    }
+    qsort (kept, n_kept, sizeof *kept, s_by_slot);
+    for (size_t i = 0; i < n_kept; i++)
+        buffer_add (&s_rm (self, kept[i].rm)->unswept, &kept[i], sizeof kept[i]);
+    free (kept);
+}
+
+void history_forget (history_t *self, uint64_t slot, history_visit_fn *gone, void *arg)
 {
     LIST_EACH (&self->blocks, link)
     {
@@ -145,139 +257,183 @@ void history_forget (history_t *self, uint64_t slot, void (*gone) (void *arg, co
         if (!block->sealed || block->last_slot > slot)
             return;
         for (uint32_t i = 0; i < block->count; i++)
-            if (s_entries (block)[i].n ==
-                PAST_N (s_entries (block)[i].n)) /* the first part has the outcome of the whole transaction */
+            if (s_entries (block)[i].decides)
                 gone (arg, &s_entries (block)[i]);
+        s_keep_unswept (self, block);
         self->forgotten = block->last_session;
         s_remove (self, block);
     }
 }
 
+void history_cancel_sweeps (history_t *self)
+{
+    for (uint32_t i = 0; i < self->n_rms; i++) {
+        free (self->rms[i].unswept.bytes);
+        self->rms[i] = (history_rm_t){0};
+    }
+    LIST_EACH (&self->blocks, link)
+    {
+        s_block_t *block = CONTAINER (link, s_block_t, link);
+        past_t *entries = block->entries;
+        if (block->sealed) { /* a snapshot may share the block, so it is copied */
+            blob_t *copy = s_blob (s_entries (block), block->count);
+            blob_destroy (&block->sealed);
+            block->sealed = copy;
+            entries = (past_t *) (void *) blob_edit (copy);
+        }
+        for (uint32_t i = 0; i < block->count; i++)
+            entries[i].due = DUE_NEVER;
+        block->due = 0;
+    }
+}
+
 /* --- looking ------------------------------------------------------------------- */
 
-static const past_t *s_find (const s_block_t *block, const past_t *key)
+/* Returns the index after the last entry of a sealed block that can belong to this transaction. */
+static uint32_t s_end_of (const s_block_t *block, const past_t *key)
 {
-    const past_t *entries = s_entries (block);
+    uint32_t low = 0, high = block->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (s_by_transaction (&s_entries (block)[middle], key) <= 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* In both orders of a block, the latest group of a transaction comes last. */
+static uint32_t s_find (const s_block_t *block, const past_t *key, past_t group[BRANCHES_MAX])
+{
     if (key->session < block->min_session || key->session > block->max_session)
-        return NULL;
-    if (block->sealed)
-        return bsearch (key, entries, block->count, sizeof *key, s_compare);
-    for (uint32_t i = block->count; i-- > 0;)
-        if (s_compare (&entries[i], key) == 0)
-            return &entries[i];
-    return NULL;
-}
-
-/* Finds the entry in the latest block that has it, and sets *found. */
-static s_block_t *s_look (const history_t *self, uint64_t session, uint64_t n, const past_t **found)
-{
-    const past_t key = {.session = session, .n = KEY (n, 0)};
-    for (list_t *link = self->blocks.prev; link != &self->blocks; link = link->prev) {
-        s_block_t *block = CONTAINER (link, s_block_t, link);
-        *found = s_find (block, &key);
-        if (*found)
-            return block;
+        return 0;
+    const past_t *entries = s_entries (block);
+    uint32_t size = 0;
+    for (uint32_t i = block->sealed ? s_end_of (block, key) : block->count; i-- > 0 && size < BRANCHES_MAX;) {
+        bool is_own = s_by_transaction (&entries[i], key) == 0;
+        if (block->sealed && !is_own)
+            break;
+        if (size > 0 && entries[i].slot != group[0].slot)
+            break;
+        if (is_own && entries[i].decides)
+            group[size++] = entries[i];
     }
-    return NULL;
+    return size;
 }
 
-const past_t *history_find (const history_t *self, uint64_t session, uint64_t n)
+uint32_t history_find (const history_t *self, uint64_t session, uint64_t n, past_t group[BRANCHES_MAX])
 {
-    const past_t *found = NULL;
-    s_look (self, session, n, &found);
-    return found;
+    const past_t key = {.session = session, .n = PAST_N (n)};
+    uint32_t size = 0;
+    if (key.n != n)
+        return 0;
+    for (const list_t *link = self->blocks.prev; link != &self->blocks && size == 0; link = link->prev)
+        size = s_find (CONTAINER (link, const s_block_t, link), &key, group);
+    return size;
 }
 
-bool history_blame (history_t *self, uint64_t session, uint64_t n, unsigned outcome)
+void history_each_due (const history_t *self, uint32_t number, uint64_t slot, size_t enough,
+                       history_visit_fn *visit, void *arg)
 {
-    const past_t *found;
-    s_block_t *block = s_look (self, session, n, &found);
-    if (!block)
-        return false;
-    size_t place = (size_t) (found - s_entries (block));
-    past_t *entries = block->entries;
-    if (block->sealed) { /* a snapshot may be reading the block, so it is copied */
-        blob_t *copy = s_blob (s_entries (block), block->count);
-        blob_destroy (&block->sealed);
-        block->sealed = copy;
-        entries = (past_t *) (void *) blob_edit (copy);
+    const history_rm_t *rm = history_rm (self, number);
+    size_t visited = 0;
+    if (rm->last_slot <= slot)
+        return;
+    for (size_t i = s_unswept_after (rm, slot); i < s_n_unswept (rm) && visited <= enough; i++, visited++)
+        visit (arg, &s_unswept (rm)[i]);
+    for (const list_t *link = self->blocks.next; link != &self->blocks && visited <= enough;
+         link = link->next) {
+        const s_block_t *block = CONTAINER (link, const s_block_t, link);
+        if (block->last_slot <= slot || !(block->due & s_bit (number)))
+            continue;
+        const past_t *entries = s_entries (block);
+        for (uint32_t i = 0; i < block->count; i++)
+            if (entries[i].due && entries[i].rm == number && entries[i].slot > slot) {
+                visit (arg, &entries[i]);
+                visited++;
+            }
     }
-    if (entries[place].outcome != PAST_HAZARD)
-        entries[place].outcome = outcome & 3;
-    return true;
-}
-
-/* --- which branches a commit lists --------------------------------------------------- */
-
-static uint64_t s_branch_digest (const char *rm, uint64_t token, unsigned bits)
-{
-    uint64_t digest = mix64 (digest64 (token, rm, strlen (rm)));
-    return bits == 64 ? digest : digest >> (64 - bits);
-}
-
-static uint32_t s_of_part (uint32_t n, uint32_t part)
-{
-    return n - part * PART < PART ? n - part * PART : PART;
-}
-
-void history_add_commit (history_t *self, uint64_t slot, uint64_t session, const past_t *past,
-                         const branch_ref_t *branches, uint32_t n)
-{
-    ASSERT (n <= BRANCHES_MAX);
-    past_t entry = *past;
-    entry.width = n ? (n - 1) & 31 : 0; /* 0 if all branches were read-only */
-    uint32_t part = 0;
-    do {
-        uint32_t count = s_of_part (n, part);
-        entry.n = KEY (past->n, part);
-        entry.tag = 0;
-        for (uint32_t i = 0; i < count; i++)
-            entry.tag |=
-                s_branch_digest (branches[part * PART + i].rm, branches[part * PART + i].token, 64 / count)
-                << (i * (64 / count));
-        history_add (self, slot, session, &entry);
-    } while (++part * PART < n);
-}
-
-static bool s_tag_lists (uint64_t tag, uint32_t count, const char *rm, uint64_t token)
-{
-    unsigned bits = 64 / count;
-    uint64_t mask = UINT64_MAX >> (64 - bits), digest = s_branch_digest (rm, token, bits);
-    for (uint32_t i = 0; i < count; i++)
-        if (((tag >> (i * bits)) & mask) == digest)
-            return true;
-    return false;
-}
-
-bool history_lists (const history_t *self, const past_t *past, const char *rm, uint64_t token)
-{
-    uint32_t n = past->width + 1u;
-    for (uint32_t part = 0; past->tag && part * PART < n; part++) {
-        const past_t *entry = part ? history_find (self, past->session, KEY (past->n, part)) : past;
-        if (entry && s_tag_lists (entry->tag, s_of_part (n, part), rm, token))
-            return true;
-    }
-    return false;
 }
 
 /* --- as bytes ------------------------------------------------------------------------------ */
 
-void history_save (const history_t *self, buffer_t *blocks, parts_t *entries)
+/* The bytes are: s_header_t; for each resource manager s_rm_header_t and its unswept entries;
+ * s_block_header_t for each block; the entries of all blocks. */
+typedef struct s_header {
+    uint32_t n_rms, n_blocks;
+} s_header_t;
+
+typedef struct s_rm_header {
+    uint64_t swept_slot, last_slot, forgotten_slot, n_unswept;
+} s_rm_header_t;
+
+typedef struct s_block_header {
+    uint64_t last_slot, last_session;
+    uint32_t count, sealed;
+} s_block_header_t;
+
+void history_save (const history_t *self, buffer_t *headers, parts_t *entries)
 {
+    s_header_t counts = {.n_rms = self->n_rms};
+    for (const list_t *link = self->blocks.next; link != &self->blocks; link = link->next)
+        counts.n_blocks++;
+    buffer_add (headers, &counts, sizeof counts);
+    for (uint32_t i = 0; i < self->n_rms; i++) {
+        const history_rm_t *rm = &self->rms[i];
+        s_rm_header_t header = {rm->swept_slot, rm->last_slot, rm->forgotten_slot, s_n_unswept (rm)};
+        buffer_add (headers, &header, sizeof header);
+        if (rm->unswept.size > 0)
+            buffer_add (headers, rm->unswept.bytes, rm->unswept.size);
+    }
     for (const list_t *link = self->blocks.next; link != &self->blocks; link = link->next) {
         const s_block_t *block = CONTAINER (link, const s_block_t, link);
         s_block_header_t header = {.last_slot = block->last_slot,
                                    .last_session = block->last_session,
                                    .count = block->count,
                                    .sealed = block->sealed != NULL};
-        buffer_add (blocks, &header, sizeof header);
+        buffer_add (headers, &header, sizeof header);
         parts_add (entries, block->sealed ? blob_ref (block->sealed) : s_blob (block->entries, block->count));
     }
-    buffer_add (blocks, &(s_block_header_t){0}, sizeof (s_block_header_t));
 }
 
-static void s_load_block (history_t *self, const s_block_header_t *header, const uint8_t *bytes)
+typedef struct s_input {
+    const uint8_t *bytes;
+    size_t size;
+} s_input_t;
+
+/* Takes `count` elements from the input.  NULL: it is too short. */
+static const uint8_t *s_take (s_input_t *input, uint64_t count, size_t size)
 {
+    const uint8_t *bytes = input->bytes;
+    if (count > input->size / size)
+        return NULL;
+    input->bytes += count * size;
+    input->size -= (size_t) count * size;
+    return bytes;
+}
+
+static bool s_load_rm (history_rm_t *rm, s_input_t *input)
+{
+    s_rm_header_t header;
+    const uint8_t *bytes = s_take (input, 1, sizeof header);
+    if (!bytes)
+        return false;
+    memcpy (&header, bytes, sizeof header);
+    rm->swept_slot = header.swept_slot;
+    rm->last_slot = header.last_slot;
+    rm->forgotten_slot = header.forgotten_slot;
+    bytes = s_take (input, header.n_unswept, sizeof (past_t));
+    if (bytes && header.n_unswept > 0)
+        buffer_add (&rm->unswept, bytes, (size_t) header.n_unswept * sizeof (past_t));
+    return bytes != NULL;
+}
+
+static bool s_load_block (history_t *self, const s_block_header_t *header, s_input_t *input)
+{
+    const uint8_t *bytes = s_take (input, header->count, sizeof (past_t));
+    if (!bytes || header->count == 0)
+        return false;
     s_block_t *block = s_open (self);
     block->last_slot = header->last_slot;
     block->last_session = header->last_session;
@@ -286,27 +442,31 @@ static void s_load_block (history_t *self, const s_block_header_t *header, const
     for (uint32_t i = 0; i < header->count; i++) {
         past_t past;
         memcpy (&past, bytes + i * sizeof past, sizeof past);
+        if (past.due && (past.rm == 0 || past.rm > self->n_rms))
+            return false;
         (header->sealed ? s_count : s_append) (self, block, &past);
     }
+    return true;
 }
 
 bool history_load (history_t *self, const uint8_t *bytes, size_t size)
 {
-    size_t n = 0, entries = 0;
-    s_block_header_t header;
-    do { /* check all headers before anything is built */
-        if (size / sizeof header <= n)
-            return false;
-        memcpy (&header, bytes + n++ * sizeof header, sizeof header);
-        entries += header.count;
-    } while (header.count > 0);
-    if (size - n * sizeof header != entries * sizeof (past_t))
+    s_input_t input = {bytes, size};
+    s_header_t counts;
+    if (!s_take (&input, 1, sizeof counts))
         return false;
-    const uint8_t *at = bytes + n * sizeof header;
-    for (size_t i = 0; i + 1 < n; i++) {
-        memcpy (&header, bytes + i * sizeof header, sizeof header);
-        s_load_block (self, &header, at);
-        at += header.count * sizeof (past_t);
+    memcpy (&counts, bytes, sizeof counts);
+    for (uint32_t number = 1; number <= counts.n_rms; number++)
+        if (!s_load_rm (s_rm (self, number), &input))
+            return false;
+    const uint8_t *headers = s_take (&input, counts.n_blocks, sizeof (s_block_header_t));
+    if (!headers)
+        return false;
+    for (uint32_t i = 0; i < counts.n_blocks; i++) {
+        s_block_header_t header;
+        memcpy (&header, headers + i * sizeof header, sizeof header);
+        if (!s_load_block (self, &header, &input))
+            return false;
     }
-    return true;
+    return input.size == 0;
 }

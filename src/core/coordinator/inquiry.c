@@ -24,12 +24,7 @@ static msg_t *s_reply (replica_t *self, const msg_t *question, msg_type_t type)
 
 static void s_tell_pending (replica_t *self, const msg_t *question, int code)
 {
-    msg_t *reply = s_reply (self, question, MSG_INQUIRY_PENDING);
-    reply->inquiry_pending.code = code;
-    /* so that the agent knows which question this answers */
-    reply->inquiry_pending.finished = question->inquiry.finished;
-    reply->inquiry_pending.record_only = question->inquiry.record_only;
-    reply->inquiry_pending.high_slot = self->registry.applied_slot;
+    s_reply (self, question, MSG_INQUIRY_PENDING)->inquiry_pending.code = code;
 }
 
 void replica_inquiry_pending (replica_t *self, const msg_t *question)
@@ -42,7 +37,16 @@ static void s_tell_ended (replica_t *self, const msg_t *question, int code)
     msg_t *reply = s_reply (self, question, MSG_ENDED);
     reply->ended.code = code;
     reply->ended.heur = question->inquiry.heur;
-    reply->ended.high_slot = self->registry.applied_slot;
+}
+
+/* This log can neither tell the outcome nor decide it any more, so a prepared branch needs an operator.  A
+ * branch that wrote nothing is released instead, because it would hold its read locks for ever. */
+static void s_tell_undecidable (replica_t *self, const msg_t *question, int code)
+{
+    if (question->inquiry.read_only && question->gtrid.cluster == self->registry.cluster)
+        s_tell_ended (self, question, TXC_FORGOTTEN);
+    else
+        s_tell_pending (self, question, code);
 }
 
 /* The vote with which the branch committed; NULL: it is no longer kept.  (In Paxos Commit the votes decide
@@ -60,15 +64,11 @@ static const branch_ref_t *s_vote (const replica_t *self, const msg_t *question)
 
 static void s_tell_outcome (replica_t *self, const msg_t *question, bool commit)
 {
-    msg_t *reply = s_reply (self, question, commit ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK);
-    reply->phase2.read_only = question->inquiry.read_only;
-    reply->phase2.record_only = question->inquiry.record_only;
-    reply->phase2.high_slot = self->registry.applied_slot;
     const branch_ref_t *vote = commit ? s_vote (self, question) : NULL;
-    if (!vote)
-        return;
-    reply->phase2.copy = vote->copy;
-    memcpy (reply->phase2.evidence, vote->evidence, sizeof reply->phase2.evidence);
+    msg_t *reply =
+        replica_order_end (self, question->route, &question->gtrid, question->rm, question->token, commit);
+    reply->phase2.read_only = question->inquiry.read_only;
+    reply->phase2.marked = vote && vote->marked;
 }
 
 /* The transaction is still running here.  It may not list the branch's token, because the agent was lost
@@ -112,18 +112,23 @@ static void s_decide_abort (replica_t *self, reg_session_t *session, const gtrid
     INVARIANT (!session->closed && gtrid->n >= session->low); /* or its Abort would be void */
     gtx_t *gtx = gtx_new (gtrid, n_branches, branches, self->now_ms);
     replica_transaction_add (self, session, gtx);
-    for (uint32_t i = 0; i < n_branches; i++) /* these branches voted with their last statement */
-        gtx->branches[i].vote = branches[i].vote == VOTE_YES ? VOTE_YES : VOTE_NONE;
+    for (uint32_t i = 0; i < n_branches; i++) /* the library knows which are prepared, and which have ended */
+        if (branches[i].vote == VOTE_YES || branches[i].vote == VOTE_NO)
+            gtx->branches[i].vote = branches[i].vote;
     gtx->several = true;
     gtx->route = route;
     replica_abort (self, gtx);
 }
 
-/* True if "no record" proves that the branch was not committed.  Either no outcome of that age can have been
- * forgotten.  Or the forgotten transaction had ended everywhere, and this copy of the data would show it. */
+/* True if the log cannot have forgotten a commit of this branch.  Either it has forgotten no outcome of that
+ * age.  Or all that it has forgotten was swept in this copy of the database, where the branch would have
+ * ended. */
 static bool s_may_presume (const replica_t *self, const msg_t *question)
 {
-    return !question->inquiry.record_only || !registry_is_forgotten (&self->registry, &question->gtrid);
+    uint64_t swept_slot = question->inquiry.swept_slot;
+    if (!registry_is_forgotten (&self->registry, &question->gtrid))
+        return true;
+    return swept_slot != 0 && !registry_has_forgotten_after (&self->registry, question->rm, swept_slot);
 }
 
 /* The transaction began under this leader, so no lost value of the log can have committed it. */
@@ -157,7 +162,7 @@ void replica_inquiry (replica_t *self, const msg_t *message)
     session_state_t state = registry_session_state (&self->registry, gtrid->session);
     bool finished = message->inquiry.finished;
     if (gtrid->cluster != self->registry.cluster || state == SESSION_NEVER) {
-        s_tell_pending (self, message, TXC_EFOREIGN);
+        s_tell_undecidable (self, message, TXC_EFOREIGN);
         return;
     }
     const gtx_t *gtx = replica_transaction (self, gtrid);
@@ -169,6 +174,10 @@ void replica_inquiry (replica_t *self, const msg_t *message)
     }
     decision_t decision;
     bool decided = registry_recall (&self->registry, gtrid, &decision);
+    if (!decided && !finished && registry_is_unswept (&self->registry, gtrid, message->rm, message->token)) {
+        s_tell_outcome (self, message, true);
+        return;
+    }
     reg_session_t *session = registry_session (&self->registry, gtrid->session);
     bool members_decide = protocol_of (gtrid)->members_decide, may_presume = s_may_presume (self, message);
     /* A commit below the mark has ended everywhere, so this branch did not commit. */
@@ -176,8 +185,11 @@ void replica_inquiry (replica_t *self, const msg_t *message)
     /* The outcome of a three-phase commit may reach the log later, or never after the horizon.  Then only its
      * members know it. */
     bool only = !decided && s_is_only (self, message);
-    bool unlearned = members_decide && !decided && !passed && !only;
-    bool over = registry_is_over (&self->registry, session, gtrid->n);
+    /* The members cannot have committed without the vote of this branch. */
+    bool unvoted = members_decide && message->inquiry.unvoted;
+    bool unlearned = members_decide && !decided && !passed && !only && !unvoted;
+    bool over =
+        registry_is_over (&self->registry, session, gtrid->n) || registry_is_lost (&self->registry, gtrid);
     /* In that case a branch that wrote nothing must be released, because it would hold its read locks for
      * ever. */
     bool released = unlearned && over && message->inquiry.read_only;
@@ -192,19 +204,20 @@ void replica_inquiry (replica_t *self, const msg_t *message)
         return;
     }
     if (unlearned) { /* its members decide, not a presumption */
-        replica_inquiry_pending (self, message);
+        /* The log may have forgotten a commit.  Then the branch waits for an operator. */
+        s_tell_pending (self, message, may_presume ? TXC_PENDING : TXC_FORGOTTEN);
         return;
     }
     bool young = s_is_young (self, message);
     if (!may_presume || (!young && registry_is_lost (&self->registry, gtrid))) { /* an operator must decide */
-        s_tell_pending (self, message, TXC_FORGOTTEN);
+        s_tell_undecidable (self, message, TXC_FORGOTTEN);
         return;
     }
     if (!young && !replica_may_presume (self, gtrid)) {
         replica_inquiry_pending (self, message);
         return;
     }
-    if (only || state == SESSION_CLOSED || gtrid->n < session->low) {
+    if (only || unvoted || state == SESSION_CLOSED || gtrid->n < session->low) {
         s_tell_outcome (self, message, false);
         return;
     }
@@ -281,6 +294,34 @@ void replica_outcome_query (replica_t *self, const msg_t *message)
         reply->outcome.question = message->outcome_query.question;
 }
 
+/* Asks the branches that were prepared how they have ended, although an Abort is recorded already: somebody
+ * may have committed one by hand.  False: there is no such branch. */
+static bool s_roll_back_again (replica_t *self, const msg_t *message)
+{
+    bool has_prepared = false;
+    for (uint32_t i = 0; i < message->rollback.n_branches; i++)
+        has_prepared |= message->rollback.branches[i].vote == VOTE_YES;
+    if (!has_prepared)
+        return false;
+    gtx_t *gtx =
+        replica_transaction_again (self, message, message->rollback.branches, message->rollback.n_branches);
+    if (gtx)
+        replica_rolled_back (self, gtx);
+    return gtx != NULL;
+}
+
+/* A prepare can be answered after the first ROLLBACK was sent.  The answer to the application must then wait
+ * for that branch, too, because somebody may have committed it by hand. */
+static void s_note_prepared (gtx_t *gtx, const msg_t *message)
+{
+    for (uint32_t i = 0; i < message->rollback.n_branches; i++) {
+        const branch_ref_t *ref = &message->rollback.branches[i];
+        int place = gtx_find (gtx, ref->rm, ref->token);
+        if (place >= 0 && ref->vote == VOTE_YES)
+            gtx->branches[place].ref.vote = VOTE_YES;
+    }
+}
+
 /* The application rolls back a transaction that other processes may have joined.  Only an applied Abort
  * record makes this final. */
 void replica_rollback (replica_t *self, const msg_t *message)
@@ -294,11 +335,21 @@ void replica_rollback (replica_t *self, const msg_t *message)
             replica_answer (self, message->route, &gtx->gtrid, gtx->answer, gtx->error);
         else
             gtx->route = message->route;
+        if (gtx->state == GTX_ABORT_LOGGING)
+            s_note_prepared (gtx, message);
+        replica_take_owners (gtx, message->rollback.branches, message->rollback.n_branches);
+        if (gtx_is_owned (gtx))
+            replica_tell_decision (self, gtx);
         if (gtx->state == GTX_PREPARING)
             protocol_of (&gtx->gtrid)->give_up (self, gtx);
+        else if (gtx->state == GTX_ABORTING)
+            replica_go_on (self, gtx);
         return;
     }
-    if (registry_recall (&self->registry, &message->gtrid, &decision))
+    bool decided = registry_recall (&self->registry, &message->gtrid, &decision);
+    if (decided && !decision.commit && s_roll_back_again (self, message))
+        return;
+    if (decided)
         replica_answer (self, message->route, &message->gtrid, decision.code, NULL);
     else if (message->gtrid.cluster != self->registry.cluster || !session)
         replica_answer (self, message->route, &message->gtrid, TXC_EFOREIGN, NULL);
@@ -332,10 +383,35 @@ static void s_resolve_waiting (replica_t *self, gtx_t *gtx, const event_t *event
         branch->heur = event->vote == VOTE_YES ? HEUR_COMMITTED : HEUR_ROLLED_BACK;
         char text[TEXT_MAX + 1];
         snprintf (text, sizeof text, "resolved by %s", event->text ? event->text : "operator");
-        replica_propose_heuristic (self, &gtx->gtrid, &branch->ref, (heur_t) branch->heur, text, false);
+        replica_propose_heuristic (self, &gtx->gtrid, branch->ref.rm, branch->ref.token,
+                                   (heur_t) branch->heur, text, false);
     }
     s_resolved (self, event, TXC_OK,
                 "the heuristic is being recorded for every branch that had not acknowledged");
+}
+
+/* A database has rejected the log for a marker of this transaction, which can no longer get an Abort record.
+ * The operator says that the branch was committed by hand, and a Heuristic record then explains the marker.
+ * False: no database has rejected the log for this transaction. */
+static bool s_resolve_unexplained (replica_t *self, const event_t *event)
+{
+    const reg_session_t *session = registry_session (&self->registry, event->gtrid.session);
+    session_state_t state = registry_session_state (&self->registry, event->gtrid.session);
+    if (state == SESSION_NEVER || (state == SESSION_OPEN && event->gtrid.n >= session->low &&
+                                   !protocol_of (&event->gtrid)->members_decide))
+        return false;
+    char text[TEXT_MAX + 1];
+    snprintf (text, sizeof text, "resolved by %s", event->text ? event->text : "operator");
+    bool is_found = false;
+    for (uint32_t i = 0; i < self->n_databases; i++) {
+        const replica_database_t *database = &self->databases[i];
+        if (database->check != CHECK_FAILED_MARKER || !gtrid_equal (&database->unexplained, &event->gtrid))
+            continue;
+        replica_propose_heuristic (self, &database->unexplained, self->registry.rms[i].rm, database->token,
+                                   HEUR_COMMITTED, text, true);
+        is_found = true;
+    }
+    return is_found;
 }
 
 void replica_resolve (replica_t *self, const event_t *event)
@@ -358,6 +434,9 @@ void replica_resolve (replica_t *self, const event_t *event)
     } else if (registry_recall (&self->registry, &event->gtrid, &decision) || (gtx && !gtx_is_open (gtx)))
         s_resolved (self, event, TXC_EPROTO,
                     "nothing is in doubt: the outcome is on record or being recorded");
+    else if (!gtx && !commit && s_resolve_unexplained (self, event))
+        s_resolved (self, event, TXC_OK,
+                    "the branch that was committed by hand is being recorded as heuristic");
     else if (gtx && gtx->state != GTX_PREPARING)
         s_resolved (self, event, TXC_EPROTO, members_decide);
     else if (event->gtrid.cluster != self->registry.cluster || !session || session->closed ||

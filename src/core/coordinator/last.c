@@ -6,7 +6,7 @@
  * after all other branches have voted, and after an Intent record has been
  * applied.  From then on, only its answer can lead to an Abort.  The answer is
  * final: the branch commits a marker together with its work, or its agent
- * writes a marker "aborted" with the same key.  Each new leader asks until it
+ * writes a marker "refused" with the same key.  Each new leader asks until it
  * gets an answer.
  */
 #include <string.h>
@@ -18,10 +18,7 @@ bool replica_is_last (const replica_t *self, const gtx_t *gtx, const gtx_branch_
 {
     const replica_agent_t *agent =
         protocol_of (&gtx->gtrid)->takes_last ? replica_agent_of (self, branch->ref.rm) : NULL;
-    for (uint32_t i = 0; agent && i < agent->n_rms; i++)
-        if (strcmp (agent->rms[i].rm, branch->ref.rm) == 0)
-            return agent->rms[i].last_resource;
-    return false;
+    return agent && replica_agent_offer (agent, branch->ref.rm)->last_resource;
 }
 
 bool replica_last_is_open (const reg_session_t *session)
@@ -50,7 +47,7 @@ static void s_propose_intent (replica_t *self, gtx_t *gtx, int place)
     memcpy (record->rm, gtx->branches[place].ref.rm, sizeof record->rm);
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (gtx->branches[i].vote == VOTE_YES || (int) i == place)
-            record->branches[record->n_branches++] = gtx->branches[i].ref;
+            record->branches[record->n_branches++] = gtx_branch_recorded (&gtx->branches[i]);
     replica_propose (self, record, true);
 }
 
@@ -135,12 +132,12 @@ void replica_last_vote (replica_t *self, gtx_t *gtx, const msg_t *message)
     case VOTE_YES:
     case VOTE_READ_ONLY:
         branch->vote = message->vote.vote;
-        memcpy (branch->ref.evidence, message->vote.evidence, sizeof branch->ref.evidence);
+        branch->ref.marked = message->vote.marked;
         replica_propose_commit (self, gtx);
         break;
     case VOTE_NO:
         if (!replica_may_abort (self, gtx))
-            break; /* this log may be an older copy, and the branch may have committed and been forgotten */
+            break; /* this log may be an older copy, and a sweep may have deleted the marker */
         branch->vote = VOTE_NO;
         gtx_blame (gtx, message->error);
         replica_abort (self, gtx);
@@ -154,5 +151,6 @@ void replica_last_resolve (replica_t *self, gtx_t *gtx, bool committed)
 {
     ASSERT (gtx->state == GTX_LAST_ASKED);
     gtx->branches[gtx->last].vote = committed ? VOTE_YES : VOTE_NO;
+    gtx->branches[gtx->last].ref.marked = committed; /* so the sweep finds out if the operator is wrong */
     (committed ? replica_propose_commit : replica_abort) (self, gtx);
 }

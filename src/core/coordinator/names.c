@@ -20,9 +20,9 @@ static uint64_t s_propose (void *arg, const names_change_t *change)
     if (gtrid_is_none (&change->gtrid)) {
         record = replica_record (self, REC_NAMES);
         record->session = change->session;
-        record->number = change->number;
-        record->low = change->low;
-        record->count = self->config.lease_ms;
+        record->names.number = change->number;
+        record->names.low = change->low;
+        record->names.lease_ms = self->config.lease_ms;
     } else {
         gtx_t *gtx = replica_transaction (self, &change->gtrid);
         if (gtx)
@@ -103,7 +103,7 @@ bool replica_names_admit (replica_t *self, gtx_t *gtx, const msg_t *message)
     ASSERT (gtx->state == GTX_PREPARING && gtx->gtrid.mode == MODE_2PC);
     errinfo_t error;
     gtx->items = blob_ref (message->body);
-    gtx->quota = message->quota;
+    gtx->quota = message->grant.quota;
     gtx->tell_client = false; /* the transaction may have no branch, so the leader answers */
     if (!message->denied)
         return true;

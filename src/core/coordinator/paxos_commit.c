@@ -93,6 +93,7 @@ void replica_votes_applied (replica_t *self, const rec_t *record)
         break;
     case REC_SESSION_CLOSE:
     case REC_MARK:
+    case REC_LOSS:
         replica_votes_sweep (self);
         break;
     default:
@@ -142,6 +143,7 @@ bool replica_votes_let_change (replica_t *self)
 bool replica_votes_settle (replica_t *self)
 {
     bool settled = true;
+    self->votes_held_ms = self->now_ms + HOLD_MS;
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->transactions, &cursor); node;
          node = hash_step (&self->transactions, &cursor)) {
@@ -173,7 +175,6 @@ static void s_fill (replica_t *self, gtx_t *gtx, msg_t *message)
         memcpy (branches[i].rm, gtx->branches[i].ref.rm, sizeof branches[i].rm);
         branches[i].token = gtx->branches[i].ref.token;
         branches[i].count = gtx->branches[i].ref.count;
-        branches[i].copy = gtx->branches[i].ref.copy;
     }
     message->prepare.branches = branches;
     message->prepare.n_branches = gtx->n_branches;
@@ -205,13 +206,13 @@ void replica_voted (void *arg, uint32_t bit, const msg_t *message)
     if (!held || branch->vote != VOTE_NONE)
         return;
     branch->vote = message->paxos.voted.vote;
-    memcpy (branch->ref.evidence, message->paxos.voted.evidence, sizeof branch->ref.evidence);
+    branch->ref.marked = message->paxos.voted.marked;
     replica_votes_decide (self, gtx);
 }
 
 /* A vote that was found was cast for an earlier leader.  If another vote was missing, that one may have
- * recorded an Abort, which a log that was restored from an older copy lacks: each agent must have checked the
- * log. */
+ * recorded an Abort, which a log that was restored from an older copy lacks: each database must have accepted
+ * the log. */
 void replica_votes_decide (replica_t *self, gtx_t *gtx)
 {
     if (gtx->gtrid.mode == MODE_PAXOS && gtx->state == GTX_PREPARING && gtx_is_agreed (gtx) &&

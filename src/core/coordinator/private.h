@@ -6,10 +6,16 @@
  *   commit.c     common part of all commit protocols: commit requests, votes, phase 2
  *   two_phase.c, three_phase.c, paxos_commit.c    the differences between them (protocol_t)
  *   last.c       the last resource
+ *   owner.c      enlisted branches, which the library prepares and ends
  *   inquiry.c    questions about outcomes: from agents, applications, operators
  *   heuristic.c  branches that ended differently from their transaction
  *   names.c      nodes and locks: connects core/names with sessions and commits
- *   agents.c     registration, directory, whether agents accept this log
+ *   agents.c     the registration of agents
+ *   databases.c  the chosen agent of each database, and whether the database accepts this log
+ *   directory.c  the list of resource managers for libraries and operators
+ *   sweep.c      cursors and sweeps; the check of the log against a database
+ *   verdict.c    what the log says about a marker that stays
+ *   deadlock.c   cycles of waits for locks
  *   read.c       questions to a leader that has no lease
  *   view.c       the state for operators
  *
@@ -38,13 +44,36 @@ typedef struct replica_agent {
     list_t link;
     char name[AGENT_NAME_MAX + 1];
     uint64_t incarnation, route, heard_ms;
-    epoch_t epoch;    /* the highest epoch that its journal has noted */
+    uint64_t cluster; /* that the agent follows; 0: none yet */
     uint64_t said;    /* how many answers of its members this replica has received (msg_t.journal) */
-    bool refuses;     /* the agent does not accept this log */
-    gtrid_t bypassed; /* an owner commits its branch, and the agent has not heard of that; none: it has */
     uint32_t n_rms;
     rm_entry_t rms[];
 } replica_agent_t;
+
+/* The result of comparing a database with this leader's log (sweep.c). */
+typedef enum check {
+    CHECK_RUNNING,
+    CHECK_PASSED,
+    CHECK_FAILED_CURSOR, /* the log lacks the database's cursor */
+    CHECK_FAILED_MARKER  /* the log cannot explain one of the database's markers */
+} check_t;
+
+/* This leader's knowledge of a database, which is not in the log. */
+typedef struct replica_database {
+    uint8_t check;       /* check_t */
+    uint64_t lock;       /* under which the cursor was read last; 0: it was not read yet */
+    uint64_t identity;   /* rm_entry_t.database, at that time */
+    uint64_t swept_slot; /* the cursor's slot in this log */
+    bool gap;            /* the log has forgotten commits that were never checked in this database */
+    errinfo_t error;     /* why the check has failed */
+    gtrid_t unexplained; /* with token: the marker of CHECK_FAILED_MARKER */
+    uint64_t token;
+} replica_database_t;
+
+static inline bool database_is_rejected (const replica_database_t *self)
+{
+    return self->check == CHECK_FAILED_CURSOR || self->check == CHECK_FAILED_MARKER;
+}
 
 enum { REFUSALS = 8 }; /* which operators are told of */
 
@@ -65,11 +94,13 @@ struct replica {
     hash_t transactions;
     heap_t timers;
     list_t agents;
+    replica_database_t *databases; /* by the number of the resource manager, from 1; while it leads */
+    uint32_t n_databases;
+    uint64_t choice_slot; /* of the latest Agent record that this leader has proposed */
     refusal_t refusals[REFUSALS];
     names_server_t *names_server; /* while it leads */
     list_t waits;                 /* for locks, as agents told last (deadlock.c) */
     uint64_t directory;           /* version of the directory of agents */
-    uint64_t slot_due_ms;         /* when agents that were bypassed are told */
     uint64_t lease_due_ms;        /* when leases are checked next */
     uint64_t greedy;              /* a peer that has its share of sessions ... */
     uint64_t greedy_until_ms;     /* ... as was counted not long ago */
@@ -108,7 +139,7 @@ void replica_session_close (replica_t *self, const msg_t *message);
 /* opening: the request of the client that waits here; all 0: there is none. */
 void replica_session_opened (replica_t *self, reg_session_t *session, const opening_t *opening);
 void replica_session_closed (replica_t *self, reg_session_t *session);
-/* The log lacks values that an agent has seen: closes all sessions of that time. */
+/* A Loss record has closed the sessions of earlier leaderships: tells their clients. */
 void replica_sessions_lost (replica_t *self);
 void replica_session_leases (replica_t *self); /* closes the sessions whose lease has ended */
 /* Gives an open session a whole lease from now on. */
@@ -160,8 +191,21 @@ void replica_tell_ended (replica_t *self, const gtrid_t *gtrid, const char *rm, 
 void replica_resume_all (replica_t *self);
 /* Forgets all running transactions.  A new leader knows only what is in the log, and asks for the rest. */
 void replica_transactions_forget (replica_t *self);
-/* Sends the pending messages again at once, for example when an agent has registered. */
-void replica_transaction_wake (replica_t *self, gtx_t *gtx, const replica_agent_t *agent);
+/* Sends the pending orders for this resource manager at once, because its agent can now carry them out. */
+void replica_transactions_wake (replica_t *self, const char *rm);
+/* The agent (PHASE2_DONE) or the library (OWNER_DONE) reports how the branch has ended. */
+void replica_acknowledged (replica_t *self, gtx_t *gtx, gtx_branch_t *branch, const msg_t *message);
+/* Sends what is due in phase 2.  gtx is freed if a rollback has no branch left to tell. */
+void replica_go_on (replica_t *self, gtx_t *gtx);
+/* Tells the waiting client the decision, if there is one.  The outcome follows when phase 2 is over. */
+void replica_tell_decision (replica_t *self, const gtx_t *gtx);
+/* An Abort is recorded, but this leader does not know how these branches have ended.  Returns a new
+ * transaction for replica_rolled_back, or NULL if the session is closed or there is no room. */
+gtx_t *replica_transaction_again (replica_t *self, const msg_t *request, const branch_ref_t *branches,
+                                  uint32_t n_branches);
+/* Returns the message that orders the agent to end a branch. */
+msg_t *replica_order_end (replica_t *self, uint64_t route, const gtrid_t *gtrid, const char *rm,
+                          uint64_t token, bool commit);
 /* Copies the members of the group for an answer, so that the receiver finds the other replicas if this one
  * fails.  Returns their number: 0 in a group of one, whose endpoint the receiver already knows. */
 uint32_t replica_members (replica_t *self, const member_t **copy_p);
@@ -176,6 +220,15 @@ int replica_result (const replica_t *self, const gtx_t *gtx, bool commit);
 
 /* Returns the transaction's Commit record, as replica_record does. */
 rec_t *replica_commit_record (replica_t *self, const gtx_t *gtx);
+
+/* --- enlisted branches */
+/* Gives the library some time to end its branches, before their agents are asked. */
+void replica_leave_to_owner (const replica_t *self, gtx_t *gtx);
+/* Takes the votes that came with a commit request and that count.  The agents are asked for the others. */
+void replica_take_votes (replica_t *self, gtx_t *gtx, const msg_t *message);
+/* A repeated request says which branches the library still has. */
+void replica_take_owners (gtx_t *gtx, const branch_ref_t *refs, uint32_t count);
+void replica_owner_done (replica_t *self, const msg_t *message);
 
 /* --- names */
 void replica_names_lead (replica_t *self);
@@ -199,7 +252,7 @@ void replica_waits_forget (replica_t *self);
 /* --- heuristics */
 /* Records a heuristic end.  seen: the agent has reported it; otherwise an operator answers for the branch,
  * until the agent reports. */
-void replica_propose_heuristic (replica_t *self, const gtrid_t *gtrid, const branch_ref_t *branch,
+void replica_propose_heuristic (replica_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token,
                                 heur_t heur, const char *text, bool seen);
 /* A branch reports that it did not end as decided. */
 void replica_heuristic (replica_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message);
@@ -209,6 +262,8 @@ bool replica_inquiry_heuristic (replica_t *self, const msg_t *question, const re
                                 const decision_t *decision);
 /* An agent acknowledges a branch for which an operator had answered. */
 void replica_heuristic_seen (replica_t *self, const msg_t *message);
+/* Orders the agent to end the branches of this resource manager for which an operator has answered. */
+void replica_ask_unseen (replica_t *self, const char *rm);
 void replica_heuristic_applied (replica_t *self, const rec_t *record);
 
 /* --- commit protocols */
@@ -223,7 +278,7 @@ typedef struct protocol {
     int (*admit) (const replica_t *self, const reg_session_t *session);
     /* Whether prepare requests can be sent.  NULL: always. */
     bool (*is_ready) (const replica_t *self, const gtx_t *gtx);
-    /* Adds the fields that this protocol needs to a message for a branch. */
+    /* Adds the fields that this protocol needs to a message for a branch.  NULL: it needs none. */
     void (*fill) (replica_t *self, gtx_t *gtx, msg_t *message);
     /* All branches have voted yes or read-only. */
     void (*agreed) (replica_t *self, gtx_t *gtx);
@@ -300,9 +355,6 @@ bool replica_last_is_open (const reg_session_t *session);
 void replica_terminate (replica_t *self, gtx_t *gtx);
 /* The message that a branch needs in this state, or NONE. */
 msg_type_t replica_member_message (const gtx_t *gtx, uint32_t place);
-/* Adds the fields that members need of each other.  Two-phase commit uses it, too: an agent in doubt asks the
- * other agents. */
-void replica_member_fill (replica_t *self, gtx_t *gtx, msg_t *message);
 void replica_member_timer (replica_t *self, gtx_t *gtx);
 void replica_from_member (replica_t *self, const msg_t *message);
 void replica_elected_applied (replica_t *self, const rec_t *record, bool valid);
@@ -319,26 +371,88 @@ void replica_resolve (replica_t *self, const event_t *event);
 void replica_agent_hello (replica_t *self, const msg_t *message);
 /* A follower remembers the agent, so that it can serve it at once if it becomes the leader. */
 void replica_agent_noted (replica_t *self, const msg_t *message);
-/* An operator says that the agent is gone for good, with everything that it knew. */
+/* See EVENT_AGENT_FORGET. */
 int replica_agent_forget (replica_t *self, const char *name);
 /* Notes the journal's counter from a member's message. */
 void replica_agent_said (replica_t *self, const msg_t *message, uint64_t journal);
 /* Returns the highest counter of this agent's journal that the replica has received. */
 uint64_t replica_heard (const replica_t *self, const char *name);
-/* An owner ends a branch without the agent of this resource manager.  That agent is told soon how far the log
- * goes, or it could not notice an older copy which lacks the decision. */
-void replica_agent_bypassed (replica_t *self, const gtrid_t *gtrid, const char *rm);
-void replica_agents_tell_slot (replica_t *self); /* at slot_due_ms */
-void replica_agents_welcome (replica_t *self); /* greets all agents: this replica now leads, or the members of
-                                                  the group have changed */
+/* Greets all agents, because this replica now leads or the members of the group have changed. */
+void replica_agents_welcome (replica_t *self);
+/* Returns the registered agent with this name, or NULL. */
+const replica_agent_t *replica_agent (const replica_t *self, const char *name);
+/* Returns the entry of the agent's registration for this resource manager, or NULL. */
+const rm_entry_t *replica_agent_offer (const replica_agent_t *agent, const char *rm);
+/* False if the agent still follows another cluster, whose cursors and markers it reads. */
+bool replica_agent_is_ours (const replica_t *self, const replica_agent_t *agent);
+/* For how long the agent has been unreachable; 0: it was heard recently. */
+uint64_t replica_agent_silent_ms (const replica_t *self, const replica_agent_t *agent);
+/* The message shows an epoch that this log does not have, so the replica must lead with a higher one. */
+void replica_campaign_above (replica_t *self, const msg_t *message, epoch_t epoch);
+
+/* --- databases */
+replica_database_t *replica_database (replica_t *self, const reg_rm_t *rm);
+void replica_databases_forget (replica_t *self);
+/* Proposes to choose the agent for each resource manager where it holds its lock and the place is free. */
+void replica_consider (replica_t *self, const replica_agent_t *agent);
+void replica_agent_applied (replica_t *self, const rec_t *record);
+/* Proposes to remove the resource managers of this agent, except those that `alive` (unless NULL) still
+ * offers. Returns their number. */
+uint32_t replica_release (replica_t *self, const char *name, const replica_agent_t *alive);
+/* True if another agent is chosen for another database with this name.  Even if that agent is dead, this one
+ * does not take its place: the orders for one database would go to the other.  *error says so. */
+bool replica_is_namesake (const replica_t *self, const replica_agent_t *agent, const rm_entry_t *offer,
+                          errinfo_t *error);
+/* Returns the agent that the directory names: the chosen one, or one that offers the resource manager while
+ * none is chosen.  NULL: that agent has not registered it. */
+const replica_agent_t *replica_agent_of (const replica_t *self, const char *rm);
+/* Returns the standing of the chosen agent, under its present lock. */
+standing_t replica_standing (const replica_t *self, const char *rm);
+/* Returns the agent that gets the orders for this resource manager, or NULL: its standing is not ACCEPTED. */
+const replica_agent_t *replica_server_of (const replica_t *self, const char *rm);
+/* True if an answer of the database counts that was given under this lock. */
+bool replica_lock_counts (const replica_t *self, const char *rm, uint64_t lock);
+/* True if the history keeps too many entries for the sweep of this database. */
+bool replica_is_overdue (const replica_t *self, const char *rm);
+/* True if no lost value of the log can concern the transaction: its session was opened under this leader, or
+ * the session's mark passed it while all databases had accepted the log. */
+bool replica_knows_all_of (const replica_t *self, const gtrid_t *gtrid);
 /* True if "no record" proves that the transaction was not committed.  Otherwise the log may have lost its
  * commit. */
 bool replica_may_presume (const replica_t *self, const gtrid_t *gtrid);
 /* Like replica_may_presume, for a transaction whose branches are known. */
 bool replica_may_abort (const replica_t *self, const gtx_t *gtx);
+/* See EVENT_ACCEPT_LOG. */
+int replica_accept_log (replica_t *self);
+/* A Loss record was applied, so the markers of all databases are judged anew. */
+void replica_databases_lost (replica_t *self);
+
+/* --- the directory */
 void replica_send_directory (replica_t *self, uint64_t route);
-const replica_agent_t *replica_agent_of (const replica_t *self, const char *rm);
-/* For how long the agent has been unreachable; 0: it was heard recently. */
-uint64_t replica_agent_silent_ms (const replica_t *self, const replica_agent_t *agent);
+/* Gives the directory a new version, and sends it to all sessions. */
+void replica_directory_changed (replica_t *self);
+
+/* --- sweeps */
+void replica_sweep_request (replica_t *self, const msg_t *request);
+/* Proposes a Swept record for each cursor that has moved past entries of the history, in either direction. */
+void replica_record_cursors (replica_t *self);
+
+/* The fate of a marker in the state `committed`. */
+typedef enum marker_verdict {
+    VERDICT_WAIT,       /* the protocol or a sweep will deal with the marker */
+    VERDICT_HEURISTIC,  /* no sweep would delete the marker, so a Heuristic record must make it due */
+    VERDICT_UNLOGGED,   /* the log has no outcome, and has a reason for that; an operator must look at it */
+    VERDICT_UNLEARNED,  /* the log must learn the commit from a member before the database accepts it */
+    VERDICT_UNEXPLAINED /* the log has no outcome, so it may be an older copy */
+} marker_verdict_t;
+/* Judges a marker that is not due.  has_gap: the log has forgotten entries after the database's cursor. */
+marker_verdict_t replica_verdict (const replica_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token,
+                                  bool has_gap);
+/* Judges a marker without an outcome that is no sign of a restored log. */
+marker_verdict_t replica_verdict_presumed (const replica_t *self, const gtrid_t *gtrid);
+/* Judges an unexplained marker of the kind MEMBER.  The members may have committed without the log, or the
+ * log may have lost their Commit.  Either way, no low-water mark may count as sure before the log has
+ * the outcome, because such a mark would roll back a branch that is still prepared. */
+marker_verdict_t replica_verdict_of_member (const replica_t *self, const gtrid_t *gtrid);
 
 #endif

@@ -34,35 +34,12 @@ static void s_outcome_remove (registry_t *self, outcome_t *outcome)
     free (outcome);
 }
 
-static unsigned s_past_outcome (const outcome_t *outcome)
-{
-    switch (outcome_code (outcome)) {
-    case TXC_OK:
-        return PAST_COMMITTED;
-    case TXC_ROLLED_BACK:
-        return PAST_ROLLED_BACK;
-    case TXC_MIXED:
-        return PAST_MIXED;
-    default:
-        return PAST_HAZARD;
-    }
-}
-
 /* Moves an outcome to the history when all branches and the application know it.  True: it was moved. */
 static bool s_archive (registry_t *self, outcome_t *outcome)
 {
     if (!outcome->ended || outcome->unseen)
         return false;
-    past_t past = {.session = outcome->gtrid.session,
-                   .n = PAST_N (outcome->gtrid.n),
-                   .commit = outcome->commit,
-                   .outcome = s_past_outcome (outcome) & 3,
-                   .several = outcome->several};
-    if (outcome->commit)
-        history_add_commit (&self->history, self->applied_slot, self->newest, &past, outcome->branches,
-                            outcome->n_branches);
-    else
-        history_add (&self->history, self->applied_slot, self->newest, &past);
+    registry_history_archive (self, outcome);
     s_outcome_remove (self, outcome);
     return true;
 }
@@ -104,7 +81,6 @@ void registry_fini (registry_t *self)
     hash_fini (&self->nonces);
     hash_fini (&self->outcomes);
     hash_fini (&self->intents);
-    free (self->agents);
     free (self->rms);
     free (self->barriers);
 }
@@ -140,19 +116,6 @@ outcome_t *registry_outcome (const registry_t *self, const gtrid_t *gtrid)
     return NULL;
 }
 
-static int s_find_agent (const registry_t *self, const char *name)
-{
-    for (uint32_t i = 0; i < self->n_agents; i++)
-        if (strcmp (self->agents[i].name, name) == 0)
-            return (int) i;
-    return -1;
-}
-
-bool registry_has_agent (const registry_t *self, const char *name)
-{
-    return s_find_agent (self, name) >= 0;
-}
-
 const reg_rm_t *registry_rm (const registry_t *self, const char *rm)
 {
     for (uint32_t i = 0; i < self->n_rms; i++)
@@ -170,7 +133,26 @@ uint64_t registry_followed (const registry_t *self, epoch_t epoch)
         return all[0].slot;
     for (uint32_t i = n; i-- > 0;)
         if (epoch_compare (all[i].epoch, epoch) == 0)
-            return i + 1 < n ? all[i + 1].slot : UINT64_MAX;
+            return all[i].break_slot ? all[i].break_slot : i + 1 < n ? all[i + 1].slot : UINT64_MAX;
+    return 0;
+}
+
+void registry_note_break (registry_t *self, uint64_t slot)
+{
+    reg_barrier_t *last = self->n_barriers ? &self->barriers[self->n_barriers - 1] : NULL;
+    if (last && !last->break_slot)
+        last->break_slot = slot;
+}
+
+uint64_t registry_common_slot (const registry_t *self, epoch_t epoch, uint64_t slot)
+{
+    uint64_t followed = registry_followed (self, epoch);
+    if (followed)
+        return slot < followed ? slot : followed - 1;
+    /* This log never had that leadership.  The last one before it may already belong to the restored copy. */
+    for (uint32_t i = self->n_barriers; i-- > 0;)
+        if (epoch_compare (self->barriers[i].epoch, epoch) < 0)
+            return slot < self->barriers[i].slot ? slot : self->barriers[i].slot;
     return 0;
 }
 
@@ -203,6 +185,11 @@ uint64_t registry_number (const registry_t *self, epoch_t epoch, uint64_t slot)
 {
     uint64_t number = s_number (epoch, slot);
     return number > self->newest ? number : self->newest + 1;
+}
+
+uint64_t registry_first_number (const registry_t *self)
+{
+    return self->n_barriers ? s_number (self->barrier, self->barriers[self->n_barriers - 1].slot) + 1 : 0;
 }
 
 uint64_t registry_slot_ahead (const registry_t *self, uint64_t number)
@@ -278,21 +265,12 @@ int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token)
     return -1;
 }
 
-/* --- how it was decided -------------------------------------------------------- */
-
-static decision_t s_of_past (const history_t *history, const past_t *past)
+bool outcome_is_unseen (const outcome_t *outcome, uint32_t place)
 {
-    static const int codes[] = {[PAST_COMMITTED] = TXC_OK,
-                                [PAST_ROLLED_BACK] = TXC_ROLLED_BACK,
-                                [PAST_MIXED] = TXC_MIXED,
-                                [PAST_HAZARD] = TXC_HAZARD};
-    return (decision_t){.commit = past->commit,
-                        .several = past->several,
-                        .ended = true,
-                        .code = codes[past->outcome],
-                        .history = history,
-                        .past = *past};
+    return (outcome->unseen >> place & 1) != 0;
 }
+
+/* --- how it was decided -------------------------------------------------------- */
 
 bool registry_recall (const registry_t *self, const gtrid_t *gtrid, decision_t *decision)
 {
@@ -308,19 +286,16 @@ bool registry_recall (const registry_t *self, const gtrid_t *gtrid, decision_t *
     }
     if ((session && !session->closed && gtrid->n >= session->low) || gtrid->cluster != self->cluster)
         return false; /* it is still in the table */
-    const past_t *past = history_find (&self->history, gtrid->session, gtrid->n);
-    if (past)
-        *decision = s_of_past (&self->history, past);
-    return past != NULL;
+    return registry_history_recall (self, gtrid, decision);
 }
 
 bool decision_commits (const decision_t *self, const char *rm, uint64_t token)
 {
     if (!self->outcome)
-        return self->commit && history_lists (self->history, &self->past, rm, token);
+        return self->commit && registry_history_lists (self->registry, &self->gtrid, rm, token);
     int place = outcome_find (self->outcome, rm, token);
     if (place >= 0 &&
-        self->outcome->unseen >> place & 1) /* the agent has confirmed what an operator had said */
+        outcome_is_unseen (self->outcome, (uint32_t) place)) /* the agent must do what the operator said */
         return self->outcome->heur[place] == HEUR_COMMITTED;
     return self->commit && place >= 0;
 }
@@ -336,15 +311,15 @@ static reg_session_t *s_apply_open (registry_t *self, uint64_t slot, const rec_t
     if (session->number > self->newest)
         self->newest = session->number;
     session->slot = slot;
-    session->nonce = record->nonce;
-    session->owner = record->token;
+    session->nonce = record->session_open.nonce;
+    session->owner = record->session_open.owner;
     session->low = session->sure = session->told_low = session->swept_low = 1;
     list_init (&session->link);
     list_init (&session->outcomes);
     list_init (&session->intents);
     list_init (&session->transactions);
     hash_add (&self->sessions, &session->node, mix64 (session->number));
-    hash_add (&self->nonces, &session->nonce_node, mix64 (record->nonce));
+    hash_add (&self->nonces, &session->nonce_node, mix64 (record->session_open.nonce));
     self->n_open++;
     return session;
 }
@@ -384,7 +359,7 @@ static outcome_t *s_apply_outcome (registry_t *self, uint64_t slot, reg_session_
     outcome->gtrid = record->gtrid;
     outcome->commit = record->type == REC_COMMIT && !refused;
     outcome->ended = !outcome->commit;
-    outcome->several = record->type == REC_COMMIT || record->count >= 2;
+    outcome->several = record->type == REC_COMMIT || record->abort.several;
     outcome->time_ms = record->time_ms;
     outcome->n_branches = refused ? 0 : record->n_branches;
     outcome->branches = mem_calloc (outcome->n_branches, sizeof *outcome->branches);
@@ -423,33 +398,28 @@ static void s_apply_heuristic (outcome_t *outcome, const rec_t *record)
         return;
     if (outcome->heur[place] == HEUR_NONE)
         outcome->heuristics++;
-    outcome->heur[place] = record->heur;
+    outcome->heur[place] = record->heuristic.heur;
     uint32_t bit = UINT32_C (1) << place;
-    outcome->unseen = record->count ? outcome->unseen | bit : outcome->unseen & ~bit;
+    outcome->unseen = record->heuristic.unseen ? outcome->unseen | bit : outcome->unseen & ~bit;
 }
 
-/* For a transaction that has left the table, or was presumed to be rolled back. */
-static void s_apply_late_heuristic (registry_t *self, uint64_t slot, const rec_t *record)
+static void s_apply_end (registry_t *self, uint64_t slot, outcome_t *outcome, const rec_t *record)
 {
-    const past_t *past = history_find (&self->history, record->gtrid.session, record->gtrid.n);
-    bool commit = past && past->commit && history_lists (&self->history, past, record->rm, record->token);
-    if (record->heur == (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
-        return;
-    unsigned outcome = record->heur == HEUR_HAZARD ? PAST_HAZARD : PAST_MIXED;
-    if (!history_blame (&self->history, record->gtrid.session, record->gtrid.n, outcome))
-        history_add (&self->history, slot, self->newest,
-                     &(past_t){.session = record->gtrid.session,
-                               .n = PAST_N (record->gtrid.n),
-                               .outcome = outcome & 3,
-                               .several = true});
+    outcome->ended = true;
+    outcome->end_slot = slot ? slot : record->end.slot;
+    for (uint32_t i = 0; i < outcome->n_branches; i++)
+        outcome->branches[i].marked |= (record->end.marked >> i & 1) != 0;
+    self->ends++;
+    if (slot != 0)
+        registry_history_ended (self, outcome);
 }
 
 static void s_apply_mark (registry_t *self, reg_session_t *session, const rec_t *record)
 {
-    uint64_t low = registry_clamp_low (session, record->low);
-    if (record->number > session->known)
-        session->known = record->number; /* in a snapshot */
-    if (!record->count && low > session->sure)
+    uint64_t low = registry_clamp_low (session, record->mark.low);
+    if (record->mark.known > session->known)
+        session->known = record->mark.known; /* in a snapshot */
+    if (!record->mark.unsure && low > session->sure)
         session->sure = low;
     if (low <= session->low)
         return;
@@ -464,78 +434,83 @@ static void s_apply_mark (registry_t *self, reg_session_t *session, const rec_t 
     }
 }
 
-static bool s_apply_rm (registry_t *self, const rec_t *record)
+static reg_rm_t *s_rm_add (registry_t *self, const char *name)
+{
+    if (self->n_rms == self->max_rms) {
+        self->max_rms = self->max_rms ? self->max_rms * 2 : 4;
+        self->rms = mem_realloc (self->rms, self->max_rms * sizeof *self->rms);
+    }
+    reg_rm_t *rm = &self->rms[self->n_rms++];
+    *rm = (reg_rm_t){.number = self->n_rms};
+    copy_text (rm->rm, sizeof rm->rm, name);
+    return rm;
+}
+
+static bool s_apply_agent (registry_t *self, uint64_t slot, const rec_t *record)
 {
     reg_rm_t *rm = (reg_rm_t *) registry_rm (self, record->rm);
-    if (s_find_agent (self, record->agent) < 0 || (!rm && self->n_rms == AGENTS_MAX * RMS_MAX))
+    if (!rm && self->n_rms == REGISTRY_RMS_MAX)
         return false;
-    if (rm && rm->database != record->number && strcmp (rm->agent, record->agent) != 0)
-        return false; /* the other agent was first */
-    if (!rm) {
-        if (self->n_rms == self->max_rms) {
-            self->max_rms = self->max_rms ? self->max_rms * 2 : 4;
-            self->rms = mem_realloc (self->rms, self->max_rms * sizeof *self->rms);
-        }
-        rm = &self->rms[self->n_rms++];
-        memcpy (rm->rm, record->rm, sizeof rm->rm);
-    }
-    memcpy (rm->agent, record->agent, sizeof rm->agent);
-    rm->database = record->number;
+    if (!rm)
+        rm = s_rm_add (self, record->rm);
+    bool was_served = rm->agent[0] != '\0', is_served = record->agent.name[0] != '\0';
+    bool is_other_agent = strcmp (rm->agent, record->agent.name) != 0;
+    if (was_served && is_served && is_other_agent && rm->database != record->agent.database)
+        return false; /* two agents have offered two databases under this name, and the other one was first */
+    memcpy (rm->agent, record->agent.name, sizeof rm->agent);
+    if (slot == 0)
+        rm->replaced_slot = record->agent.slot;
+    else if (is_served && rm->database != 0 && rm->database != record->agent.database)
+        rm->replaced_slot = slot;
+    if (record->agent.database != 0)
+        rm->database = record->agent.database;
+    /* The history keeps nothing for the sweep of a removed resource manager. */
+    if (slot != 0 && was_served != is_served)
+        history_swept (&self->history, rm->number, is_served ? 0 : UINT64_MAX);
     return true;
 }
 
-static bool s_apply_agent (registry_t *self, const rec_t *record)
+static bool s_apply_swept (registry_t *self, const rec_t *record)
 {
-    if (record->rm[0])
-        return s_apply_rm (self, record);
-    int place = s_find_agent (self, record->agent);
-    bool joins = record->count > 0;
-    if (joins == (place >= 0) || (joins && self->n_agents == AGENTS_MAX))
+    const reg_rm_t *rm = registry_rm (self, record->rm);
+    if (!rm || !rm->agent[0])
         return false;
-    if (!joins) {
-        self->agents[place] = self->agents[--self->n_agents];
-        for (uint32_t i = self->n_rms; i-- > 0;)
-            if (strcmp (self->rms[i].agent, record->agent) == 0)
-                self->rms[i] = self->rms[--self->n_rms];
-        return true;
-    }
-    if (self->n_agents == self->max_agents) {
-        self->max_agents = self->max_agents ? self->max_agents * 2 : 4;
-        self->agents = mem_realloc (self->agents, self->max_agents * sizeof *self->agents);
-    }
-    copy_text (self->agents[self->n_agents++].name, sizeof self->agents->name, record->agent);
+    history_swept (&self->history, rm->number, record->swept.slot);
     return true;
 }
 
-/* The highest number that a session can have if it was opened before the leadership after this epoch. */
-static uint64_t s_newest_under (const registry_t *self, epoch_t epoch)
+/* Recorded commits count.  All other transactions of the sessions below this number may have been committed.
+ */
+static void s_lose (registry_t *self, uint64_t first_number)
 {
-    for (uint32_t i = 0; i < self->n_barriers; i++)
-        if (epoch_compare (self->barriers[i].epoch, epoch) > 0)
-            return s_number (self->barriers[i].epoch, self->barriers[i].slot);
-    return self->newest;
-}
-
-/* An agent has seen values under this epoch that are not in this log.  Recorded commits count.  All other
- * transactions in sessions of that time may have been committed. */
-static bool s_apply_loss (registry_t *self, uint64_t slot, const rec_t *record)
-{
-    epoch_t epoch = {record->number, record->count};
-    if (epoch_compare (epoch, self->lost_epoch) <= 0)
-        return false;
-    self->lost_epoch = epoch;
-    self->lost = s_newest_under (self, epoch) + 1;
+    uint64_t position = s_number (self->barrier, self->applied_slot);
+    self->lost = first_number;
     if (self->newest < self->lost)
         self->newest = self->lost;
-    names_lost (self->names, s_number (record->epoch, slot), self->lost);
+    names_lost (self->names, position, self->lost);
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
          node = hash_step (&self->sessions, &cursor)) {
         reg_session_t *session = CONTAINER (node, reg_session_t, node);
         if (!session->closed && session->number < self->lost)
-            s_apply_close (self, session, slot, s_number (record->epoch, slot));
+            s_apply_close (self, session, self->applied_slot, position);
     }
+}
+
+static bool s_apply_loss (registry_t *self)
+{
+    if (epoch_compare (self->barrier, self->lost_epoch) <= 0)
+        return false;
+    self->lost_epoch = self->barrier;
+    s_lose (self, registry_first_number (self));
     return true;
+}
+
+void registry_rename (registry_t *self, uint64_t cluster)
+{
+    self->cluster = cluster;
+    s_lose (self, self->newest + 1);
+    history_cancel_sweeps (&self->history);
 }
 
 static void s_apply_barrier (registry_t *self, uint64_t slot, epoch_t epoch)
@@ -547,7 +522,7 @@ static void s_apply_barrier (registry_t *self, uint64_t slot, epoch_t epoch)
         self->max_barriers = self->max_barriers ? self->max_barriers * 2 : 8;
         self->barriers = mem_realloc (self->barriers, self->max_barriers * sizeof *self->barriers);
     }
-    self->barriers[self->n_barriers++] = (reg_barrier_t){epoch, slot};
+    self->barriers[self->n_barriers++] = (reg_barrier_t){.epoch = epoch, .slot = slot};
 }
 
 /* --- time ------------------------------------------------------------------ */
@@ -589,8 +564,11 @@ static void s_retire (registry_t *self)
 static void s_gone (void *arg, const past_t *past)
 {
     reg_session_t *session = registry_session (arg, past->session);
-    if (session && past->n >= session->known)
-        session->known = past->n + 1;
+    if (!session)
+        return;
+    bool is_in_table = !session->closed && past->n >= session->low;
+    if (!is_in_table && past->n >= session->known)
+        session->known = past->n + UINT64_C (1);
 }
 
 /* Forgets the outcomes that left the table in the oldest of the AGES steps. */
@@ -609,7 +587,8 @@ static void s_apply_age (registry_t *self, uint64_t slot, const rec_t *record)
     names_age (self->names);
     if (self->n_ages == AGES)
         s_forget_step (self);
-    while (record->number && self->history.count > record->number && self->n_ages > 0)
+    uint64_t max = record->age.max_history;
+    while (max && self->history.count > max && self->n_ages > 0)
         s_forget_step (self);
     self->ages[self->n_ages++] = slot;
     s_retire (self);
@@ -645,20 +624,21 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
     case REC_FORMAT:
         if (self->cluster)
             return false;
-        self->cluster = record->cluster;
+        self->cluster = record->format.cluster;
         return true;
     case REC_BARRIER:
         s_apply_barrier (self, slot, record->epoch);
         return true;
     case REC_SESSION_OPEN:
-        if (registry_nonce (self, record->nonce))
+        if (registry_nonce (self, record->session_open.nonce))
             return false;
         *session = s_apply_open (self, slot, record);
         return true;
     case REC_SESSION_CLOSE:
         if (!*session || (*session)->closed)
             return false;
-        s_apply_close (self, *session, slot ? slot : record->number, s_number (record->epoch, slot));
+        s_apply_close (self, *session, slot ? slot : record->session_close.slot,
+                       s_number (record->epoch, slot));
         return true;
     case REC_COMMIT:
     case REC_ABORT:
@@ -677,8 +657,7 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
     case REC_END:
         if (!*outcome || (*outcome)->ended)
             return false;
-        (*outcome)->ended = true;
-        self->ends++;
+        s_apply_end (self, slot, *outcome, record);
         s_lift_fences (self, slot, record, *outcome);
         if (slot != 0 && s_is_settled (self, *outcome) && s_archive (self, *outcome))
             *outcome = NULL;
@@ -690,10 +669,12 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
         return true;
     case REC_HEURISTIC:
         self->heuristics -= *outcome ? (*outcome)->heuristics : 0;
+        if (*outcome && slot != 0)
+            registry_history_heuristic (self, *outcome, record);
         if (*outcome)
             s_apply_heuristic (*outcome, record);
         else if (slot != 0)
-            s_apply_late_heuristic (self, slot, record);
+            registry_history_late_heuristic (self, record);
         self->heuristics += *outcome ? (*outcome)->heuristics : 1; /* a branch can be told twice */
         s_lift_fences (self, slot, record, *outcome);
         if (slot != 0 && *outcome && s_is_settled (self, *outcome) && s_archive (self, *outcome))
@@ -703,9 +684,11 @@ bool registry_take (registry_t *self, uint64_t slot, const rec_t *record, reg_se
         s_apply_age (self, slot, record);
         return true;
     case REC_AGENT:
-        return s_apply_agent (self, record);
+        return s_apply_agent (self, slot, record);
+    case REC_SWEPT:
+        return s_apply_swept (self, record);
     case REC_LOSS:
-        return s_apply_loss (self, slot, record);
+        return s_apply_loss (self);
     case REC_NAMES:
         return (!record->session || (*session && !(*session)->closed)) && !of_gtrid &&
                s_apply_names (self, slot, *session, record);
@@ -731,6 +714,8 @@ bool registry_apply (registry_t *self, uint64_t slot, const rec_t *record, const
     if (record->clock > self->clock)
         self->clock = record->clock;
     bool valid = epoch_compare (record->epoch, self->barrier) >= 0;
+    if (record->type != REC_BARRIER && epoch_compare (record->epoch, self->barrier) != 0)
+        registry_note_break (self, slot);
     if (!session)
         session = &unused_session;
     if (!outcome)

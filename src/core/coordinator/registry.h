@@ -5,7 +5,7 @@
  * their low-water marks, outcomes, heuristic ends, and where leaderships began.
  *
  * An outcome is in a table until every branch has ended and the session's mark
- * has passed it.  Then it moves to the history (coordinator/history.h), for
+ * has passed it.  After that, the history (coordinator/history.h) keeps it for
  * AGES records of type Age.  registry_recall searches both.
  *
  * Only this module decides whether an outcome is valid or void:
@@ -20,8 +20,7 @@
  *   - a value is void if its epoch is below the last barrier;
  *   - a mark never passes a gtrid with an Intent and no outcome;
  *   - a commit that has not ended stays in the table, even below the mark;
- *   - a Loss closes every session that is older than the leadership after the
- *     loss.
+ *   - a Loss closes every session of an earlier leadership.
  */
 #ifndef CORE_COORDINATOR_REGISTRY_H
 #define CORE_COORDINATOR_REGISTRY_H
@@ -36,7 +35,8 @@
 enum {
     AGES = 60, /* an outcome is kept for at least this number of Age records */
     HORIZON =
-        10 /* after this number of Age records, the log accepts no three-phase commit of a closed session */
+        10, /* after this number of Age records, the log accepts no three-phase commit of a closed session */
+    REGISTRY_RMS_MAX = AGENTS_MAX * RMS_MAX /* names of resource managers, including removed ones */
 };
 
 typedef struct outcome {
@@ -47,6 +47,7 @@ typedef struct outcome {
     bool ended;
     bool several;        /* the transaction is known to have two or more branches */
     uint64_t time_ms;    /* wall clock, for operators */
+    uint64_t end_slot;   /* of the End record of a commit */
     uint32_t n_branches; /* the branches that voted yes for a commit */
     uint32_t heuristics; /* number of branches with a heuristic end */
     uint32_t unseen; /* one bit for each branch for which an operator has answered, but not yet its agent */
@@ -80,7 +81,7 @@ typedef struct reg_session {
     list_t outcomes, intents;
     uint64_t number, nonce, low;
     uint64_t owner; /* digest of whose key opened it; 0: none was needed */
-    /* below this number, "no record" means "not committed": equal to low, unless an agent has not accepted
+    /* below this number, "no record" means "not committed": equal to low, unless a database has not accepted
      * the log yet */
     uint64_t sure;
     uint64_t slot;        /* of its SessionOpen */
@@ -102,22 +103,21 @@ typedef struct reg_session {
     uint32_t n_transactions, n_terminating; /* of the list; and those that the group terminates */
 } reg_session_t;
 
-/* An agent that takes part, until an operator removes it. */
-typedef struct reg_agent {
-    char name[AGENT_NAME_MAX + 1];
-} reg_agent_t;
-
-/* The database that a resource manager's name stands for, and the agent that serves it, or did so last. */
+/* The database that a resource manager's name stands for, and the agent that is chosen for it.  The entry
+ * stays when an operator removes the resource manager, because the history refers to its number. */
 typedef struct reg_rm {
+    uint32_t number; /* its index in the registry's list, plus 1 */
     char rm[RM_NAME_MAX + 1];
-    char agent[AGENT_NAME_MAX + 1];
-    uint64_t database;
+    char agent[AGENT_NAME_MAX + 1]; /* "": the resource manager was removed */
+    uint64_t database;              /* its identity, which stays when the resource manager is removed */
+    uint64_t replaced_slot;         /* at which the identity last changed to another one; 0: never */
 } reg_rm_t;
 
 /* The first value of a leadership. */
 typedef struct reg_barrier {
     epoch_t epoch;
     uint64_t slot;
+    uint64_t break_slot; /* the first later slot whose value is from another epoch; 0: there is none yet */
 } reg_barrier_t;
 
 typedef struct registry {
@@ -127,7 +127,7 @@ typedef struct registry {
     uint64_t clock;     /* the highest hybrid timestamp of all applied values */
     uint64_t newest;    /* the highest number of a session */
     uint64_t lost;      /* the log may lack commits of sessions below this number; 0: of none */
-    epoch_t lost_epoch; /* the highest epoch in which an agent had seen lost values */
+    epoch_t lost_epoch; /* of the latest Loss: the log may lack values of all older epochs */
     uint32_t n_ages;
     uint64_t ages[AGES]; /* slots of the latest Age records, oldest first */
     history_t history;
@@ -136,8 +136,6 @@ typedef struct registry {
     hash_t sessions, nonces, outcomes, members, intents;
     list_t closed;
     uint32_t n_open, n_closed;
-    reg_agent_t *agents;
-    uint32_t n_agents, max_agents;
     reg_rm_t *rms;
     uint32_t n_rms, max_rms;
     reg_barrier_t *barriers; /* the latest barriers, in the order of the log */
@@ -153,6 +151,11 @@ void registry_fini (registry_t *self);
  * afterwards. */
 void registry_take_over (registry_t *self, registry_t *from);
 
+/* Gives the log a new cluster id.  The old cluster's sessions are closed as by a Loss.  Its recorded commits
+ * still end, but are never swept: the databases keep markers and cursors for each cluster, and the new one
+ * has none. */
+void registry_rename (registry_t *self, uint64_t cluster);
+
 /* Applies the value at the next slot.  True: it is valid; false: it is void.  If session and outcome are not
  * NULL, they get the objects that the record concerns, or NULL. */
 bool registry_apply (registry_t *self, uint64_t slot, const rec_t *record, const void *bytes, size_t size,
@@ -161,18 +164,28 @@ bool registry_apply (registry_t *self, uint64_t slot, const rec_t *record, const
 reg_session_t *registry_session (const registry_t *self, uint64_t number);
 reg_session_t *registry_nonce (const registry_t *self, uint64_t nonce);
 outcome_t *registry_outcome (const registry_t *self, const gtrid_t *gtrid);
-bool registry_has_agent (const registry_t *self, const char *name);
-const reg_rm_t *registry_rm (const registry_t *self, const char *rm); /* NULL: nobody has reached it */
+const reg_rm_t *registry_rm (const registry_t *self, const char *rm); /* NULL: it was never on record */
 
-/* Returns the slot where the leadership after this epoch begins.  If somebody has seen higher slots under
+/* Records that the values of the last leader end before this slot.  The slots from here to the next barrier
+ * are no-ops of its successor.  In a restored log, they can stand where the lost log had values. */
+void registry_note_break (registry_t *self, uint64_t slot);
+
+/* Returns the slot where the values of this epoch end.  If somebody has seen higher slots under
  * this epoch, the log lacks values.  UINT64_MAX: no leadership followed; 0: the log never had a leadership
  * with this epoch. */
 uint64_t registry_followed (const registry_t *self, epoch_t epoch);
+
+/* Somebody has seen a log up to this slot, under this epoch.  Returns the slot up to which that log is
+ * certainly the same as this one. */
+uint64_t registry_common_slot (const registry_t *self, epoch_t epoch, uint64_t slot);
 
 /* Returns the number of a session that is opened in this slot.  The number also contains the leadership's
  * round.  So a log that was restored from an older copy never gives a number twice: it uses slots again, but
  * not rounds. */
 uint64_t registry_number (const registry_t *self, epoch_t epoch, uint64_t slot);
+
+/* Returns the lowest number that a session of the latest leadership can have. */
+uint64_t registry_first_number (const registry_t *self);
 
 /* Returns the slot in which a session with this number would be opened, if the log has not reached it yet. */
 uint64_t registry_slot_ahead (const registry_t *self, uint64_t number);
@@ -212,10 +225,10 @@ uint64_t registry_clamp_low (const reg_session_t *session, uint64_t low);
 /* How a transaction was decided, according to the table or the history. */
 typedef struct decision {
     bool commit, several, ended;
-    int code;                 /* of the whole transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
-    const outcome_t *outcome; /* its entry in the table; NULL if it is in the history */
-    const history_t *history; /* valid until the registry changes */
-    past_t past;
+    int code;                   /* of the whole transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
+    const outcome_t *outcome;   /* its entry in the table; NULL if it is in the history */
+    const registry_t *registry; /* with gtrid: where the history has it */
+    gtrid_t gtrid;
 } decision_t;
 
 /* Finds the decision.  False: no outcome is recorded. */
@@ -229,6 +242,26 @@ int outcome_code (const outcome_t *outcome);
 
 /* Returns the place of a branch in a commit's list, or -1. */
 int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token);
+
+/* True if an operator has answered for the branch at this place, and its agent has not. */
+bool outcome_is_unseen (const outcome_t *outcome, uint32_t place);
+
+/* True if this branch must commit, although its transaction is forgotten: its database has not swept it yet.
+ */
+bool registry_is_unswept (const registry_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token);
+
+/* True if the log has forgotten a branch of this resource manager that became due after this slot. */
+bool registry_has_forgotten_after (const registry_t *self, const char *rm, uint64_t slot);
+
+/* For the registry's own files: End was applied; the outcome leaves the table; a Heuristic record is about to
+ * change the outcome; a Heuristic record has no outcome in the table. */
+void registry_history_ended (registry_t *self, const outcome_t *outcome);
+void registry_history_archive (registry_t *self, const outcome_t *outcome);
+void registry_history_heuristic (registry_t *self, const outcome_t *outcome, const rec_t *record);
+void registry_history_late_heuristic (registry_t *self, const rec_t *record);
+/* For the registry's own files: the history's parts of registry_recall and decision_commits. */
+bool registry_history_recall (const registry_t *self, const gtrid_t *gtrid, decision_t *decision);
+bool registry_history_lists (const registry_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token);
 
 /* Returns the group's state as a member.  If the log has none, it is the initial state of every member. */
 reg_member_t registry_member (const registry_t *self, const gtrid_t *gtrid);

@@ -34,8 +34,8 @@ bool registry_member_apply (registry_t *self, const rec_t *record)
     reg_member_t *member = s_find (self, &record->gtrid);
     uint64_t elected = member ? member->elected : NUMBER_FIRST;
     bool elects = record->type == REC_ELECTED;
-    bool right = elects ? record->number > elected : record->number == elected;
-    if (!right || (!elects && record->vote != VOTE_YES && record->vote != VOTE_NO))
+    bool right = elects ? record->member.number > elected : record->member.number == elected;
+    if (!right || (!elects && record->member.vote != VOTE_YES && record->member.vote != VOTE_NO))
         return false;
     if (!member) {
         member = mem_calloc (1, sizeof *member);
@@ -44,10 +44,10 @@ bool registry_member_apply (registry_t *self, const rec_t *record)
         hash_add (&self->members, &member->node, gtrid_hash (&record->gtrid));
     }
     if (elects)
-        member->elected = record->number;
+        member->elected = record->member.number;
     else {
-        member->attempt = record->number;
-        member->kind = record->vote;
+        member->attempt = record->member.number;
+        member->kind = record->member.vote;
     }
     INVARIANT (member->attempt <= member->elected);
     return true;
@@ -90,7 +90,7 @@ bool reg_member_record (const reg_member_t *self, int i, rec_t *record)
     memset (record, 0, sizeof *record);
     record->gtrid = self->gtrid;
     record->type = i == 1 ? REC_PRE_DECIDED : REC_ELECTED;
-    record->number = i < 2 ? self->attempt : self->elected;
-    record->vote = i == 1 ? self->kind : VOTE_NONE;
+    record->member.number = i < 2 ? self->attempt : self->elected;
+    record->member.vote = i == 1 ? self->kind : VOTE_NONE;
     return i == 0 ? self->attempt > NUMBER_FIRST : i == 1 ? attempted : self->elected > self->attempt;
 }

@@ -21,7 +21,7 @@ typedef struct snapshot_header {
     uint32_t lost_replica, names_size;
 } snapshot_header_t;
 
-#define SNAPSHOT_MAGIC 0x3230706e73637874u /* "txcsnp02" */
+#define SNAPSHOT_MAGIC 0x3330706e73637874u /* "txcsnp03" */
 
 typedef struct snapshot {
     const codec_t *codec;
@@ -43,7 +43,7 @@ static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_
     record->type = outcome->commit ? REC_COMMIT : REC_ABORT;
     record->gtrid = outcome->gtrid;
     record->time_ms = outcome->time_ms;
-    record->count = outcome->several ? 2 : 1;
+    record->abort.several = !outcome->commit && outcome->several;
     record->n_branches = outcome->n_branches;
     memcpy (record->branches, outcome->branches, outcome->n_branches * sizeof *outcome->branches);
     s_save (to, 0, record);
@@ -53,8 +53,8 @@ static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_
         memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_HEURISTIC;
         record->gtrid = outcome->gtrid;
-        record->heur = outcome->heur[i];
-        record->count = outcome->unseen >> i & 1;
+        record->heuristic.heur = outcome->heur[i];
+        record->heuristic.unseen = outcome_is_unseen (outcome, i);
         record->token = outcome->branches[i].token;
         copy_text (record->rm, sizeof record->rm, outcome->branches[i].rm);
         s_save (to, 0, record);
@@ -62,6 +62,7 @@ static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_
     if (outcome->commit && outcome->ended) { /* (an Abort always has this) */
         memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_END;
+        record->end.slot = outcome->end_slot;
         record->gtrid = outcome->gtrid;
         s_save (to, 0, record);
     }
@@ -71,8 +72,8 @@ static void s_save_session (const snapshot_t *to, const reg_session_t *session, 
 {
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_SESSION_OPEN;
-    record->nonce = session->nonce;
-    record->token = session->owner;
+    record->session_open.nonce = session->nonce;
+    record->session_open.owner = session->owner;
     record->session = session->number;
     s_save (to, session->slot, record);
     for (const list_t *link = session->intents.next; link != &session->intents; link = link->next) {
@@ -82,11 +83,11 @@ static void s_save_session (const snapshot_t *to, const reg_session_t *session, 
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_MARK;
     record->session = session->number;
-    record->low = session->sure;
-    record->number = session->known;
+    record->mark.low = session->sure;
+    record->mark.known = session->known;
     s_save (to, 0, record);
-    record->low = session->low;
-    record->count = 1;
+    record->mark.low = session->low;
+    record->mark.unsure = true;
     s_save (to, 0, record);
     /* These outcomes come after the mark, because the mark would remove them: they have ended below it. */
     for (const list_t *link = session->outcomes.next; link != &session->outcomes; link = link->next)
@@ -98,7 +99,7 @@ static void s_save_closed (const snapshot_t *to, const reg_session_t *session, r
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_SESSION_CLOSE;
     record->session = session->number;
-    record->number = session->closed_slot;
+    record->session_close.slot = session->closed_slot;
     s_save (to, 0, record);
 }
 
@@ -133,18 +134,12 @@ void registry_snapshot (const registry_t *self, buffer_t *buffer, parts_t *parts
         s_save_session (&to, CONTAINER (node, reg_session_t, node), record);
     for (const list_t *link = self->closed.next; link != &self->closed; link = link->next)
         s_save_closed (&to, CONTAINER (link, const reg_session_t, link), record);
-    for (uint32_t i = 0; i < self->n_agents; i++) {
-        memset (record, 0, offsetof (rec_t, branches));
-        record->type = REC_AGENT;
-        record->count = 1;
-        memcpy (record->agent, self->agents[i].name, sizeof record->agent);
-        s_save (&to, 0, record);
-    }
     for (uint32_t i = 0; i < self->n_rms; i++) {
         memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_AGENT;
-        record->number = self->rms[i].database;
-        memcpy (record->agent, self->rms[i].agent, sizeof record->agent);
+        record->agent.database = self->rms[i].database;
+        record->agent.slot = self->rms[i].replaced_slot;
+        memcpy (record->agent.name, self->rms[i].agent, sizeof record->agent.name);
         memcpy (record->rm, self->rms[i].rm, sizeof record->rm);
         s_save (&to, 0, record);
     }
@@ -153,6 +148,9 @@ void registry_snapshot (const registry_t *self, buffer_t *buffer, parts_t *parts
         record->type = REC_BARRIER;
         record->epoch = self->barriers[i].epoch;
         s_save (&to, self->barriers[i].slot, record);
+        record->type = REC_NOOP;
+        if (self->barriers[i].break_slot)
+            s_save (&to, self->barriers[i].break_slot, record);
     }
     for (hash_node_t *node = hash_begin (&self->members, &cursor); node;
          node = hash_step (&self->members, &cursor))
@@ -168,6 +166,13 @@ void registry_snapshot (const registry_t *self, buffer_t *buffer, parts_t *parts
     header.history_size = buffer->size - history + parts->size - before;
     header.size = buffer->size - start + parts->size - before;
     memcpy (buffer->bytes + start, &header, sizeof header);
+}
+
+/* The effects of the other records are saved in the header, the names or the history. */
+static bool s_is_of_snapshot (const rec_t *record)
+{
+    return record->n_items == 0 && record->type != REC_LOSS && record->type != REC_SWEPT &&
+           record->type != REC_AGE;
 }
 
 int registry_restore (registry_t *self, const void *data, size_t size)
@@ -195,9 +200,11 @@ int registry_restore (registry_t *self, const void *data, size_t size)
         memcpy (&slot, bytes + at, sizeof slot);
         memcpy (&length, bytes + at + sizeof slot, sizeof length);
         at += sizeof slot + sizeof length;
-        if (length > size - at || !self->codec->decode (bytes + at, length, record) || record->n_items ||
-            record->type == REC_LOSS)
+        if (length > size - at || !self->codec->decode (bytes + at, length, record) ||
+            !s_is_of_snapshot (record))
             rc = TXC_ECORRUPT;
+        else if (record->type == REC_NOOP)
+            registry_note_break (self, slot);
         else
             registry_take (self, slot, record, &session, &outcome);
         at += length;

@@ -28,6 +28,7 @@ replica_t *replica_new (const replica_config_t *config)
     c->retry_max_ms = s_or (c->retry_max_ms, 5000);
     c->keep_ms = s_or (c->keep_ms, 3600000);
     c->max_history = c->max_history ? c->max_history : 10000000;
+    c->max_unswept = s_or (c->max_unswept, 100000);
     c->timeout_ms = s_or (c->timeout_ms, 60000);
     c->max_transactions = s_or (c->max_transactions, 20000);
     c->max_sessions = s_or (c->max_sessions, 10000);
@@ -41,7 +42,7 @@ replica_t *replica_new (const replica_config_t *config)
     heap_init (&self->timers);
     list_init (&self->agents);
     list_init (&self->waits);
-    self->lease_due_ms = self->age_due_ms = self->slot_due_ms = NEVER_MS;
+    self->lease_due_ms = self->age_due_ms = NEVER_MS;
     self->paxos = s_paxos_new (self);
     return self;
 }
@@ -60,6 +61,7 @@ void replica_destroy (replica_t **self_p)
     s_forget_openings (self);
     replica_questions_forget (self);
     replica_waits_forget (self);
+    replica_databases_forget (self);
     LIST_EACH (&self->agents, agent)
     free (CONTAINER (agent, replica_agent_t, link));
     registry_fini (&self->registry);
@@ -109,7 +111,7 @@ int replica_force_new_group (replica_t *self, uint64_t *cluster)
     *cluster = self->registry.cluster;
     if (!*cluster)
         return TXC_ENOTREADY;
-    self->registry.cluster = self->config.new_cluster;
+    registry_rename (&self->registry, self->config.new_cluster);
     return TXC_OK;
 }
 
@@ -139,10 +141,11 @@ static void s_age (replica_t *self)
 {
     const registry_t *registry = &self->registry;
     s_age_later (self, self->now_ms);
+    replica_record_cursors (self);
     if (registry->history.count == 0 && registry->n_closed == 0 && !names_has_deletions (registry->names))
         return;
     rec_t *record = replica_record (self, REC_AGE);
-    record->number = self->config.max_history;
+    record->age.max_history = self->config.max_history;
     replica_propose (self, record, false);
 }
 
@@ -192,8 +195,14 @@ static void s_applied (replica_t *self, uint64_t slot, const rec_t *record, bool
             replica_session_closed (self, session);
         break;
     case REC_LOSS:
-        if (valid)
+        if (valid) {
             replica_sessions_lost (self);
+            replica_databases_lost (self);
+        }
+        break;
+    case REC_AGENT:
+        if (valid)
+            replica_agent_applied (self, record);
         break;
     case REC_COMMIT:
     case REC_ABORT:
@@ -246,6 +255,7 @@ static bool s_on_chosen (void *arg, uint64_t slot, uint8_t kind, const uint8_t *
     bool valid = registry_apply (&self->registry, slot, &record, bytes, size, &session, &outcome);
     if (valid && record.type == REC_COMMIT && !outcome->commit) { /* a guard or a comparison has failed */
         record.type = REC_ABORT;
+        record.abort.several = true;
         record.n_branches = 0;
     }
     s_see (self, record.clock);
@@ -265,11 +275,11 @@ static void s_on_elected (void *arg, epoch_t ballot)
     INVARIANT (!self->leading && epoch_compare (ballot, self->epoch) > 0);
     self->epoch = ballot;
     if (!self->registry.cluster) {
-        rec_t *format = replica_record (self, REC_FORMAT);
-        format->cluster = self->config.new_cluster;
-        if (!format->cluster)
-            format->cluster = mix64 (self->config.seed) | 1;
-        replica_propose (self, format, true);
+        rec_t *record = replica_record (self, REC_FORMAT);
+        record->format.cluster = self->config.new_cluster;
+        if (!record->format.cluster)
+            record->format.cluster = mix64 (self->config.seed) | 1;
+        replica_propose (self, record, true);
     }
     replica_propose (self, replica_record (self, REC_BARRIER), true);
 }
@@ -295,13 +305,14 @@ static void s_on_deposed (void *arg)
 {
     replica_t *self = arg;
     self->leading = false;
-    self->lease_due_ms = self->age_due_ms = self->slot_due_ms = NEVER_MS;
+    self->lease_due_ms = self->age_due_ms = NEVER_MS;
     names_server_destroy (&self->names_server);
     replica_transactions_forget (self);
     replica_session_reset_all (self);
     s_forget_openings (self);
     replica_questions_forget (self);
     replica_waits_forget (self);
+    replica_databases_forget (self);
 }
 
 static void s_on_save (void *arg, buffer_t *to, parts_t *parts)
@@ -426,8 +437,8 @@ static int s_message (replica_t *self, const msg_t *message)
     /* A replica can propose safely even if it no longer leads.  But its answers are correct only if no other
      * replica leads. */
     bool answer = message->type != MSG_VOTE && message->type != MSG_PHASE2_DONE &&
-                  message->type != MSG_LOCK_WAITS && message->type != MSG_MEMBER_STATE &&
-                  message->type != MSG_PRE_DECIDED;
+                  message->type != MSG_OWNER_DONE && message->type != MSG_LOCK_WAITS &&
+                  message->type != MSG_MEMBER_STATE && message->type != MSG_PRE_DECIDED;
     if (answer && !paxos_has_lease (self->paxos))
         return replica_question_keep (self, message);
     return replica_serve (self, message);
@@ -496,6 +507,12 @@ int replica_serve (replica_t *self, const msg_t *message)
     case MSG_PHASE2_DONE:
         replica_phase2_done (self, message);
         return TXC_OK;
+    case MSG_OWNER_DONE:
+        replica_owner_done (self, message);
+        return TXC_OK;
+    case MSG_SWEEP_REQUEST:
+        replica_sweep_request (self, message);
+        return TXC_OK;
     case MSG_INQUIRY:
         replica_inquiry (self, message);
         return TXC_OK;
@@ -524,8 +541,6 @@ static void s_tick (replica_t *self)
         replica_timer (self, CONTAINER (node, gtx_t, timer));
     if (self->lease_due_ms <= self->now_ms)
         replica_session_leases (self);
-    if (self->slot_due_ms <= self->now_ms)
-        replica_agents_tell_slot (self);
     if (self->age_due_ms <= self->now_ms)
         s_age (self);
     names_server_tick (self->names_server);
@@ -615,6 +630,9 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     case EVENT_AGENT_FORGET:
         rc = replica_agent_forget (self, event->text);
         break;
+    case EVENT_ACCEPT_LOG:
+        rc = replica_accept_log (self);
+        break;
     default:
         rc = TXC_EINVAL;
     }
@@ -635,7 +653,6 @@ uint64_t replica_next_ms (const replica_t *self)
     due = names_server_next_ms (self->names_server);
     next = due < next ? due : next;
     next = self->age_due_ms < next ? self->age_due_ms : next;
-    next = self->slot_due_ms < next ? self->slot_due_ms : next;
     return next < self->lease_due_ms ? next : self->lease_due_ms;
 }
 

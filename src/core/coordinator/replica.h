@@ -16,7 +16,8 @@
  *     event happened (a message: after it was received).  It runs at most
  *     clock_skew permille faster or slower than real time.
  *   - A lost or damaged log is never replaced by an older copy.  The replica
- *     starts with an empty log, as a new member (join).
+ *     starts with an empty log, as a new member (join).  If a whole group
+ *     returns from older copies, the databases reveal that (sweep.c).
  */
 #ifndef CORE_COORDINATOR_REPLICA_H
 #define CORE_COORDINATOR_REPLICA_H
@@ -51,8 +52,11 @@ typedef struct replica_config {
                           [5,000] */
     uint32_t retry_max_ms;
     uint32_t keep_ms; /* how long an outcome is kept after everybody knows it [3,600,000] */
-    /* the largest number of these outcomes; the oldest are forgotten earlier [10,000,000] */
+    /* the largest number of entries in the history, which has one for each branch of a commit and one for
+     * each rollback; the oldest are forgotten earlier [10,000,000] */
     uint64_t max_history;
+    /* commits in a database are refused while so many of its entries are kept only for its sweep [100,000] */
+    uint32_t max_unswept;
     uint32_t timeout_ms;       /* of transactions without their own time-out [60,000] */
     uint32_t max_transactions; /* running at the same time [20,000] */
     uint32_t max_sessions;     /* open at the same time [10,000] */
@@ -88,7 +92,13 @@ typedef enum event_type {
     EVENT_MEMBER_REMOVE, /* replica */
     EVENT_MEMBER_MOVE,   /* member: id and its new endpoint */
     EVENT_LOCK_BREAK, /* text: the lock; TXC_ENOTA: it waits for no transaction; TXC_ENOTLEADER, TXC_EINVAL */
-    EVENT_AGENT_FORGET /* text: the agent's name; TXC_EINVAL: not registered, TXC_ELOCKED: it may be alive */
+    /* text: the name of an agent.  Removes the resource managers for which it was chosen; if it may be alive,
+     * only those that it no longer lists.  TXC_ENOTLEADER; TXC_EINVAL: no such agent; TXC_ELOCKED: it may be
+     * alive, and lists them all */
+    EVENT_AGENT_FORGET,
+    /* an operator accepts that this log is an older copy: proposes a Loss record.  TXC_ENOTLEADER; TXC_ENOTA:
+     * no database has rejected the log; TXC_ENOTREADY: a Paxos Commit must be recorded first, so try again */
+    EVENT_ACCEPT_LOG
 } event_type_t;
 
 typedef struct event {
@@ -117,9 +127,10 @@ int replica_restore (replica_t *self, const void *bytes, size_t size);
 int replica_replay (replica_t *self, const entry_t *entry);
 
 /* For an operator, when a majority of the group is lost for good.  Makes this replica a new group of one.
- * The group gets a new cluster id (config->new_cluster), because it will use slots again, and so the names of
- * transactions.  It may lack decisions that somebody was told.  Call it after replay and before START. It
- * takes effect when a snapshot is durable.  TXC_ENOTREADY: the log belongs to no group. */
+ * The group gets a new cluster id (config->new_cluster), so that lost replicas which come back stay outside.
+ * It finishes the commits that it knows, but may lack decisions that somebody was told.  Call it after replay
+ * and before START.  It takes effect when a snapshot is durable.  TXC_ENOTREADY: the log belongs to no group.
+ */
 int replica_force_new_group (replica_t *self, uint64_t *cluster);
 
 /* Processes one event.  TXC_OK, or an error code if a message was refused. */
@@ -147,7 +158,8 @@ typedef struct replica_status {
     epoch_t promised;
     uint64_t proposed_slot, applied_slot, digest;
     uint32_t sessions, transactions, outcomes, agents;
-    uint64_t history;   /* outcomes that everybody has confirmed, kept for later questions */
+    uint64_t history;   /* entries for ended transactions, kept for sweeps and later questions */
+    epoch_t lost_epoch; /* of the latest Loss record, which covers all older epochs; round 0: there is none */
     uint32_t votes;     /* votes of Paxos Commit that its acceptor holds */
     uint32_t questions; /* questions that wait until a majority has confirmed this leader */
     uint64_t commits, aborts, ends, heuristics, voids, dropped, refused;
@@ -221,8 +233,9 @@ void replica_each_running (const replica_t *self, uint64_t age_ms, replica_visit
 const char *replica_label (const replica_t *self, const gtrid_t *gtrid);
 /* Finds one transaction.  False: it is not running, and its outcome is not kept. */
 bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view);
-/* Returns the next registered agent, from *i on, that has not accepted this leader's log, or NULL. As long as
- * there is one, "no record" proves nothing about transactions from before this leadership. */
+/* Returns the next resource manager on record, from *i on, whose database has not accepted this leader's log,
+ * or NULL.  As long as there is one, "no record" proves nothing about transactions from before this
+ * leadership. */
 const char *replica_awaited (const replica_t *self, uint32_t *i);
 /* An agent that may not serve its resource managers, although it runs. */
 typedef struct refusal {
@@ -232,12 +245,28 @@ typedef struct refusal {
 } refusal_t;
 /* Returns the next one, from *i on, that this leader has refused lately, or NULL. */
 const refusal_t *replica_refusal (const replica_t *self, uint32_t *i);
-/* True if there is a registered agent, and all of them have accepted this leader's log. */
+/* True if a resource manager is on record, and all of them have accepted this leader's log. */
 bool replica_is_accepted (const replica_t *self);
-/* Lists the registered resource managers, at most max.  Returns their number. */
+/* Lists the resource managers that are on record or that an agent offers, at most max.  Returns their number.
+ * The endpoint is empty if the chosen agent was not heard since this replica started. */
 uint32_t replica_directory (const replica_t *self, rm_entry_t *entries, uint32_t max);
 
-/* Lists every agent, also those that refuse this log: its name and endpoint.  The endpoint is empty if the
+/* The leader's view of the database of a resource manager. */
+typedef struct rm_view {
+    uint8_t standing;    /* standing_t of the chosen agent; STANDBY: no agent serves the database now */
+    const char *why;     /* why the database has rejected the log, or ""; valid until the next step */
+    bool gap;            /* the log has forgotten commits that were never checked in this database */
+    uint64_t swept_slot; /* of the latest cursor that the leader knows */
+    uint64_t unswept;    /* entries that are older than the history, and are kept only for the sweep */
+} rm_view_t;
+void replica_rm (const replica_t *self, const char *rm, rm_view_t *view);
+
+/* Lists the agents that offer this resource manager and are not chosen for it, at most max.  Returns their
+ * number.  `up` says that the agent holds its lock.  If the agent has reached another database than the one
+ * on record, `code` is TXC_ECONFIG, and `trouble` says so. */
+uint32_t replica_standbys (const replica_t *self, const char *rm, rm_entry_t *entries, uint32_t max);
+
+/* Lists every agent that is registered or on record: its name and endpoint.  The endpoint is empty if the
  * agent was not heard since this replica started. */
 uint32_t replica_agents (const replica_t *self, rm_entry_t *entries, uint32_t max);
 

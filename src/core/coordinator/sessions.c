@@ -31,11 +31,13 @@ static void s_refuse (replica_t *self, const msg_t *message, int code)
     reply->session_opened.code = code;
 }
 
-static void s_say_alive (replica_t *self, const reg_session_t *session, uint64_t number, uint64_t route)
+/* Returns the message, or NULL if the client has no route. */
+static msg_t *s_say_alive (replica_t *self, const reg_session_t *session, uint64_t number, uint64_t route)
 {
     if (!route)
-        return;
+        return NULL;
     msg_t *reply = update_message (self->update, MSG_SESSION_ALIVE, route);
+    reply->epoch = self->epoch;
     reply->session_alive.session = number;
     reply->session_alive.cluster = self->registry.cluster;
     reply->session_alive.lease_ms = self->config.lease_ms;
@@ -43,6 +45,7 @@ static void s_say_alive (replica_t *self, const reg_session_t *session, uint64_t
     reply->session_alive.low = session ? session->low : 0;
     reply->session_alive.directory = self->directory;
     reply->session_alive.n_members = replica_members (self, &reply->session_alive.members);
+    return reply;
 }
 
 /* What holds of a session whenever its mark or its end has moved. */
@@ -123,6 +126,7 @@ bool replica_session_is_foreign (const replica_t *self, const msg_t *message)
         break;
     case MSG_COMMIT:
     case MSG_ROLLBACK:
+    case MSG_OWNER_DONE:
         number = message->gtrid.session;
         also_closed = true;
         break;
@@ -162,8 +166,8 @@ void replica_session_open (replica_t *self, const msg_t *message)
         return;
     }
     rec_t *record = replica_record (self, REC_SESSION_OPEN);
-    record->nonce = message->session_open.nonce;
-    record->token = message->sender;
+    record->session_open.nonce = message->session_open.nonce;
+    record->session_open.owner = message->sender;
     opening_t *opening = mem_calloc (1, sizeof *opening);
     opening->slot = replica_propose (self, record, true);
     opening->peer = s_peer (message);
@@ -195,7 +199,9 @@ void replica_session_keepalive (replica_t *self, const msg_t *message)
             replica_session_renew (self, session);
         replica_session_low (self, session, message->session_keepalive.low, true);
     }
-    s_say_alive (self, session, message->session_keepalive.session, message->route);
+    msg_t *reply = s_say_alive (self, session, message->session_keepalive.session, message->route);
+    if (reply)
+        reply->session_alive.probe = message->session_keepalive.probe;
 }
 
 const char *replica_client (const replica_t *self, uint64_t session)
@@ -277,7 +283,12 @@ void replica_sessions_lost (replica_t *self)
         LIST_EACH (&session->transactions, link)
         {
             gtx_t *gtx = CONTAINER (link, gtx_t, link);
-            if (gtx->state == GTX_PREPARING && !protocol_of (&gtx->gtrid)->members_decide)
+            if (gtx->state != GTX_PREPARING)
+                continue;
+            /* Members end the transaction by themselves, and its client's next request is told "unknown". */
+            if (protocol_of (&gtx->gtrid)->members_decide)
+                replica_transaction_forget (self, gtx);
+            else
                 replica_unknown (self, gtx);
         }
         s_say_alive (self, session, session->number, session->route);
@@ -412,7 +423,7 @@ void replica_session_low (replica_t *self, reg_session_t *session, uint64_t low,
     s_check (session);
     rec_t *record = replica_record (self, REC_MARK);
     record->session = session->number;
-    record->low = low;
-    record->count = session->slot < self->lead_slot && !replica_is_accepted (self);
+    record->mark.low = low;
+    record->mark.unsure = session->slot < self->lead_slot && !replica_is_accepted (self);
     replica_propose (self, record, false);
 }

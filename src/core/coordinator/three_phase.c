@@ -24,8 +24,8 @@ static void s_propose (replica_t *self, const gtrid_t *gtrid, rec_type_t type, u
 {
     rec_t *record = replica_record (self, type);
     record->gtrid = *gtrid;
-    record->number = number;
-    record->vote = kind;
+    record->member.number = number;
+    record->member.vote = kind;
     replica_propose (self, record, true);
 }
 
@@ -74,7 +74,8 @@ static bool s_knows_members (const replica_t *self, const gtx_t *gtx)
     return true;
 }
 
-void replica_member_fill (replica_t *self, gtx_t *gtx, msg_t *message)
+/* Adds the fields that the members need of each other. */
+static void s_fill (replica_t *self, gtx_t *gtx, msg_t *message)
 {
     if (message->type == MSG_PRE_DECIDE || message->type == MSG_TERMINATE) {
         message->member.number = gtx->quorum.number;
@@ -87,9 +88,9 @@ void replica_member_fill (replica_t *self, gtx_t *gtx, msg_t *message)
         const replica_agent_t *agent = replica_agent_of (self, gtx->branches[i].ref.rm);
         memcpy (members[i].rm, gtx->branches[i].ref.rm, sizeof members[i].rm);
         members[i].token = gtx->branches[i].ref.token;
-        for (uint32_t k = 0; agent && k < agent->n_rms; k++)
-            if (strcmp (agent->rms[k].rm, members[i].rm) == 0)
-                memcpy (members[i].endpoint, agent->rms[k].endpoint, sizeof members[i].endpoint);
+        if (agent)
+            memcpy (members[i].endpoint, replica_agent_offer (agent, members[i].rm)->endpoint,
+                    sizeof members[i].endpoint);
     }
     if (message->type == MSG_PREPARE) {
         message->prepare.branches = members;
@@ -143,6 +144,18 @@ static void s_give_up (replica_t *self, gtx_t *gtx)
 
 /* --- the group as a terminator ------------------------------------------------------------------ */
 
+/* True if an operator or a database says that this log is an older copy, and the transaction began
+ * before the copy was restored. */
+static bool s_may_lack_answers (const replica_t *self, const gtrid_t *gtrid)
+{
+    if (registry_is_lost (&self->registry, gtrid))
+        return true;
+    for (uint32_t i = 0; i < self->n_databases; i++)
+        if (database_is_rejected (&self->databases[i]))
+            return !replica_knows_all_of (self, gtrid);
+    return false;
+}
+
 static void s_again (const replica_t *self, gtx_t *gtx)
 {
     uint64_t wait = (uint64_t) self->config.retry_ms << (2 + (gtx->elections < 6 ? gtx->elections : 6));
@@ -167,7 +180,7 @@ static bool s_is_in_vain (replica_t *self, gtx_t *gtx)
 
 void replica_terminate (replica_t *self, gtx_t *gtx)
 {
-    if (s_is_in_vain (self, gtx)) {
+    if (s_may_lack_answers (self, &gtx->gtrid) || s_is_in_vain (self, gtx)) {
         replica_transaction_forget (self, gtx);
         return;
     }
@@ -204,12 +217,12 @@ void replica_elected_applied (replica_t *self, const rec_t *record, bool valid)
             replica_forgotten (self, gtx);
         return;
     }
-    if (record->number > gtx->highest)
-        gtx->highest = record->number;
-    if (record->number != gtx->quorum.number)
+    if (record->member.number > gtx->highest)
+        gtx->highest = record->member.number;
+    if (record->member.number != gtx->quorum.number)
         return;
     if (record->type == REC_PRE_DECIDED && gtx->quorum.phase == QUORUM_ATTEMPTING &&
-        record->vote == gtx->quorum.kind)
+        record->member.vote == gtx->quorum.kind)
         s_acked (self, gtx, 0);
     else if (record->type == REC_ELECTED && gtx->state == GTX_ELECTING) {
         reg_member_t own = registry_member (&self->registry, &gtx->gtrid);
@@ -347,6 +360,14 @@ static void s_reported (replica_t *self, const msg_t *message, gtx_t *gtx, const
     bool granted = message->member.n_branches > 0 && registry_is_member (&self->registry, &message->gtrid);
     bool forgotten = !decision && !gtx && message->member.vote == VOTE_NO && !granted &&
                      registry_is_over (&self->registry, session, message->gtrid.n);
+
+    /* In a restored log, the report can be the refusal of a member that had committed and forgotten that. */
+    if (!decision && !passed && message->member.vote == VOTE_NO &&
+        s_may_lack_answers (self, &message->gtrid)) {
+        if (!registry_is_lost (&self->registry, &message->gtrid))
+            return;
+        forgotten = true;
+    }
     if (decision || passed || forgotten) {
         if (decision && (!decision->ended || (decision->outcome && decision->outcome->unseen)))
             return;
@@ -358,6 +379,11 @@ static void s_reported (replica_t *self, const msg_t *message, gtx_t *gtx, const
             replica_drop (self, message, "its sender is no member of the transaction");
         else if (gtx_is_open (gtx))
             s_learn (self, gtx, message->member.vote);
+    } else if (s_abstains (self, &message->gtrid) &&
+               registry_is_forgotten (&self->registry, &message->gtrid)) {
+        /* The commit may have ended long ago.  A second phase 2 would miss the swept markers, and report
+         * them. */
+        replica_drop (self, message, "the log may have forgotten this commit, so the member keeps it");
     } else if (session && message->member.n_branches > 0 &&
                self->transactions.count < self->config.max_transactions) {
         gtx = gtx_new (&message->gtrid, message->member.n_branches, message->member.branches, self->now_ms);
@@ -390,7 +416,7 @@ void replica_from_member (replica_t *self, const msg_t *message)
     case MSG_PRE_DECIDE:
         if (decided)
             s_say_outcome (self, message, decision.commit);
-        else if (s_abstains (self, gtrid))
+        else if (s_abstains (self, gtrid) || s_may_lack_answers (self, gtrid))
             break;
         else if (message->type == MSG_TERMINATE)
             s_asked (self, message);
@@ -401,7 +427,10 @@ void replica_from_member (replica_t *self, const msg_t *message)
         s_reported (self, message, gtx, decided ? &decision : NULL);
         break;
     default:
-        if (gtx && gtx_is_open (gtx))
+        /* Members that have ended a commit refuse like those that never voted, and this log cannot tell. */
+        if (gtx && gtx_is_open (gtx) && gtx->terminates && s_may_lack_answers (self, gtrid))
+            replica_transaction_forget (self, gtx);
+        else if (gtx && gtx_is_open (gtx))
             s_answered (self, gtx, message);
     }
 }
@@ -409,7 +438,7 @@ void replica_from_member (replica_t *self, const msg_t *message)
 const protocol_t protocol_3pc = {
     .members_decide = true,
     .is_ready = s_knows_members,
-    .fill = replica_member_fill,
+    .fill = s_fill,
     .agreed = s_precommit,
     .refused = replica_abort, /* recorded, because other members may ask */
     .give_up = s_give_up,

@@ -91,7 +91,7 @@ gtx_t *gtx_new (const gtrid_t *gtrid, uint32_t n_branches, const branch_ref_t *b
     list_init (&self->link);
     for (uint32_t i = 0; i < n_branches; i++) {
         self->branches[i].ref = branches[i];
-        self->branches[i].ref.endpoint[0] = '\0'; /* the records do not contain endpoints */
+        self->branches[i].ref.owned &= gtrid->mode == MODE_2PC; /* no other mode has enlisted branches */
     }
     return self;
 }
@@ -162,7 +162,7 @@ static void s_check (const gtx_t *self)
         INVARIANT (gtx_is_agreed (self) && (!gtx_is_read_only (self) || self->gtrid.recorded || self->items ||
                                             self->gtrid.mode == MODE_PAXOS || self->last >= 0));
         break;
-    case GTX_ABORT_LOGGING: /* once a last resource may have been asked, only its no can end it so */
+    case GTX_ABORT_LOGGING: /* After an Intent, only the last resource's no can abort the transaction. */
         INVARIANT (self->last < 0 || self->branches[self->last].vote == VOTE_NO);
         break;
     case GTX_COMMITTING: /* without a record only votes decide that were cast for this very leader */
@@ -197,6 +197,13 @@ void gtx_blame (gtx_t *self, const errinfo_t *error)
     *self->error = *error;
 }
 
+branch_ref_t gtx_branch_recorded (const gtx_branch_t *branch)
+{
+    branch_ref_t ref = {.token = branch->ref.token, .count = branch->ref.count, .marked = branch->ref.marked};
+    memcpy (ref.rm, branch->ref.rm, sizeof ref.rm);
+    return ref;
+}
+
 int gtx_find (const gtx_t *self, const char *rm, uint64_t token)
 {
     for (uint32_t i = 0; i < self->n_branches; i++)
@@ -210,13 +217,26 @@ bool gtx_is_agreed (const gtx_t *self)
     for (uint32_t i = 0; i < self->n_branches; i++)
         if (self->branches[i].vote != VOTE_YES && self->branches[i].vote != VOTE_READ_ONLY)
             return false;
-    return self->n_branches > 0 || self->items;
+    return self->n_branches > 0 || self->items || self->gtrid.recorded;
+}
+
+bool gtx_branch_is_enlisted (const gtx_branch_t *branch)
+{
+    return branch->ref.count == 0;
+}
+
+bool gtx_has_enlisted (const gtx_t *self)
+{
+    for (uint32_t i = 0; i < self->n_branches; i++)
+        if (gtx_branch_is_enlisted (&self->branches[i]) && !self->branches[i].done)
+            return true;
+    return false;
 }
 
 bool gtx_is_owned (const gtx_t *self)
 {
     for (uint32_t i = 0; i < self->n_branches; i++)
-        if (self->branches[i].ref.owned)
+        if (self->branches[i].ref.owned && !self->branches[i].done)
             return true;
     return false;
 }
@@ -229,9 +249,15 @@ bool gtx_is_decided (const gtx_t *self)
 
 bool gtx_is_awaited (const gtx_t *self)
 {
-    for (uint32_t i = 0; i < self->n_branches; i++)
-        if (self->branches[i].vote == VOTE_YES && !self->branches[i].done)
+    for (uint32_t i = 0; i < self->n_branches; i++) {
+        const gtx_branch_t *branch = &self->branches[i];
+        /* A yes that the library has passed on says that the branch was prepared, even if it does not count.
+         */
+        bool was_prepared =
+            branch->vote == VOTE_YES || (branch->ref.vote == VOTE_YES && branch->vote != VOTE_NO);
+        if (was_prepared && !branch->done)
             return true;
+    }
     return false;
 }
 

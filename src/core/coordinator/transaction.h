@@ -62,7 +62,7 @@ typedef struct gtx {
      * leader has recorded the Abort */
     bool recovered;
     bool recorded; /* its Commit record is applied */
-    /* it is known to have two or more branches, so the application can be told "rolled back" */
+    /* The transaction is known to have two or more branches, so the application can be told "rolled back". */
     bool several;
     uint64_t route; /* of the client that waits; 0: none */
     uint64_t began_ms, deadline_ms;
@@ -92,6 +92,9 @@ void gtx_move (gtx_t *self, gtx_state_t to);
 /* Keeps the reason of the failure.  The first reason counts. */
 void gtx_blame (gtx_t *self, const errinfo_t *error);
 
+/* Returns the branch as a Commit or Intent record lists it. */
+branch_ref_t gtx_branch_recorded (const gtx_branch_t *branch);
+
 /* Returns the place of a branch, or -1. */
 int gtx_find (const gtx_t *self, const char *rm, uint64_t token);
 
@@ -103,8 +106,12 @@ bool gtx_is_agreed_but (const gtx_t *self, int place);
 bool gtx_is_read_only (const gtx_t *self);
 /* True if every branch has acknowledged phase 2. */
 bool gtx_is_acknowledged (const gtx_t *self);
-/* True if the application's library ends some of its branches. */
+/* True if the application's library still has to end one of its branches. */
 bool gtx_is_owned (const gtx_t *self);
+/* True if the branch has run no statement at its agent, but on a connection of the application. */
+bool gtx_branch_is_enlisted (const gtx_branch_t *branch);
+/* True if an enlisted branch has not ended yet. */
+bool gtx_has_enlisted (const gtx_t *self);
 /* True if a Commit is recorded, or the transaction is finally rolled back. */
 bool gtx_is_decided (const gtx_t *self);
 /* True if a branch that voted yes has not reported its end yet: an operator may have committed it. */

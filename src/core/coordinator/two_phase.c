@@ -6,7 +6,7 @@ void replica_refused (replica_t *self, gtx_t *gtx)
     reg_session_t *session = registry_session (&self->registry, gtx->gtrid.session);
     rec_t *record = replica_record (self, REC_ABORT);
     record->gtrid = gtx->gtrid;
-    record->count = gtx->several ? 2 : 1;
+    record->abort.several = gtx->several;
     replica_propose (self, record, false);
     replica_rolled_back (self, gtx);
     if (session)
@@ -28,8 +28,6 @@ const protocol_t protocol_2pc = {
     .votes_travel = true,
     .may_be_unknown = true,
     .takes_last = true,
-    .fill = replica_member_fill, /* an agent can ask the agents of the other branches if the coordinator is
-                                    silent */
     .agreed = s_agreed,
     .refused = replica_refused,
     .give_up = replica_abort,

@@ -26,6 +26,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .sessions = registry->n_open,
         .outcomes = (uint32_t) registry->outcomes.count,
         .history = registry->history.count,
+        .lost_epoch = registry->lost_epoch,
         .ends = registry->ends,
         .heuristics = registry->heuristics,
         .voids = registry->voids,
@@ -131,6 +132,11 @@ static const char *s_branch_waits (const replica_t *self, const gtx_t *gtx, cons
         return "";
     if (!agent)
         return "an agent that serves it: none has registered";
+    standing_t standing = replica_standing (self, branch->ref.rm);
+    if (standing == STANDING_CHECKING)
+        return "its database to be compared with the coordinator's log";
+    if (standing == STANDING_REJECTED)
+        return "an operator, because its database has rejected the coordinator's log (see txctl status)";
     if (votes && branch->holders)
         return "a majority of acceptors to hold its vote";
     if (states)
@@ -150,12 +156,10 @@ static void s_view_agent (const replica_t *self, const char *rm, gtx_branch_view
     view->agent = agent->name;
     view->silent_ms = replica_agent_silent_ms (self, agent);
     view->reachable = view->silent_ms == 0;
-    for (uint32_t i = 0; i < agent->n_rms; i++)
-        if (strcmp (agent->rms[i].rm, rm) == 0) {
-            view->endpoint = agent->rms[i].endpoint;
-            view->trouble = agent->rms[i].trouble;
-            view->trouble_ms = agent->rms[i].trouble_ms + self->now_ms - agent->heard_ms;
-        }
+    const rm_entry_t *offer = replica_agent_offer (agent, rm);
+    view->endpoint = offer->endpoint;
+    view->trouble = offer->trouble;
+    view->trouble_ms = offer->trouble_ms + self->now_ms - agent->heard_ms;
 }
 
 void gtx_branch_explain (const gtx_branch_view_t *view, char *text, size_t size)
@@ -212,7 +216,8 @@ bool replica_explain (const replica_t *self, const gtx_t *gtx, errinfo_t *error)
     s_view_transaction (self, gtx, &view);
     for (uint32_t i = 0; i < view.n_branches; i++) {
         const gtx_branch_view_t *branch = &view.branches[i];
-        if (!branch->waits[0] || (branch->reachable && !branch->trouble[0]))
+        bool is_served = replica_standing (self, branch->rm) != STANDING_REJECTED && branch->reachable;
+        if (!branch->waits[0] || (is_served && !branch->trouble[0]))
             continue;
         gtx_branch_explain (branch, text, sizeof text);
         error_set (error, TXC_UNKNOWN, "the transaction %s; it waits for %s",

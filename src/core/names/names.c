@@ -169,7 +169,7 @@ int names_request_code (const names_t *self, const rec_t *record)
 {
     ASSERT (record->type == REC_NAMES);
     const names_user_t *user = names_user (self, record->session);
-    const names_result_t *result = user ? names_result (user, record->number) : NULL;
+    const names_result_t *result = user ? names_result (user, record->names.number) : NULL;
     return result ? result->code : TXC_OK; /* the leader's own records have no result */
 }
 
@@ -310,7 +310,7 @@ static int s_lock (names_t *self, const names_origin_t *origin, const rec_t *rec
     if (user->n_acquisitions == ACQUISITIONS_MAX || !s_has_room (self, origin->owner, record, 1, 1))
         return TXC_ELIMIT;
     acquisition_t model = {.session = user->session,
-                           .number = record->number,
+                           .number = record->names.number,
                            .owner = origin->owner,
                            .sequencer = is_free ? names_next (self, origin->position) : 0,
                            .shared = shared};
@@ -333,15 +333,15 @@ static bool s_apply_request (names_t *self, const names_origin_t *origin, const 
 {
     name_item_t item;
     if (!name_items_fit_request ((name_items_t){record->items, record->n_items}, &item) ||
-        record->number == UINT64_MAX || record->low > record->number)
+        record->names.number == UINT64_MAX || record->names.low > record->names.number)
         return false;
     names_user_t *user = names_user_get (self, origin->session);
-    if (user->lapsed || record->number < user->low || names_result (user, record->number))
+    if (user->lapsed || record->names.number < user->low || names_result (user, record->names.number))
         return false;
-    if (user->lease_ms < record->count)
-        user->lease_ms = record->count;
-    if (user->low < record->low) {
-        user->low = record->low;
+    if (user->lease_ms < record->names.lease_ms)
+        user->lease_ms = record->names.lease_ms;
+    if (user->low < record->names.low) {
+        user->low = record->names.low;
         s_forget_results (self, user, user->low);
     }
     uint64_t version = 0;
@@ -349,14 +349,14 @@ static bool s_apply_request (names_t *self, const names_origin_t *origin, const 
     if (item.kind == NAME_CACHE)
         user->caches = true;
     else if (item.kind == NAME_UNLOCK)
-        code = s_unlock (self, origin->position, user, item.number, record->number);
+        code = s_unlock (self, origin->position, user, item.number, record->names.number);
     else if (name_kind_is_lock (item.kind))
         code = s_lock (self, origin, record, &item, user);
     else if (item.kind == NAME_DELETE && !names_version (self, item.name))
         code = TXC_ENONODE;
     else
         code = s_change_nodes (self, origin, record, &version);
-    names_result_add (self, user, record->number, code, version);
+    names_result_add (self, user, record->names.number, code, version);
     return true;
 }
 

@@ -337,7 +337,7 @@ static void s_change (names_server_t *self, names_peer_t *peer, const msg_t *mes
         if (change) /* so that its library knows that this is still the leader */
             names_reply (self, message->route, of, number, TXC_ENOTREADY);
         else {
-            names_change_t what = {of, number, message->names_change.low, .quota = message->quota,
+            names_change_t what = {of, number, message->names_change.low, .quota = message->grant.quota,
                                    .items = message->body};
             change = s_submit (self, &what);
             list_append (&peer->changes, &change->peer_link);

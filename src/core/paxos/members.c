@@ -306,7 +306,7 @@ int paxos_on_join (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 
 static void s_disk_take (paxos_t *self, const rec_t *record)
 {
-    self->disk = record->nonce;
+    self->disk = record->disk.number;
     if (record->n_members)
         paxos_members_set (self, 0, record);
 }
@@ -318,8 +318,8 @@ void paxos_disk_entry (paxos_t *self)
     ASSERT (self->entries == 0);
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_MEMBERS;
-    record->nonce = self->config.new_disk;
-    record->count = self->config.id;
+    record->disk.number = self->config.new_disk;
+    record->disk.replica = self->config.id;
     if (self->config.format) {
         record->n_members = self->config.n_members;
         memcpy (record->members, self->config.members, record->n_members * sizeof *record->members);
@@ -349,9 +349,9 @@ bool paxos_is_of (paxos_t *self, uint32_t id)
 int paxos_disk_replay (paxos_t *self, const entry_t *entry)
 {
     rec_t *record = &self->scratch;
-    if (!self->config.codec->decode (entry->bytes, entry->size, record) || !record->nonce)
+    if (!self->config.codec->decode (entry->bytes, entry->size, record) || !record->disk.number)
         return TXC_ECORRUPT;
-    if (!paxos_is_of (self, record->count))
+    if (!paxos_is_of (self, record->disk.replica))
         return TXC_ECONFIG;
     if (!self->disk) /* otherwise the snapshot has the right one */
         s_disk_take (self, record);

@@ -145,7 +145,7 @@ paxos_slot_t *paxos_slot_set (paxos_t *self, uint64_t slot, uint8_t kind, const 
     }
     at->kind = kind;
     if (kind == REC_FORMAT && self->config.codec->decode (bytes, size, &self->scratch))
-        self->cluster = self->scratch.cluster;
+        self->cluster = self->scratch.format.cluster;
     return at;
 }
 
@@ -415,6 +415,13 @@ epoch_t paxos_promised (const paxos_t *self)
 
 uint32_t paxos_leader (const paxos_t *self)
 {
+    /* A replica that was removed never campaigns, so it would name its last leader for ever. */
+    for (uint32_t i = 1; !self->voter && i < self->n_peers; i++) {
+        const paxos_peer_t *peer = &self->peers[i];
+        if (peer->id == self->leader &&
+            peer->heard_ms + 2 * (uint64_t) self->config.election_ms <= self->now_ms)
+            return 0;
+    }
     return self->leader;
 }
 

@@ -48,7 +48,7 @@ typedef struct paxos_hooks {
     /* This replica no longer leads. */
     void (*deposed) (void *arg);
     /* A vote of Paxos Commit is on the disk of an acceptor.  bit: the acceptor's, for paxos_is_majority.  The
-     * message has epoch (the ballot of the vote), gtrid, rm, token, vote and evidence. */
+     * message has epoch (the ballot of the vote), gtrid, rm, token, vote and marked. */
     void (*voted) (void *arg, uint32_t bit, const msg_t *vote);
     /* The members have changed. */
     void (*members) (void *arg);

@@ -32,8 +32,7 @@ static void s_fill (msg_t *message, const held_vote_t *vote, const rec_t *record
     message->token = vote->token;
     message->paxos.voted.vote = vote->vote;
     memcpy (message->rm, vote->rm, sizeof message->rm);
-    const branch_ref_t *branch = &record->branches[vote_place (record)];
-    memcpy (message->paxos.voted.evidence, branch->evidence, sizeof message->paxos.voted.evidence);
+    message->paxos.voted.marked = record->branches[vote_place (record)].marked;
 }
 
 /* The vote is durable here: tells the leader with its ballot. */
@@ -69,7 +68,7 @@ int paxos_on_voted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 
 /* --- taking -------------------------------------------------------------------------- */
 
-/* Fills in the record of a vote: the participants, and the evidence of this one. */
+/* Fills in the record of a vote: all participants, and the vote of this one. */
 static void s_record (rec_t *record, const msg_t *message)
 {
     memset (record, 0, sizeof *record);
@@ -85,12 +84,11 @@ static void s_record (rec_t *record, const msg_t *message)
         copy_text (to->rm, sizeof to->rm, from->rm);
         to->token = from->token;
         to->count = from->count;
-        to->copy = from->copy;
     }
     int place = vote_place (record);
     ASSERT (place >= 0);
     record->branches[place].vote = message->vote.vote;
-    memcpy (record->branches[place].evidence, message->vote.evidence, sizeof message->vote.evidence);
+    record->branches[place].marked = message->vote.marked;
 }
 
 static void s_take (paxos_t *self, const msg_t *message)

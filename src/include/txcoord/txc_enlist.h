@@ -5,8 +5,10 @@
  * An enlisted connection is a branch of the transaction.  Until txc_tx_commit
  * or txc_tx_rollback, the application runs its SQL on it, with its own driver.
  * The library begins the branch, prepares it during txc_tx_commit together with
- * all others, and ends it.  If the application dies, stops or loses the
- * connection, the agent of the resource manager ends the branch.
+ * all others, and ends it.  A branch that writes also inserts a row, its marker,
+ * into a table of txcoord.  If the application dies, stops or loses the
+ * connection, the agent of the resource manager ends the branch, or learns from
+ * the marker how it has ended.  Only two-phase commit allows enlisted branches.
  *
  * For libpq use txc_pg.h, for the C library of MariaDB and MySQL txc_mysql.h.
  * This file is for any other driver: the library gives it one SQL statement at
@@ -58,7 +60,13 @@ typedef struct txc_sql_reply {
 typedef enum txc_dialect {
     TXC_DIALECT_POSTGRESQL = 1,
     TXC_DIALECT_MARIADB = 2,
-    TXC_DIALECT_CALLS = 3 /* no SQL: the library uses `call`, for example for an XA switch (txc_xa.h) */
+    /* No SQL: the library uses `call`, for example for an XA switch (txc_xa.h).  Such a driver inserts no
+     * marker, so the resource manager must have none. */
+    TXC_DIALECT_CALLS = 3,
+    /* Another process begins, marks and prepares the branch, as the programs behind txgate do.  `call` gets
+     * only TXC_CALL_BEGIN.  The agent looks whether the branch is prepared, votes, and ends it.  The
+     * transaction must be `recorded`. */
+    TXC_DIALECT_ELSEWHERE = 4
 } txc_dialect_t;
 
 /* The requests to a driver with TXC_DIALECT_CALLS, and the possible answers. */
@@ -84,16 +92,18 @@ typedef enum txc_driver_called {
     TXC_CALLED_OUTSIDE = 5, /* not begun: work outside of global transactions has not ended */
     /* certainly not done by this call; the agent checks how the branch ends, or has ended */
     TXC_CALLED_REFUSED = 6,
-    TXC_CALLED_MIXED = 7,  /* the resource manager itself has committed one part and rolled back another */
-    TXC_CALLED_HAZARD = 8, /* the same may have happened; the resource manager does not know */
-    /* PREPARE, ROLLBACK_OPEN: another process does this.  The agent looks whether the branch is prepared,
-       votes, and ends it. */
-    TXC_CALLED_ELSEWHERE = 9
+    TXC_CALLED_MIXED = 7, /* the resource manager itself has committed one part and rolled back another */
+    TXC_CALLED_HAZARD = 8 /* the same may have happened; the resource manager does not know */
 } txc_driver_called_t;
 
 typedef struct txc_branch_name {
     long format_id;
     char gtrid[65], bqual[65]; /* printable, with a NUL byte at the end */
+    /* For TXC_DIALECT_ELSEWHERE: the arguments of the procedure that marks (see sql/) */
+    int markers; /* 0: the resource manager has no markers */
+    uint64_t lock, database;
+    uint64_t rm, session, n, token;
+    char mode;
 } txc_branch_name_t;
 
 typedef struct txc_enlist_driver {
@@ -111,42 +121,40 @@ typedef struct txc_enlist_driver {
      * commit: the server's error number, or 1.  The driver answers as far as it knows.  NULL: the server
      * itself knows this, as PostgreSQL does. */
     int (*failed) (void *arg);
-    /* Returns the number of rows that the application's last statement has changed; -1: unknown, or another
-     * kind of statement.  NULL: always unknown. */
-    long long (*affected) (void *arg);
     /* 1: `run` accepts several statements, separated by semicolons, and stops at the first one that fails, as
      * libpq does.  The reply is that of the failed statement, or of the last one; its values are those of the
      * last statement that returned a row.  0: the library passes one statement at a time. */
     int several;
-    /* Returns a number that identifies the session at the server, and changes with every new connection, and
-     * with PostgreSQL's SET SESSION AUTHORIZATION.  With it, the library can keep what it has asked a
-     * session.  For PostgreSQL, the upper 32 bits must be the pid of the server process, as the driver
-     * received it when it connected; with it, the library detects a connection pooler.  NULL, or 0: unknown.
-     */
+    /* Only for PostgreSQL.  Returns a number that identifies the session at the server, and changes with
+     * every new connection, and with SET SESSION AUTHORIZATION.  With it, the library can keep what it has
+     * asked a session.  The upper 32 bits must be the pid of the server process, as the driver received it
+     * when it connected; with it, the library detects a connection pooler.  NULL, or 0: unknown. */
     unsigned long long (*session) (void *arg);
-    /* Only for TXC_DIALECT_CALLS, which uses only `call` and `release`.  what: a txc_driver_call_t; name: the
-     * branch.  Returns a txc_driver_called_t.  If this is not DONE, the driver writes the reason to error
-     * (256 bytes). */
+    /* Only for TXC_DIALECT_CALLS and ELSEWHERE, which use only `call` and `release`.  what: a
+     * txc_driver_call_t; name: the branch.  Returns a txc_driver_called_t.  If this is not DONE, the driver
+     * writes the reason to error (256 bytes). */
     int (*call) (void *arg, int what, const txc_branch_name_t *name, char *error);
 } txc_enlist_driver_t;
 
 /* Makes the connection that driver and arg stand for a branch of tx at the resource manager rm, and begins
- * the branch with the transaction's isolation level (TXC_DIALECT_CALLS: with the driver's own).  This costs
- * at most one round trip to the agent, and one to five to the database.  The connection must not be in a
- * transaction.
+ * the branch with the transaction's isolation level (TXC_DIALECT_CALLS: with the driver's own).  This needs
+ * no message to the agent or the coordinator, but it waits while the coordinator says that no agent serves
+ * rm. The connection must not be in a transaction.
  *
  * driver is copied.  arg must stay valid until `release` is called, which also happens after an error.
  *
  * Returns TXC_OK or an error.  TXC_EINVAL: the connection cannot be used, or leads to another database than
  * rm.  TXC_EPROTO: there is already a branch at rm; or this process has only joined the transaction; or the
- * connection is in a transaction, or has a result that was not read.  TXC_EMODE: three-phase commit does not
- * allow enlisted branches.  TXC_EPERM: the agent's role could not finish branches of this role (see sql/).
- * TXC_ERM, TXC_ERMFAIL, and the errors of txc_tx_exec. */
+ * connection is in a transaction, or has a result that was not read.  TXC_EMODE: the transaction's mode is
+ * not two-phase commit.  TXC_EPERM: the agent could not finish branches of this role.  TXC_ECONFIG: the
+ * database lacks a table or a grant of the script in sql/, or the driver cannot insert markers.  TXC_ERMFAIL:
+ * the connection is lost, or leads to a copy of the database that the agent does not serve.  TXC_ERM, and
+ * the errors of txc_tx_exec.  After an error, the transaction can only be rolled back. */
 int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver, void *arg);
 
 /* Says that a statement of the enlisted branch has failed, so the transaction must not commit.  (This is not
  * necessary for PostgreSQL, where the server knows it.) Returns TXC_OK, or TXC_ENORM: no connection is
- * enlisted for rm. */
+ * enlisted for rm; the transaction can only be rolled back then, too. */
 int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm);
 
 #if defined __GNUC__

@@ -2,14 +2,19 @@
  * txc_rm.h - the interface between txagent and the plugin of a resource
  * manager.
  *
- * It is similar to the XA switch of X/Open.  Additional functions execute
- * statements, end old sessions, and say how a branch has ended.  A plugin is a
- * shared object that exports `const txc_rm_switch_t *txc_rm_switch (void)`.
+ * A plugin is a shared object that exports `txc_rm_switch`.  Its functions are
+ * in five groups.  The first three resemble the XA switch of X/Open, and every
+ * plugin has them.  The other two are optional:
+ *
+ *   connection   connect, and check the server
+ *   branch       run statements, and prepare or end an open branch
+ *   recovery     list and finish prepared branches
+ *   markers      tell how a branch has ended, from a row that it has inserted
+ *   sessions     find and end the sessions of applications
  *
  * Threads: every function may block, if its comment does not say otherwise.
  * Only one thread at a time uses a connection, but any thread may call `cancel`
- * and `cut_off` meanwhile.  Any thread may call open, close, and the functions
- * with a `txc_rm_t`.
+ * and `cut_off` meanwhile.  Any thread may call open, close and connect.
  *
  * A plugin never guesses an outcome after a lost connection: it answers
  * TXC_RM_LOST.
@@ -17,6 +22,7 @@
 #ifndef TXC_RM_H
 #define TXC_RM_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -27,41 +33,25 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 7
+#define TXC_RM_ABI 10
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
 
 typedef enum txc_rm_status {
     TXC_RM_OK = 0,
-    TXC_RM_READ_ONLY =
-        1, /* prepare: the branch wrote nothing; it is still open, and ends with commit or rollback */
-    /* execute: the statement was refused or has failed; the branch can still be rolled back */
-    TXC_RM_ERROR = 2,
+    TXC_RM_READ_ONLY = 1, /* the branch wrote nothing; it is still open, until `end` is called */
+    TXC_RM_ERROR = 2,     /* the operation has failed; after execute, the branch can still be rolled back */
     /* the resource manager has said, on a working connection, that the branch is rolled back */
     TXC_RM_ROLLED_BACK = 3,
-    TXC_RM_LOST = 4,   /* the connection was lost, or is not possible: the result is unknown */
-    TXC_RM_ABSENT = 5, /* the resource manager does not list the branch */
-    /* the branch is listed, but cannot be ended now (held, busy, read-only server): try again */
-    TXC_RM_RETRY = 6,
-    TXC_RM_UNKNOWN = 7,  /* evidence: there is no proof */
-    TXC_RM_HEURISTIC = 8 /* the resource manager itself ended the branch; error.native is its XA_HEUR* code */
+    TXC_RM_LOST = 4,    /* the connection was lost, or is not possible: the result is unknown */
+    TXC_RM_ABSENT = 5,  /* the resource manager does not have the branch */
+    TXC_RM_RETRY = 6,   /* the operation is not possible now, for example on a read-only server */
+    TXC_RM_UNKNOWN = 7, /* the account may not see the answer */
+    TXC_RM_HEURISTIC =
+        8,          /* the resource manager itself ended the branch; error.native is its XA_HEUR* code */
+    TXC_RM_HELD = 9 /* another session has the branch */
 } txc_rm_status_t;
-
-/* A commit at another copy of the data, and whether this copy has it. */
-typedef enum txc_rm_part {
-    TXC_RM_PART_HERE = 0,  /* it has the commit, or still lists the branch as prepared */
-    TXC_RM_PART_LOST = 1,  /* it does not have the commit */
-    TXC_RM_PART_UNSURE = 2 /* unknown */
-} txc_rm_part_t;
-typedef struct txc_rm_commit {
-    const char *evidence; /* as returned by prepare */
-    uint64_t behind;      /* a position of the database's log (see `position`) after the commit; 0: unknown */
-    int elsewhere;        /* not 0: it was committed at a copy that had another identity */
-    int lacked;  /* not 0: a copy has lacked it since, so its position may belong to something else by now */
-    int retried; /* not 0: not committed at the first attempt, so perhaps after the server's last start */
-    txc_rm_part_t part; /* the answer of the plugin */
-} txc_rm_commit_t;
 
 /* Filled in by the plugin.  text says what happened, and for checks also what to do. */
 typedef struct txc_rm_error {
@@ -71,18 +61,121 @@ typedef struct txc_rm_error {
     char text[256];
 } txc_rm_error_t;
 
+/* The key of a branch's marker.  A database stores the numbers as signed integers with the same bits. */
+typedef struct txc_rm_key {
+    uint64_t rm; /* stands for the cluster and the name of the resource manager */
+    uint64_t session, n, token;
+    char mode; /* a lower-case letter; stored with the key, but not a part of it */
+} txc_rm_key_t;
+
 /* A branch.  gtrid and bqual are printable, have at most 64 bytes each, and contain neither quotes nor
  * backslashes. */
 typedef struct txc_rm_xid {
     int32_t format_id;
     const char *gtrid, *bqual;
+    txc_rm_key_t key;
+    /* The transaction's valid traceparent of W3C Trace Context, for `start` and `finish`.  It is not a part
+     * of the branch's identity.  NULL: the transaction has none, or the agent does not know it. */
+    const char *traceparent;
 } txc_rm_xid_t;
 
-/* Evidence is a printable text, with which the plugin can later find out how a branch has ended, and end its
- * session. */
-#define TXC_RM_EVIDENCE_SIZE 96
-/* The evidence of an enlisted branch whose session the library does not know (TXC_DIALECT_CALLS). */
-#define TXC_RM_NO_SESSION "calls"
+/* Returns a value from the resource manager's section of the configuration, or NULL if it is not set. */
+typedef const char *(txc_rm_config_fn) (void *arg, const char *key);
+
+/* --- connection ------------------------------------------------------------------------------------------
+ */
+
+typedef uint32_t txc_rm_account_t;
+enum {
+    TXC_RM_WORK,     /* runs the statements of applications, and finishes the branches that it has prepared */
+    TXC_RM_RECOVERY, /* does everything else, and never runs a statement of an application */
+    TXC_RM_FIRST_KEY /* plus i: takes the place of the work account for the key of the login with index i */
+};
+
+/* The account of one key name. */
+typedef struct txc_rm_login {
+    const char *key; /* the key's name, for messages */
+    const char *user;
+    const char *password_file; /* NULL: the client library uses its own mechanisms */
+} txc_rm_login_t;
+
+typedef struct txc_rm_identity {
+    uint64_t database;  /* identifies the database; the same for its replicas and backups; not 0 */
+    bool ends_sessions; /* the account may end the sessions of applications, or never needs to */
+} txc_rm_identity_t;
+
+typedef void (txc_rm_warn_fn) (void *arg, const char *text);
+
+/* When cut_off ends an operation. */
+typedef enum txc_rm_cut {
+    TXC_RM_CUT_IF_LOST,        /* the server says that it no longer works on it */
+    TXC_RM_CUT_UNLESS_WORKING, /* also if the server cannot be asked */
+    TXC_RM_CUT_ALWAYS          /* without asking: the operation has ignored its cancel */
+} txc_rm_cut_t;
+
+typedef struct txc_rm_connection {
+    /* Checks the configuration, and makes *rm.  Does not connect.  name: of the resource manager. */
+    txc_rm_status_t (*open) (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm,
+                             txc_rm_error_t *error);
+    void (*close) (txc_rm_t **rm_p);
+
+    /* Gives rm the accounts of keys, before its first connection: OK, or ERROR with TXC_ECONFIG.  The logins
+     * stay valid until `close`.  A client can ruin its own account, so `check` must only warn of an account
+     * of a key that does not work, and `connect` must refuse it.  NULL: the plugin has no such accounts. */
+    txc_rm_status_t (*set_logins) (txc_rm_t *rm, uint32_t n, const txc_rm_login_t *logins,
+                                   txc_rm_error_t *error);
+
+    /* Makes a connection: OK or LOST.  error.code is TXC_ECONFIG if the server refuses the account or has no
+     * such database, and TXC_ERMFAIL if a later attempt can succeed. */
+    txc_rm_status_t (*connect) (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                                txc_rm_error_t *error);
+    void (*disconnect) (txc_rm_conn_t **conn_p);
+
+    /* Returns true as long as the connection is usable.  Needs no round trip. */
+    bool (*is_alive) (const txc_rm_conn_t *conn);
+
+    /* Checks with one round trip that an idle connection works, and that it leads to the server on which this
+     * lock is held (see `check`): OK, ERROR (it is not held there), LOST.  The agent calls this before it
+     * uses a new connection, so an agent that was replaced changes nothing.  The markers of later branches on
+     * conn test the same lock. */
+    txc_rm_status_t (*ping) (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
+
+    /* Cancels the operation that is running on conn.  Any thread.  Must return after a limited time. */
+    void (*cancel) (txc_rm_conn_t *conn);
+
+    /* Called when an operation on conn takes long.  Any thread.  Must return after a limited time.  Asks the
+     * server on another connection.  If the session of conn is gone, or has answered long ago, the answer was
+     * lost: then the operation must end with TXC_RM_LOST.  A session that still works, or waits for a
+     * synchronous standby, must not be disturbed, except with TXC_RM_CUT_ALWAYS.  NULL: not supported. */
+    void (*cut_off) (txc_rm_conn_t *conn, txc_rm_cut_t when);
+
+    /* Ends the session of the lost connection `dead` at the server, and waits until it is gone: OK, RETRY,
+     * LOST.  conn has the recovery account.  NULL: the resource manager has no sessions. */
+    txc_rm_status_t (*fence) (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
+
+    /* Makes this agent the one that serves the database, on a connection with the recovery account.
+     *
+     * First checks everything that could lose data later: privileges, tables, settings, versions, a server
+     * that is a replica.  Warnings go to warn, one line each.
+     *
+     * Then takes two locks, which conn holds until it is disconnected.  One keeps other agents away.  If its
+     * holder has sent nothing for the configured time, that session is ended; therefore the agent uses conn
+     * every second.  The other lock has the number `lock`, which `ping` and the markers test.
+     *
+     * Finally ends the sessions that other agents and earlier runs have for this database, and waits until
+     * they are gone.
+     *
+     * instance: the agent's name.  OK, RETRY, LOST, or ERROR with TXC_ECONFIG (error.text says what to do),
+     * TXC_ERMFAIL (the server is not the primary), or TXC_ELOCKED (another agent holds the lock). */
+    txc_rm_status_t (*check) (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                              void *arg, txc_rm_error_t *error);
+
+    /* Tells which database this is, and what the recovery account may do: OK, RETRY, LOST. */
+    txc_rm_status_t (*identify) (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+} txc_rm_connection_t;
+
+/* --- branch ----------------------------------------------------------------------------------------------
+ */
 
 typedef struct txc_rm_param {
     const char *value; /* size bytes, followed by a NUL byte; NULL: SQL's NULL */
@@ -106,6 +199,8 @@ typedef struct txc_rm_sink {
     int (*row) (void *arg, int n, const char *const *values,
                 const size_t *sizes);                            /* values[i] NULL: SQL's NULL */
     void (*done) (void *arg, int64_t affected, const char *tag); /* affected -1: unknown */
+    /* Tells the first value that the statement has generated for a key.  The call is optional, after done. */
+    void (*insert_id) (void *arg, uint64_t id);
 } txc_rm_sink_t;
 
 typedef struct txc_rm_branch_options {
@@ -113,162 +208,177 @@ typedef struct txc_rm_branch_options {
     uint32_t lock_timeout_ms; /* 0: the default of the resource manager */
 } txc_rm_branch_options_t;
 
+typedef enum txc_rm_end {
+    TXC_RM_END_ROLLBACK,  /* roll back a branch that is active, has failed, or is read-only: OK, LOST */
+    TXC_RM_END_READ_ONLY, /* commit a branch for which prepare has answered READ_ONLY: OK, LOST */
+    TXC_RM_END_ONE_PHASE  /* commit an active branch, with a marker if it wrote: OK, ROLLED_BACK, LOST */
+} txc_rm_end_t;
+
+/* These functions work on the branch that is open on conn, which has the work account or that of a key. */
+typedef struct txc_rm_branch {
+    /* Begins a branch.  The plugin may send the command together with the first statement.  The branch must
+     * find the session like a new one, whatever earlier branches have done. */
+    txc_rm_status_t (*start) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
+                              const txc_rm_branch_options_t *options, txc_rm_error_t *error);
+
+    /* Runs a statement.  If prepare_status is not NULL, this is the branch's last statement: if it succeeds,
+     * the plugin also prepares the branch, with as few round trips as possible. */
+    txc_rm_status_t (*execute) (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
+                                const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                                txc_rm_error_t *error);
+
+    /* Prepares the branch: OK, READ_ONLY, ROLLED_BACK, LOST.  With markers, a branch is never prepared
+     * without its marker.  A last resource commits the branch instead. */
+    txc_rm_status_t (*prepare) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+
+    /* Ends a branch that is not prepared. */
+    txc_rm_status_t (*end) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
+                            txc_rm_error_t *error);
+} txc_rm_branch_t;
+
+/* --- recovery --------------------------------------------------------------------------------------------
+ */
+
 /* A branch that the resource manager lists as prepared. */
 typedef struct txc_rm_found {
     int32_t format_id;
     char gtrid[65], bqual[65];
     uint64_t age_ms; /* 0: unknown */
-    char evidence[TXC_RM_EVIDENCE_SIZE];
 } txc_rm_found_t;
+typedef void (txc_rm_found_fn) (void *arg, const txc_rm_found_t *branch);
 
-/* A session that waits for a lock, and one that has it. */
+typedef struct txc_rm_recovery {
+    /* Calls found for each prepared branch, of any cluster: OK, RETRY, LOST. */
+    txc_rm_status_t (*list_prepared) (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                      txc_rm_error_t *error);
+
+    /* Commits or rolls back a prepared branch, on its own or any other connection: OK, ABSENT, HELD, RETRY,
+     * HEURISTIC, LOST.  With the recovery account, this must work whichever account has prepared it. */
+    txc_rm_status_t (*finish) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
+                               txc_rm_error_t *error);
+
+    /* Lets the resource manager forget a heuristic end, which it lists until then.  NULL: it keeps none. */
+    txc_rm_status_t (*forget) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+} txc_rm_recovery_t;
+
+/* --- markers ---------------------------------------------------------------------------------------------
+ */
+
+/* The state of a marker, or what a sweep must do with it. */
+typedef enum txc_rm_marker_kind {
+    /* The branch has committed.  Sweep: delete the marker.  If it is missing or refused, make it LOST */
+    TXC_RM_MARKER_COMMITTED = 1,
+    /* The session has one-phase commits; n and token are 0.  Sweep: delete their markers below n */
+    TXC_RM_MARKER_ONE_PHASE = 2,
+    TXC_RM_MARKER_LOST = 3, /* the database lacks a commit */
+    /* The database may lack a commit.  Sweep: as COMMITTED, but make a missing marker UNSURE */
+    TXC_RM_MARKER_UNSURE = 4,
+    TXC_RM_MARKER_HEURISTIC = 5, /* sweep: delete the marker if it is COMMITTED */
+    TXC_RM_MARKER_REPAIRED = 7   /* sweep: delete the marker in any state */
+} txc_rm_marker_kind_t;
+
+typedef struct txc_rm_marker {
+    txc_rm_key_t key;
+    txc_rm_marker_kind_t kind;
+} txc_rm_marker_t;
+typedef void (txc_rm_marker_fn) (void *arg, const txc_rm_marker_t *marker);
+
+/* How far the markers have been swept.  The plugin only stores and compares it.  All 0: never. */
+typedef struct txc_rm_cursor {
+    uint64_t round, slot;
+    uint32_t replica;
+    bool gap;
+} txc_rm_cursor_t;
+
+/* These functions run on connections with the recovery account.  None of them waits for a branch. */
+typedef struct txc_rm_markers {
+    /* Tells from its marker how a branch has ended.  OK: it has committed.  HELD: the marker belongs to a
+     * transaction that is open or prepared.  ABSENT: it has not committed so far.  With refuse, the plugin
+     * first commits a marker that makes every later commit of this branch fail.  RETRY, LOST. */
+    txc_rm_status_t (*settle) (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse,
+                               txc_rm_error_t *error);
+
+    /* Reads the cursor for rm (txc_rm_key_t).  Then, if found is not NULL, calls it for at most `max` markers
+     * of ended transactions, without the refused ones.  Markers of commits come before the lost ones, so that
+     * `max` never hides a commit behind them.  OK, RETRY, LOST. */
+    txc_rm_status_t (*list_markers) (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
+                                     txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error);
+
+    /* Carries out the n markers and moves the cursor, in one transaction.  OK.  RETRY: nothing was changed,
+     * because the cursor is not `from`, or one of the branches is still prepared.  ERROR, LOST. */
+    txc_rm_status_t (*sweep) (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
+                              const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
+                              txc_rm_error_t *error);
+} txc_rm_markers_t;
+
+/* --- sessions --------------------------------------------------------------------------------------------
+ */
+
+/* A session of an application that has an enlisted branch. */
+typedef struct txc_rm_session {
+    uint64_t session; /* the server's number for it */
+    txc_rm_key_t key;
+    bool prepared; /* the branch is prepared, and the session may still hold it */
+} txc_rm_session_t;
+typedef void (txc_rm_session_fn) (void *arg, const txc_rm_session_t *session);
+
+/* A session that waits for a lock, and one that has this lock. */
 typedef struct txc_rm_wait {
-    uint64_t waiter, blocker; /* as `session` numbers them; blocker 0: a prepared branch */
+    uint64_t waiter, blocker;       /* the server's numbers; blocker 0: a prepared branch without a session */
+    const txc_rm_found_t *prepared; /* with blocker 0: this branch; NULL: unknown */
     uint64_t waits_ms;
     const char *waiter_is, *blocker_is; /* for operators: user, program, statement; NULL: unknown */
 } txc_rm_wait_t;
 typedef void (txc_rm_wait_fn) (void *arg, const txc_rm_wait_t *wait);
 
-/* Returns a value from the resource manager's section of the configuration, or NULL if it is not set. */
-typedef const char *(txc_rm_config_fn) (void *arg, const char *key);
+/* Except for `session`, these functions run on connections with the recovery account. */
+typedef struct txc_rm_sessions {
+    /* Returns the server's number for the session of conn.  Needs no round trip. */
+    uint64_t (*session) (const txc_rm_conn_t *conn);
+
+    /* Calls found for each session of an application that has a branch of rm (txc_rm_key_t): OK, RETRY,
+     * LOST. */
+    txc_rm_status_t (*list_sessions) (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
+                                      txc_rm_error_t *error);
+
+    /* Calls found for each session of the server that waits for a lock, and each one that it waits for.
+     * describe: also fill in the texts for operators.  OK, UNKNOWN, LOST. */
+    txc_rm_status_t (*lock_waits) (txc_rm_conn_t *conn, bool describe, txc_rm_wait_fn *found, void *arg,
+                                   txc_rm_error_t *error);
+
+    /* Ends the session that has this branch, and waits until it is gone.  A session that has another
+     * transaction by now must not be disturbed.  prepared: `finish` has just answered HELD; otherwise a
+     * prepared branch is left alone.  OK: no session has the branch, and error.text names the session if one
+     * was ended.  RETRY, LOST. */
+    txc_rm_status_t (*end_session) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
+                                    txc_rm_error_t *error);
+
+    /* The server shows no new waits for this time after it was asked; 0: it always does. */
+    uint32_t lock_waits_ms;
+} txc_rm_sessions_t;
+
+/* --- the plugin ------------------------------------------------------------------------------------------
+ */
 
 typedef struct txc_rm_switch {
-    uint32_t abi;     /* TXC_RM_ABI */
-    const char *name; /* "pgsql" */
-    /* not 0: the resource manager cannot prove that a branch has committed, so the agent writes it to its
-     * journal */
-    uint32_t needs_journal;
-    /* not 0: a prepared branch belongs to no connection, and its evidence names no session; so the agent can
-     * use the connection for other branches at once */
-    uint32_t detaches;
-    uint32_t forgets; /* not 0: a branch that ended heuristically is listed until `forget` is called */
-    /* not 0: a branch is one statement, which prepares it.  If its answer is lost, the agent calls rollback,
-     * which must also stop a statement that arrives later. */
-    uint32_t is_service;
-    const char *const
-        *keys; /* the configuration keys that the agent accepts for this plugin; the last one is NULL */
+    uint32_t abi;            /* TXC_RM_ABI */
+    const char *name;        /* "pgsql" */
+    const char *const *keys; /* the plugin's configuration keys; the last one is NULL */
+    /* A prepared branch belongs to no connection, so the agent can use the connection for others at once. */
+    bool detaches;
+    /* A branch is one statement, which prepares it.  If its answer is lost, the agent rolls it back with
+     * `finish`, which must also stop a statement that arrives later. */
+    bool is_service;
+    /* The plugin obeys the configuration key last_resource. */
+    bool can_be_last;
 
-    /* Checks the configuration, and makes *rm.  Does not connect.  name: of the resource manager. */
-    txc_rm_status_t (*open) (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm,
-                             txc_rm_error_t *error);
-    void (*close) (txc_rm_t **rm_p);
-
-    /* Makes a connection that is ready for a branch.  TXC_RM_LOST: it is not possible (error.code
-     * TXC_ERMFAIL: a later attempt can succeed). */
-    txc_rm_status_t (*connect) (txc_rm_t *rm, txc_rm_conn_t **conn, txc_rm_error_t *error);
-    void (*disconnect) (txc_rm_conn_t **conn_p);
-    /* Checks the connection, with one round trip. */
-    txc_rm_status_t (*ping) (txc_rm_conn_t *conn, txc_rm_error_t *error);
-    /* Cancels the operation that is running on conn.  Any thread.  Must return after a limited time. */
-    void (*cancel) (txc_rm_conn_t *conn);
-    /* Called when an operation on conn takes long.  Any thread.  Must return after a limited time.  Asks the
-     * server on another connection.  If the session of conn is gone, or has answered long ago, the answer was
-     * lost: then the operation must end with TXC_RM_LOST.  A session that still works, or waits for a
-     * synchronous standby, must not be disturbed.  anyway: end the operation also if the server cannot be
-     * asked.  NULL: not supported. */
-    void (*cut_off) (txc_rm_conn_t *conn, int anyway);
-
-    /* Checks for everything that could lose data later: privileges, settings, versions, storage engines, a
-     * server that is a replica.  TXC_RM_ERROR refuses the resource manager, with the reason in error.text.
-     * Warnings go to warn, one line each.
-     *
-     * Also takes the lock that keeps a second agent away.  conn holds it until it is disconnected.  instance:
-     * the agent's name.  If the session of another holder has sent nothing for the configured time, it is
-     * ended, and the lock is taken.  Therefore the agent pings conn every second. */
-    txc_rm_status_t (*check) (txc_rm_conn_t *conn, const char *instance,
-                              void (*warn) (void *arg, const char *text), void *arg, txc_rm_error_t *error);
-    /* Says whether this process holds the lock.  The agent asks on each new connection, before anything else,
-     * so that an agent that was replaced changes nothing.  OK: yes; RETRY: nobody holds it; ERROR: another
-     * agent does; LOST.  NULL: check takes no lock. */
-    txc_rm_status_t (*holds_lock) (txc_rm_conn_t *conn, txc_rm_error_t *error);
-    /* Returns a printable text that identifies this copy of the data and this resource manager: system id,
-     * timeline, database.  A later version may append "/" and more.  The agent compares it with the text of
-     * each new connection, and of connections that applications enlist. */
-    txc_rm_status_t (*identity) (txc_rm_conn_t *conn, char identity[TXC_RM_EVIDENCE_SIZE],
-                                 txc_rm_error_t *error);
-
-    /* Begins a branch.  The plugin may send the command together with the first statement.  The branch must
-     * find the session like a new one, whatever earlier branches have done. */
-    txc_rm_status_t (*start) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                              const txc_rm_branch_options_t *options, txc_rm_error_t *error);
-    /* Runs a statement in the branch.  If prepare_status is not NULL, this is the branch's last statement: if
-     * it succeeds, the plugin also prepares the branch, with as few round trips as possible.  evidence
-     * receives what is known so far. */
-    txc_rm_status_t (*execute) (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                                const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                                txc_rm_status_t *prepare_status, txc_rm_error_t *error);
-    /* Ends the work of the branch, and prepares it: OK, READ_ONLY, ROLLED_BACK, LOST. */
-    txc_rm_status_t (*prepare) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                                char evidence[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error);
-    /* Commits the branch of this connection, which is not prepared: OK, ROLLED_BACK, LOST. */
-    txc_rm_status_t (*commit_one_phase) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-    /* These end the branch of this connection, which is not prepared (active, failed or read-only): OK,
-     * LOST. */
-    txc_rm_status_t (*commit_read_only) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-    txc_rm_status_t (*rollback_active) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-
-    /* These end a prepared branch, from its own or any other connection: OK, ABSENT, RETRY, LOST, HEURISTIC.
-     * evidence: from prepare or recover, or "". */
-    txc_rm_status_t (*commit) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                               txc_rm_error_t *error);
-    txc_rm_status_t (*rollback) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                 txc_rm_error_t *error);
-    txc_rm_status_t (*forget) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
-
-    /* Calls found for each branch that is listed as prepared, of any cluster. */
-    txc_rm_status_t (*recover) (txc_rm_conn_t *conn, void (*found) (void *arg, const txc_rm_found_t *branch),
-                                void *arg, txc_rm_error_t *error);
-    /* Ends the session that evidence names, or, if dead is not NULL, the session of this lost connection, and
-     * waits until it is gone: OK, RETRY, LOST. */
-    txc_rm_status_t (*fence) (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
-                              txc_rm_error_t *error);
-    /* evidence: names the session in which an application began the branch.  If the branch is open or
-     * prepared, ends this session, and waits until it is gone; otherwise the session must not be disturbed,
-     * since it may have another branch by now.  OK, RETRY, LOST.  NULL: the resource manager ends such a
-     * session by itself. */
-    txc_rm_status_t (*end_owner) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                  txc_rm_error_t *error);
-    /* Ends all sessions of the agent's own account, except those of this process: OK, RETRY, LOST. */
-    txc_rm_status_t (*fence_all) (txc_rm_conn_t *conn, txc_rm_error_t *error);
-    /* Has the branch committed?  OK: yes; ROLLED_BACK: no; RETRY: it has not ended; UNKNOWN: there is no
-     * proof; LOST.  The plugin must never guess. */
-    txc_rm_status_t (*evidence) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                 txc_rm_error_t *error);
-    /* Only for a last resource (NULL: the plugin does not support it).  Makes sure that the branch can never
-     * commit, unless it already has.  OK: it has committed, and evidence is the same as from recover; ABSENT:
-     * it never will; RETRY, LOST. */
-    txc_rm_status_t (*refuse) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                               char evidence[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error);
-    /* Returns a value other than 0 as long as the connection is usable.  Needs no round trip. */
-    int (*is_alive) (const txc_rm_conn_t *conn);
-    /* May this account end sessions of other accounts?  This is necessary if an application that has enlisted
-     * a connection stops.  OK: yes; ERROR: no; LOST.  The agent asks at each scan.  NULL: no privilege is
-     * necessary. */
-    txc_rm_status_t (*may_end_sessions) (txc_rm_conn_t *conn, txc_rm_error_t *error);
-    /* Returns the position of the server's log.  It decreases only if an earlier state of the data was
-     * restored.  OK, RETRY, LOST.  NULL: not supported. */
-    txc_rm_status_t (*position) (txc_rm_conn_t *conn, uint64_t *position, txc_rm_error_t *error);
-    /* Another copy of the data has replaced the one with the identity `before`, or an earlier state of that
-     * one was restored.  Does the present copy have these n commits?  OK: error->text says what happened to
-     * the data; UNKNOWN, RETRY, LOST.  NULL: not supported. */
-    txc_rm_status_t (*compare) (txc_rm_conn_t *conn, const char *before, uint32_t n, txc_rm_commit_t *commits,
-                                txc_rm_error_t *error);
-    /* Returns the number by which the server knows the session of conn, or, if conn is NULL, the one that
-     * evidence names; 0: none.  Needs no round trip. */
-    uint64_t (*session) (const txc_rm_conn_t *conn, const char *evidence);
-    /* Calls found for each session that waits for a lock, and for each one that it waits for.  Sees all
-     * sessions of the server.  describe 0: only the numbers.  OK, UNKNOWN (no
-     * privilege), LOST. NULL: not supported. */
-    txc_rm_status_t (*lock_waits) (txc_rm_conn_t *conn, int describe, txc_rm_wait_fn *found, void *arg,
-                                   txc_rm_error_t *error);
-    /* The server shows no new waits for so long after it was asked; 0: always. */
-    uint32_t lock_waits_ms;
-    /* evidence: names the session of an application that may have stopped.  If it has been in one transaction
-     * for age_ms or longer, ends it, and waits until it is gone; otherwise it must not be disturbed.  OK:
-     * error->text names the session if it was ended; RETRY, LOST.  NULL: the agent cannot end sessions of
-     * applications. */
-    txc_rm_status_t (*end_stalled) (txc_rm_conn_t *conn, const char *evidence, uint32_t age_ms,
-                                    txc_rm_error_t *error);
+    const txc_rm_connection_t *connection;
+    const txc_rm_branch_t *branch;
+    const txc_rm_recovery_t *recovery;
+    /* NULL: there are no markers, so a branch that is missing at its commit counts as committed.  A plugin
+     * with this group must insert no markers if its configuration has markers = 0. */
+    const txc_rm_markers_t *markers;
+    const txc_rm_sessions_t *sessions; /* NULL: the agent sees no sessions */
 } txc_rm_switch_t;
 
 /* Returns the plugin's functions.  The structure is static. */

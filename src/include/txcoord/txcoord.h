@@ -81,7 +81,7 @@ typedef struct txc_tx_options {
     txc_commit_return_t commit_return;
     txc_mode_t mode;
     int recorded; /* 1: every commit is recorded, so that other processes can ask txc_client_outcome */
-    /* Both appear in logs, txctl and the console, beside the gtrid. */
+    /* Both appear in logs, txctl and the console, beside the gtrid.  Services get traceparent as a header. */
     const char *name;        /* what the transaction is for: at most 32 printable ASCII characters [none] */
     const char *traceparent; /* of the caller's trace, as W3C Trace Context writes it:
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01" [none] */
@@ -143,8 +143,13 @@ const char *txc_tx_gtrid (const txc_tx_t *tx);
  * it. */
 txc_error_info_t txc_tx_error (const txc_tx_t *tx);
 
-/* Returns 1 if the transaction can only be rolled back, because a statement has failed, or because a call has
- * found that the time-out had passed.  Otherwise 0, also in a forked child. */
+/* Makes sure that the transaction never commits, and sends nothing.  Later statements fail, and txc_tx_commit
+ * returns TXC_ROLLED_BACK with the reason, unless another error came first.  reason: is copied; can be NULL.
+ * Returns TXC_OK, or TXC_EPROTO if txc_tx_commit or txc_tx_rollback was called before. */
+int txc_tx_set_rollback_only (txc_tx_t *tx, const char *reason);
+
+/* Returns 1 if the transaction can only be rolled back: a statement has failed, a call has found that the
+ * time-out had passed, or txc_tx_set_rollback_only was called.  Otherwise 0, also in a forked child. */
 int txc_tx_is_rollback_only (const txc_tx_t *tx);
 
 /* Returns 1 if a call has returned the final outcome.  Use it after TXC_UNKNOWN.  0: txc_tx_commit can be
@@ -168,8 +173,8 @@ txc_param_t txc_param_bytes (const void *data, size_t size);
 
 /* Runs a statement at the resource manager rm, in the transaction's branch there.  The first statement begins
  * the branch.  params: n_params parameters, which must stay valid during the call.  *result receives the
- * result, which the caller must destroy; result can be NULL.  Returns TXC_OK or an error.  After an error of
- * the agent or the database, the transaction can only be rolled back (txc_tx_is_rollback_only). */
+ * result, which the caller must destroy; result can be NULL.  Returns TXC_OK or an error.  After an error,
+ * also a wrong argument, the transaction can only be rolled back (txc_tx_is_rollback_only). */
 int txc_tx_exec (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
                  txc_result_t **result);
 
@@ -205,6 +210,10 @@ int txc_tx_commit (txc_tx_t *tx);
 /* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.
  * 0: the same time as txc_tx_commit.  Returns the same, and TXC_EPROTO after txc_tx_commit_async. */
 int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms);
+
+/* Does the same as txc_tx_commit_within, but returns TXC_UNKNOWN as soon as the branch at rm is committed,
+ * if other branches have not ended yet.  txc_tx_progress then returns TXC_OK for rm.  rm can be NULL. */
+int txc_tx_commit_until (txc_tx_t *tx, const char *rm, uint32_t wait_ms);
 
 /* Says how far the commit has come at one resource manager, for example after txc_tx_commit_within has
  * returned TXC_UNKNOWN.  TXC_OK: the branch is committed.  TXC_PENDING: the commit is decided, and the branch
@@ -258,6 +267,9 @@ void txc_result_destroy (txc_result_t **self_p);
 int txc_result_rows (const txc_result_t *self);         /* the number of rows */
 int txc_result_columns (const txc_result_t *self);      /* the number of columns */
 int64_t txc_result_affected (const txc_result_t *self); /* the number of changed rows; -1: unknown */
+/* Returns the first value that the statement has generated for an AUTO_INCREMENT column of MariaDB or MySQL.
+ * 0: it has generated none, or the resource manager is another one.  In PostgreSQL, use RETURNING. */
+uint64_t txc_result_insert_id (const txc_result_t *self);
 const char *txc_result_name (const txc_result_t *self,
                              int column); /* the name of a column; "" if there is none */
 const char *txc_result_type (const txc_result_t *self, int column); /* the database's name for its type */
@@ -267,6 +279,10 @@ txc_type_t txc_result_kind (const txc_result_t *self, int column);
 /* Returns a value as text (TXC_BYTES: as bytes), followed by a NUL byte.  It belongs to the result.  NULL:
  * SQL's NULL, or there is no such row or column.  *size receives the size in bytes; size can be NULL. */
 const char *txc_result_value (const txc_result_t *self, int row, int column, size_t *size);
+/* Returns all values at once, for languages in which each call is expensive.  They follow each other row by
+ * row, each with its NUL byte; SQL's NULL has no bytes at all.  *ends receives rows * columns numbers: the
+ * offset behind each value.  Both belong to the result, and are NULL if it has no values. */
+const char *txc_result_values (const txc_result_t *self, const uint32_t **ends);
 int txc_result_is_null (const txc_result_t *self, int row,
                         int column);                   /* 1 if txc_result_value returns NULL */
 const char *txc_result_tag (const txc_result_t *self); /* the database's command tag; "" if it has none */

@@ -54,7 +54,7 @@ function table(rows, columns, empty) {
 
 /* Branches, as their agents know them; and those that only the coordinator knows, while their agent or database is away. */
 function in_doubt() {
-  const found = state.branches.filter((branch) => branch.quarantined || (branch.state !== "active" && branch.waits_ms >= DOUBT_MS));
+  const found = state.branches.filter((branch) => branch.quarantined || (branch.phase !== "active" && branch.waits_ms >= DOUBT_MS));
   const is_found = (gtrid, rm) => found.some((one) => one.gtrid === gtrid && one.rm === rm);
   for (const { gtrid, age_ms, branches } of state.transactions)
     for (const branch of branches)
@@ -87,6 +87,23 @@ function wait_problem(wait) {
   };
 }
 
+/* These problems never end by themselves, and keep branches prepared. */
+function operator_problems() {
+  const list = state.rejected.map((rm) => ({
+    bad: true, title: `${rm.rm} rejects the coordinator's log`, text: rm.error,
+    hint: "List the commits that the log lacks, and commit their prepared branches by hand. Then accept the log.",
+    commands: [`txctl lost ${rm.rm}`, "txctl in-doubt", "txctl accept-log"],
+  }));
+  for (const [gtrid, branches] of Map.groupBy(state.foreign, (branch) => branch.gtrid))
+    list.push({
+      bad: true, title: `${gtrid} belongs to another cluster`,
+      text: `It is prepared in ${branches.map((branch) => branch.database).join(", ")}, and holds locks. This cluster never ends it.`,
+      hint: "If the other cluster is gone for good, end all branches of the transaction in the same way:",
+      commands: branches.map((branch) => branch.command),
+    });
+  return list;
+}
+
 function problems() {
   const list = [], { status } = state;
   const replicas = status.replicas || [], silent = replicas.filter((replica) => !("applied_slot" in replica));
@@ -97,19 +114,23 @@ function problems() {
       text: state.error ? "Start it." : "Start it. If its machine is gone for good, remove it, then add another one:",
       commands: state.error ? [] : [`txctl member remove ${replica.replica}`] });
   for (const rm of status.rms || [])
-    if (rm.state !== "up")
+    if (rm.state !== "up" && rm.standing !== "rejected")
       list.push({ bad: !rm.up, title: `${rm.rm}: ${rm.state}`,
         text: rm.silent_ms ? `Start ${rm.agent} (${rm.endpoint}), or repair the network between it and the coordinator.` : `Its agent is ${rm.agent} at ${rm.endpoint}.`,
         commands: ["txctl status"] });
   for (const agent of status.refused_agents || [])
     list.push({ bad: true, title: `Agent ${agent.agent} is refused`, text: agent.error, commands: ["txctl status"] });
-  for (const agent of state.silent)
-    if (!(status.rms || []).some((rm) => rm.agent === agent.agent))
-      list.push({ title: `Agent ${agent.agent} does not answer`, text: "It may have branches in doubt: start it. If it is gone for good, and another agent serves its databases:",
-        commands: [`txctl agent forget ${agent.agent}`] });
-  for (const agent of state.refusing)
-    list.push({ bad: true, title: `Agent ${agent.agent} refuses the coordinator's log`, text: "The log is older than what the agent has seen. First resolve the agent's branches, then:",
-      commands: [`txctl --agent ${agent.endpoint} accept-log`] });
+  for (const agent of status.agents || [])
+    if ((agent.silent_ms || !agent.endpoint) && !(status.rms || []).some((rm) => rm.agent === agent.agent))
+      list.push({ title: `Agent ${agent.agent} does not answer`, text: "Start it. If it is gone for good:", commands: [`txctl agent forget ${agent.agent}`] });
+  for (const rm of status.rms || [])
+    if (rm.gap)
+      list.push({ bad: true, title: `${rm.rm} was restored from a copy that is older than the log's history`,
+        text: "The database may lack commits that txcoord cannot name. Compare the databases.", commands: [`txctl lost ${rm.rm}`] });
+  for (const rm of status.rms || [])
+    for (const agent of rm.standby.filter((one) => one.misconfigured))
+      list.push({ title: `Agent ${agent.agent} cannot serve ${rm.rm}`, text: agent.error, commands: ["txctl status"] });
+  list.push(...operator_problems());
   for (const [gtrid, branches] of Map.groupBy(in_doubt(), (branch) => branch.gtrid)) list.push(doubt_problem(gtrid, branches));
   for (const wait of state.waits) if (wait.waits_ms >= LONG_MS) list.push(wait_problem(wait));
   return list.sort((a, b) => !!b.bad - !!a.bad);
@@ -144,7 +165,8 @@ function show_cluster() {
     make("h2", {}, "Databases"),
     table(status.rms || [], [
       ["name", (rm) => rm.rm], ["state", (rm) => badge(rm.state, rm.state === "up" ? "good" : rm.up ? "warn" : "bad")],
-      ["agent", (rm) => rm.agent], ["endpoint", (rm) => rm.endpoint, "id"]], "No agent has registered a database yet: start txagent."),
+      ["agent", (rm) => rm.agent], ["endpoint", (rm) => rm.endpoint, "id"],
+      ["standby agents", (rm) => rm.standby.filter((agent) => !agent.misconfigured).map((agent) => agent.agent).join(", ")]], "No agent has registered a database yet: start txagent."),
     make("h2", {}, "Replicas of the coordinator"),
     table(replicas, [
       ["replica", (replica) => String(replica.replica), "number"], ["state", replica_state],
@@ -172,11 +194,16 @@ function show_transactions() {
 }
 
 function show_doubt() {
-  const found = Map.groupBy(in_doubt(), (branch) => branch.gtrid);
+  const found = Map.groupBy(in_doubt(), (branch) => branch.gtrid), others = operator_problems();
+  const is_unknown = state.error || state.silent.length || state.unserved.length;
+  const otherwise = others.length ? "An operator must decide" : is_unknown ? "Branches may be in doubt" : "Nothing is in doubt";
   return [
-    make("h1", {}, found.size ? `${plural(found.size, "transaction")} in doubt` : "Nothing is in doubt"),
+    make("h1", {}, found.size ? `${plural(found.size, "transaction")} in doubt` : otherwise),
     make("p", { class: "soft" }, "Branches that have voted, and have waited for their end for three seconds. They hold locks."),
     [...found].map(([gtrid, branches]) => show_problem(doubt_problem(gtrid, branches))),
+    others.map(show_problem),
+    state.error && make("p", {}, state.error),
+    state.unserved.map((rm) => make("p", {}, `${rm.rm} is not served, so more branches may be in doubt there: ${rm.error}`)),
     state.silent.length > 0 && make("p", {}, `No answer from ${state.silent.map((agent) => agent.agent).join(", ")}: more branches may be in doubt there.`),
   ];
 }
@@ -250,7 +277,7 @@ function timeline(branches, running) {
   const left = 130, width = 640, x = (ago) => left + (1 - ago / oldest) * width, row = 34;
   const height = branches.length * row + 26;
   const bars = branches.map((branch, i) => {
-    const y = i * row + 4, since = Math.min(branch.waits_ms, branch.age_ms), active = branch.state === "active";
+    const y = i * row + 4, since = Math.min(branch.waits_ms, branch.age_ms), active = branch.phase === "active";
     const kind = active ? "open" : branch.waits ? "voted" : "ends";
     return draw("g", {}, draw("text", { x: 0, y: y + 16 }, cut(branch.rm, 18)),
       !active && draw("rect", { class: "open", x: x(branch.age_ms), y, width: Math.max(1, x(since) - x(branch.age_ms)), height: 22 }),
@@ -299,12 +326,15 @@ function show_transaction(gtrid) {
   ];
 }
 
+/* The address of the page may have a user name or a password, which fetch refuses. */
+const ask = (path) => fetch(new URL(path, location.origin + location.pathname));
+
 /* Of one that has ended. */
 async function ask_outcome(gtrid) {
   if (shown && shown.gtrid === gtrid) return;
   shown = { gtrid, outcome: "pending", state: "asking", mode: "", branches: [] };
   try {
-    const answer = await (await fetch(`api/transactions/${encodeURIComponent(gtrid)}`)).json();
+    const answer = await (await ask(`api/transactions/${encodeURIComponent(gtrid)}`)).json();
     shown = answer.transactions ? answer.transactions[0] : { ...shown, state: "not known" };
   } catch { shown = null; }
   show();
@@ -336,7 +366,7 @@ function show() {
 
 async function refresh() {
   try {
-    const answer = await fetch("api/cluster");
+    const answer = await ask("api/cluster");
     if (!answer.ok) throw new Error(await answer.text());
     state = await answer.json();
     trouble = "";

@@ -1,9 +1,9 @@
 /*
- * mem.h - the in-memory resource manager: what its files share.
+ * mem.h - what the files of the in-memory resource manager share.
  *
- * A store of keys and values with row locks, prepared branches and faults on
- * demand, for tests and benchmarks.  One mutex guards a store; everything here
- * that takes a txc_rm_t runs under it unless it says otherwise.
+ * This plugin is a store of keys and values for tests and benchmarks.  It has row
+ * locks, prepared branches, markers, sessions, and faults on demand.  One mutex
+ * protects a store.  The callers of all functions in this header have it.
  */
 #ifndef MEM_MEM_H
 #define MEM_MEM_H
@@ -25,6 +25,7 @@ typedef enum mem_point {
     MEM_POINT_COMMIT,
     MEM_POINT_ROLLBACK,
     MEM_POINT_RECOVER,
+    MEM_POINT_CONNECT, /* with the work account */
     MEM_POINTS
 } mem_point_t;
 
@@ -32,39 +33,39 @@ typedef enum mem_action {
     MEM_NO_FAULT,
     MEM_ERROR,
     MEM_ROLLED_BACK,
-    MEM_LOST,       /* the connection is lost before anything happened */
-    MEM_LOST_AFTER, /* it happens, then the connection is lost */
-    MEM_LATE, /* prepare: the connection is lost, and it happens MS later unless the session is fenced */
+    MEM_LOST,       /* the connection is lost before the operation */
+    MEM_LOST_AFTER, /* the connection is lost after the operation */
+    MEM_LATE,       /* the connection is lost, and the prepare runs MS later unless the session is ended */
     MEM_RETRY,
     MEM_HEURISTIC_COMMIT,
     MEM_HEURISTIC_ROLLBACK,
-    MEM_SLOW /* MS of delay, then all goes well */
+    MEM_SLOW /* the operation succeeds after MS */
 } mem_action_t;
 
 typedef struct mem_fault {
     mem_action_t action;
     uint32_t ms;
-    uint32_t count; /* times it is still to happen; 0: for ever */
+    uint32_t count; /* how often it will still happen; 0: always */
 } mem_fault_t;
 
-/* The name of a point; NULL past the last. */
+/* Returns the name of a point, or NULL after the last one. */
 const char *mem_point_name (mem_point_t point);
 
-/* Sets a fault from words: POINT ACTION [MS] [COUNT].  False, with what is wrong in text (room for 256), if
- * they make no fault. */
+/* Sets a fault from the words POINT ACTION [MS] [COUNT].  If they are wrong, returns false and writes the
+ * reason into text, which has room for 256 bytes. */
 bool mem_fault_set (mem_fault_t faults[MEM_POINTS], int n_words, char *const *words, char *text);
 
-/* The fault that is due at this point, counted down. */
+/* Returns the fault that is due at this point, and counts it. */
 mem_fault_t mem_fault_take (mem_fault_t faults[MEM_POINTS], mem_point_t point);
 
 /* --- the store ------------------------------------------------------------ */
 
 typedef enum mem_state {
     MEM_ACTIVE,
-    MEM_FAILED,    /* a statement failed: it can only be rolled back */
-    MEM_PREPARING, /* its prepare runs late, in a session that nobody is connected to */
+    MEM_FAILED,    /* a statement has failed, so the branch can only be rolled back */
+    MEM_PREPARING, /* its prepare will run late, in a session whose connection is lost */
     MEM_PREPARED,
-    MEM_HEURISTIC /* ended by itself; remembered until it is forgotten */
+    MEM_HEURISTIC /* the store has ended it by itself, and remembers this until `forget` */
 } mem_state_t;
 
 typedef struct mem_branch mem_branch_t;
@@ -81,20 +82,46 @@ typedef struct mem_write {
     char *value;
 } mem_write_t;
 
+/* The states of a marker.  These letters are also written to the file. */
+typedef enum mem_mark {
+    MEM_MARK_NONE = '-',
+    MEM_MARK_COMMITTED = 'c',
+    MEM_MARK_ONE_PHASE = 'o',
+    MEM_MARK_REFUSED = 'r',
+    MEM_MARK_LOST = 'l',
+    MEM_MARK_UNSURE = 'u'
+} mem_mark_t;
+
+typedef struct mem_marker {
+    hash_node_t node;
+    txc_rm_key_t key;
+    mem_mark_t state;
+    mem_branch_t *holder; /* the branch that has inserted it, and has not ended; NULL: it is committed */
+} mem_marker_t;
+
+typedef struct mem_cursor {
+    list_t node;
+    uint64_t rm;
+    txc_rm_cursor_t cursor;
+} mem_cursor_t;
+
 struct mem_branch {
     hash_node_t node;
     int32_t format_id;
     char gtrid[65], bqual[65];
+    txc_rm_key_t key;
+    mem_marker_t *marker; /* NULL: it has inserted none */
+    bool enlisted;        /* it stands for a branch of an application: see the statement `enlist` */
     uint64_t serial;
     uint64_t since_ms; /* prepared (or, if its prepare is late, due) at this time */
     mem_state_t state;
     int heuristic; /* XA_HEURCOM or XA_HEURRB */
     mem_write_t *writes;
     uint32_t n_writes;
-    uint64_t session; /* that works on it; 0 once it is prepared */
+    uint64_t session; /* the session that has the branch; 0: none */
 };
 
-enum { MEM_OUTCOMES = 65536, XA_HEURRB = 6, XA_HEURCOM = 7 };
+enum { XA_HEURRB = 6, XA_HEURCOM = 7 };
 
 struct txc_rm {
     uint32_t magic;
@@ -108,15 +135,13 @@ struct txc_rm {
     pthread_mutex_t mutex;
     pthread_cond_t changed; /* a lock was freed, a session ended, a call was cancelled */
     uint32_t waiters;
-    hash_t rows, branches;
+    hash_t rows, branches, markers;
+    list_t cursors;
+    bool has_markers; /* the configuration does not turn them off */
     mem_fault_t faults[MEM_POINTS];
     list_t connections;
-    const txc_rm_conn_t *checker; /* holds the lock that keeps a second agent away */
-    /* Outcomes of the last MEM_OUTCOMES branches, by serial: 'c', 'r', or 0. */
-    struct {
-        uint64_t serial;
-        char outcome;
-    } outcomes[MEM_OUTCOMES];
+    const txc_rm_conn_t *checker; /* the connection that holds the agent's lock */
+    uint64_t lock;                /* the number of that lock; 0: nobody holds it */
 };
 
 struct txc_rm_conn {
@@ -124,7 +149,11 @@ struct txc_rm_conn {
     list_t node;
     txc_rm_t *rm;
     uint64_t session;
-    mem_branch_t *branch; /* not prepared yet */
+    mem_branch_t *branch; /* the open branch */
+    txc_rm_account_t account;
+    uint64_t lock;            /* the lock that `ping` has found, and that markers test */
+    const mem_row_t *awaited; /* the row whose lock the session waits for, or NULL */
+    uint64_t waits_since_ms;
     uint32_t lock_timeout_ms;
     bool alive, canceled;
 };
@@ -134,47 +163,72 @@ uint64_t mem_now_ms (void);
 mem_branch_t *mem_branch_new (txc_rm_t *rm, const txc_rm_xid_t *xid);
 mem_branch_t *mem_branch_find (txc_rm_t *rm, const txc_rm_xid_t *xid);
 
-/* Ends a branch: applies its writes or drops them, frees its locks, remembers the outcome.  *branch_p becomes
- * NULL. */
+/* Ends a branch: applies or drops its writes and its marker, and frees its locks.  Sets *branch_p to NULL. */
 void mem_branch_end (txc_rm_t *rm, mem_branch_t **branch_p, bool commit);
 void mem_branch_write (mem_branch_t *branch, mem_row_t *row, const char *value);
 
-/* What the branch reads: its own write, or the committed value; NULL: no such key. */
+/* Returns the branch's own write, or else the committed value; NULL: there is no such key. */
 const char *mem_branch_read (const mem_branch_t *branch, const mem_row_t *row);
 
-/* The row of a key, made if it was not there. */
+/* Returns the row of a key, and creates it if necessary. */
 mem_row_t *mem_row (txc_rm_t *rm, const char *key);
 
-/* Prepares what is due of the branches whose prepare is late. */
+/* Runs the late prepares that are due. */
 void mem_store_settle (txc_rm_t *rm);
 
-void mem_outcome_put (txc_rm_t *rm, uint64_t serial, char outcome);
-char mem_outcome_get (const txc_rm_t *rm, uint64_t serial);
-
-/* Ends a session: its branch is rolled back, whoever waits in it is told. */
+/* Ends a session.  Its open branch is rolled back, and a call that waits in it fails. */
 void mem_session_end (txc_rm_conn_t *conn);
 
-/* Waits until woken or until deadline_ms.  OK, ERROR (cancelled: 57014), LOST.  Gives up the mutex meanwhile.
+/* Ends the session with this number, also if its connection is lost and its prepare is late. */
+void mem_session_kill (txc_rm_t *rm, uint64_t session);
+
+/* Locks the store for a call on conn.  If the session is over, returns false and leaves the store unlocked.
  */
+bool mem_enter (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* Unlocks the store, and returns status. */
+txc_rm_status_t mem_leave (txc_rm_conn_t *conn, txc_rm_status_t status);
+
+/* Releases the mutex and waits for a change, or until deadline_ms.  OK, ERROR (cancelled: 57014), LOST. */
 txc_rm_status_t mem_wait (txc_rm_conn_t *conn, uint64_t deadline_ms, txc_rm_error_t *error);
 
 /* Fills error and returns status. */
 txc_rm_status_t mem_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *sqlstate,
                           const char *format, ...) __attribute__ ((format (printf, 5, 6)));
 
-/* --- the file behind it ---------------------------------------------------- */
+/* --- markers and sessions ---------------------------------------------------- */
 
-/* Opens (and first makes, or reads and compacts) the store's file and locks it against a second process.
- * Nothing to do for a store in memory.  TXC_OK, TXC_ELOCKED, TXC_EIO or TXC_ECORRUPT with the reason in
- * error. */
+extern const txc_rm_markers_t mem_markers;
+extern const txc_rm_sessions_t mem_sessions;
+
+mem_marker_t *mem_marker_find (const txc_rm_t *rm, const txc_rm_key_t *key);
+
+/* Inserts a marker or changes its state, and returns it.  MEM_MARK_NONE deletes it, and returns NULL. */
+mem_marker_t *mem_marker_put (txc_rm_t *rm, const txc_rm_key_t *key, mem_mark_t state);
+
+/* Returns the cursor for this key of a resource manager, and creates it if necessary. */
+txc_rm_cursor_t *mem_cursor (txc_rm_t *rm, uint64_t key);
+
+void mem_markers_free (txc_rm_t *rm);
+
+/* Describes a prepared branch. */
+txc_rm_found_t mem_branch_found (const mem_branch_t *branch);
+
+/* --- the file behind the store ------------------------------------------------ */
+
+/* Locks the store's file against a second process, reads or creates it, and compacts it.  Does nothing for a
+ * store without a file.  TXC_OK, or TXC_ELOCKED, TXC_EIO or TXC_ECORRUPT with error set. */
 int mem_file_open (txc_rm_t *rm, txc_rm_error_t *error);
 void mem_file_close (txc_rm_t *rm);
 
-/* Write to the file, so that they survive the process (not the machine).  False: the file cannot be written.
- */
+/* These functions append a change to the file, so that it survives the process, but not the machine.  They
+ * return false if the file cannot be written.  The caller applies the change afterwards. */
 bool mem_file_prepared (txc_rm_t *rm, const mem_branch_t *branch);
 bool mem_file_committed_now (txc_rm_t *rm, const mem_branch_t *branch);
 bool mem_file_ended (txc_rm_t *rm, uint64_t serial, bool commit);
+bool mem_file_marker (txc_rm_t *rm, const mem_marker_t *marker);
+bool mem_file_swept (txc_rm_t *rm, uint64_t key, const txc_rm_cursor_t *cursor, size_t n,
+                     const mem_marker_t *changes);
 
 /* --- statements ------------------------------------------------------------- */
 

@@ -5,7 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char *const s_points[MEM_POINTS] = {"execute", "prepare", "commit", "rollback", "recover"};
+static const char *const s_points[MEM_POINTS] = {"execute",  "prepare", "commit",
+                                                 "rollback", "recover", "connect"};
 
 /* Actions and the points at which they make sense. */
 enum {
@@ -14,6 +15,7 @@ enum {
     AT_COMMIT = 1 << MEM_POINT_COMMIT,
     AT_ROLLBACK = 1 << MEM_POINT_ROLLBACK,
     AT_RECOVER = 1 << MEM_POINT_RECOVER,
+    AT_CONNECT = 1 << MEM_POINT_CONNECT,
     AT_ALL = (1 << MEM_POINTS) - 1
 };
 
@@ -24,7 +26,7 @@ static const struct {
     bool timed; /* takes MS */
 } s_actions[] = {
     {"none", MEM_NO_FAULT, AT_ALL, false},
-    {"error", MEM_ERROR, AT_EXECUTE, false},
+    {"error", MEM_ERROR, AT_EXECUTE | AT_CONNECT, false},
     {"rolled_back", MEM_ROLLED_BACK, AT_EXECUTE | AT_PREPARE | AT_COMMIT, false},
     {"lost", MEM_LOST, AT_ALL, false},
     {"lost_after", MEM_LOST_AFTER, AT_PREPARE | AT_COMMIT | AT_ROLLBACK, false},
@@ -32,7 +34,7 @@ static const struct {
     {"retry", MEM_RETRY, AT_COMMIT | AT_ROLLBACK, false},
     {"heuristic_commit", MEM_HEURISTIC_COMMIT, AT_COMMIT | AT_ROLLBACK, false},
     {"heuristic_rollback", MEM_HEURISTIC_ROLLBACK, AT_COMMIT | AT_ROLLBACK, false},
-    {"slow", MEM_SLOW, AT_ALL, true},
+    {"slow", MEM_SLOW, AT_ALL & ~AT_CONNECT, true},
 };
 
 enum { N_ACTIONS = sizeof s_actions / sizeof *s_actions };

@@ -14,17 +14,21 @@
 #include "base/mem.h"
 
 /*
- * The file is text, a line an event, words separated by one space; a last line
- * without its newline was torn by a crash and counts for nothing:
+ * The file is text, with one line for each change.  One space separates the words.
+ * A last line without a newline was torn by a crash, and is ignored.
  *
- *     store ID LAST_SERIAL                          the first line
+ *     store ID LAST_SERIAL                                 the first line
  *     row KEY VALUE
- *     prepared SERIAL FORMAT GTRID BQUAL (KEY VALUE)...
- *     applied SERIAL (KEY VALUE)...                 committed without a prepare
- *     committed SERIAL   rolled_back SERIAL
+ *     marker MARKER
+ *     swept RM ROUND REPLICA SLOT GAP MARKER...
+ *     prepared SERIAL FORMAT GTRID BQUAL MARKER (KEY VALUE)...
+ *     applied SERIAL MARKER (KEY VALUE)...                 a one-phase commit
+ *     committed SERIAL
+ *     rolled_back SERIAL
  *
- * It is written without fsync: it outlives a killed process, not a lost
- * machine.  Opening it rewrites it with what is still needed.
+ * A MARKER is STATE:RM:SESSION:N:TOKEN:MODE, with a mem_mark_t and hexadecimal numbers.
+ * The file is written without fsync, so it survives a killed process, but not a lost
+ * machine.  It is compacted when it is opened.
  */
 
 static int s_error (txc_rm_t *rm, txc_rm_error_t *error, int code, const char *what)
@@ -35,8 +39,32 @@ static int s_error (txc_rm_t *rm, txc_rm_error_t *error, int code, const char *w
 
 /* --- writing ------------------------------------------------------------------ */
 
+static void s_put_marker (FILE *file, const txc_rm_key_t *key, mem_mark_t state)
+{
+    fprintf (file, " %c:%" PRIx64 ":%" PRIx64 ":%" PRIx64 ":%" PRIx64 ":%c", (char) state, key->rm,
+             key->session, key->n, key->token, key->mode ? key->mode : '-');
+}
+
+static void s_put_marker_line (FILE *file, const mem_marker_t *marker)
+{
+    fputs ("marker", file);
+    s_put_marker (file, &marker->key, marker->state);
+    fputc ('\n', file);
+}
+
+static void s_put_swept (FILE *file, uint64_t key, const txc_rm_cursor_t *cursor, size_t n,
+                         const mem_marker_t *changes)
+{
+    fprintf (file, "swept %" PRIu64 " %" PRIu64 " %" PRIu32 " %" PRIu64 " %d", key, cursor->round,
+             cursor->replica, cursor->slot, cursor->gap);
+    for (size_t i = 0; i < n; i++)
+        s_put_marker (file, &changes[i].key, changes[i].state);
+    fputc ('\n', file);
+}
+
 static void s_put_writes (FILE *file, const mem_branch_t *branch)
 {
+    s_put_marker (file, &branch->key, branch->marker ? branch->marker->state : MEM_MARK_NONE);
     for (uint32_t i = 0; i < branch->n_writes; i++)
         fprintf (file, " %s %s", branch->writes[i].row->key, branch->writes[i].value);
     fputc ('\n', file);
@@ -49,8 +77,7 @@ static void s_put_prepared (FILE *file, const mem_branch_t *branch)
     s_put_writes (file, branch);
 }
 
-/* After a failed write a line may be half there: nothing may follow it, so that the file is left alone from
- * then on. */
+/* A failed write can leave half a line, which nothing may follow.  So the file is closed then. */
 static bool s_flushed (txc_rm_t *rm)
 {
     if (fflush (rm->file) == 0 && !ferror (rm->file))
@@ -62,20 +89,16 @@ static bool s_flushed (txc_rm_t *rm)
 
 bool mem_file_prepared (txc_rm_t *rm, const mem_branch_t *branch)
 {
-    if (!rm->path)
-        return true;
     if (!rm->file)
-        return false;
+        return !rm->path;
     s_put_prepared (rm->file, branch);
     return s_flushed (rm);
 }
 
 bool mem_file_committed_now (txc_rm_t *rm, const mem_branch_t *branch)
 {
-    if (!rm->path)
-        return true;
     if (!rm->file)
-        return false;
+        return !rm->path;
     fprintf (rm->file, "applied %" PRIu64, branch->serial);
     s_put_writes (rm->file, branch);
     return s_flushed (rm);
@@ -83,11 +106,26 @@ bool mem_file_committed_now (txc_rm_t *rm, const mem_branch_t *branch)
 
 bool mem_file_ended (txc_rm_t *rm, uint64_t serial, bool commit)
 {
-    if (!rm->path)
-        return true;
     if (!rm->file)
-        return false;
+        return !rm->path;
     fprintf (rm->file, "%s %" PRIu64 "\n", commit ? "committed" : "rolled_back", serial);
+    return s_flushed (rm);
+}
+
+bool mem_file_marker (txc_rm_t *rm, const mem_marker_t *marker)
+{
+    if (!rm->file)
+        return !rm->path;
+    s_put_marker_line (rm->file, marker);
+    return s_flushed (rm);
+}
+
+bool mem_file_swept (txc_rm_t *rm, uint64_t key, const txc_rm_cursor_t *cursor, size_t n,
+                     const mem_marker_t *changes)
+{
+    if (!rm->file)
+        return !rm->path;
+    s_put_swept (rm->file, key, cursor, n, changes);
     return s_flushed (rm);
 }
 
@@ -102,10 +140,53 @@ static bool s_number (char **rest, uint64_t *number)
     return end != word && !*end;
 }
 
-/* The pairs at the end of a line become writes of the branch. */
+static bool s_parse_marker (const char *word, txc_rm_key_t *key, mem_mark_t *state)
+{
+    char letter = 0;
+    bool good = word && sscanf (word, "%c:%" SCNx64 ":%" SCNx64 ":%" SCNx64 ":%" SCNx64 ":%c", &letter,
+                                &key->rm, &key->session, &key->n, &key->token, &key->mode) == 6;
+    *state = (mem_mark_t) letter;
+    return good;
+}
+
+/* Applies the markers in the rest of a line. */
+static bool s_read_markers (txc_rm_t *rm, char **rest)
+{
+    txc_rm_key_t key;
+    mem_mark_t state;
+    for (const char *word; (word = strtok_r (NULL, " ", rest)) != NULL;) {
+        if (!s_parse_marker (word, &key, &state))
+            return false;
+        mem_marker_put (rm, &key, state);
+    }
+    return true;
+}
+
+static bool s_read_swept (txc_rm_t *rm, char **rest)
+{
+    enum { KEY, ROUND, REPLICA, SLOT, GAP, WORDS };
+    uint64_t words[WORDS];
+    for (int i = 0; i < WORDS; i++)
+        if (!s_number (rest, &words[i]))
+            return false;
+    *mem_cursor (rm, words[KEY]) = (txc_rm_cursor_t){.round = words[ROUND],
+                                                     .replica = (uint32_t) words[REPLICA],
+                                                     .slot = words[SLOT],
+                                                     .gap = words[GAP] != 0};
+    return s_read_markers (rm, rest);
+}
+
+/* Gives the branch the marker and the writes in the rest of a line. */
 static bool s_read_writes (txc_rm_t *rm, mem_branch_t *branch, char **rest)
 {
     char *key, *value;
+    mem_mark_t state;
+    if (!s_parse_marker (strtok_r (NULL, " ", rest), &branch->key, &state))
+        return false;
+    if (state != MEM_MARK_NONE) {
+        branch->marker = mem_marker_put (rm, &branch->key, state);
+        branch->marker->holder = branch;
+    }
     while ((key = strtok_r (NULL, " ", rest))) {
         value = strtok_r (NULL, " ", rest);
         mem_row_t *row = mem_row (rm, key);
@@ -149,7 +230,7 @@ static bool s_read_prepared (txc_rm_t *rm, uint64_t serial, char **rest)
     return xid.gtrid && xid.bqual && s_read_branch (rm, &xid, serial, rest);
 }
 
-/* One line.  False: it makes no sense. */
+/* Applies one line.  Returns false if it is not valid. */
 static bool s_read_line (txc_rm_t *rm, char *line)
 {
     char *rest, *verb = strtok_r (line, " ", &rest);
@@ -165,6 +246,10 @@ static bool s_read_line (txc_rm_t *rm, char *line)
         row->value = mem_strdup (value);
         return true;
     }
+    if (strcmp (verb, "marker") == 0)
+        return s_read_markers (rm, &rest);
+    if (strcmp (verb, "swept") == 0)
+        return s_read_swept (rm, &rest);
     if (!s_number (&rest, &serial))
         return false;
     if (strcmp (verb, "store") == 0) {
@@ -187,10 +272,8 @@ static bool s_read_line (txc_rm_t *rm, char *line)
             return false;
         if (branch)
             mem_branch_end (rm, &branch, commit);
-        else
-            mem_outcome_put (rm, serial, commit ? 'c' : 'r');
     }
-    rm->last_serial = last; /* branches made while reading counted on */
+    rm->last_serial = last; /* mem_branch_new has advanced it */
     return good;
 }
 
@@ -230,11 +313,15 @@ static int s_rewrite (txc_rm_t *rm, txc_rm_error_t *error)
             if (row->value)
                 fprintf (file, "row %s %s\n", row->key, row->value);
         }
-        for (size_t i = 0; i < MEM_OUTCOMES; i++)
-            if (rm->outcomes[i].outcome)
-                fprintf (file, "%s %" PRIu64 "\n",
-                         rm->outcomes[i].outcome == 'c' ? "committed" : "rolled_back",
-                         rm->outcomes[i].serial);
+        for (hash_node_t *node = hash_begin (&rm->markers, &cursor); node;
+             node = hash_step (&rm->markers, &cursor))
+            if (!CONTAINER (node, mem_marker_t, node)->holder)
+                s_put_marker_line (file, CONTAINER (node, mem_marker_t, node));
+        LIST_EACH (&rm->cursors, at)
+        {
+            const mem_cursor_t *swept = CONTAINER (at, mem_cursor_t, node);
+            s_put_swept (file, swept->rm, &swept->cursor, 0, NULL);
+        }
         for (hash_node_t *node = hash_begin (&rm->branches, &cursor); node;
              node = hash_step (&rm->branches, &cursor))
             s_put_prepared (file, CONTAINER (node, mem_branch_t, node));

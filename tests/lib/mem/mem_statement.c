@@ -11,10 +11,13 @@
 #include "base/mem.h"
 
 /*
- * The language, one statement a call; $1, $2, ... stand for parameters:
+ * Each call runs one of these statements.  $1, $2, ... stand for parameters.
  *
  *     set KEY VALUE   add KEY DELTA   get KEY   nop   sleep MS   fail [SQLSTATE]
- *     fault POINT ACTION [MS] [COUNT]
+ *     fault POINT ACTION [MS] [COUNT]   enlist
+ *
+ * After `enlist`, the branch counts as one that an application has on its own connection: it is listed among
+ * the sessions, and its session holds it after the prepare.
  */
 enum { MAX_WORDS = 8 };
 
@@ -36,17 +39,21 @@ static txc_rm_status_t s_syntax (call_t *call, const char *what)
 static txc_rm_status_t s_lock (call_t *call, mem_row_t *row)
 {
     txc_rm_conn_t *conn = call->conn;
-    uint64_t deadline = mem_now_ms() + conn->lock_timeout_ms;
+    conn->waits_since_ms = mem_now_ms();
+    uint64_t deadline = conn->waits_since_ms + conn->lock_timeout_ms;
     while (row->holder && row->holder != conn->branch) {
         if (mem_now_ms() >= deadline)
             return mem_fail (call->error, TXC_RM_ERROR, TXC_ERM, "55P03",
                              "canceling statement due to lock timeout on %s", row->key);
+        conn->awaited = row;
         txc_rm_status_t status = mem_wait (conn, deadline, call->error);
+        conn->awaited = NULL;
         if (status != TXC_RM_OK)
             return status;
         mem_store_settle (conn->rm);
     }
-    row->holder = conn->branch; /* a write follows at once: the branch frees the locks of what it wrote */
+    row->holder =
+        conn->branch; /* the caller must write, because a branch frees only the rows that it wrote */
     return TXC_RM_OK;
 }
 
@@ -160,13 +167,19 @@ static txc_rm_status_t s_fault (call_t *call)
     return s_done (call, 0, "FAULT");
 }
 
+static txc_rm_status_t s_enlist (call_t *call)
+{
+    call->conn->branch->enlisted = true;
+    return s_done (call, 0, "ENLIST");
+}
+
 static const struct {
     const char *verb;
     txc_rm_status_t (*run) (call_t *call);
-} s_verbs[] = {{"set", s_set},     {"add", s_add},   {"get", s_get},    {"nop", s_nop},
-               {"sleep", s_sleep}, {"fail", s_fail}, {"fault", s_fault}};
+} s_verbs[] = {{"set", s_set},     {"add", s_add},   {"get", s_get},     {"nop", s_nop},
+               {"sleep", s_sleep}, {"fail", s_fail}, {"fault", s_fault}, {"enlist", s_enlist}};
 
-/* The value of parameter $N, if it is one that can be a word. */
+/* Copies the value of the parameter $N.  Returns false if there is none, or if it is not one word. */
 static bool s_param (const txc_rm_statement_t *statement, const char *word, char **value)
 {
     char *end;
@@ -185,7 +198,7 @@ static bool s_param (const txc_rm_statement_t *statement, const char *word, char
     return true;
 }
 
-/* Splits the statement into words, copies all.  False if it cannot be. */
+/* Copies the words of the statement.  Returns false if they are not valid. */
 static bool s_split (call_t *call)
 {
     char *copy = mem_strdup (call->statement->sql), *rest = copy;
@@ -211,7 +224,7 @@ txc_rm_status_t mem_statement_run (txc_rm_conn_t *conn, const txc_rm_statement_t
     call_t call = {.conn = conn, .statement = statement, .sink = sink, .error = error};
     txc_rm_status_t status;
     if (s_split (&call)) {
-        status = s_syntax (&call, "no such verb; they are set, add, get, nop, sleep, fail, fault");
+        status = s_syntax (&call, "no such verb; they are set, add, get, nop, sleep, fail, fault, enlist");
         for (size_t i = 0; i < sizeof s_verbs / sizeof *s_verbs; i++)
             if (strcmp (s_verbs[i].verb, call.words[0]) == 0)
                 status = s_verbs[i].run (&call);

@@ -64,6 +64,7 @@ mem_branch_t *mem_branch_new (txc_rm_t *rm, const txc_rm_xid_t *xid)
     branch->format_id = xid->format_id;
     copy_text (branch->gtrid, sizeof branch->gtrid, xid->gtrid);
     copy_text (branch->bqual, sizeof branch->bqual, xid->bqual);
+    branch->key = xid->key;
     branch->serial = ++rm->last_serial;
     hash_add (&rm->branches, &branch->node, s_xid_hash (xid));
     return branch;
@@ -118,7 +119,10 @@ void mem_branch_end (txc_rm_t *rm, mem_branch_t **branch_p, bool commit)
     }
     if (rm->waiters)
         pthread_cond_broadcast (&rm->changed);
-    mem_outcome_put (rm, branch->serial, commit ? 'c' : 'r');
+    if (branch->marker && commit)
+        branch->marker->holder = NULL;
+    else if (branch->marker)
+        mem_marker_put (rm, &branch->marker->key, MEM_MARK_NONE);
     hash_remove (&rm->branches, &branch->node);
     free (branch->writes);
     free (branch);
@@ -138,16 +142,12 @@ void mem_store_settle (txc_rm_t *rm)
     }
 }
 
-void mem_outcome_put (txc_rm_t *rm, uint64_t serial, char outcome)
+txc_rm_found_t mem_branch_found (const mem_branch_t *branch)
 {
-    rm->outcomes[serial % MEM_OUTCOMES].serial = serial;
-    rm->outcomes[serial % MEM_OUTCOMES].outcome = outcome;
-}
-
-char mem_outcome_get (const txc_rm_t *rm, uint64_t serial)
-{
-    size_t at = serial % MEM_OUTCOMES;
-    return rm->outcomes[at].serial == serial ? rm->outcomes[at].outcome : '\0';
+    txc_rm_found_t found = {.format_id = branch->format_id, .age_ms = mem_now_ms() - branch->since_ms};
+    copy_text (found.gtrid, sizeof found.gtrid, branch->gtrid);
+    copy_text (found.bqual, sizeof found.bqual, branch->bqual);
+    return found;
 }
 
 /* --- sessions ---------------------------------------------------------------- */
@@ -159,9 +159,53 @@ void mem_session_end (txc_rm_conn_t *conn)
     conn->alive = false;
     if (conn->branch)
         mem_branch_end (conn->rm, &conn->branch, false);
-    if (conn->rm->checker == conn)
+    hash_cursor_t cursor;
+    hash_t *branches = &conn->rm->branches;
+    for (hash_node_t *node = hash_begin (branches, &cursor); node; node = hash_step (branches, &cursor)) {
+        mem_branch_t *branch = CONTAINER (node, mem_branch_t, node);
+        if (branch->state == MEM_PREPARED && branch->session == conn->session)
+            branch->session = 0;
+    }
+    if (conn->rm->checker == conn) {
         conn->rm->checker = NULL;
+        conn->rm->lock = 0;
+    }
     pthread_cond_broadcast (&conn->rm->changed);
+}
+
+void mem_session_kill (txc_rm_t *rm, uint64_t session)
+{
+    LIST_EACH (&rm->connections, at)
+    {
+        txc_rm_conn_t *conn = CONTAINER (at, txc_rm_conn_t, node);
+        if (conn->session == session)
+            mem_session_end (conn);
+    }
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&rm->branches, &cursor); node;
+         node = hash_step (&rm->branches, &cursor)) {
+        mem_branch_t *branch = CONTAINER (node, mem_branch_t, node);
+        if (branch->state == MEM_PREPARING && branch->session == session)
+            mem_branch_end (rm, &branch, false);
+    }
+}
+
+bool mem_enter (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    pthread_mutex_lock (&conn->rm->mutex);
+    mem_store_settle (conn->rm);
+    conn->canceled = false; /* a cancel between two calls has no effect */
+    if (conn->alive)
+        return true;
+    pthread_mutex_unlock (&conn->rm->mutex);
+    mem_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "08006", "the connection was lost");
+    return false;
+}
+
+txc_rm_status_t mem_leave (txc_rm_conn_t *conn, txc_rm_status_t status)
+{
+    pthread_mutex_unlock (&conn->rm->mutex);
+    return status;
 }
 
 txc_rm_status_t mem_wait (txc_rm_conn_t *conn, uint64_t deadline_ms, txc_rm_error_t *error)

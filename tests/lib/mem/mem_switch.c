@@ -5,9 +5,6 @@
 
 #include "mem.h"
 
-#include <ctype.h>
-#include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -20,8 +17,8 @@
 
 enum { LOCK_TIMEOUT_MS = 10000 };
 
-static const char *const s_keys[] = {
-    "file", "fault_execute", "fault_prepare", "fault_commit", "fault_rollback", "fault_recover", NULL};
+static const char *const s_keys[] = {"file",           "fault_execute", "fault_prepare", "fault_commit",
+                                     "fault_rollback", "fault_recover", "fault_connect", NULL};
 
 /* --- the resource manager ------------------------------------------------------ */
 
@@ -58,6 +55,7 @@ static void s_close (txc_rm_t **rm_p)
         free (row->value);
         free (row);
     }
+    mem_markers_free (rm);
     hash_fini (&rm->rows);
     hash_fini (&rm->branches);
     pthread_cond_destroy (&rm->changed);
@@ -77,6 +75,8 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     rm->lock_fd = -1;
     hash_init (&rm->rows);
     hash_init (&rm->branches);
+    hash_init (&rm->markers);
+    list_init (&rm->cursors);
     list_init (&rm->connections);
     pthread_condattr_t attributes;
     int rc = pthread_condattr_init (&attributes);
@@ -85,7 +85,8 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     rc = rc ? rc : pthread_mutex_init (&rm->mutex, NULL);
     ASSERT (rc == 0);
     pthread_condattr_destroy (&attributes);
-    const char *path = config (arg, "file");
+    const char *path = config (arg, "file"), *markers = config (arg, "markers");
+    rm->has_markers = !markers || strcmp (markers, "0") != 0;
     rm->path = path ? mem_strdup (path) : NULL;
     bool good = getrandom (&rm->id, sizeof rm->id, 0) == (ssize_t) sizeof rm->id;
     char text[256] = "no random number for the store's id";
@@ -105,33 +106,13 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
 
 /* --- connections ------------------------------------------------------------------ */
 
-/* Locks the store for a call on conn.  False, unlocked, if the session is over. */
-static bool s_enter (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    MAGIC_CHECK (conn, CONN_MAGIC);
-    pthread_mutex_lock (&conn->rm->mutex);
-    mem_store_settle (conn->rm);
-    conn->canceled = false; /* a cancel that came between two calls hits neither */
-    if (conn->alive)
-        return true;
-    pthread_mutex_unlock (&conn->rm->mutex);
-    mem_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "08006", "the connection was lost");
-    return false;
-}
-
-static txc_rm_status_t s_leave (txc_rm_conn_t *conn, txc_rm_status_t status)
-{
-    pthread_mutex_unlock (&conn->rm->mutex);
-    return status;
-}
-
 static txc_rm_status_t s_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     mem_session_end (conn);
     return mem_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "08006", "the connection was lost, on demand");
 }
 
-/* Waits out a fault that makes a call slow.  OK, or LOST / ERROR as a wait can end. */
+/* Waits if the fault makes the call slow.  Returns what mem_wait returns. */
 static txc_rm_status_t s_slow (txc_rm_conn_t *conn, const mem_fault_t *fault, txc_rm_error_t *error)
 {
     uint64_t deadline = mem_now_ms() + fault->ms;
@@ -143,16 +124,24 @@ static txc_rm_status_t s_slow (txc_rm_conn_t *conn, const mem_fault_t *fault, tx
     return TXC_RM_OK;
 }
 
-static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_conn_t **conn_p, txc_rm_error_t *error)
+static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn_p,
+                                  txc_rm_error_t *error)
 {
     MAGIC_CHECK (rm, RM_MAGIC);
     pthread_mutex_lock (&rm->mutex);
     int rc = mem_file_open (rm, error);
+    mem_action_t fault =
+        account == TXC_RM_WORK ? mem_fault_take (rm->faults, MEM_POINT_CONNECT).action : MEM_NO_FAULT;
+    if (rc == TXC_OK && fault != MEM_NO_FAULT) {
+        rc = fault == MEM_ERROR ? TXC_ECONFIG : TXC_ERMFAIL;
+        mem_fail (error, TXC_RM_LOST, rc, "08004", "the work account is refused, on demand");
+    }
     if (rc == TXC_OK) {
         txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
         MAGIC_SET (conn, CONN_MAGIC);
         conn->rm = rm;
         conn->session = ++rm->last_session;
+        conn->account = account;
         conn->alive = true;
         list_append (&rm->connections, &conn->node);
         *conn_p = conn;
@@ -174,16 +163,22 @@ static void s_disconnect (txc_rm_conn_t **conn_p)
     free (conn);
 }
 
-static txc_rm_status_t s_ping (txc_rm_conn_t *conn, txc_rm_error_t *error)
+static txc_rm_status_t s_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
-    return s_enter (conn, error) ? s_leave (conn, TXC_RM_OK) : TXC_RM_LOST;
+    if (!mem_enter (conn, error))
+        return TXC_RM_LOST;
+    if (conn->rm->lock != lock)
+        return mem_leave (conn,
+                          mem_fail (error, TXC_RM_ERROR, TXC_ERMFAIL, "", "the agent's lock is not held"));
+    conn->lock = lock;
+    return mem_leave (conn, TXC_RM_OK);
 }
 
-static int s_is_alive (const txc_rm_conn_t *conn)
+static bool s_is_alive (const txc_rm_conn_t *conn)
 {
     MAGIC_CHECK (conn, CONN_MAGIC);
     pthread_mutex_lock (&conn->rm->mutex);
-    int alive = conn->alive;
+    bool alive = conn->alive;
     pthread_mutex_unlock (&conn->rm->mutex);
     return alive;
 }
@@ -197,68 +192,63 @@ static void s_cancel (txc_rm_conn_t *conn)
     pthread_mutex_unlock (&conn->rm->mutex);
 }
 
-static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance,
-                                void (*warn) (void *, const char *), void *arg, txc_rm_error_t *error)
+/* The sessions of an earlier agent have ended with its process, which had the store. */
+static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock,
+                                txc_rm_warn_fn *warn, void *arg, txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    ASSERT (conn->account == TXC_RM_RECOVERY);
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     txc_rm_t *rm = conn->rm;
     if (rm->checker && rm->checker != conn)
-        return s_leave (conn, mem_fail (error, TXC_RM_ERROR, TXC_ELOCKED, "",
-                                        "another agent (not %.64s) serves this resource manager", instance));
+        return mem_leave (conn,
+                          mem_fail (error, TXC_RM_ERROR, TXC_ELOCKED, "",
+                                    "another agent (not %.64s) serves this resource manager", instance));
     rm->checker = conn;
+    rm->lock = lock;
     bool memory_only = !rm->path;
-    s_leave (conn, TXC_RM_OK);
+    mem_leave (conn, TXC_RM_OK);
     if (memory_only && warn)
         warn (arg, "the store is in memory only: prepared branches are lost with the agent (set 'file')");
     return TXC_RM_OK;
 }
 
-static txc_rm_status_t s_identity (txc_rm_conn_t *conn, char identity[TXC_RM_EVIDENCE_SIZE],
-                                   txc_rm_error_t *error)
+static txc_rm_status_t s_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
-    snprintf (identity, TXC_RM_EVIDENCE_SIZE, "mem:%016" PRIx64, conn->rm->id);
-    return s_leave (conn, TXC_RM_OK);
+    *identity = (txc_rm_identity_t){.database = conn->rm->id | 1, .ends_sessions = true};
+    return mem_leave (conn, TXC_RM_OK);
+}
+
+static txc_rm_status_t s_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error)
+{
+    ASSERT (conn->account == TXC_RM_RECOVERY);
+    if (!mem_enter (conn, error))
+        return TXC_RM_LOST;
+    mem_session_kill (conn->rm, dead->session);
+    return mem_leave (conn, TXC_RM_OK);
 }
 
 /* --- work in a branch ---------------------------------------------------------------- */
 
-static void s_put_evidence (const txc_rm_t *rm, const mem_branch_t *branch,
-                            char evidence[TXC_RM_EVIDENCE_SIZE])
-{
-    if (evidence)
-        snprintf (evidence, TXC_RM_EVIDENCE_SIZE, "mem:%016" PRIx64 ":%" PRIu64 ":%" PRIu64, rm->id,
-                  branch->serial, branch->session);
-}
-
-/* Serial and session out of evidence of this store.  False: it is none. */
-static bool s_read_evidence (const txc_rm_t *rm, const char *evidence, uint64_t *serial, uint64_t *session)
-{
-    uint64_t id;
-    int end = 0;
-    return sscanf (evidence, "mem:%16" SCNx64 ":%" SCNu64 ":%" SCNu64 "%n", &id, serial, session, &end) ==
-               3 &&
-           !evidence[end] && id == rm->id;
-}
-
 static txc_rm_status_t s_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
                                 const txc_rm_branch_options_t *options, txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    ASSERT (conn->account == TXC_RM_WORK);
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     if (conn->branch || mem_branch_find (conn->rm, xid))
-        return s_leave (conn, mem_fail (error, TXC_RM_ERROR, TXC_ERM, "42710",
-                                        "the connection has a branch, or there is one with this id"));
+        return mem_leave (conn, mem_fail (error, TXC_RM_ERROR, TXC_ERM, "42710",
+                                          "the connection has a branch, or there is one with this id"));
     conn->branch = mem_branch_new (conn->rm, xid);
     conn->branch->session = conn->session;
     conn->branch->state = MEM_ACTIVE;
     conn->lock_timeout_ms = options && options->lock_timeout_ms ? options->lock_timeout_ms : LOCK_TIMEOUT_MS;
-    return s_leave (conn, TXC_RM_OK);
+    return mem_leave (conn, TXC_RM_OK);
 }
 
-/* The session is lost and its prepare is still to run: a branch that appears later. */
+/* Loses the connection, while the prepare is still to run.  So the prepared branch appears later. */
 static txc_rm_status_t s_late (txc_rm_conn_t *conn, uint32_t ms, txc_rm_error_t *error)
 {
     conn->branch->state = MEM_PREPARING;
@@ -274,7 +264,26 @@ static txc_rm_status_t s_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error, 
     return mem_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, sqlstate, "%s", text);
 }
 
-static txc_rm_status_t s_prepare_locked (txc_rm_conn_t *conn, char *evidence, txc_rm_error_t *error)
+/* Tests the agent's lock and inserts the marker, if the branch has written.  Otherwise rolls the branch back.
+ */
+static txc_rm_status_t s_mark (txc_rm_conn_t *conn, mem_mark_t state, txc_rm_error_t *error)
+{
+    txc_rm_t *rm = conn->rm;
+    mem_branch_t *branch = conn->branch;
+    if (!branch->n_writes)
+        return TXC_RM_OK;
+    if (rm->lock == 0 || conn->lock != rm->lock)
+        return s_roll_back (conn, error, "55000", "the agent does not serve this database");
+    if (!rm->has_markers)
+        return TXC_RM_OK;
+    if (mem_marker_find (rm, &branch->key))
+        return s_roll_back (conn, error, "23505", "the branch already has a marker");
+    branch->marker = mem_marker_put (rm, &branch->key, state);
+    branch->marker->holder = branch;
+    return TXC_RM_OK;
+}
+
+static txc_rm_status_t s_prepare_locked (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     txc_rm_t *rm = conn->rm;
     mem_fault_t fault = mem_fault_take (rm->faults, MEM_POINT_PREPARE);
@@ -282,7 +291,6 @@ static txc_rm_status_t s_prepare_locked (txc_rm_conn_t *conn, char *evidence, tx
     if (status == TXC_RM_LOST)
         return status;
     mem_branch_t *branch = conn->branch;
-    s_put_evidence (rm, branch, evidence);
     if (status != TXC_RM_OK)
         return s_roll_back (conn, error, "57014", "canceled during prepare");
     if (branch->state == MEM_FAILED)
@@ -291,6 +299,8 @@ static txc_rm_status_t s_prepare_locked (txc_rm_conn_t *conn, char *evidence, tx
         return s_roll_back (conn, error, "40001", "prepare was refused, on demand");
     if (fault.action == MEM_LOST)
         return s_lost (conn, error);
+    if (s_mark (conn, MEM_MARK_COMMITTED, error) != TXC_RM_OK)
+        return TXC_RM_ROLLED_BACK;
     if (fault.action == MEM_LATE)
         return s_late (conn, fault.ms, error);
     if (!branch->n_writes)
@@ -299,28 +309,26 @@ static txc_rm_status_t s_prepare_locked (txc_rm_conn_t *conn, char *evidence, tx
         return s_roll_back (conn, error, "58030", "the store's file cannot be written");
     branch->state = MEM_PREPARED;
     branch->since_ms = mem_now_ms();
-    branch->session = 0;
-    s_put_evidence (rm, branch, evidence);
+    branch->session = branch->enlisted ? conn->session : 0;
     conn->branch = NULL;
     return fault.action == MEM_LOST_AFTER ? s_lost (conn, error) : TXC_RM_OK;
 }
 
-/* True if the connection works on this branch; otherwise the caller called out of order. */
+/* True if this branch is the one that is open on the connection. */
 static bool s_is_its_branch (const txc_rm_conn_t *conn, const txc_rm_xid_t *xid)
 {
     return conn->branch && conn->branch->format_id == xid->format_id &&
            strcmp (conn->branch->gtrid, xid->gtrid) == 0 && strcmp (conn->branch->bqual, xid->bqual) == 0;
 }
 
-static txc_rm_status_t s_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                                  char evidence[TXC_RM_EVIDENCE_SIZE], txc_rm_error_t *error)
+static txc_rm_status_t s_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     if (!s_is_its_branch (conn, xid))
-        return s_leave (
+        return mem_leave (
             conn, mem_fail (error, TXC_RM_ROLLED_BACK, TXC_EPROTO, "25P01", "no such branch is active"));
-    return s_leave (conn, s_prepare_locked (conn, evidence, error));
+    return mem_leave (conn, s_prepare_locked (conn, error));
 }
 
 static txc_rm_status_t s_execute_locked (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
@@ -345,68 +353,66 @@ static txc_rm_status_t s_execute_locked (txc_rm_conn_t *conn, const txc_rm_state
 }
 
 static txc_rm_status_t s_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
-                                  const txc_rm_sink_t *sink, char evidence[TXC_RM_EVIDENCE_SIZE],
-                                  txc_rm_status_t *prepare_status, txc_rm_error_t *error)
+                                  const txc_rm_sink_t *sink, txc_rm_status_t *prepare_status,
+                                  txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     txc_rm_status_t status = s_execute_locked (conn, statement, sink, error);
     if (status == TXC_RM_ERROR && conn->branch)
         conn->branch->state = MEM_FAILED;
-    if (conn->branch)
-        s_put_evidence (conn->rm, conn->branch, evidence);
     if (prepare_status && status == TXC_RM_OK)
-        *prepare_status = s_prepare_locked (conn, evidence, error);
-    return s_leave (conn, status);
+        *prepare_status = s_prepare_locked (conn, error);
+    return mem_leave (conn, status);
 }
 
 static txc_rm_status_t s_commit_one_phase (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
                                            txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     if (!s_is_its_branch (conn, xid))
-        return s_leave (
+        return mem_leave (
             conn, mem_fail (error, TXC_RM_ROLLED_BACK, TXC_EPROTO, "25P01", "no such branch is active"));
     mem_fault_t fault = mem_fault_take (conn->rm->faults, MEM_POINT_COMMIT);
     txc_rm_status_t status = s_slow (conn, &fault, error);
     if (status == TXC_RM_LOST)
-        return s_leave (conn, status);
+        return mem_leave (conn, status);
     if (fault.action == MEM_LOST)
-        return s_leave (conn, s_lost (conn, error));
+        return mem_leave (conn, s_lost (conn, error));
     if (status != TXC_RM_OK || conn->branch->state == MEM_FAILED || fault.action == MEM_ROLLED_BACK)
-        return s_leave (conn, s_roll_back (conn, error, "40001", "the branch was rolled back"));
+        return mem_leave (conn, s_roll_back (conn, error, "40001", "the branch was rolled back"));
+    if (s_mark (conn, MEM_MARK_ONE_PHASE, error) != TXC_RM_OK)
+        return mem_leave (conn, TXC_RM_ROLLED_BACK);
     if (conn->branch->n_writes && !mem_file_committed_now (conn->rm, conn->branch))
-        return s_leave (conn, s_roll_back (conn, error, "58030", "the store's file cannot be written"));
+        return mem_leave (conn, s_roll_back (conn, error, "58030", "the store's file cannot be written"));
     mem_branch_end (conn->rm, &conn->branch, true);
-    return s_leave (conn, fault.action == MEM_LOST_AFTER ? s_lost (conn, error) : TXC_RM_OK);
+    return mem_leave (conn, fault.action == MEM_LOST_AFTER ? s_lost (conn, error) : TXC_RM_OK);
 }
 
-/* Ends a branch that is not prepared; one that is gone already is ended. */
+/* Ends a branch that is not prepared.  It is no error if the branch is already gone. */
 static txc_rm_status_t s_end_unprepared (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error,
                                          mem_point_t point)
 {
-    if (!s_enter (conn, error))
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     mem_fault_t fault = mem_fault_take (conn->rm->faults, point);
     if (s_slow (conn, &fault, error) == TXC_RM_LOST)
-        return s_leave (conn, TXC_RM_LOST);
+        return mem_leave (conn, TXC_RM_LOST);
     if (fault.action == MEM_LOST || fault.action == MEM_LOST_AFTER)
-        return s_leave (conn, s_lost (conn, error));
+        return mem_leave (conn, s_lost (conn, error));
     if (s_is_its_branch (conn, xid))
         mem_branch_end (conn->rm, &conn->branch, false);
-    return s_leave (conn, TXC_RM_OK);
+    return mem_leave (conn, TXC_RM_OK);
 }
 
-static txc_rm_status_t s_commit_read_only (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
-                                           txc_rm_error_t *error)
+static txc_rm_status_t s_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
+                              txc_rm_error_t *error)
 {
-    return s_end_unprepared (conn, xid, error, MEM_POINT_COMMIT);
-}
-
-static txc_rm_status_t s_rollback_active (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
-{
-    return s_end_unprepared (conn, xid, error, MEM_POINT_ROLLBACK);
+    if (how == TXC_RM_END_ONE_PHASE)
+        return s_commit_one_phase (conn, xid, error);
+    return s_end_unprepared (conn, xid, error,
+                             how == TXC_RM_END_READ_ONLY ? MEM_POINT_COMMIT : MEM_POINT_ROLLBACK);
 }
 
 /* --- prepared branches -------------------------------------------------------------- */
@@ -422,7 +428,7 @@ static txc_rm_status_t s_heuristic (const mem_branch_t *branch, txc_rm_error_t *
 /* The resource manager ends the branch by itself, and remembers that until it is told to forget. */
 static txc_rm_status_t s_decide_alone (txc_rm_t *rm, mem_branch_t *branch, bool commit, txc_rm_error_t *error)
 {
-    txc_rm_xid_t xid = {branch->format_id, branch->gtrid, branch->bqual};
+    txc_rm_xid_t xid = {branch->format_id, branch->gtrid, branch->bqual, branch->key, NULL};
     if (!mem_file_ended (rm, branch->serial, commit))
         return mem_fail (error, TXC_RM_RETRY, TXC_ERM, "58030", "the store's file cannot be written");
     mem_branch_t *memory = mem_branch_new (rm, &xid);
@@ -449,6 +455,8 @@ static txc_rm_status_t s_finish_locked (txc_rm_conn_t *conn, const txc_rm_xid_t 
         return s_heuristic (branch, error);
     if (!branch || branch->state != MEM_PREPARED)
         return mem_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "42704", "no such branch is prepared");
+    if (branch->session != 0 && branch->session != conn->session)
+        return mem_fail (error, TXC_RM_HELD, TXC_ERM, "55000", "another session holds the branch");
     if (fault.action == MEM_HEURISTIC_COMMIT || fault.action == MEM_HEURISTIC_ROLLBACK)
         return s_decide_alone (rm, branch, fault.action == MEM_HEURISTIC_COMMIT, error);
     if (!mem_file_ended (rm, branch->serial, commit))
@@ -457,138 +465,72 @@ static txc_rm_status_t s_finish_locked (txc_rm_conn_t *conn, const txc_rm_xid_t 
     return fault.action == MEM_LOST_AFTER ? s_lost (conn, error) : TXC_RM_OK;
 }
 
-static txc_rm_status_t s_commit (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
+static txc_rm_status_t s_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
                                  txc_rm_error_t *error)
 {
-    (void) evidence;
-    return s_enter (conn, error) ? s_leave (conn, s_finish_locked (conn, xid, true, error)) : TXC_RM_LOST;
-}
-
-static txc_rm_status_t s_rollback (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                   txc_rm_error_t *error)
-{
-    (void) evidence;
-    return s_enter (conn, error) ? s_leave (conn, s_finish_locked (conn, xid, false, error)) : TXC_RM_LOST;
+    return mem_enter (conn, error) ? mem_leave (conn, s_finish_locked (conn, xid, commit, error))
+                                   : TXC_RM_LOST;
 }
 
 static txc_rm_status_t s_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     mem_branch_t *branch = mem_branch_find (conn->rm, xid);
     if (!branch || branch->state != MEM_HEURISTIC)
-        return s_leave (conn, mem_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "42704", "nothing to forget"));
+        return mem_leave (conn, mem_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "42704", "nothing to forget"));
     mem_branch_end (conn->rm, &branch, false);
-    return s_leave (conn, TXC_RM_OK);
+    return mem_leave (conn, TXC_RM_OK);
 }
 
-static txc_rm_status_t s_recover (txc_rm_conn_t *conn, void (*found) (void *, const txc_rm_found_t *),
-                                  void *arg, txc_rm_error_t *error)
+static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                        txc_rm_error_t *error)
 {
-    if (!s_enter (conn, error))
+    if (!mem_enter (conn, error))
         return TXC_RM_LOST;
     txc_rm_t *rm = conn->rm;
     mem_fault_t fault = mem_fault_take (rm->faults, MEM_POINT_RECOVER);
     txc_rm_status_t status = s_slow (conn, &fault, error);
     if (status != TXC_RM_OK || fault.action == MEM_LOST)
-        return s_leave (conn, s_lost (conn, error));
-    uint64_t now = mem_now_ms();
+        return mem_leave (conn, s_lost (conn, error));
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&rm->branches, &cursor); node;
          node = hash_step (&rm->branches, &cursor)) {
         const mem_branch_t *branch = CONTAINER (node, mem_branch_t, node);
         if (branch->state != MEM_PREPARED)
             continue;
-        txc_rm_found_t one = {.format_id = branch->format_id, .age_ms = now - branch->since_ms};
-        copy_text (one.gtrid, sizeof one.gtrid, branch->gtrid);
-        copy_text (one.bqual, sizeof one.bqual, branch->bqual);
-        s_put_evidence (rm, branch, one.evidence);
+        txc_rm_found_t one = mem_branch_found (branch);
         found (arg, &one);
     }
-    return s_leave (conn, TXC_RM_OK);
+    return mem_leave (conn, TXC_RM_OK);
 }
 
-/* Ends one session, lost ones with a late prepare included. */
-static void s_end_session (txc_rm_t *rm, uint64_t session)
-{
-    LIST_EACH (&rm->connections, at)
-    {
-        txc_rm_conn_t *conn = CONTAINER (at, txc_rm_conn_t, node);
-        if (conn->session == session)
-            mem_session_end (conn);
-    }
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&rm->branches, &cursor); node;
-         node = hash_step (&rm->branches, &cursor)) {
-        mem_branch_t *branch = CONTAINER (node, mem_branch_t, node);
-        if (branch->state == MEM_PREPARING && branch->session == session)
-            mem_branch_end (rm, &branch, false);
-    }
-}
+static const txc_rm_connection_t s_connection = {.open = s_open,
+                                                 .close = s_close,
+                                                 .connect = s_connect,
+                                                 .disconnect = s_disconnect,
+                                                 .is_alive = s_is_alive,
+                                                 .ping = s_ping,
+                                                 .cancel = s_cancel,
+                                                 .fence = s_fence,
+                                                 .check = s_check,
+                                                 .identify = s_identify};
 
-static txc_rm_status_t s_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, const char *evidence,
-                                txc_rm_error_t *error)
-{
-    if (!s_enter (conn, error))
-        return TXC_RM_LOST;
-    uint64_t serial, session = 0;
-    if (dead)
-        session = dead->session;
-    else if (evidence && !s_read_evidence (conn->rm, evidence, &serial, &session))
-        session = 0; /* of another store: no session of this one */
-    if (session && session != conn->session)
-        s_end_session (conn->rm, session);
-    return s_leave (conn, TXC_RM_OK);
-}
+static const txc_rm_branch_t s_branch = {
+    .start = s_start, .execute = s_execute, .prepare = s_prepare, .end = s_end};
 
-static txc_rm_status_t s_fence_all (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    /* Sessions live in the agent's process: those of an earlier one went with it. */
-    return s_ping (conn, error);
-}
+static const txc_rm_recovery_t s_recovery = {
+    .list_prepared = s_list_prepared, .finish = s_finish, .forget = s_forget};
 
-static txc_rm_status_t s_evidence (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *evidence,
-                                   txc_rm_error_t *error)
-{
-    (void) xid;
-    if (!s_enter (conn, error))
-        return TXC_RM_LOST;
-    uint64_t serial, session;
-    char outcome = '\0';
-    if (evidence && s_read_evidence (conn->rm, evidence, &serial, &session))
-        outcome = mem_outcome_get (conn->rm, serial);
-    return s_leave (conn, outcome == 'c' ? TXC_RM_OK : outcome == 'r' ? TXC_RM_ROLLED_BACK : TXC_RM_UNKNOWN);
-}
-
-static const txc_rm_switch_t s_switch = {
-    .abi = TXC_RM_ABI,
-    .name = "mem",
-    .needs_journal = 0,
-    .detaches = 1,
-    .keys = s_keys,
-    .open = s_open,
-    .close = s_close,
-    .connect = s_connect,
-    .disconnect = s_disconnect,
-    .ping = s_ping,
-    .cancel = s_cancel,
-    .check = s_check,
-    .identity = s_identity,
-    .start = s_start,
-    .execute = s_execute,
-    .prepare = s_prepare,
-    .commit_one_phase = s_commit_one_phase,
-    .commit_read_only = s_commit_read_only,
-    .rollback_active = s_rollback_active,
-    .commit = s_commit,
-    .rollback = s_rollback,
-    .forget = s_forget,
-    .recover = s_recover,
-    .fence = s_fence,
-    .fence_all = s_fence_all,
-    .evidence = s_evidence,
-    .is_alive = s_is_alive,
-};
+static const txc_rm_switch_t s_switch = {.abi = TXC_RM_ABI,
+                                         .name = "mem",
+                                         .keys = s_keys,
+                                         .detaches = true,
+                                         .connection = &s_connection,
+                                         .branch = &s_branch,
+                                         .recovery = &s_recovery,
+                                         .markers = &mem_markers,
+                                         .sessions = &mem_sessions};
 
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)
 {

@@ -1,0 +1,161 @@
+"""The block of a helper for a framework.  While it is open, only its own connections may use the databases that it names.
+
+Any other connection to such a database is an *outsider*: it would commit by itself, even if the transaction is rolled back.
+"""
+from __future__ import annotations
+
+import contextlib
+import os
+import threading
+from collections.abc import Iterator, Mapping
+from contextvars import ContextVar
+from typing import Any, NamedTuple, NoReturn, Optional, Union
+
+from .codes import Code, Isolation
+from .enlist import MARIADB, POSTGRESQL, Watched
+from .errors import Error
+from .transaction import Transaction
+
+DIALECTS = {"postgresql": POSTGRESQL, "mysql": MARIADB, "mariadb": MARIADB}  # by the names that the frameworks use
+
+# Every account may ask this, and a replica or a copy of a server gives another answer than the original.
+_WHERE = {
+    POSTGRESQL: "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text, pg_catalog.current_database()::text,"
+                " pg_catalog.pg_backend_pid()",
+    MARIADB: "SELECT HEX(CONCAT_WS(' ', @@hostname, @@port, @@server_id, @@datadir)), HEX(DATABASE()), NULL",
+}
+_IDLE, _FAILED = 0, 3  # states of a transaction in libpq
+_LEVELS = {"READ UNCOMMITTED": 1, "READ COMMITTED": 2, "REPEATABLE READ": 3, "SERIALIZABLE": 4}
+
+
+def strength(level: Union[int, str, None]) -> int:
+    """Orders isolation levels, written as for Client.begin or for SQLAlchemy.  AUTOCOMMIT and no level give 0."""
+    name = Isolation(level).name if isinstance(level, int) else level or ""
+    return _LEVELS.get(name.replace("_", " ").upper(), 0)
+
+
+class Place(NamedTuple):
+    """Where a connection leads, as its server says.  URLs cannot tell this: a server has many names."""
+
+    server: str
+    database: Optional[str]  # None: the connection to MariaDB has no default database, so it is meant for any of them
+
+    def overlaps(self, other: Place) -> bool:
+        if self.server != other.server:
+            return False
+        return self.database == other.database or None in (self.database, other.database)
+
+
+class Link(NamedTuple):
+    """What a block needs to know about a connection of Django or SQLAlchemy."""
+
+    connection: Any  # the driver's
+    dialect: Optional[int]  # None for a kind of database that cannot be enlisted, such as SQLite
+    notes: dict[Any, Any]  # keeps the Place for as long as the driver's connection lives
+
+    def place(self) -> Place:
+        """Asks the server, once for each connection."""
+        if Place in self.notes:
+            return self.notes[Place]  # type: ignore[no-any-return]
+        was_idle = self._libpq("transaction_status") == _IDLE
+        with contextlib.closing(self.connection.cursor()) as cursor:
+            cursor.execute(_WHERE[self.dialect or 0])
+            (server, database, pid), = cursor.fetchall()
+        if was_idle:
+            self.connection.rollback()  # the driver may have begun a transaction for the question
+        place = Place(server, database)
+        # Another pid means that a pooler is in between.  Its connection may later lead to another server, so nothing is kept.
+        if pid == self._libpq("backend_pid"):
+            self.notes[Place] = place
+        return place
+
+    def has_failed(self) -> bool:
+        """True if PostgreSQL accepts only a rollback on this connection."""
+        return bool(self._libpq("transaction_status") == _FAILED)
+
+    def _libpq(self, name: str) -> Any:
+        return getattr(getattr(self.connection, "info", None), name, None)
+
+
+class Branch(NamedTuple):
+    """A database that the block names, with its enlisted connection."""
+
+    rm: str
+    link: Link
+    place: Place
+
+
+class Block:
+    """The databases of one transaction.  It applies to the thread or task that opened it, and to tasks that start there."""
+
+    def __init__(self, tx: Transaction, options: Mapping[str, Any]) -> None:
+        """options: those that Client.begin got."""
+        self.tx = tx
+        self.isolation = strength(options.get("isolation"))  # 0: each connection has its own level
+        self.branches: list[Branch] = []
+        self.has_ended = False  # the transaction has ended, but the program may still be inside of the block
+        self._owner: Optional[tuple[int, int]] = None  # the process and the thread, while the block is open
+
+    def enlist(self, rm: str, link: Link) -> None:
+        """Makes the connection the branch at a resource manager."""
+        if link.dialect is None:
+            raise TypeError(f"the database for '{rm}' cannot be enlisted: only PostgreSQL, MariaDB and MySQL can")
+        place = link.place()  # now, because the branch may be busy or failed when an outsider appears
+        self.tx.enlist(rm, Watched(link.connection))
+        self.branches.append(Branch(rm, link, place))
+
+    def open(self) -> None:
+        """From now on outsiders are refused."""
+        self._owner = os.getpid(), threading.get_ident()
+        _blocks.set((*open_blocks(), self))
+
+    def close(self) -> None:
+        """Stops refusing outsiders.  It may be called twice, and in another thread or context than open, as FastAPI does."""
+        self._owner = None
+        _blocks.set(tuple(open_blocks()))
+
+    @property
+    def is_open(self) -> bool:
+        return self._owner is not None
+
+    def set_rollback_only(self, reason: str) -> None:
+        """Makes sure that the transaction never commits, unless it has already ended."""
+        with contextlib.suppress(Error):
+            self.tx.set_rollback_only(reason)
+
+    def refuse(self, reason: str, rm: str = "") -> NoReturn:
+        """Raises an error.  The transaction does not commit even if the program ignores it."""
+        self.set_rollback_only(reason)
+        raise Error(Code.EPROTO, reason, rm=rm, gtrid=self.tx.gtrid)
+
+    def refuse_outsider(self, link: Link, who: str, advice: str) -> None:
+        """Refuses the connection if it is an outsider.  who, advice: the beginning and the end of the error's text."""
+        was_enlisted = any(branch.link.connection is link.connection for branch in self.branches)
+        if was_enlisted and not self.has_ended:  # after a rollback, the pool may lend the same connection again
+            return
+        candidates = [branch for branch in self.branches if branch.link.dialect == link.dialect]
+        if not candidates or link.has_failed():
+            return
+        place = link.place()
+        for branch in candidates:
+            if branch.place.overlaps(place):
+                self.refuse(f"{who} leads to the database of '{branch.rm}', but would commit by itself, outside of the global "
+                            f"transaction: {advice}", branch.rm)
+
+
+_blocks: ContextVar[tuple[Block, ...]] = ContextVar("txcoord.blocks", default=())
+
+
+def open_blocks() -> list[Block]:
+    """Returns the blocks around the caller.  A thread or a process that has inherited the context is not inside of them."""
+    return [block for block in _blocks.get() if block._owner == (os.getpid(), threading.get_ident())]
+
+
+@contextlib.contextmanager
+def outside_of_blocks() -> Iterator[None]:
+    """No connection is refused in here."""
+    token = _blocks.set(())
+    try:
+        yield
+    finally:
+        _blocks.reset(token)

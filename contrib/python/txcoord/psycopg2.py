@@ -1,0 +1,11 @@
+"""A connection of psycopg2 that can be enlisted: psycopg2.connect(..., connection_factory=txcoord.psycopg2.Connection)."""
+import psycopg2.extensions
+
+__all__ = ["Connection"]
+
+
+class Connection(psycopg2.extensions.connection):
+    """Works like psycopg2's own connection, but accepts attributes, as every subclass in Python does.
+
+    While a connection is enlisted, txcoord replaces its commit and rollback, so that it notices each call of them.
+    """

@@ -1,0 +1,240 @@
+#include "pg_sql.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+
+/* A number of 64 bits, as PostgreSQL's int8 with the same bits.  Without quotes, the smallest is a numeric.
+ */
+#define S_INT8 "'%" PRId64 "'"
+
+enum { S_ROLE_SIZE = 64, S_PIECE_SIZE = 256 };
+
+/* --- statements ---------------------------------------------------------------------------------- */
+
+void pg_sql_add (pg_sql_t *self, const char *format, ...)
+{
+    ASSERT (self->n < PG_SQL_STATEMENTS);
+    va_list args;
+    va_start (args, format);
+    int size = vsnprintf (self->statements[self->n++], PG_SQL_STATEMENT_SIZE, format, args);
+    va_end (args);
+    ASSERT (size > 0 && size < PG_SQL_STATEMENT_SIZE);
+}
+
+const char *pg_sql_begin_text (int isolation)
+{
+    static const char *const texts[] = {"BEGIN", "BEGIN ISOLATION LEVEL READ COMMITTED",
+                                        "BEGIN ISOLATION LEVEL REPEATABLE READ",
+                                        "BEGIN ISOLATION LEVEL SERIALIZABLE"};
+    ASSERT (isolation >= 0 && (size_t) isolation < sizeof texts / sizeof *texts);
+    return texts[isolation];
+}
+
+#define S_IDLE_LIMIT "idle_in_transaction_session_timeout"
+
+static int s_setting_ms (uint64_t ms)
+{
+    return ms < INT_MAX ? (int) ms : INT_MAX;
+}
+
+void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms)
+{
+    char name[PG_SQL_NAME_SIZE];
+    pg_sql_name (&branch->key, name);
+    pg_sql_add (self, "%s", pg_sql_begin_text (isolation));
+    pg_sql_add (self, "SET LOCAL application_name = '%s'", name);
+    pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
+    pg_sql_add (self, "SET LOCAL " S_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));
+}
+
+void pg_sql_begin_and_ask (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms,
+                           const char *columns)
+{
+    char name[PG_SQL_NAME_SIZE];
+    pg_sql_name (&branch->key, name);
+    pg_sql_add (self, "%s", pg_sql_begin_text (isolation));
+    pg_sql_add (self,
+                "SELECT %s, pg_catalog.set_config('application_name', '%s', true),"
+                " CASE pg_catalog.current_setting('" S_IDLE_LIMIT "')"
+                " WHEN '0' THEN pg_catalog.set_config('" S_IDLE_LIMIT "', '%d', true) END",
+                columns, name, s_setting_ms (idle_ms));
+}
+
+/* Writes the column that makes `owner` the role for the rest of the transaction.  An escape string means the
+ * same with each value of standard_conforming_strings. */
+static void s_become (const char *owner, char column[S_PIECE_SIZE])
+{
+    ASSERT (strlen (owner) < S_ROLE_SIZE);
+    char quoted[2 * S_ROLE_SIZE], *to = quoted;
+    for (; *owner; owner++) {
+        if (*owner == '\'' || *owner == '\\')
+            *to++ = *owner;
+        *to++ = *owner;
+    }
+    *to = '\0';
+    snprintf (column, S_PIECE_SIZE, ", pg_catalog.set_config('role', E'%s', true)", quoted);
+}
+
+void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker)
+{
+    const txc_rm_key_t *key = &branch->key;
+    char is_branch[S_PIECE_SIZE], mark[2 * S_PIECE_SIZE], become[S_PIECE_SIZE] = "";
+    if (branch->began)
+        snprintf (is_branch, sizeof is_branch, PG_SQL_BEGAN " OPERATOR(pg_catalog.=) %s", branch->began);
+    else
+        snprintf (is_branch, sizeof is_branch, PG_SQL_HAS_GID ("'%s'"), branch->gid);
+    if (branch->markers)
+        snprintf (mark, sizeof mark,
+                  PG_SQL_MARK (S_INT8, S_INT8 ", " S_INT8 ", " S_INT8 ", " S_INT8 ", '%c'", "%s", "%s"),
+                  (int64_t) branch->lock, (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n,
+                  (int64_t) key->token, key->mode, marker == PG_SQL_ONE_PHASE ? "true" : "false",
+                  marker == PG_SQL_ALWAYS ? "true" : "false");
+    else
+        snprintf (mark, sizeof mark, PG_SQL_NO_MARK (S_INT8), (int64_t) branch->lock);
+    if (branch->owner)
+        s_become (branch->owner, become);
+    pg_sql_add (self, PG_SQL_RUN_DEFERRED);
+    pg_sql_add (self, PG_SQL_LOGIN_ROLE);
+    pg_sql_add (self, "SELECT " PG_SQL_GUARDED ("%s", "%s") "%s", is_branch, mark, become);
+}
+
+void pg_sql_prepare (pg_sql_t *self, const char *gid)
+{
+    pg_sql_add (self, PG_SQL_PREPARE, gid);
+}
+
+/* The role that has logged in, and the role of the session that holds the agent's lock.  The first one
+ * differs from session_user after SET SESSION AUTHORIZATION, but it decides who may end the session. */
+#define S_ROLES                                                                                              \
+    " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) me"                                  \
+    " JOIN pg_catalog.pg_roles login ON login.oid = me.usesysid"                                             \
+    " LEFT JOIN pg_catalog.pg_roles agent ON agent.oid = (SELECT holder.usesysid" PG_SQL_HOLDER (S_INT8) ")"
+
+void pg_sql_ask_rights (pg_sql_t *self, const pg_sql_branch_t *branch, const char *more)
+{
+    pg_sql_add (self,
+                "SELECT agent.rolname, pg_catalog.pg_has_role(agent.oid, login.oid, 'USAGE'),"
+                " login.rolsuper AND NOT agent.rolsuper, " PG_SQL_MAY_MARK "%s" S_ROLES,
+                more, (int64_t) branch->lock);
+}
+
+/* This statement runs in every transaction, and is planned each time.  So it reads the functions behind
+ * pg_locks and pg_stat_activity: the joins of these views take several times as long to plan. */
+void pg_sql_require_rights (pg_sql_t *self, const pg_sql_branch_t *branch)
+{
+    pg_sql_add (
+        self,
+        "DO $$DECLARE db oid; login oid; agent oid; BEGIN"
+        " SELECT datid, usesysid INTO db, login"
+        " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid());"
+        " SELECT (SELECT usesysid FROM pg_catalog.pg_stat_get_activity(l.pid)) INTO agent"
+        " FROM pg_catalog.pg_lock_status() l WHERE l.locktype = 'advisory' AND l.mode = 'ExclusiveLock'"
+        " AND l.granted AND l.objsubid = 1 AND l.pid IS NOT NULL AND l.database = db"
+        " AND (l.classid::int8 << 32 | l.objid::int8) = " S_INT8 ";"
+        " IF agent IS NULL THEN RAISE '" PG_SQL_NOT_SERVED "' USING ERRCODE = 'TXC01'; END IF;"
+        " IF NOT pg_catalog.pg_has_role(agent, login, 'USAGE') THEN"
+        " RAISE 'txcoord: the agent could not end this branch: run " PG_SQL_SCRIPT
+        " with -v app=%%', pg_catalog.pg_get_userbyid(login); END IF; END$$",
+        (int64_t) branch->lock);
+}
+
+/* --- errors -------------------------------------------------------------------------------------- */
+
+/* An application's deferred trigger can fail with the same SQLSTATE as the marker.  So the text must also
+ * name one of our objects.  PostgreSQL does not translate these names, and omits the schema in one message.
+ */
+static bool s_names_ours (const char *text)
+{
+    static const char function[] = " mark";
+    size_t size = strlen (text), tail = sizeof function - 1;
+    if (size >= tail && strcmp (text + size - tail, function) == 0)
+        return true;
+    return strstr (text, "txcoord") != NULL;
+}
+
+pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text)
+{
+    static const struct {
+        const char *sqlstate, *text;
+        pg_sql_failure_t failure;
+    } known[] = {
+        {"22P02", PG_SQL_NOT_BRANCH, PG_SQL_IS_NOT_BRANCH},
+        {"22P02", PG_SQL_NOT_SERVED, PG_SQL_IS_NOT_SERVED},
+        {"TXC01", "", PG_SQL_IS_NOT_SERVED},
+        {"TXC02", "", PG_SQL_IS_READ_ONLY},
+        {"23505", "txcoord_marker", PG_SQL_IS_REFUSED},
+        {"3F000", "", PG_SQL_IS_NOT_SET_UP}, /* no such schema */
+        {"42P01", "", PG_SQL_IS_NOT_SET_UP}, /* no such table */
+        {"42883", "", PG_SQL_IS_NOT_SET_UP}, /* no such function */
+        {"42501", "", PG_SQL_IS_NOT_SET_UP}, /* no privilege */
+    };
+    if (!sqlstate || !text || !s_names_ours (text))
+        return PG_SQL_OTHER;
+    for (size_t i = 0; i < sizeof known / sizeof *known; i++)
+        if (strcmp (sqlstate, known[i].sqlstate) == 0 && strstr (text, known[i].text))
+            return known[i].failure;
+    return PG_SQL_OTHER;
+}
+
+/* --- the name of an enlisted branch's session ---------------------------------------------------- */
+
+static const char s_digits[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
+
+enum {
+    S_BITS = 6,
+    S_DIGITS = 11,
+    S_RM_AT = PG_SQL_NAME_PREFIX - S_DIGITS,
+    S_GTRID_AT = PG_SQL_NAME_PREFIX + S_DIGITS + 1
+};
+
+static void s_encode (uint64_t number, char text[S_DIGITS + 1])
+{
+    text[S_DIGITS] = '\0';
+    for (int i = S_DIGITS - 1; i >= 0; i--, number >>= S_BITS)
+        text[i] = s_digits[number % (1u << S_BITS)];
+}
+
+static uint64_t s_decode (const char *text)
+{
+    uint64_t number = 0;
+    for (int i = 0; i < S_DIGITS; i++) {
+        const char *digit = strchr (s_digits, text[i]);
+        number = number << S_BITS | (digit ? (uint64_t) (digit - s_digits) : 0);
+    }
+    return number;
+}
+
+void pg_sql_name (const txc_rm_key_t *key, char name[PG_SQL_NAME_SIZE])
+{
+    char rm[S_DIGITS + 1], token[S_DIGITS + 1];
+    s_encode (key->rm, rm);
+    s_encode (key->token, token);
+    snprintf (name, PG_SQL_NAME_SIZE, "txc:%s%s %" PRIx64 ".%" PRIx64 "%c", rm, token, key->session, key->n,
+              key->mode);
+}
+
+/* Any program can choose any name.  So this reads leniently, and then compares with the name of the result.
+ */
+bool pg_sql_name_parse (const char *name, txc_rm_key_t *key)
+{
+    size_t size = strlen (name);
+    if (size <= S_GTRID_AT || size >= PG_SQL_NAME_SIZE)
+        return false;
+    char numbers[PG_SQL_NAME_SIZE], again[PG_SQL_NAME_SIZE], *end;
+    snprintf (numbers, sizeof numbers, "%.*s", (int) (size - S_GTRID_AT - 1), name + S_GTRID_AT);
+    *key = (txc_rm_key_t){.rm = s_decode (name + S_RM_AT),
+                          .token = s_decode (name + PG_SQL_NAME_PREFIX),
+                          .session = strtoull (numbers, &end, 16),
+                          .mode = name[size - 1]};
+    if (*end != '.' || key->mode < 'a' || key->mode > 'z')
+        return false;
+    key->n = strtoull (end + 1, NULL, 16);
+    pg_sql_name (key, again);
+    return strcmp (name, again) == 0;
+}

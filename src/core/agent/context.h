@@ -1,0 +1,184 @@
+/*
+ * context.h - what the machines of an agent have in common.
+ *
+ * No machine calls another one.  They communicate in two ways:
+ *
+ *   - Facts are fields of the context.  Each fact is written by one machine,
+ *     and read by any.
+ *   - Notes are results for another machine.  They wait in a queue until the
+ *     machine has returned, and agent.c then passes them on, in the same step.
+ *
+ * The context also builds the messages and work items that several machines
+ * send.
+ */
+#ifndef CORE_AGENT_CONTEXT_H
+#define CORE_AGENT_CONTEXT_H
+
+#include "base/buffer.h"
+#include "base/list.h"
+#include "core/agent/settings.h"
+#include "core/common/update.h"
+
+enum {
+    INQUIRY_MAX_MS = 5000,   /* the longest pause between two questions about a branch in doubt */
+    OPEN_INQUIRY_MS = 10000, /* the pause between two questions about a branch that has not voted */
+    DATABASE_SLOW_MS = 3000  /* a database usually prepares or ends a branch in milliseconds */
+};
+
+/* The text that operators see for a branch after DATABASE_SLOW_MS. */
+#define DATABASE_IS_SLOW "the database has not answered yet: it may wait for a lock, or for a standby"
+
+/* The facts about one resource manager. */
+typedef struct rm_facts {
+    /* Written by database.c: */
+    bool attached;       /* the agent holds its lock there, and has searched for prepared branches */
+    bool scanning;       /* a running scan may still list branches that end meanwhile */
+    uint8_t standing;    /* standing_t */
+    uint64_t lock;       /* the lock that the agent has taken last; 0: none yet */
+    uint64_t swept_slot; /* the slot of the cursor, for INQUIRY; 0: the cursor proves nothing */
+    errinfo_t trouble;   /* why the database is not served or not swept; code TXC_OK: there is no trouble */
+    /* Written by resolve.c: */
+    uint32_t n_prepared; /* the branches that this agent has run, and that may be prepared now */
+} rm_facts_t;
+
+typedef enum note_kind {
+    NOTE_REQUEST,  /* handle `request` now: it had to wait, or the members of a three-phase commit decided */
+    NOTE_VOTE,     /* answer the PREPARE in `request` */
+    NOTE_HANDOVER, /* an open branch may be prepared now */
+    NOTE_INQUIRY   /* send the INQUIRY in `request` */
+} note_kind_t;
+
+/* The vote that a branch casts in answer to PREPARE. */
+typedef struct cast {
+    uint8_t vote; /* vote_t */
+    bool marked;
+    uint64_t lock;        /* the agent's lock under which the database has answered */
+    uint64_t deadline_ms; /* when the transaction times out; 0: this incarnation is not running the branch */
+    errinfo_t error;      /* the reason for a no */
+} branch_vote_t;
+
+/* A branch that moves from open.c to resolve.c. */
+typedef struct handover {
+    uint64_t number; /* work_t.branch */
+    uint64_t sender; /* the client that owns the branch (msg_t.sender) */
+    uint64_t lock;   /* under which the branch was prepared; 0: the answer of the database was lost */
+    bool pinned;     /* the branch still has its connection */
+    epoch_t epoch;   /* under which the branch began */
+    uint64_t began_ms, deadline_ms;
+    char label[LABEL_MAX + 1];
+} handover_t;
+
+typedef struct note {
+    list_t link;
+    uint8_t kind; /* note_kind_t */
+    branch_id_t id;
+    msg_t *request; /* owned by the note; NULL for a handover */
+    union {
+        branch_vote_t cast;
+        handover_t handover;
+    };
+} note_t;
+
+typedef struct context {
+    agent_config_t config;
+    update_t *update; /* of the current step */
+    uint64_t now_ms, started_ms;
+
+    /* Facts written by leader.c: */
+    uint64_t cluster;      /* 0: no leader has answered yet */
+    epoch_t epoch;         /* of the leader that the agent obeys */
+    bool registered;       /* this leader has welcomed the agent */
+    bool draining;         /* the agent is stopping */
+    uint64_t welcomed_ms;  /* when a leader has last welcomed the agent */
+    uint64_t all_replicas; /* the route to every replica of the coordinator */
+
+    /* Facts written by three_phase/: */
+    uint32_t birth;   /* the durable number of the journal; 0: there is none */
+    uint64_t answers; /* how many answers of members the journal has on disk */
+
+    rm_facts_t rms[RMS_MAX];
+
+    /* Any machine advances these: */
+    uint64_t random;
+    uint64_t numbers;      /* of branches (work_t.branch) */
+    uint64_t journal_slot; /* of the latest entry */
+    uint64_t commits, rollbacks, inquiries, heuristics, dropped, terminations;
+    list_t notes;
+} context_t;
+
+/* True if the leader has chosen this agent for the resource manager, whose database does not reject the
+ * log. */
+bool context_serves (const context_t *self, uint8_t rm);
+
+/* Finds the resource manager with this name.  False: the agent has none. */
+bool context_find_rm (const context_t *self, const char *name, uint8_t *rm);
+
+/* Returns a random number that is not 0. */
+uint64_t context_draw (context_t *self);
+
+/* Returns when to repeat something that has been tried since since_ms.  The pause is as long as the time so
+ * far, so it doubles, between least_ms and most_ms. */
+uint64_t context_again_ms (const context_t *self, uint64_t since_ms, uint64_t least_ms, uint64_t most_ms);
+
+/* Counts a message that is not obeyed, and reports the reason to the trace. */
+void context_drop (context_t *self, const msg_t *message, const char *why);
+
+/* Adds a message about a branch, in the agent's epoch.  It is valid until the next message is added. */
+msg_t *context_message (context_t *self, msg_type_t type, uint64_t route, const branch_id_t *id);
+
+/* Returns a copy of the error that a message can point to.  NULL if error is NULL or has no code. */
+const errinfo_t *context_error (context_t *self, const errinfo_t *error);
+
+/* Adds a work item for a branch, or for its whole resource manager if number is 0. */
+work_t *context_work (context_t *self, work_op_t op, const branch_id_t *id, uint64_t number);
+
+/* Returns the id for work that concerns a whole resource manager. */
+branch_id_t context_rm_id (const context_t *self, uint8_t rm);
+
+/* Tells an application how its branch has ended. */
+msg_t *context_tell_client (context_t *self, uint64_t route, const branch_id_t *id, int code,
+                            const errinfo_t *error);
+
+/* Acknowledges a decision to the leader. */
+msg_t *context_acknowledge (context_t *self, const branch_id_t *id, bool commit, uint64_t lock);
+
+/* Appends an entry to the journal, which must exist.  id is NULL for an entry that concerns no branch.
+ * Returns the entry's slot. */
+uint64_t context_journal (context_t *self, jrec_t *record, const branch_id_t *id, bool forced);
+
+/* Queues a note.  It gets a copy of the request, which may be NULL. */
+note_t *context_note (context_t *self, note_kind_t kind, const branch_id_t *id, const msg_t *request);
+
+/* Queues a NOTE_VOTE with the current lock.  error may be NULL. */
+branch_vote_t *context_vote (context_t *self, const branch_id_t *id, const msg_t *prepare, vote_t vote,
+                             const errinfo_t *error);
+
+/* Queues a NOTE_INQUIRY, and returns its message for the caller to fill in. */
+msg_t *context_inquire (context_t *self, const branch_id_t *id);
+
+/* Adds the transaction's session to an array of uint64_t, unless the transaction is of another cluster. */
+void context_name_session (const context_t *self, buffer_t *sessions, const gtrid_t *gtrid);
+
+/* The sessions that the leader has called closed, in ascending order. */
+typedef struct closed_sessions {
+    uint64_t cluster;
+    size_t count;
+    const uint64_t *numbers;
+} closed_sessions_t;
+
+bool closed_sessions_have (const closed_sessions_t *self, const gtrid_t *gtrid);
+
+/* Sorts the numbers of sessions, and removes duplicates.  Returns how many remain. */
+size_t session_numbers_sort (uint64_t *numbers, size_t count);
+
+static inline uint64_t earlier_ms (uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t later_ms (uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+#endif

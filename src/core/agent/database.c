@@ -1,0 +1,609 @@
+#include "core/agent/database.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/heap.h"
+#include "base/mem.h"
+
+enum {
+    ATTACH_LEAST_MS = 50, /* the pause after a failure, which doubles */
+    ATTACH_MOST_MS = 2000,
+    STANDBY_POLL_MS = 200, /* the pause while another agent holds the lock */
+    /* An agent that holds a lock and is not chosen may be connected to a former primary.  After this time it
+     * gives the lock up and connects again, so that it follows the database's address. */
+    STANDBY_RELEASE_MS = 10000,
+    UNSETTLED_LEAST_MS = 10, /* between two requests while the standing is STANDBY or CHECKING */
+    UNSETTLED_MOST_MS = 250
+};
+
+typedef enum state { DETACHED, ATTACHING, IDLE, SCANNING, SWEEPING, RELEASING } state_t;
+
+/* The markers that operators are shown, from the last scan that has read markers. */
+typedef struct findings {
+    blob_t *lost, *unlogged;
+    bool truncated;
+    uint64_t as_of_ms; /* when the sweep before that scan was requested; NEVER_MS: there was none */
+} findings_t;
+
+/* The markers that `txctl repaired` deletes, and how many of them are deleted so far. */
+typedef struct repair {
+    bool pending;
+    buffer_t markers; /* marker_t */
+    size_t done;
+} repair_t;
+
+struct database {
+    context_t *context;
+    rm_facts_t *facts;
+    const agent_rm_t *config;
+    uint8_t rm;
+    uint8_t state; /* state_t */
+    work_t work;   /* the item that is running, without its body */
+
+    /* The result of the last scan: */
+    uint64_t cluster; /* for which the cursor was read */
+    cursor_t cursor;
+    uint64_t gap_ms; /* since when the cursor has had its gap, under the present lock */
+    uint64_t database;
+    bool ends_sessions;
+    uint32_t n_foreign;
+    uint64_t scan_began_ms; /* when the latest scan began, even if it still runs or has failed */
+    uint64_t scanned_ms;    /* when the last complete scan began; NEVER_MS: there was none */
+
+    uint64_t scan_due_ms;    /* in the state DETACHED: when to attach */
+    uint64_t request_due_ms; /* of the next SWEEP_REQUEST */
+    uint64_t markers_due_ms; /* from then on, the next complete sweep is followed by a scan of the markers */
+    uint64_t requested_ms;   /* when the last request without markers was sent */
+    uint64_t standing_ms;    /* since when the leader has given the present standing; NEVER_MS: it has not */
+    uint64_t trouble_ms;     /* since when there is trouble */
+    msg_t *order;            /* the leader's last answer, until it is carried out */
+    findings_t findings;
+    repair_t repair;
+};
+
+static void s_forget_findings (database_t *self)
+{
+    blob_destroy (&self->findings.lost);
+    blob_destroy (&self->findings.unlogged);
+    self->findings = (findings_t){.as_of_ms = NEVER_MS};
+}
+
+static void s_forget_repair (database_t *self)
+{
+    free (self->repair.markers.bytes);
+    self->repair = (repair_t){.pending = false};
+}
+
+/* The leader must judge this database anew. */
+static void s_lose_standing (database_t *self)
+{
+    self->facts->standing = STANDING_STANDBY;
+    self->standing_ms = NEVER_MS;
+    msg_destroy (&self->order);
+    s_forget_findings (self);
+    s_forget_repair (self);
+}
+
+database_t *database_new (context_t *context, uint8_t rm)
+{
+    database_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->facts = &context->rms[rm];
+    self->config = &context->config.rms[rm];
+    self->rm = rm;
+    self->state = DETACHED;
+    self->scanned_ms = NEVER_MS;
+    s_lose_standing (self);
+    return self;
+}
+
+void database_destroy (database_t **self_p)
+{
+    s_lose_standing (*self_p);
+    free (*self_p);
+    *self_p = NULL;
+}
+
+static bool s_cursor_equal (const cursor_t *a, const cursor_t *b)
+{
+    return epoch_compare (a->epoch, b->epoch) == 0 && a->slot == b->slot && a->gap == b->gap;
+}
+
+static void s_set_cursor (database_t *self, const cursor_t *cursor)
+{
+    /* Behind a new gap the leader judges markers differently, so the findings are no longer complete. */
+    if (cursor->gap && !self->cursor.gap) {
+        s_forget_findings (self);
+        self->markers_due_ms = self->gap_ms = self->context->now_ms;
+    }
+    self->cursor = *cursor;
+
+    /* A service can return unnoticed to a state in which a confirmed try is open again. */
+    bool is_reliable = !cursor->gap && !self->config->service;
+    self->facts->swept_slot = is_reliable ? cursor->slot : 0;
+}
+
+/* error NULL: the trouble is over. */
+static void s_set_trouble (database_t *self, const errinfo_t *error)
+{
+    errinfo_t *trouble = &self->facts->trouble;
+    if (trouble->code == TXC_OK)
+        self->trouble_ms = self->context->now_ms;
+    if (!error)
+        *trouble = (errinfo_t){.code = TXC_OK};
+    else if (error->code == TXC_OK || !error->text[0])
+        error_set (trouble, TXC_ERMFAIL, "%s", txc_strerror (TXC_ERMFAIL));
+    else
+        *trouble = *error;
+}
+
+/* --- starting work ------------------------------------------------------------------------------- */
+
+/* Returns the new item in self->work, for the caller to complete before s_submit. */
+static work_t *s_plan (database_t *self, state_t state, work_op_t op)
+{
+    ASSERT (self->state == (state == ATTACHING ? DETACHED : IDLE));
+    self->state = (uint8_t) state;
+    self->work = (work_t){
+        .op = (uint8_t) op, .id = context_rm_id (self->context, self->rm), .lock = self->facts->lock};
+    return &self->work;
+}
+
+/* Takes the reference to body, which may be NULL. */
+static void s_submit (database_t *self, blob_t *body)
+{
+    work_t *work = update_work (self->context->update, (work_op_t) self->work.op);
+    *work = self->work;
+    work->body = body;
+}
+
+static void s_submit_scan (database_t *self)
+{
+    const context_t *context = self->context;
+
+    /* Frequent scans also show the server that this agent is alive, so that it keeps its lock. */
+    bool is_database = self->config->markers || self->config->sessions;
+    self->scan_due_ms = context->now_ms + (is_database ? context->config.sweep_ms : context->config.scan_ms);
+    self->scan_began_ms = context->now_ms;
+    self->facts->scanning = true;
+    s_submit (self, NULL);
+}
+
+/* Each attempt draws a new lock, because a session of an earlier attempt may live on, on a former primary. */
+static void s_attach (database_t *self)
+{
+    s_plan (self, ATTACHING, WORK_RECOVER)->lock = context_draw (self->context);
+    s_submit_scan (self);
+}
+
+static void s_scan (database_t *self, bool read_markers)
+{
+    if (read_markers)
+        self->markers_due_ms = self->context->now_ms + self->context->config.scan_ms;
+    s_plan (self, SCANNING, WORK_SCAN)->read_markers = read_markers;
+    s_submit_scan (self);
+}
+
+static void s_sweep (database_t *self, const cursor_t *to, blob_t *markers)
+{
+    work_t *work = s_plan (self, SWEEPING, WORK_SWEEP);
+    work->from = self->cursor;
+    work->to = *to;
+    s_submit (self, markers);
+}
+
+/* Deletes the next part of the markers of a repair, and clears the gap. */
+static void s_repair (database_t *self)
+{
+    repair_t *repair = &self->repair;
+    const marker_t *markers = (const marker_t *) (const void *) repair->markers.bytes;
+    size_t left = repair->markers.size / sizeof *markers - repair->done;
+    size_t count = left < SWEEP_MAX ? left : SWEEP_MAX;
+    cursor_t to = self->cursor;
+    to.gap = false;
+
+    msg_destroy (&self->order); /* The order may be for the cursor with the gap. */
+    s_sweep (self, &to, count ? markers_pack (markers + repair->done, count) : NULL);
+    repair->done += count;
+    if (count == left)
+        s_forget_repair (self);
+}
+
+#define KIND(kind) (1u << (kind))
+
+/* Returns the markers whose kinds are in the set, as a blob. */
+static blob_t *s_select (const marker_t *markers, size_t count, unsigned kinds)
+{
+    marker_t *selected = mem_calloc (count + 1, sizeof *selected);
+    size_t n = 0;
+    for (size_t i = 0; i < count; i++)
+        if (kinds & KIND (markers[i].kind))
+            selected[n++] = markers[i];
+    blob_t *blob = markers_pack (selected, n);
+    free (selected);
+    return blob;
+}
+
+static blob_t *s_select_packed (const blob_t *packed, unsigned kinds)
+{
+    size_t count = markers_count (packed);
+    marker_t *markers = mem_calloc (count + 1, sizeof *markers);
+    for (size_t i = 0; i < count; i++)
+        markers[i] = markers_at (packed, i);
+    blob_t *blob = s_select (markers, count, kinds);
+    free (markers);
+    return blob;
+}
+
+/* --- the leader ---------------------------------------------------------------------------------- */
+
+/* True if there is a leader to ask, and the cursor was read for its cluster. */
+static bool s_can_request (const database_t *self)
+{
+    return self->context->registered && self->cluster == self->context->cluster;
+}
+
+static msg_t *s_request (database_t *self)
+{
+    context_t *context = self->context;
+    uint8_t standing = self->facts->standing;
+    if (standing == STANDING_ACCEPTED || standing == STANDING_REJECTED)
+        self->request_due_ms = context->now_ms + context->config.sweep_ms;
+    else if (self->standing_ms == NEVER_MS)
+        self->request_due_ms = context->now_ms + UNSETTLED_MOST_MS;
+    else
+        self->request_due_ms =
+            context_again_ms (context, self->standing_ms, UNSETTLED_LEAST_MS, UNSETTLED_MOST_MS);
+
+    msg_t *request =
+        context_message (context, MSG_SWEEP_REQUEST, ROUTE_LEADER, &(branch_id_t){.rm = self->rm});
+    request->sweep_request.lock = self->facts->lock;
+    request->sweep_request.cursor = self->cursor;
+    return request;
+}
+
+/* The cursor is where the leader's order says.  Asks for the rest, or reads the markers that remain. */
+static void s_order_done (database_t *self)
+{
+    const context_t *context = self->context;
+    bool more = self->order->sweep.more, had_markers = self->order->sweep.has_markers;
+    msg_destroy (&self->order);
+    if (more) {
+        self->request_due_ms = context->now_ms;
+        return;
+    }
+    if (!self->config->markers) {
+        self->findings.as_of_ms = self->requested_ms;
+        return;
+    }
+    bool leader_waits = self->facts->standing != STANDING_ACCEPTED;
+    if (!had_markers && (leader_waits || self->markers_due_ms <= context->now_ms))
+        s_scan (self, true);
+}
+
+static void s_carry_out_order (database_t *self)
+{
+    const msg_t *order = self->order;
+    if (!s_cursor_equal (&order->sweep.from, &self->cursor)) {
+        context_drop (self->context, order, "the list was made for another cursor");
+        msg_destroy (&self->order);
+        return;
+    }
+    if (order->sweep.standing == STANDING_REJECTED) {
+        s_order_done (self);
+        return;
+    }
+    if (!self->config->markers) {
+        s_set_cursor (self, &order->sweep.to);
+        s_order_done (self);
+        return;
+    }
+    unsigned kinds =
+        KIND (MARKER_COMMITTED) | KIND (MARKER_ONE_PHASE) | KIND (MARKER_UNSURE) | KIND (MARKER_HEURISTIC);
+    blob_t *markers = s_select_packed (order->body, kinds);
+    if (markers || !s_cursor_equal (&order->sweep.to, &self->cursor))
+        s_sweep (self, &order->sweep.to, markers);
+    else
+        s_order_done (self);
+}
+
+/* Starts whatever is due, if the connection is free. */
+static void s_advance (database_t *self)
+{
+    const context_t *context = self->context;
+    if (self->state == DETACHED && self->scan_due_ms <= context->now_ms)
+        s_attach (self);
+    if (self->state == IDLE && self->repair.pending)
+        s_repair (self);
+    if (self->state == IDLE && self->order)
+        s_carry_out_order (self);
+    if (self->state != IDLE)
+        return;
+    if (s_can_request (self) && self->request_due_ms <= context->now_ms) {
+        self->requested_ms = context->now_ms;
+        s_request (self);
+    }
+    if (self->scan_due_ms <= context->now_ms)
+        s_scan (self, false);
+}
+
+static void s_take_standing (database_t *self, const msg_t *message)
+{
+    const context_t *context = self->context;
+    uint8_t standing = message->sweep.standing;
+    if (standing != self->facts->standing || self->standing_ms == NEVER_MS) {
+        if (self->facts->trouble.code == TXC_ELOGLOSS || self->facts->standing == STANDING_STANDBY)
+            s_set_trouble (self, NULL); /* The trouble was the reason for the previous standing. */
+        self->facts->standing = standing;
+        self->standing_ms = context->now_ms;
+        if (standing == STANDING_STANDBY) /* The leader may just be logging its choice of this agent. */
+            self->request_due_ms = earlier_ms (self->request_due_ms, context->now_ms + UNSETTLED_LEAST_MS);
+    }
+    if (standing == STANDING_REJECTED) {
+        errinfo_t error;
+        error_set (&error, TXC_ELOGLOSS, "%s",
+                   message->error ? message->error->text : txc_strerror (TXC_ELOGLOSS));
+        s_set_trouble (self, &error);
+    } else if (standing == STANDING_STANDBY && message->error) {
+        errinfo_t error;
+        error_set (&error, TXC_ECONFIG, "%s", message->error->text);
+        s_set_trouble (self, &error);
+    }
+}
+
+bool database_sweep (database_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_SWEEP);
+    context_t *context = self->context;
+    if (!self->facts->attached || message->sweep.lock != self->facts->lock || !s_can_request (self)) {
+        context_drop (context, message, "the agent no longer holds the lock of this request");
+        return false;
+    }
+    if (message->sweep.standing > STANDING_REJECTED || !markers_are_valid (message->body)) {
+        context_drop (context, message, "the standing or a marker is not valid");
+        return false;
+    }
+
+    s_take_standing (self, message);
+    if (message->sweep.standing == STANDING_STANDBY) {
+        if (self->state == IDLE && context->now_ms >= self->standing_ms + STANDBY_RELEASE_MS) {
+            s_plan (self, RELEASING, WORK_RELEASE);
+            s_submit (self, NULL);
+        }
+        return true;
+    }
+    if (message->sweep.has_markers) {
+        blob_destroy (&self->findings.unlogged);
+        self->findings.unlogged = s_select_packed (message->body, KIND (MARKER_UNLOGGED));
+        self->findings.as_of_ms = self->requested_ms;
+    }
+
+    /* A running sweep keeps its order.  An answer that arrives meanwhile is for the cursor before that sweep.
+     */
+    if (self->state != SWEEPING) {
+        msg_destroy (&self->order);
+        self->order = msg_copy (message);
+        s_advance (self);
+    }
+    return true;
+}
+
+void database_new_leader (database_t *self, bool new_cluster)
+{
+    uint64_t now_ms = self->context->now_ms;
+    if (new_cluster) {
+        s_lose_standing (self);
+        s_set_cursor (self, &(cursor_t){.slot = 0});
+        self->scan_due_ms = now_ms;
+    }
+    if (self->facts->standing == STANDING_ACCEPTED)
+        self->facts->standing = STANDING_CHECKING;
+    self->standing_ms = NEVER_MS;
+    self->request_due_ms = now_ms;
+}
+
+/* --- results of work ----------------------------------------------------------------------------- */
+
+static database_news_t s_detach (database_t *self, const errinfo_t *error)
+{
+    const context_t *context = self->context;
+    bool is_outage = self->state == ATTACHING && self->facts->lock != 0;
+    self->state = DETACHED;
+    self->facts->attached = false;
+    s_lose_standing (self);
+    s_set_trouble (self, error);
+
+    /* TXC_ERMFAIL makes new statements fail at once.  They wait instead while the database may still be
+     * starting, and after one lost connection, until the agent has tried to connect again. */
+    if (!is_outage && self->facts->trouble.code == TXC_ERMFAIL)
+        self->facts->trouble.code = TXC_ENOTREADY;
+    if (error->code == TXC_ELOCKED) {
+        self->scan_due_ms = context->now_ms + STANDBY_POLL_MS;
+        return DATABASE_TAKEN;
+    }
+    self->scan_due_ms = context_again_ms (context, self->trouble_ms, ATTACH_LEAST_MS, ATTACH_MOST_MS);
+    return DATABASE_DETACHED;
+}
+
+/* Keeps the lost commits for operators, and sends the other markers to the leader. */
+static void s_report_markers (database_t *self, const scan_t *scan)
+{
+    blob_destroy (&self->findings.lost);
+    self->findings.lost =
+        s_select (scan->markers, scan->n_markers, KIND (MARKER_LOST) | KIND (MARKER_UNSURE));
+    self->findings.truncated = scan->truncated;
+    if (!s_can_request (self))
+        return;
+    msg_t *request = s_request (self);
+
+    /* The lost commits are read last, so a long list of them does not keep the leader from accepting. */
+    uint8_t last_kind = scan->n_markers > 0 ? scan->markers[scan->n_markers - 1].kind : MARKER_COMMITTED;
+    request->sweep_request.has_markers =
+        !scan->truncated || last_kind == MARKER_LOST || last_kind == MARKER_UNSURE;
+    if (!request->sweep_request.has_markers) {
+        self->findings.as_of_ms = self->requested_ms;
+        return;
+    }
+    request->body = s_select (scan->markers, scan->n_markers,
+                              KIND (MARKER_COMMITTED) | KIND (MARKER_MEMBER) | KIND (MARKER_ONE_PHASE));
+}
+
+static database_news_t s_scanned (database_t *self, const work_done_t *done)
+{
+    const context_t *context = self->context;
+    const scan_t *scan = &done->scan;
+    uint64_t cluster = self->work.id.gtrid.cluster;
+    bool is_first = self->state == ATTACHING || cluster != self->cluster;
+    if (self->state == ATTACHING) {
+        self->facts->attached = true;
+        self->facts->lock = self->work.lock;
+        self->gap_ms = context->now_ms;
+        s_set_trouble (self, NULL);
+    }
+    self->state = IDLE;
+    self->cluster = cluster;
+    self->database = scan->database;
+    self->ends_sessions = scan->ends_sessions;
+    self->n_foreign = scan->n_foreign;
+    if (cluster != context->cluster) { /* The agent has learned its cluster during the scan. */
+        self->scan_due_ms = context->now_ms;
+        return DATABASE_NO_NEWS;
+    }
+
+    self->scanned_ms = self->scan_began_ms;
+    if (self->config->markers)
+        s_set_cursor (self, &scan->cursor);
+    if (is_first)
+        self->request_due_ms = context->now_ms;
+    if (self->work.read_markers)
+        s_report_markers (self, scan);
+    return is_first ? DATABASE_FIRST_SCAN : DATABASE_SCANNED;
+}
+
+static database_news_t s_swept (database_t *self, const work_done_t *done)
+{
+    if (done->status == WORK_LOST || done->connection_lost)
+        return s_detach (self, &done->error);
+    self->state = IDLE;
+    if (self->work.id.gtrid.cluster != self->context->cluster)
+        return DATABASE_NO_NEWS;
+    if (done->status != WORK_OK) {
+        /* RETRY: a listed branch is still prepared, or the cursor has moved.  The next scan finds either. */
+        if (done->status != WORK_RETRY)
+            s_set_trouble (self, &done->error);
+        msg_destroy (&self->order);
+        return DATABASE_NO_NEWS;
+    }
+    if (self->facts->standing != STANDING_REJECTED)
+        s_set_trouble (self, NULL);
+    s_set_cursor (self, &self->work.to);
+    if (self->order)
+        s_order_done (self);
+    return DATABASE_NO_NEWS;
+}
+
+database_news_t database_work_done (database_t *self, const work_done_t *done)
+{
+    ASSERT (self->state != DETACHED && self->state != IDLE && done->op == self->work.op);
+    self->facts->scanning = false;
+    if (self->state == SWEEPING)
+        return s_swept (self, done);
+    if (self->state == RELEASING) {
+        errinfo_t error;
+        error_set (&error, TXC_ELOCKED, "the coordinator has chosen another agent for this database");
+        return s_detach (self, &error);
+    }
+    return done->status == WORK_OK ? s_scanned (self, done) : s_detach (self, &done->error);
+}
+
+uint64_t database_scan_began_ms (const database_t *self)
+{
+    return self->scanned_ms;
+}
+
+/* --- time ---------------------------------------------------------------------------------------- */
+
+uint64_t database_next_ms (const database_t *self)
+{
+    if (self->state == DETACHED)
+        return self->scan_due_ms;
+    if (self->state != IDLE)
+        return NEVER_MS;
+    if (self->order || self->repair.pending)
+        return self->context->now_ms;
+    return s_can_request (self) ? earlier_ms (self->scan_due_ms, self->request_due_ms) : self->scan_due_ms;
+}
+
+void database_tick (database_t *self)
+{
+    s_advance (self);
+}
+
+/* --- operators ----------------------------------------------------------------------------------- */
+
+void database_look (database_t *self)
+{
+    self->scan_due_ms = self->request_due_ms = self->markers_due_ms = self->context->now_ms;
+}
+
+static void s_release_markers (repair_t *repair, const blob_t *markers)
+{
+    for (size_t i = 0; i < markers_count (markers) && i < LOST_LISTED_MAX; i++) {
+        marker_t marker = markers_at (markers, i);
+        marker.kind = MARKER_REPAIRED;
+        buffer_add (&repair->markers, &marker, sizeof marker);
+    }
+}
+
+void database_repaired (database_t *self)
+{
+    ASSERT (self->facts->standing == STANDING_ACCEPTED);
+    if (!self->config->markers)
+        return;
+    self->repair.pending = true;
+    s_release_markers (&self->repair, self->findings.lost);
+    s_release_markers (&self->repair, self->findings.unlogged);
+    s_forget_findings (self);
+    database_look (self);
+}
+
+void database_describe (const database_t *self, rm_entry_t *entry)
+{
+    const rm_facts_t *facts = self->facts;
+    entry->database = self->database;
+    entry->ends_sessions = self->ends_sessions;
+    entry->foreign = self->n_foreign;
+    memcpy (entry->rm, self->config->name, sizeof entry->rm);
+    entry->markers = self->config->markers;
+    entry->last_resource = self->config->last_resource;
+    entry->up = facts->attached && !self->context->draining;
+    entry->lock = facts->attached ? facts->lock : 0;
+    entry->code = !facts->attached && facts->trouble.code == TXC_ECONFIG ? TXC_ECONFIG : TXC_OK;
+
+    /* If the database has rejected the log, the leader has the reason and says when the rejection is over. */
+    if (facts->trouble.code == TXC_OK || facts->trouble.code == TXC_ELOGLOSS)
+        return;
+    memcpy (entry->trouble, facts->trouble.text, sizeof entry->trouble);
+    entry->trouble_ms = self->context->now_ms - self->trouble_ms;
+}
+
+static uint64_t s_ago_ms (const database_t *self, uint64_t then_ms)
+{
+    return then_ms == NEVER_MS ? UINT64_MAX : self->context->now_ms - then_ms;
+}
+
+void database_view (const database_t *self, database_view_t *view)
+{
+    *view = (database_view_t){.attached = self->facts->attached,
+                              .standing = self->facts->standing,
+                              .trouble = self->facts->trouble.text,
+                              .cursor = self->cursor,
+                              .gap_ms = s_ago_ms (self, self->gap_ms),
+                              .scanned_ms = s_ago_ms (self, self->scanned_ms),
+                              .swept_ms = s_ago_ms (self, self->findings.as_of_ms),
+                              .lost = self->findings.lost,
+                              .unlogged = self->findings.unlogged,
+                              .truncated = self->findings.truncated};
+}

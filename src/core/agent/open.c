@@ -1,0 +1,1234 @@
+#include "core/agent/open.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/hash.h"
+#include "base/heap.h"
+#include "base/mem.h"
+#include "core/agent/statements.h"
+#include "core/common/transitions.h"
+
+#define BRANCH_MAGIC 0x7c0b4a9cu
+
+enum {
+    CLIENTS_MAX = 16384, /* beyond this number, the sessions without branches are forgotten */
+    /* The victim of a deadlock is told after a random pause.  If it began again at once, both transactions
+     * would meet at the same locks again. */
+    VICTIM_LEAST_MS = 100,
+    VICTIM_MOST_MS = 300
+};
+
+typedef enum state {
+    ACTIVE,
+    EXECUTING,
+    PREPARING,
+    READ_ONLY,
+    COMMITTING,
+    ENDING,
+    COMMITTED, /* the first of the states in which a branch has ended */
+    ROLLED_BACK,
+    HANDED_OVER,
+    STATES
+} state_t;
+
+typedef struct branch {
+    uint32_t magic;
+    uint8_t state; /* state_t */
+    uint8_t vote;  /* vote_t: READ_ONLY, or YES for a last resource that has committed; otherwise NONE */
+    bool pinned;   /* the branch has a connection */
+    branch_id_t id;
+    uint64_t number; /* work_t.branch */
+    uint64_t key;    /* with which its first statement came (key_grant_t.key) */
+    hash_node_t node;
+    list_t link;        /* in the list of the open branches, or of the ended ones */
+    list_t client_link; /* in the list of its client */
+    heap_node_t timer;
+    epoch_t epoch; /* under which the branch began */
+    uint64_t began_ms, deadline_ms;
+    uint64_t since_ms;   /* when the branch entered its state, or its running statement began */
+    uint64_t inquire_ms; /* when the leader is next asked whether the transaction is over */
+    uint64_t reply_ms;   /* the answers of a deadlock's victim are withheld until then; 0: they are not */
+    uint64_t route;      /* to the application */
+    uint32_t count;      /* statements that have succeeded */
+    statements_t statements;
+    char *label;
+    errinfo_t *error;                       /* why the branch must not commit; NULL: it may */
+    msg_t *leader_request, *client_request; /* the requests that wait for the database */
+} branch_t;
+
+/* A session of an application, as far as its branches at this agent are concerned. */
+typedef struct client {
+    hash_node_t node;
+    uint64_t sender; /* the key that owns the session (msg_t.sender) */
+    uint64_t floor;  /* branches below this n have been forgotten, so they must not begin again */
+    /* The latest low-water mark, and who has sent it.  The mark shuts out only this sender's late statements,
+     * because a process that has joined a transaction can send a wrong one. */
+    uint64_t low, low_route;
+    list_t branches;
+} client_t;
+
+struct open {
+    context_t *context;
+    hash_t branches;    /* by gtrid */
+    hash_t clients;     /* by the number of the session */
+    list_t open, ended; /* oldest first */
+    uint32_t n_ended;
+    uint32_t n_open[RMS_MAX];
+    heap_t timers;
+};
+
+const transitions_t *open_transitions (void)
+{
+    static _Thread_local uint64_t reached[STATES_MAX][STATES_MAX];
+    static _Thread_local transitions_t table = {
+        .machine = "open branch",
+        .n_states = STATES,
+        .names = {"active", "executing", "preparing", "read-only", "one-phase commit", "ending", "committed",
+                  "rolled back", "handed over"},
+        .allowed = {
+            [ACTIVE] = {[EXECUTING] = true, [PREPARING] = true, [COMMITTING] = true, [ENDING] = true},
+            [EXECUTING] = {[ACTIVE] = true, [ENDING] = true, [ROLLED_BACK] = true},
+            [PREPARING] = {[READ_ONLY] = true,
+                           [ENDING] = true,
+                           [COMMITTED] = true,
+                           [ROLLED_BACK] = true,
+                           [HANDED_OVER] = true},
+            [READ_ONLY] = {[ENDING] = true},
+            [COMMITTING] = {[COMMITTED] = true, [ROLLED_BACK] = true, [HANDED_OVER] = true},
+            [ENDING] = {[COMMITTED] = true, [ROLLED_BACK] = true},
+        }};
+    table.reached = &reached;
+    return &table;
+}
+
+/* --- the table of branches ----------------------------------------------------------------------- */
+
+open_t *open_new (context_t *context)
+{
+    open_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    hash_init (&self->branches);
+    hash_init (&self->clients);
+    list_init (&self->open);
+    list_init (&self->ended);
+    heap_init (&self->timers);
+    return self;
+}
+
+static void s_free (open_t *self, branch_t *branch)
+{
+    heap_set (&self->timers, &branch->timer, NEVER_MS);
+    hash_remove (&self->branches, &branch->node);
+    list_remove (&branch->link);
+    list_remove (&branch->client_link);
+    statements_fini (&branch->statements);
+    msg_destroy (&branch->leader_request);
+    msg_destroy (&branch->client_request);
+    free (branch->label);
+    free (branch->error);
+    MAGIC_CLEAR (branch, BRANCH_MAGIC);
+    free (branch);
+}
+
+static void s_forget_idle_clients (open_t *self)
+{
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->clients, &cursor); node;
+         node = hash_step (&self->clients, &cursor)) {
+        client_t *client = CONTAINER (node, client_t, node);
+        if (!list_is_empty (&client->branches))
+            continue;
+        hash_remove (&self->clients, &client->node);
+        free (client);
+    }
+}
+
+void open_destroy (open_t **self_p)
+{
+    open_t *self = *self_p;
+    *self_p = NULL;
+    LIST_EACH (&self->open, link)
+    s_free (self, CONTAINER (link, branch_t, link));
+    LIST_EACH (&self->ended, link)
+    s_free (self, CONTAINER (link, branch_t, link));
+    s_forget_idle_clients (self);
+    hash_fini (&self->branches);
+    hash_fini (&self->clients);
+    heap_fini (&self->timers);
+    free (self);
+}
+
+/* Returns the transaction's first branch if `after` is NULL, and otherwise its next one. */
+static branch_t *s_next_of (const open_t *self, const gtrid_t *gtrid, const branch_t *after)
+{
+    hash_node_t *node = after ? hash_next (&after->node) : hash_first (&self->branches, gtrid_hash (gtrid));
+    while (node && !gtrid_equal (&CONTAINER (node, branch_t, node)->id.gtrid, gtrid))
+        node = hash_next (node);
+    return node ? CONTAINER (node, branch_t, node) : NULL;
+}
+
+/* A transaction has at most one branch at each resource manager here, so token 0 can stand for that one. */
+static branch_t *s_find (const open_t *self, const branch_id_t *id)
+{
+    branch_t *branch = s_next_of (self, &id->gtrid, NULL);
+    while (branch && branch->id.rm != id->rm)
+        branch = s_next_of (self, &id->gtrid, branch);
+    bool is_other = branch && id->token != 0 && id->token != branch->id.token;
+    return is_other ? NULL : branch;
+}
+
+static client_t *s_client (open_t *self, uint64_t session)
+{
+    hash_node_t *node = hash_first (&self->clients, mix64 (session)); /* mix64 is a bijection */
+    if (node)
+        return CONTAINER (node, client_t, node);
+    client_t *client = mem_calloc (1, sizeof *client);
+    list_init (&client->branches);
+    hash_add (&self->clients, &client->node, mix64 (session));
+    return client;
+}
+
+static bool s_has_ended (const branch_t *branch)
+{
+    return branch->state >= COMMITTED;
+}
+
+/* The floor follows the branches that are really forgotten, and not the mark that a client claims.  So a
+ * wrong mark cannot shut out the later transactions of its session. */
+static void s_forget (open_t *self, branch_t *branch)
+{
+    ASSERT (s_has_ended (branch));
+    client_t *client = s_client (self, branch->id.gtrid.session);
+    if (branch->id.gtrid.n >= client->floor)
+        client->floor = branch->id.gtrid.n + 1;
+    self->n_ended--;
+    s_free (self, branch);
+}
+
+/* Takes the session's low-water mark from a statement, and forgets the ended branches below it. */
+static void s_take_mark (open_t *self, const msg_t *exec)
+{
+    client_t *client = s_client (self, exec->gtrid.session);
+    bool is_known = exec->exec.low == client->low && exec->route == client->low_route;
+    if (is_known || exec->exec.low <= client->floor)
+        return;
+    client->low = exec->exec.low;
+    client->low_route = exec->route;
+    LIST_EACH (&client->branches, link)
+    {
+        branch_t *branch = CONTAINER (link, branch_t, client_link);
+        if (s_has_ended (branch) && branch->id.gtrid.n < client->low)
+            s_forget (self, branch);
+    }
+}
+
+/* --- states -------------------------------------------------------------------------------------- */
+
+/* True if no request to prepare or to commit has been sent to the database, and nothing has failed. */
+static bool s_is_active (const branch_t *branch)
+{
+    return (branch->state == ACTIVE || branch->state == EXECUTING) && !branch->error;
+}
+
+/* True if the branch waits for its application, or runs a statement, which may be its last one. */
+static bool s_is_working (const branch_t *branch)
+{
+    return branch->state == ACTIVE || statements_first (&branch->statements, STATEMENT_RUNNING) != NULL;
+}
+
+static void s_set_timer (open_t *self, branch_t *branch)
+{
+    uint64_t due_ms = branch->reply_ms ? branch->reply_ms : NEVER_MS;
+    if (s_is_active (branch))
+        due_ms = earlier_ms (due_ms, branch->deadline_ms);
+    if (s_is_active (branch) || branch->state == READ_ONLY)
+        due_ms = earlier_ms (due_ms, branch->inquire_ms);
+    heap_set (&self->timers, &branch->timer, due_ms);
+}
+
+static void s_move (open_t *self, branch_t *branch, state_t to)
+{
+    MAGIC_CHECK (branch, BRANCH_MAGIC);
+    transitions_check (open_transitions(), branch->state, to);
+    INVARIANT (!branch->error || (to != PREPARING && to != COMMITTING));
+    branch->state = (uint8_t) to;
+    branch->since_ms = self->context->now_ms;
+    s_set_timer (self, branch);
+}
+
+/* Notes why the branch must not commit.  The first reason counts. */
+static void s_blame (open_t *self, branch_t *branch, const errinfo_t *error)
+{
+    if (branch->error)
+        return;
+    branch->error = mem_alloc (sizeof *error);
+    *branch->error = *error;
+    if (error->code == TXC_OK)
+        error_set (branch->error, TXC_ERM, "%s", error->text[0] ? error->text : txc_strerror (TXC_ERM));
+    memcpy (branch->error->rm, self->context->config.rms[branch->id.rm].name, sizeof branch->error->rm);
+}
+
+/* Keeps a request until the database has answered.  A later request of the same sender replaces it. */
+static void s_defer (msg_t **place, const msg_t *request)
+{
+    msg_destroy (place);
+    *place = msg_copy (request);
+}
+
+static void s_resume (open_t *self, const branch_t *branch, msg_t **place)
+{
+    if (!*place)
+        return;
+    context_note (self->context, NOTE_REQUEST, &branch->id, NULL)->request = *place;
+    *place = NULL;
+}
+
+static void s_resume_requests (open_t *self, branch_t *branch)
+{
+    s_resume (self, branch, &branch->leader_request);
+    s_resume (self, branch, &branch->client_request);
+}
+
+static work_t *s_work (open_t *self, const branch_t *branch, work_op_t op)
+{
+    return context_work (self->context, op, &branch->id, branch->number);
+}
+
+/* Returns what is left of the transaction's time, and at least 1, because 0 would mean no limit. */
+static uint32_t s_left_ms (const open_t *self, const branch_t *branch)
+{
+    uint64_t now_ms = self->context->now_ms;
+    return branch->deadline_ms > now_ms ? (uint32_t) (branch->deadline_ms - now_ms) : 1;
+}
+
+/* --- answers to statements ----------------------------------------------------------------------- */
+
+static void s_reply (open_t *self, const branch_t *branch, const branch_statement_t *statement)
+{
+    context_t *context = self->context;
+    ASSERT (statement->state == STATEMENT_DONE);
+    if (branch->reply_ms)
+        return;
+    msg_t *reply = context_message (context, MSG_EXEC_REPLY, statement->route, &branch->id);
+    reply->epoch = branch->epoch;
+    reply->exec_reply.origin = statement->origin;
+    reply->exec_reply.seq = statement->seq;
+    reply->exec_reply.count = statement->count;
+    reply->exec_reply.incarnation = context->config.incarnation;
+    reply->exec_reply.code = statement->error ? statement->error->code : TXC_OK;
+    reply->exec_reply.vote = statement->vote;
+    reply->exec_reply.marked = statement->vote == VOTE_YES && context->config.rms[branch->id.rm].markers;
+    reply->exec_reply.lock = statement->lock;
+    reply->exec_reply.has_result = statement->body != NULL;
+    reply->body = blob_ref (statement->body);
+    reply->error = context_error (context, statement->error);
+
+    /* The application needs both votes before it can go on, so they may as well share a frame. */
+    reply->may_wait = statement->vote == VOTE_YES && open_is_preparing (self, &branch->id.gtrid);
+}
+
+void open_refuse (open_t *self, const msg_t *exec, int code, const char *text)
+{
+    context_t *context = self->context;
+    errinfo_t error;
+    error_set (&error, code, "%s", text);
+    memcpy (error.rm, exec->rm, sizeof error.rm);
+    msg_t *reply = update_message (context->update, MSG_EXEC_REPLY, exec->route);
+    reply->gtrid = exec->gtrid;
+    reply->token = exec->token;
+    memcpy (reply->rm, exec->rm, sizeof reply->rm);
+    reply->exec_reply.origin = exec->exec.origin;
+    reply->exec_reply.seq = exec->exec.seq;
+    reply->exec_reply.incarnation = context->config.incarnation;
+    reply->exec_reply.code = code;
+    reply->error = context_error (context, &error);
+}
+
+static void s_fail_queued_statements (open_t *self, branch_t *branch)
+{
+    for (branch_statement_t *statement;
+         (statement = statements_first (&branch->statements, STATEMENT_QUEUED));) {
+        errinfo_t error;
+        if (branch->error)
+            error = *branch->error;
+        else
+            error_set (&error, TXC_EBRANCH, "the branch was being committed before this statement could run");
+        error.code = TXC_EBRANCH;
+        statement_finish (statement, branch->count, NULL, &error);
+        s_reply (self, branch, statement);
+    }
+}
+
+/* --- the end of an open branch ------------------------------------------------------------------- */
+
+static void s_end (open_t *self, branch_t *branch, state_t to)
+{
+    context_t *context = self->context;
+    s_move (self, branch, to);
+    ASSERT (s_has_ended (branch));
+    context->commits += to == COMMITTED;
+    context->rollbacks += to == ROLLED_BACK;
+    if (branch->pinned)
+        s_work (self, branch, WORK_UNPIN);
+    branch->pinned = false;
+    s_fail_queued_statements (self, branch);
+    s_resume_requests (self, branch);
+
+    self->n_open[branch->id.rm]--;
+    list_remove (&branch->link);
+    list_append (&self->ended, &branch->link);
+    if (++self->n_ended > context->config.max_ended)
+        s_forget (self, CONTAINER (self->ended.next, branch_t, link));
+}
+
+/* lock: under which the branch was prepared; 0: the database's answer was lost. */
+static void s_hand_over (open_t *self, branch_t *branch, uint64_t lock)
+{
+    handover_t *handover = &context_note (self->context, NOTE_HANDOVER, &branch->id, NULL)->handover;
+    handover->number = branch->number;
+    handover->sender = s_client (self, branch->id.gtrid.session)->sender;
+    handover->lock = lock;
+    handover->pinned = branch->pinned;
+    handover->epoch = branch->epoch;
+    handover->began_ms = branch->began_ms;
+    handover->deadline_ms = branch->deadline_ms;
+    copy_text (handover->label, sizeof handover->label, branch->label);
+    branch->pinned = false;
+    s_end (self, branch, HANDED_OVER);
+}
+
+/* Rolls back a branch at which no work is running. */
+static void s_roll_back (open_t *self, branch_t *branch)
+{
+    ASSERT (branch->error != NULL);
+    s_move (self, branch, ENDING);
+    if (branch->pinned)
+        s_work (self, branch, WORK_END);
+    else
+        s_end (self, branch, ROLLED_BACK);
+}
+
+/* Rolls the branch back as soon as possible.  If it turns out to be prepared by then, it is handed over with
+ * its error, and votes no. */
+static void s_give_up (open_t *self, branch_t *branch, const errinfo_t *error)
+{
+    ASSERT (branch->state < COMMITTING);
+    bool is_canceled = branch->error != NULL;
+    s_blame (self, branch, error);
+    if (branch->state == ACTIVE || branch->state == READ_ONLY) {
+        s_roll_back (self, branch);
+        return;
+    }
+    if (!is_canceled && statements_first (&branch->statements, STATEMENT_RUNNING))
+        s_work (self, branch, WORK_CANCEL);
+    s_set_timer (self, branch);
+}
+
+static void s_give_up_because (open_t *self, branch_t *branch, int code, const char *why)
+{
+    errinfo_t error;
+    error_set (&error, code, "%s", why);
+    s_give_up (self, branch, &error);
+}
+
+/* A commit names how many statements the application has seen succeed.  If the branch has run another number,
+ * a statement was lost or repeated. */
+static bool s_count_differs (const branch_t *branch, uint32_t expected, errinfo_t *error)
+{
+    if (branch->state != EXECUTING && branch->count == expected)
+        return false;
+    error_set (error, TXC_ECOUNT, "the branch ran %u statements, the commit names %u",
+               branch->count + (branch->state == EXECUTING), expected);
+    return true;
+}
+
+/* --- statements ---------------------------------------------------------------------------------- */
+
+bool open_admits (open_t *self, const msg_t *request)
+{
+    client_t *client = s_client (self, request->gtrid.session);
+    if (list_is_empty (&client->branches))
+        client->sender = request->sender;
+    return request->sender == 0 || request->sender == client->sender;
+}
+
+/* TXC_OK if this is the first statement of a new branch, and not a late or repeated one. */
+static int s_check_is_first (open_t *self, const msg_t *exec, errinfo_t *error)
+{
+    const client_t *client = s_client (self, exec->gtrid.session);
+    if (exec->token != 0)
+        return error_set (error, TXC_ENOTA, "the branch is not known here: it was lost, or it ended");
+    if (exec->exec.incarnation != self->context->config.incarnation)
+        return error_set (error, TXC_ENOTA, "the agent was started anew");
+    bool is_passed = exec->gtrid.n < client->low && exec->route == client->low_route;
+    if (exec->exec.seq != 1 || exec->gtrid.n < client->floor || is_passed)
+        return error_set (error, TXC_ENOTA, "the branch has already ended");
+    return TXC_OK;
+}
+
+/* TXC_OK if the resource manager can take part in the transaction's commit protocol. */
+static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t *exec, errinfo_t *error)
+{
+    const agent_config_t *config = &self->context->config;
+    const agent_rm_t *rm = &config->rms[id->rm];
+    if (rm->last_resource && id->gtrid.mode != MODE_2PC)
+        return error_set (error, TXC_EMODE, "a last resource takes part only in transactions of mode 2pc");
+    if (rm->service && id->gtrid.mode != MODE_2PC)
+        return error_set (error, TXC_EMODE, "a service takes part only in transactions of mode 2pc");
+    if (rm->service && !exec->exec.last)
+        return error_set (error, TXC_EMODE,
+                          "a service takes one call, as the only statement of its branch (doc/services.md)");
+    if (id->gtrid.mode == MODE_3PC && !config->codec)
+        return error_set (
+            error, TXC_EMODE,
+            "three-phase commit needs a journal: set journal/folder in the configuration of agent %s",
+            config->name);
+    return TXC_OK;
+}
+
+/* TXC_OK if the agent can begin a branch at this resource manager now. */
+static int s_check_is_ready (const open_t *self, const branch_id_t *id, errinfo_t *error)
+{
+    const context_t *context = self->context;
+    const rm_facts_t *facts = &context->rms[id->rm];
+    if (facts->standing == STANDING_REJECTED)
+        return error_set (error, TXC_ELOGLOSS, "%s", facts->trouble.text);
+    if (!facts->attached && facts->trouble.code == TXC_ECONFIG)
+        return error_set (error, TXC_ECONFIG, "the agent may not use its database: %s", facts->trouble.text);
+    if (!facts->attached && facts->trouble.code == TXC_ERMFAIL)
+        return error_set (error, TXC_ERMFAIL, "%s", facts->trouble.text);
+    if (!facts->attached && facts->trouble.code != TXC_OK)
+        return error_set (error, TXC_ENOTREADY, "%s", facts->trouble.text);
+    if (!context->registered)
+        return error_set (error, TXC_ENOTREADY, "the agent has not reached its coordinator yet");
+    if (id->gtrid.cluster != context->cluster)
+        return error_set (error, TXC_EFOREIGN, "the transaction belongs to another cluster");
+    if (!context_serves (context, id->rm))
+        return error_set (error, TXC_ENOTREADY, "the agent does not serve its database yet");
+    if (id->gtrid.mode == MODE_3PC && context->birth == 0)
+        return error_set (error, TXC_ENOTREADY, "the agent is still writing the first entry of its journal");
+    if (context->draining)
+        return error_set (error, TXC_EOVERLOAD, "the agent is stopping");
+    if (self->n_open[id->rm] + facts->n_prepared >= context->config.rms[id->rm].max_branches)
+        return error_set (error, TXC_EOVERLOAD, "as many branches are open as the agent has connections");
+    return TXC_OK;
+}
+
+/* The token of a three-phase commit begins with the journal's number.  So a member can tell later whether
+ * this journal has all answers that were given for the branch. */
+static uint64_t s_draw_token (context_t *context, const gtrid_t *gtrid)
+{
+    uint64_t token = context_draw (context);
+    return gtrid->mode == MODE_3PC ? (uint64_t) context->birth << 32 | token >> 32 : token;
+}
+
+static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec)
+{
+    context_t *context = self->context;
+    branch_t *branch = mem_calloc (1, sizeof *branch);
+    MAGIC_SET (branch, BRANCH_MAGIC);
+    branch->state = ACTIVE;
+    branch->id = *id;
+    branch->id.token = s_draw_token (context, &id->gtrid);
+    branch->number = ++context->numbers;
+    branch->epoch = context->epoch;
+    branch->began_ms = branch->since_ms = context->now_ms;
+    branch->key = exec->grant.key;
+    uint64_t timeout_ms = exec->exec.timeout_ms ? exec->exec.timeout_ms : context->config.timeout_ms;
+    if (branch->key)
+        timeout_ms = earlier_ms (timeout_ms, exec->grant.timeout_ms);
+    branch->deadline_ms = context->now_ms + timeout_ms;
+    branch->inquire_ms = context->now_ms + OPEN_INQUIRY_MS;
+    branch->label = exec->exec.label[0] ? mem_strdup (exec->exec.label) : NULL;
+    statements_init (&branch->statements);
+    hash_add (&self->branches, &branch->node, gtrid_hash (&id->gtrid));
+    list_append (&self->open, &branch->link);
+    list_append (&s_client (self, id->gtrid.session)->branches, &branch->client_link);
+    self->n_open[id->rm]++;
+    return branch;
+}
+
+static void s_run_next_statement (open_t *self, branch_t *branch)
+{
+    ASSERT (branch->state == ACTIVE);
+    branch_statement_t *statement = statements_first (&branch->statements, STATEMENT_QUEUED);
+    if (!statement)
+        return;
+    statement->state = STATEMENT_RUNNING;
+    s_move (self, branch, statement->last ? PREPARING : EXECUTING);
+    work_t *work = s_work (self, branch, WORK_EXEC);
+    work->sender = s_client (self, branch->id.gtrid.session)->sender;
+    work->first = !branch->pinned;
+    work->last = statement->last;
+    work->isolation = statement->isolation;
+    work->timeout_ms = s_left_ms (self, branch);
+    work->body = blob_ref (statement->body);
+    label_traceparent (branch->label, work->traceparent);
+    branch->pinned = true;
+}
+
+static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
+{
+    context_t *context = self->context;
+
+    /* A member of a three-phase commit needs the leader's request, which names the other members.  A last
+     * resource must wait for all other votes. */
+    bool may_vote_early =
+        branch->id.gtrid.mode != MODE_3PC && !context->config.rms[branch->id.rm].last_resource;
+    int rc = statements_add (&branch->statements, exec, exec->exec.last && may_vote_early,
+                             context->config.max_queued);
+    if (rc == TXC_EOVERLOAD) {
+        open_refuse (self, exec, rc, "too many statements wait at this branch");
+        return;
+    }
+    if (rc != TXC_OK) {
+        context_drop (context, exec, "the statement is out of order; its sender repeats the missing one");
+        return;
+    }
+    branch->route = exec->route;
+    if (branch->state == ACTIVE)
+        s_run_next_statement (self, branch);
+}
+
+static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec)
+{
+    errinfo_t error;
+    int rc = s_check_is_first (self, exec, &error);
+    if (rc == TXC_OK)
+        rc = s_check_mode (self, id, exec, &error);
+    if (rc == TXC_OK)
+        rc = s_check_is_ready (self, id, &error);
+    if (rc == TXC_OK)
+        s_enqueue (self, s_begin (self, id, exec), exec);
+    else
+        open_refuse (self, exec, rc, error.text);
+}
+
+void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
+{
+    ASSERT (exec->type == MSG_EXEC);
+    s_take_mark (self, exec);
+    branch_t *branch = s_find (self, id);
+
+    /* The client would ignore a result for another incarnation.  The refusal tells it the right one. */
+    bool is_misaddressed = exec->token == 0 && exec->exec.incarnation != self->context->config.incarnation;
+    if (!branch || is_misaddressed) {
+        s_exec_first (self, id, exec);
+        return;
+    }
+    branch_statement_t *repeated = statements_find (&branch->statements, exec);
+    if (repeated) {
+        repeated->route = exec->route;
+        if (repeated->state == STATEMENT_DONE)
+            s_reply (self, branch, repeated);
+        return;
+    }
+
+    statements_acknowledge (&branch->statements, exec);
+    if (exec->token == 0)
+        open_refuse (self, exec, TXC_ENOTA, "another branch of this transaction was begun or ended here");
+    else if (branch->error)
+        open_refuse (self, exec, TXC_EBRANCH, "the branch was rolled back");
+    else if (!s_is_active (branch))
+        open_refuse (self, exec, TXC_EPROTO, "the branch is being committed");
+    else
+        s_enqueue (self, branch, exec);
+}
+
+/* --- results of work ----------------------------------------------------------------------------- */
+
+/* The connection was lost while the database may have been preparing the branch.  The branch then never votes
+ * yes: if its session waited for a synchronous standby, it is prepared on the primary only, and a failover
+ * would lose it.  A last resource has no such choice, because its commit is already the decision. */
+static void s_prepare_lost (open_t *self, branch_t *branch, const errinfo_t *error)
+{
+    if (!self->context->config.rms[branch->id.rm].last_resource)
+        s_blame (self, branch, error);
+    s_hand_over (self, branch, 0);
+}
+
+static void s_prepare_done (open_t *self, branch_t *branch, work_status_t status, const work_done_t *done)
+{
+    context_t *context = self->context;
+    ASSERT (branch->state == PREPARING);
+    switch (status) {
+    case WORK_OK:
+        if (context->config.rms[branch->id.rm].last_resource) {
+            branch->vote = VOTE_YES;
+            s_end (self, branch, COMMITTED);
+        } else
+            s_hand_over (self, branch, done->lock);
+        break;
+    case WORK_READ_ONLY:
+        if (branch->error) {
+            s_roll_back (self, branch);
+            break;
+        }
+        branch->vote = VOTE_READ_ONLY;
+        branch->inquire_ms = context->now_ms + context->config.inquiry_ms;
+        s_move (self, branch, READ_ONLY);
+        s_fail_queued_statements (self, branch);
+        s_resume_requests (self, branch);
+        break;
+    case WORK_ROLLED_BACK:
+        s_blame (self, branch, &done->error);
+        s_end (self, branch, ROLLED_BACK);
+        break;
+    default:
+        s_prepare_lost (self, branch, &done->error);
+    }
+}
+
+/* A failed statement dooms its branch, whose locks are therefore released at once. */
+static void s_statement_failed (open_t *self, branch_t *branch, branch_statement_t *statement,
+                                const work_done_t *done)
+{
+    s_blame (self, branch, &done->error);
+    statement_finish (statement, branch->count, NULL, branch->error);
+    s_reply (self, branch, statement);
+    if (branch->pinned)
+        s_roll_back (self, branch);
+    else if (statement->last)
+        s_prepare_lost (self, branch, &done->error);
+    else
+        s_end (self, branch, ROLLED_BACK);
+}
+
+/* The statement has succeeded, and the database was then asked to prepare the branch. */
+static void s_last_statement_done (open_t *self, branch_t *branch, branch_statement_t *statement,
+                                   const work_done_t *done)
+{
+    work_status_t status = (work_status_t) done->prepare_status;
+    if (status == WORK_ROLLED_BACK) {
+        s_blame (self, branch, &done->error);
+        errinfo_t error = *branch->error;
+        error.code = TXC_EBRANCH;
+        statement_finish (statement, branch->count, NULL, &error);
+    } else
+        statement_finish (statement, branch->count, done->body, NULL);
+    if (!branch->error && (status == WORK_OK || status == WORK_READ_ONLY)) {
+        statement->vote = status == WORK_OK ? VOTE_YES : VOTE_READ_ONLY;
+        statement->lock = done->lock;
+    }
+    s_prepare_done (self, branch, status, done);
+    s_reply (self, branch, statement);
+}
+
+static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done)
+{
+    branch_statement_t *statement = statements_first (&branch->statements, STATEMENT_RUNNING);
+    ASSERT (statement != NULL && branch->state == (statement->last ? PREPARING : EXECUTING));
+    if (done->status != WORK_OK) {
+        s_statement_failed (self, branch, statement, done);
+        return;
+    }
+    branch->count++;
+    if (statement->last) {
+        s_last_statement_done (self, branch, statement, done);
+        return;
+    }
+    statement_finish (statement, branch->count, done->body, NULL);
+    s_reply (self, branch, statement);
+    if (!branch->pinned) {
+        errinfo_t error;
+        error_set (&error, TXC_ERMFAIL, "the connection to the database was lost");
+        s_blame (self, branch, &error);
+    }
+    if (branch->error) {
+        s_roll_back (self, branch);
+        return;
+    }
+    s_move (self, branch, ACTIVE);
+    s_run_next_statement (self, branch);
+}
+
+static void s_one_phase_done (open_t *self, branch_t *branch, const work_done_t *done)
+{
+    ASSERT (branch->state == COMMITTING);
+    if (done->status == WORK_OK)
+        s_end (self, branch, COMMITTED);
+    else if (done->status == WORK_ROLLED_BACK) {
+        s_blame (self, branch, &done->error);
+        s_end (self, branch, ROLLED_BACK);
+    } else
+        s_hand_over (self, branch, 0);
+}
+
+void open_work_done (open_t *self, const work_done_t *done)
+{
+    branch_t *branch = s_find (self, &done->id);
+    ASSERT (branch != NULL && branch->number == done->branch);
+    if (done->connection_lost || done->status == WORK_LOST)
+        branch->pinned = false;
+    switch (done->op) {
+    case WORK_EXEC:
+        s_exec_done (self, branch, done);
+        break;
+    case WORK_PREPARE:
+        s_prepare_done (self, branch, (work_status_t) done->status, done);
+        break;
+    case WORK_COMMIT_ONE_PHASE:
+        s_one_phase_done (self, branch, done);
+        break;
+    default:
+        ASSERT (done->op == WORK_END);
+        s_end (self, branch, branch->error ? ROLLED_BACK : COMMITTED);
+    }
+}
+
+/* --- the application ends its branch ------------------------------------------------------------- */
+
+void open_branch_rollback (open_t *self, const branch_id_t *id, const msg_t *request)
+{
+    ASSERT (request->type == MSG_BRANCH_ROLLBACK);
+    context_t *context = self->context;
+    branch_t *branch = s_find (self, id);
+    if (!branch) {
+        context_tell_client (context, request->route, id, TXC_ENOTA, NULL);
+        return;
+    }
+    switch (branch->state) {
+    case ACTIVE:
+    case EXECUTING:
+    case PREPARING:
+        s_defer (&branch->client_request, request);
+        s_give_up_because (self, branch, TXC_EBRANCH, "the application has rolled the transaction back");
+        break;
+    case COMMITTING:
+    case ENDING:
+        s_defer (&branch->client_request, request);
+        break;
+    case READ_ONLY:
+    case HANDED_OVER: /* The branch may have voted, so only the leader can end it. */
+        context_tell_client (context, request->route, &branch->id, TXC_PENDING, NULL);
+        break;
+    default:
+        context_tell_client (context, request->route, &branch->id,
+                             branch->state == COMMITTED ? TXC_OK : TXC_ROLLED_BACK, branch->error);
+    }
+}
+
+static void s_commit_one_phase (open_t *self, branch_t *branch, const msg_t *request)
+{
+    errinfo_t error;
+    s_defer (&branch->client_request, request);
+    branch->client_request->branch_commit.first = false;
+    if (s_count_differs (branch, request->branch_commit.count, &error))
+        s_give_up (self, branch, &error);
+    else if (!context_serves (self->context, branch->id.rm))
+        s_give_up_because (self, branch, TXC_ERMFAIL,
+                           "the agent no longer serves the database of this branch");
+    else {
+        s_move (self, branch, COMMITTING);
+        s_work (self, branch, WORK_COMMIT_ONE_PHASE);
+    }
+}
+
+bool open_branch_commit (open_t *self, const branch_id_t *id, const msg_t *request)
+{
+    ASSERT (request->type == MSG_BRANCH_COMMIT && id->token != 0);
+    context_t *context = self->context;
+    branch_t *branch = s_find (self, id);
+    if (!branch && request->branch_commit.first) {
+        errinfo_t error;
+        error_set (&error, TXC_EBRANCH, "the branch was lost before its agent was asked to commit it");
+        memcpy (error.rm, request->rm, sizeof error.rm);
+        context_tell_client (context, request->route, id, TXC_ENOTA, &error);
+        return true;
+    }
+    if (!branch || branch->state == HANDED_OVER)
+        return false;
+    switch (branch->state) {
+    case ACTIVE:
+    case EXECUTING:
+        s_commit_one_phase (self, branch, request);
+        break;
+    case COMMITTING:
+    case ENDING:
+        s_defer (&branch->client_request, request);
+        break;
+    case PREPARING:
+    case READ_ONLY:
+        context_tell_client (context, request->route, id, TXC_EPROTO, NULL);
+        break;
+    default:
+        context_tell_client (context, request->route, id,
+                             branch->state == COMMITTED ? TXC_OK : TXC_ROLLED_BACK, branch->error);
+    }
+    return true;
+}
+
+/* --- the leader ---------------------------------------------------------------------------------- */
+
+static branch_vote_t *s_vote (open_t *self, const branch_t *branch, const msg_t *prepare, vote_t vote,
+                              const errinfo_t *error)
+{
+    branch_vote_t *cast = context_vote (self->context, &branch->id, prepare, vote, error);
+    cast->deadline_ms = s_has_ended (branch) ? 0 : branch->deadline_ms;
+    return cast;
+}
+
+static void s_prepare_active (open_t *self, branch_t *branch, const msg_t *prepare)
+{
+    errinfo_t error;
+    if (s_count_differs (branch, prepare->prepare.count, &error)) {
+        s_give_up (self, branch, &error);
+        s_vote (self, branch, prepare, VOTE_NO, branch->error);
+        return;
+    }
+    s_defer (&branch->leader_request, prepare);
+    s_move (self, branch, PREPARING);
+    s_work (self, branch, WORK_PREPARE)->timeout_ms = s_left_ms (self, branch);
+}
+
+/* Votes no for a branch that may be prepared or has voted read-only, but must not commit.  Such a no is not
+ * final: an earlier vote may count, and a restarted agent would find a prepared branch and vote yes.  Returns
+ * false if nothing speaks against the branch. */
+static bool s_veto (open_t *self, const branch_t *branch, const msg_t *prepare)
+{
+    /* The commit of a last resource is the decision, and a new leader asks for it without a count. */
+    if (self->context->config.rms[branch->id.rm].last_resource)
+        return false;
+    errinfo_t error;
+    if (branch->error)
+        error = *branch->error;
+    else if (!s_count_differs (branch, prepare->prepare.count, &error))
+        return false;
+    s_vote (self, branch, prepare, VOTE_NO_NOT_FINAL, &error);
+    return true;
+}
+
+bool open_prepare (open_t *self, const branch_id_t *id, const msg_t *prepare)
+{
+    ASSERT (prepare->type == MSG_PREPARE && id->token != 0);
+    context_t *context = self->context;
+    if (context->config.rms[id->rm].last_resource && !prepare->prepare.last_resource) {
+        errinfo_t error;
+        error_set (&error, TXC_ECONFIG,
+                   "a last resource must be asked last, but its coordinator does not know it as one");
+        context_vote (context, id, prepare, VOTE_NO_NOT_FINAL, &error);
+        return true;
+    }
+    branch_t *branch = s_find (self, id);
+    if (!branch)
+        return false;
+    if (branch->vote == VOTE_READ_ONLY) {
+        if (!s_veto (self, branch, prepare))
+            s_vote (self, branch, prepare, VOTE_READ_ONLY, NULL);
+        return true;
+    }
+    switch (branch->state) {
+    case ACTIVE:
+    case EXECUTING:
+        s_prepare_active (self, branch, prepare);
+        return true;
+    case PREPARING:
+        s_defer (&branch->leader_request, prepare);
+        return true;
+    case ENDING:
+    case ROLLED_BACK:
+        s_vote (self, branch, prepare, VOTE_NO, branch->error);
+        return true;
+    case HANDED_OVER:
+        return s_veto (self, branch, prepare);
+    default:
+        /* During a one-phase commit the request is ignored, and afterwards resolve.c answers it.  Only a last
+         * resource that has committed votes from memory, and only once, since its database may fail over. */
+        if (branch->vote != VOTE_YES)
+            return branch->state == COMMITTING;
+        branch->vote = VOTE_NONE;
+        s_vote (self, branch, prepare, VOTE_YES, NULL)->marked = true;
+        return true;
+    }
+}
+
+/* Acknowledges the decision for a branch that has ended without leaving anything in its database. */
+static void s_acknowledge (open_t *self, const branch_t *branch, const msg_t *order)
+{
+    context_t *context = self->context;
+    bool commit = order->type == MSG_PHASE2_COMMIT;
+    bool tells_client = commit && order->phase2.tell_client;
+    if (tells_client)
+        context_tell_client (context, branch->route, &branch->id, TXC_OK, NULL);
+    msg_t *done = context_acknowledge (context, &branch->id, commit, context->rms[branch->id.rm].lock);
+    done->phase2_done.client_told = done->may_wait = tells_client;
+}
+
+bool open_decide (open_t *self, const branch_id_t *id, const msg_t *order)
+{
+    ASSERT (id->token != 0);
+    bool commit = order->type == MSG_PHASE2_COMMIT;
+    branch_t *branch = s_find (self, id);
+    if (!branch)
+        return false;
+    if (s_has_ended (branch)) {
+        bool left_nothing = branch->vote == VOTE_READ_ONLY || (branch->state == ROLLED_BACK && !commit);
+        if (left_nothing)
+            s_acknowledge (self, branch, order);
+        return left_nothing;
+    }
+    if (commit && branch->vote != VOTE_READ_ONLY) {
+        context_drop (self->context, order, "a branch that has not voted cannot be committed");
+        return true;
+    }
+
+    s_defer (&branch->leader_request, order);
+    if (branch->state == COMMITTING || branch->state == ENDING)
+        return true;
+    if (commit && branch->pinned) {
+        s_move (self, branch, ENDING);
+        s_work (self, branch, WORK_END)->commit = true;
+    } else
+        s_give_up_because (self, branch, TXC_EBRANCH, "the coordinator has rolled the transaction back");
+    return true;
+}
+
+bool open_deadlock (open_t *self, const branch_id_t *id, const msg_t *message)
+{
+    ASSERT (message->type == MSG_DEADLOCK);
+    context_t *context = self->context;
+    branch_t *branch = s_find (self, id);
+    if (!branch)
+        return false;
+    if (branch->count != message->deadlock.statement || !s_is_working (branch)) {
+        context_drop (context, message, "the branch has gone on since its wait was reported");
+        return true;
+    }
+
+    char other[GTRID_MAX + 1];
+    errinfo_t error;
+    error_set (&error, TXC_ERM, "deadlock across databases with transaction %s: run the transaction again",
+               gtrid_format (&message->deadlock.other, other));
+    memcpy (error.sqlstate, "40P01", sizeof "40P01");
+    if (branch->state != ACTIVE && !branch->error)
+        branch->reply_ms =
+            context->now_ms + VICTIM_LEAST_MS + context_draw (context) % (VICTIM_MOST_MS - VICTIM_LEAST_MS);
+    s_give_up (self, branch, &error);
+    return true;
+}
+
+bool open_release (open_t *self, const branch_id_t *id, int code, const char *why)
+{
+    branch_t *branch = s_find (self, id);
+    if (!branch || s_has_ended (branch))
+        return false;
+    if (s_is_active (branch) || branch->state == READ_ONLY)
+        s_give_up_because (self, branch, code, why);
+    return true;
+}
+
+void open_revoke (open_t *self, const branch_id_t *id)
+{
+    branch_t *branch = s_find (self, id);
+    if (branch && (s_is_working (branch) || branch->state == READ_ONLY))
+        s_give_up_because (self, branch, TXC_EPERM, "the key that began the branch was revoked");
+}
+
+void open_abandon (open_t *self, uint8_t rm, bool keeps_votes)
+{
+    LIST_EACH (&self->open, link)
+    {
+        const branch_t *branch = CONTAINER (link, branch_t, link);
+        if (branch->id.rm == rm && !(keeps_votes && branch->state == READ_ONLY))
+            open_release (self, &branch->id, TXC_ERMFAIL,
+                          "the agent no longer serves the database of this branch");
+    }
+}
+
+/* --- time and sessions --------------------------------------------------------------------------- */
+
+/* The transaction may have been aborted although the session is still open, and the order may have been lost.
+ */
+static void s_inquire (open_t *self, branch_t *branch)
+{
+    context_t *context = self->context;
+    bool has_voted = branch->state == READ_ONLY;
+    branch->inquire_ms =
+        has_voted ? context_again_ms (context, branch->since_ms, context->config.inquiry_ms, INQUIRY_MAX_MS)
+                  : context->now_ms + OPEN_INQUIRY_MS;
+    s_set_timer (self, branch);
+    msg_t *inquiry = context_inquire (context, &branch->id);
+    inquiry->inquiry.age_ms = context->now_ms - branch->began_ms;
+    inquiry->inquiry.timeout_ms = (uint32_t) (branch->deadline_ms - branch->began_ms);
+    inquiry->inquiry.swept_slot = context->rms[branch->id.rm].swept_slot;
+    inquiry->inquiry.read_only = has_voted;
+    inquiry->inquiry.only = !has_voted;
+    inquiry->inquiry.young = epoch_compare (branch->epoch, context->epoch) == 0;
+}
+
+static void s_send_withheld_replies (open_t *self, branch_t *branch)
+{
+    branch->reply_ms = 0;
+    s_set_timer (self, branch);
+    LIST_EACH (&branch->statements.list, link)
+    {
+        const branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
+        if (statement->state == STATEMENT_DONE)
+            s_reply (self, branch, statement);
+    }
+}
+
+uint64_t open_next_ms (const open_t *self)
+{
+    return heap_next_ms (&self->timers);
+}
+
+void open_tick (open_t *self)
+{
+    uint64_t now_ms = self->context->now_ms;
+    for (heap_node_t *node; (node = heap_pop (&self->timers, now_ms)) != NULL;) {
+        branch_t *branch = CONTAINER (node, branch_t, timer);
+        if (branch->reply_ms && branch->reply_ms <= now_ms)
+            s_send_withheld_replies (self, branch);
+        else if (s_is_active (branch) && branch->deadline_ms <= now_ms)
+            s_give_up_because (self, branch, TXC_ETIMEDOUT,
+                               branch->key ? "the transaction's time-out, or the limit of its key (timeout= "
+                                             "in the keyring), passed before it was committed"
+                                           : "the transaction's time-out passed before it was committed");
+        else
+            s_inquire (self, branch);
+    }
+
+    /* A forgotten floor lets a very late first statement begin a branch.  That branch gets a new token, so no
+     * commit lists it. */
+    if (self->clients.count > CLIENTS_MAX)
+        s_forget_idle_clients (self);
+}
+
+void open_list_sessions (const open_t *self, buffer_t *numbers)
+{
+    LIST_EACH (&self->open, link)
+    context_name_session (self->context, numbers, &CONTAINER (link, branch_t, link)->id.gtrid);
+}
+
+void open_closed (open_t *self, const closed_sessions_t *closed)
+{
+    LIST_EACH (&self->open, link)
+    {
+        branch_t *branch = CONTAINER (link, branch_t, link);
+        if (!closed_sessions_have (closed, &branch->id.gtrid))
+            continue;
+        if (s_is_working (branch))
+            s_give_up_because (self, branch, TXC_ESESSION,
+                               "the application's session was closed before it committed");
+        else if (branch->state == READ_ONLY)
+            s_inquire (self, branch);
+    }
+}
+
+/* --- questions ----------------------------------------------------------------------------------- */
+
+uint64_t open_token (const open_t *self, const branch_id_t *id)
+{
+    const branch_t *branch = s_find (self, id);
+    return branch ? branch->id.token : 0;
+}
+
+uint64_t open_client_route (const open_t *self, const branch_id_t *id)
+{
+    const branch_t *branch = s_find (self, id);
+    return branch ? branch->route : 0;
+}
+
+bool open_has (const open_t *self, const branch_id_t *id)
+{
+    const branch_t *branch = s_find (self, id);
+    return branch && !s_has_ended (branch);
+}
+
+uint32_t open_count_of (open_t *self, uint8_t rm, uint64_t sender)
+{
+    uint32_t count = 0;
+    LIST_EACH (&self->open, link)
+    {
+        const branch_t *branch = CONTAINER (link, branch_t, link);
+        count += branch->id.rm == rm && s_client (self, branch->id.gtrid.session)->sender == sender;
+    }
+    return count;
+}
+
+bool open_is_preparing (const open_t *self, const gtrid_t *gtrid)
+{
+    for (const branch_t *branch = NULL; (branch = s_next_of (self, gtrid, branch)) != NULL;)
+        if (branch->state == PREPARING)
+            return true;
+    return false;
+}
+
+uint64_t open_oldest_statement_ms (const open_t *self, uint8_t rm, uint64_t after_ms)
+{
+    uint64_t oldest_ms = NEVER_MS;
+    LIST_EACH (&self->open, link)
+    {
+        const branch_t *branch = CONTAINER (link, branch_t, link);
+        if (branch->id.rm != rm || branch->since_ms <= after_ms)
+            continue;
+        if (statements_first (&branch->statements, STATEMENT_RUNNING))
+            oldest_ms = earlier_ms (oldest_ms, branch->since_ms);
+    }
+    return oldest_ms;
+}
+
+lock_party_t open_lock_party (const open_t *self, const branch_id_t *id)
+{
+    const branch_t *branch = s_find (self, id);
+    return (lock_party_t){.gtrid = id->gtrid, .token = id->token, .statement = branch ? branch->count : 0};
+}
+
+const char *open_label (const open_t *self, const gtrid_t *gtrid)
+{
+    for (const branch_t *branch = NULL; (branch = s_next_of (self, gtrid, branch)) != NULL;)
+        if (branch->label)
+            return branch->label;
+    return "";
+}
+
+static void s_view (const open_t *self, const branch_t *branch, branch_view_t *view)
+{
+    static const struct {
+        const char *state, *waits;
+        branch_phase_t phase;
+    } shown[COMMITTED] = {[ACTIVE] = {"active", "the application", BRANCH_ACTIVE},
+                          [EXECUTING] = {"active", "a statement", BRANCH_ACTIVE},
+                          [PREPARING] = {"preparing", "the resource manager", BRANCH_PREPARING},
+                          [READ_ONLY] = {"read-only", "the coordinator", BRANCH_READ_ONLY},
+                          [COMMITTING] = {"one-phase commit", "the resource manager", BRANCH_ENDING},
+                          [ENDING] = {"ending", "the resource manager", BRANCH_ENDING}};
+    const context_t *context = self->context;
+    *view = (branch_view_t){.id = branch->id,
+                            .number = branch->number,
+                            .key = branch->key,
+                            .age_ms = context->now_ms - branch->began_ms,
+                            .waits_ms = context->now_ms - branch->since_ms,
+                            .rm = context->config.rms[branch->id.rm].name,
+                            .state = shown[branch->state].state,
+                            .waits = shown[branch->state].waits,
+                            .label = branch->label ? branch->label : "",
+                            .obstacle = "",
+                            .statements = branch->count,
+                            .phase = (uint8_t) shown[branch->state].phase,
+                            .vote = branch->vote,
+                            .pinned = branch->pinned};
+    bool is_ending = view->phase == BRANCH_PREPARING || view->phase == BRANCH_ENDING;
+    if (is_ending && view->waits_ms >= DATABASE_SLOW_MS)
+        view->obstacle = DATABASE_IS_SLOW;
+}
+
+bool open_each (const open_t *self, branch_visit_fn *visit, void *arg)
+{
+    LIST_EACH (&self->open, link)
+    {
+        branch_view_t view;
+        s_view (self, CONTAINER (link, branch_t, link), &view);
+        if (!visit (arg, &view))
+            return false;
+    }
+    return true;
+}
+
+uint32_t open_count_ended (const open_t *self)
+{
+    return self->n_ended;
+}

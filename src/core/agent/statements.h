@@ -1,0 +1,61 @@
+/*
+ * statements.h - the statements of one open branch.  Only open.c uses this.
+ *
+ * Statements run once, in the order of their arrival.  A statement keeps its
+ * answer until its sender has acknowledged it, so that a repeated request is
+ * answered and not run twice.
+ */
+#ifndef CORE_AGENT_STATEMENTS_H
+#define CORE_AGENT_STATEMENTS_H
+
+#include "base/list.h"
+#include "core/common/message.h"
+
+typedef enum statement_state { STATEMENT_QUEUED, STATEMENT_RUNNING, STATEMENT_DONE } statement_state_t;
+
+typedef struct branch_statement {
+    list_t link;
+    uint8_t state; /* statement_state_t */
+    uint64_t origin, route;
+    uint32_t seq;
+    uint8_t isolation;
+    bool last;    /* the branch is prepared with this statement, and its vote travels with the answer */
+    blob_t *body; /* the statement, and then its result */
+    /* The answer: */
+    uint32_t count;   /* how many statements of the branch had succeeded */
+    errinfo_t *error; /* NULL: the statement has succeeded */
+    uint8_t vote;     /* vote_t */
+    uint64_t lock;    /* of the vote */
+} branch_statement_t;
+
+enum { ORIGINS_MAX = 16 }; /* processes that share one branch */
+
+typedef struct statements {
+    list_t list;
+    uint32_t n_origins;
+    struct {
+        uint64_t origin;
+        uint32_t seq; /* of the last statement that this process has sent */
+    } origins[ORIGINS_MAX];
+} statements_t;
+
+void statements_init (statements_t *self);
+void statements_fini (statements_t *self);
+
+/* Returns the statement that this EXEC repeats, or NULL. */
+branch_statement_t *statements_find (const statements_t *self, const msg_t *exec);
+
+/* Returns the first statement in this state, or NULL. */
+branch_statement_t *statements_first (const statements_t *self, statement_state_t state);
+
+/* Frees the answers that this EXEC acknowledges. */
+void statements_acknowledge (statements_t *self, const msg_t *exec);
+
+/* Queues the statement of an EXEC.  TXC_EOVERLOAD: max statements are kept already, or too many processes
+ * share the branch.  TXC_EPROTO: it is not the next statement of its process. */
+int statements_add (statements_t *self, const msg_t *exec, bool last, uint32_t max);
+
+/* Stores the answer, with a reference to result and a copy of error.  Either may be NULL. */
+void statement_finish (branch_statement_t *self, uint32_t count, blob_t *result, const errinfo_t *error);
+
+#endif

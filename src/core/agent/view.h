@@ -1,0 +1,60 @@
+/*
+ * view.h - what operators and tests see of an agent's branches and databases.
+ *
+ * All pointers are valid until the agent's next step.
+ */
+#ifndef CORE_AGENT_VIEW_H
+#define CORE_AGENT_VIEW_H
+
+#include "core/common/work.h"
+
+/* The state of a branch, as operators see it. */
+typedef enum branch_phase {
+    BRANCH_ACTIVE,    /* the branch has not voted, so it can only be rolled back */
+    BRANCH_PREPARING, /* the branch is being prepared, or the database is asked about it */
+    BRANCH_READ_ONLY, /* the branch has voted read-only, so it can be ended without harm */
+    BRANCH_IN_DOUBT,  /* the branch is prepared, and can be committed or rolled back by hand */
+    BRANCH_ENDING     /* the branch is decided, and is being ended */
+} branch_phase_t;
+
+/* A branch that has not ended. */
+typedef struct branch_view {
+    branch_id_t id;
+    uint64_t number; /* work_t.branch; 0: the branch is open on a connection of its application */
+    uint64_t key;    /* key_grant_t.key of its first statement, while it is open; otherwise 0 */
+    uint64_t age_ms;
+    uint64_t waits_ms; /* for how long it has been in this state */
+    const char *rm;
+    const char *state;    /* for example "active", "prepared" or "committing" */
+    const char *waits;    /* the reason why the branch waits */
+    const char *label;    /* the application's name for the transaction, or "" */
+    const char *obstacle; /* why its end has failed until now, or "" */
+    uint32_t statements;
+    uint8_t phase;    /* branch_phase_t */
+    uint8_t vote;     /* vote_t */
+    bool quarantined; /* the leader cannot tell its outcome, so an operator must decide */
+    bool pinned;      /* the branch has a connection of the agent */
+} branch_view_t;
+
+/* Returns false to stop the iteration. */
+typedef bool (branch_visit_fn) (void *arg, const branch_view_t *view);
+
+/* An operator is shown so many markers of each of the two lists.  A repair deletes only these. */
+enum { LOST_LISTED_MAX = 20000 };
+
+typedef struct database_view {
+    bool attached;       /* the agent holds its lock there, and has searched for prepared branches */
+    uint8_t standing;    /* standing_t */
+    const char *trouble; /* why the database is not served or not swept, or "" */
+    cursor_t cursor;
+    uint64_t
+        gap_ms; /* if the cursor has a gap: how long ago the agent has found it, under its present lock */
+    uint64_t scanned_ms; /* how long ago the last complete scan began; UINT64_MAX: there was none */
+    /* how long ago the sweep began that the following lists rest on; UINT64_MAX: there was none */
+    uint64_t swept_ms;
+    const blob_t *lost;     /* markers of the kinds LOST and UNSURE (common/markers.h) */
+    const blob_t *unlogged; /* markers of commits for which the coordinator's log has no outcome */
+    bool truncated;         /* the database has more markers than one scan reads */
+} database_view_t;
+
+#endif

@@ -1,0 +1,188 @@
+/*
+ * net_peers.c - the peers that connect to the listening socket.
+ *
+ * Rights never depend on a routing id: each message names its sender's key, in
+ * the property User-Id.  The id only says where an answer goes.  So a route
+ * belongs to one key, and no peer must be able to take the id of another one.
+ *
+ * ZeroMQ's authentication handler (ZAP) gives each connection an id that its peer
+ * never learns.  But libzmq 4.3 reads the peer's own choice after it has asked the
+ * handler, and this choice counts if the handler has answered by then.  The choice
+ * is usually empty, and libzmq then generates an id from a random start.  A
+ * connection that has really chosen an id is not served.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "base/check.h"
+#include "net/net_impl.h"
+
+enum {
+    GENERATED_ID_BYTES = 5, /* libzmq's own ids are a zero byte and a counter */
+    PROBE_MS = 1000         /* a connection counts as open for so long after it was last known to be */
+};
+
+static void s_random (void *bytes, size_t size)
+{
+    ssize_t got = getrandom (bytes, size, 0);
+    ASSERT (got == (ssize_t) size);
+}
+
+void net_draw_ids (net_t *self)
+{
+    s_random (self->id_prefix, sizeof self->id_prefix);
+    self->id_prefix[0] |= 1; /* ids that begin with a zero byte are libzmq's */
+
+    /* A new socket takes the start of its counter from rand, and libzmq 4.3.4 aborts if the counter reaches
+     * an id that a peer has chosen. */
+    unsigned seed;
+    s_random (&seed, sizeof seed);
+    srand (seed);
+}
+
+/* True if no peer can have guessed this id. */
+static bool s_is_secret (const net_t *self, const uint8_t *id, size_t size)
+{
+    if (size == GENERATED_ID_BYTES)
+        return id[0] == 0;
+    return size == ZAP_ID_BYTES && memcmp (id, self->id_prefix, sizeof self->id_prefix) == 0;
+}
+
+/* --- counting connections ------------------------------------------------------------------------ */
+
+/* Forgets the route if its connection is closed.  ZeroMQ tells that only to a sender, so the peer gets a
+ * frame without messages. */
+static bool s_is_open (net_t *self, route_t *route, uint64_t now_ms)
+{
+    if (now_ms < route->seen_ms + PROBE_MS)
+        return true;
+    route->seen_ms = now_ms;
+    return net_probe (self, route);
+}
+
+/* Counts the routes of all keys with this owner.  With probe, the closed ones are forgotten first. */
+static uint32_t s_count (net_t *self, uint64_t owner, bool probe)
+{
+    uint64_t now_ms = net_now_ms();
+    uint32_t count = 0;
+    LIST_EACH (&self->routes.peers, link)
+    {
+        route_t *route = CONTAINER (link, route_t, used);
+        count += route->owner == owner && (!probe || s_is_open (self, route, now_ms));
+    }
+    return count;
+}
+
+/* Closed connections go first, because a forgotten open one no longer counts against its key. */
+static void s_make_room (net_t *self)
+{
+    if (!routes_victim (&self->routes))
+        return;
+    uint64_t now_ms = net_now_ms();
+    LIST_EACH (&self->routes.peers, link)
+    {
+        route_t *route = CONTAINER (link, route_t, used);
+        if (route->key[0])
+            s_is_open (self, route, now_ms);
+    }
+    route_t *victim = routes_victim (&self->routes);
+    if (victim) {
+        self->counters.evicted++;
+        net_forget (self, victim);
+    }
+}
+
+/* owner: NULL for a peer that needs no key. */
+static route_t *s_add (net_t *self, const void *id, size_t size, const principal_t *owner)
+{
+    s_make_room (self);
+    route_t *route = routes_add_peer (&self->routes, id, size);
+    route->seen_ms = net_now_ms();
+    net_set_key (route, owner);
+    return route;
+}
+
+/* --- handshakes ---------------------------------------------------------------------------------- */
+
+static zap_status_t s_admit (void *arg, const char *address, const char *key, uint8_t id[ZAP_ID_BYTES])
+{
+    net_t *self = arg;
+    const principal_t *owner = keyring_find (self->secure->keyring, key);
+    if (!owner) {
+        net_report (self, "refused a connection from %s: the key %s is not in the keyring", address, key);
+        return ZAP_UNKNOWN;
+    }
+    bool is_full = s_count (self, owner->id, false) >= owner->max_connections &&
+                   s_count (self, owner->id, true) >= owner->max_connections;
+    if (is_full) {
+        net_report (self,
+                    "refused a connection from %s: %s %s has its limit of %u (connections= in the keyring)",
+                    address, role_name (owner->role), owner->name, owner->max_connections);
+        return ZAP_TOO_MANY;
+    }
+    memcpy (id, self->id_prefix, sizeof self->id_prefix);
+    s_random (id + sizeof self->id_prefix, ZAP_ID_BYTES - sizeof self->id_prefix);
+    s_add (self, id, ZAP_ID_BYTES, owner);
+    return ZAP_ACCEPTED;
+}
+
+void net_answer_handshakes (net_t *self)
+{
+    if (self->secure)
+        secure_answer (self->secure, s_admit, self);
+}
+
+/* --- messages ------------------------------------------------------------------------------------ */
+
+route_t *net_peer (net_t *self, zmq_msg_t *id_part, const zmq_msg_t *part)
+{
+    const uint8_t *id = zmq_msg_data (id_part);
+    size_t size = zmq_msg_size (id_part);
+    const char *key = self->secure ? zmq_msg_gets (part, "User-Id") : NULL;
+    key = key ? key : "";
+    const principal_t *owner = *key ? keyring_find (self->secure->keyring, key) : NULL;
+    if (*key && !owner) {
+        net_report (self, "ignored a message: its sender's key is no longer in the keyring");
+        return NULL;
+    }
+
+    /* libzmq does not limit the size of an id that a peer chooses. */
+    if (size > IDENTITY_MAX || (self->secure && !s_is_secret (self, id, size))) {
+        self->counters.refused++;
+        net_report (
+            self, "ignored a message of %s: its connection has chosen a routing id; leave that to the server",
+            owner ? owner->name : "a local peer");
+        return NULL;
+    }
+
+    /* Answers that are still due on the old route must not reach another key. */
+    route_t *route = routes_find_peer (&self->routes, id, size);
+    if (route && strcmp (route->key, key) != 0) {
+        net_forget (self, route);
+        route = NULL;
+    }
+    if (!route)
+        return s_add (self, id, size, owner);
+    routes_touch (&self->routes, route);
+    return route;
+}
+
+void net_list_peers (net_t *self, char *text, size_t size)
+{
+    ASSERT (size > 0);
+    text[0] = '\0';
+    size_t used = 0;
+    for (size_t i = 0; self->secure && used < size; i++) {
+        const principal_t *owner = keyring_nth (self->secure->keyring, i);
+        if (!owner)
+            break;
+        uint32_t count = s_count (self, owner->id, true);
+        if (count > 0)
+            used += (size_t) snprintf (text + used, size - used, "%s%s (%u)", used ? ", " : "", owner->name,
+                                       count);
+    }
+}

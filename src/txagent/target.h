@@ -1,0 +1,55 @@
+/*
+ * target.h - a resource manager as its pool and its workers see it, and the
+ * translation between the plugin's values and those of the core.
+ */
+#ifndef TXAGENT_TARGET_H
+#define TXAGENT_TARGET_H
+
+#include "txagent/item.h"
+
+/* The values of msg_t.sender that one key name can have. */
+typedef struct senders {
+    uint64_t of_client, of_operator;
+} senders_t;
+
+/* Nothing in here changes while the agent runs, so any thread can read it. */
+typedef struct target {
+    const txc_rm_switch_t *plugin;
+    const txc_rm_markers_t
+        *markers; /* NULL: the plugin has no markers, or the configuration turns them off */
+    txc_rm_t *rm;
+    char name[RM_NAME_MAX + 1];
+    char instance[AGENT_NAME_MAX + 1]; /* the agent's name */
+    bool last_resource;
+    uint32_t n_logins;            /* the key names that have their own accounts */
+    txc_rm_login_t *logins;       /* owns its texts */
+    senders_t *senders;           /* for each login */
+    uint32_t connections;         /* for branches */
+    uint32_t service_connections; /* with the recovery account, without the one that holds the lock */
+    uint32_t lock_timeout_ms;     /* of a branch */
+    size_t result_size;           /* the limit in bytes */
+    size_t statement_size;        /* the limit in bytes */
+} target_t;
+
+/* Returns the account with which the branches of this key (msg_t.sender) run. */
+txc_rm_account_t target_account (const target_t *self, uint64_t sender);
+
+/* The XID of a branch, with room for its texts. */
+typedef struct names {
+    char gtrid[GTRID_MAX + 1], bqual[BQUAL_MAX + 1];
+    txc_rm_xid_t xid;
+} names_t;
+
+/* Fills in names for the item's branch, and returns its XID. */
+const txc_rm_xid_t *target_xid (const target_t *self, const item_t *item, names_t *names);
+
+/* Reads a branch that the plugin lists.  Returns false if txcoord has not made this branch. */
+bool target_parse (const txc_rm_found_t *branch, listed_t *listed);
+
+/* Stores the plugin's answer in item->done.  The error is stored only if the status is no success. */
+void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, const txc_rm_error_t *error);
+
+/* Stores an error of the agent's own in item->done. */
+void target_fail (const target_t *self, item_t *item, work_status_t status, int code, const char *text);
+
+#endif

@@ -1,0 +1,200 @@
+#include "config.h"
+
+#include "txagent/watch.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "daemon/report.h"
+
+void watch_init (watch_t *self, const char *rm, const char *endpoint)
+{
+    *self = (watch_t){.rm = rm, .endpoint = endpoint, .standing = STANDING_STANDBY};
+}
+
+void watch_fini (watch_t *self)
+{
+    free (self->foreign.bytes);
+    free (self->sessions.bytes);
+}
+
+const char *watch_command (const watch_t *self, const listed_t *branch, char text[WATCH_COMMAND_SIZE])
+{
+    char gtrid[GTRID_MAX + 1];
+    snprintf (text, WATCH_COMMAND_SIZE,
+              "txctl --agent %s --rm %s --token %016" PRIx64 " resolve %s commit|rollback", self->endpoint,
+              branch->rm, branch->found.token, gtrid_format (&branch->found.gtrid, gtrid));
+    return text;
+}
+
+uint64_t watch_session_of (const watch_t *self, const branch_id_t *id)
+{
+    const enlisted_session_t *sessions = ARRAY_OF (enlisted_session_t, self->sessions);
+    for (uint32_t i = 0; i < ARRAY_COUNT (enlisted_session_t, self->sessions); i++)
+        if (branch_id_equal (&sessions[i].id, id))
+            return sessions[i].session;
+    return 0;
+}
+
+size_t watch_count (const blob_t *markers, marker_kind_t kind)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < markers_count (markers); i++)
+        count += markers_at (markers, i).kind == kind;
+    return count;
+}
+
+/* --- the results of the keeper --------------------------------------------------- */
+
+/* Stores the text, and returns true if it differs from the stored one. */
+static bool s_is_news (char stored[TEXT_MAX + 1], const char *text)
+{
+    bool differs = strcmp (stored, text) != 0;
+    copy_text (stored, TEXT_MAX + 1, text);
+    return differs;
+}
+
+/* Returns a branch of the new list that the last scan has listed too, or NULL. */
+static const listed_t *s_staying (const watch_t *self, const buffer_t *list)
+{
+    const listed_t *before = ARRAY_OF (listed_t, self->foreign), *now = ARRAY_OF (listed_t, *list);
+    for (uint32_t i = 0; i < ARRAY_COUNT (listed_t, *list); i++)
+        for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, self->foreign); k++)
+            if (now[i].found.token == before[k].found.token &&
+                gtrid_equal (&now[i].found.gtrid, &before[k].found.gtrid))
+                return &now[i];
+    return NULL;
+}
+
+/* Another cluster that is running can share the server.  Its branches are prepared only for a moment, so the
+ * warning needs a branch that two scans in a row have listed. */
+static void s_tell_foreign (watch_t *self, const buffer_t *list)
+{
+    char command[WATCH_COMMAND_SIZE];
+    const listed_t *branch = s_staying (self, list);
+    if (branch && !self->has_foreign)
+        report_line (
+            REPORT_WARNING, NULL,
+            "resource manager %s has %u prepared branches of another cluster, which keep their locks. "
+            "txctl in-doubt lists them. If that cluster is gone, end each by hand, for example: %s",
+            self->rm, ARRAY_COUNT (listed_t, *list), watch_command (self, branch, command));
+    self->has_foreign = branch != NULL;
+}
+
+static void s_scanned (watch_t *self, item_t *item)
+{
+    if (s_is_news (self->scan_error, ""))
+        report_line (REPORT_NOTICE, NULL, "resource manager %s: %s", self->rm,
+                     self->is_locked_out ? "this agent has taken the lock in the database" : "served again");
+    self->was_attached = true;
+    self->is_locked_out = false;
+    s_tell_foreign (self, &item->foreign);
+    array_move (&self->foreign, &item->foreign);
+    array_move (&self->sessions, &item->sessions);
+}
+
+static void s_scan_failed (watch_t *self, const work_done_t *done)
+{
+    bool was_locked_out = self->is_locked_out, is_news = s_is_news (self->scan_error, done->error.text);
+    self->is_locked_out = done->error.code == TXC_ELOCKED;
+    self->foreign.size = self->sessions.size = 0;
+    if (self->is_locked_out && !was_locked_out)
+        report_line (REPORT_NOTICE, NULL, "resource manager %s: this agent waits as a standby: %s", self->rm,
+                     done->error.text);
+    else if (!self->is_locked_out && is_news)
+        report_line (REPORT_ERROR, NULL, "resource manager %s: %s%s", self->rm,
+                     done->status == WORK_LOST ? "" : "not served: ", done->error.text);
+}
+
+/* RETRY is no error: a listed branch is still prepared, and the core commits it first. */
+static void s_swept (watch_t *self, const work_done_t *done)
+{
+    if (done->status == WORK_RETRY || !s_is_news (self->sweep_error, done->error.text))
+        return;
+    if (done->status == WORK_OK)
+        report_line (REPORT_NOTICE, NULL, "resource manager %s: the sweep of its markers works again",
+                     self->rm);
+    else
+        report_line (REPORT_ERROR, NULL, "resource manager %s: cannot sweep its markers: %s", self->rm,
+                     done->error.text);
+}
+
+void watch_result (watch_t *self, item_t *item)
+{
+    if (item->done.op == WORK_SWEEP)
+        s_swept (self, &item->done);
+    else if (item->done.status == WORK_OK)
+        s_scanned (self, item);
+    else
+        s_scan_failed (self, &item->done);
+}
+
+/* --- the core's view ---------------------------------------------------------------- */
+
+static void s_tell_standing (watch_t *self, const database_view_t *view)
+{
+    uint8_t before = self->standing;
+    self->standing = view->standing;
+    if (view->standing == before)
+        return;
+    if (view->standing == STANDING_REJECTED)
+        report_line (REPORT_ERROR, NULL, "resource manager %s rejects the coordinator's log: %s", self->rm,
+                     view->trouble);
+    else if (view->standing == STANDING_ACCEPTED)
+        report_line (before == STANDING_REJECTED ? REPORT_NOTICE : REPORT_INFO, NULL,
+                     "resource manager %s accepts the coordinator's log", self->rm);
+    else if (view->standing == STANDING_CHECKING)
+        report_line (REPORT_INFO, NULL,
+                     "resource manager %s: the coordinator compares its log with the database", self->rm);
+    else if (view->attached) /* otherwise the failed scan has told the reason */
+        report_line (REPORT_NOTICE, NULL,
+                     "resource manager %s: the coordinator has not chosen this agent%s%s", self->rm,
+                     view->trouble[0] ? ": " : "", view->trouble);
+}
+
+/* The leader gives a reason if it can never choose this agent, so that an operator must act. */
+static void s_tell_refusal (watch_t *self, const database_view_t *view)
+{
+    if (view->standing != STANDING_STANDBY)
+        self->refusal[0] = '\0';
+    else if (view->attached && view->trouble[0] && s_is_news (self->refusal, view->trouble))
+        report_line (REPORT_ERROR, NULL, "resource manager %s: the coordinator refuses this agent: %s",
+                     self->rm, view->trouble);
+}
+
+static void s_tell_lost (watch_t *self, const database_view_t *view)
+{
+    size_t n_lost = markers_count (view->lost), n_unlogged = markers_count (view->unlogged);
+    if (n_lost > self->n_lost)
+        report_line (
+            REPORT_ERROR, NULL,
+            "resource manager %s lacks %zu committed transactions, and may lack %zu more; run txctl lost %s",
+            self->rm, watch_count (view->lost, MARKER_LOST), watch_count (view->lost, MARKER_UNSURE),
+            self->rm);
+    if (n_unlogged > self->n_unlogged)
+        report_line (
+            REPORT_ERROR, NULL,
+            "resource manager %s has %zu commits for which the coordinator's log has no outcome; run txctl "
+            "lost %s",
+            self->rm, n_unlogged, self->rm);
+    if (view->cursor.gap && !self->gap)
+        report_line (
+            REPORT_ERROR, NULL,
+            "resource manager %s is older than the coordinator's history, so it may lack commits that "
+            "nobody can list; run txctl lost %s",
+            self->rm, self->rm);
+    self->n_lost = n_lost;
+    self->n_unlogged = n_unlogged;
+    self->gap = view->cursor.gap;
+}
+
+void watch_view (watch_t *self, const database_view_t *view)
+{
+    s_tell_standing (self, view);
+    s_tell_refusal (self, view);
+    if (view->attached)
+        s_tell_lost (self, view);
+}

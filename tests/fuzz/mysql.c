@@ -1,0 +1,14 @@
+/*
+ * Feeds bytes of libFuzzer's to the screen of the MariaDB plugin.  Build and run it with tests/fuzz/run.
+ */
+#include "config.h"
+
+#include "mysql/my.h"
+#include "screen.h"
+
+static bool s_is_refused (const char *sql, size_t size)
+{
+    my_verdict_t verdict = my_screen (sql, size);
+    ASSERT ((verdict.why != NULL) == (verdict.kind == MY_REFUSED));
+    return verdict.kind == MY_REFUSED;
+}

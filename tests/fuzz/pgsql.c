@@ -1,0 +1,17 @@
+/*
+ * Feeds bytes of libFuzzer's to the screen of the PostgreSQL plugin.  Build and run it with tests/fuzz/run.
+ */
+#include "config.h"
+
+#include "pgsql/pg.h"
+#include "screen.h"
+
+static bool s_is_refused (const char *sql, size_t size)
+{
+    char *text = mem_calloc (size + 1, 1);
+    memcpy (text, sql, size);
+    pg_verdict_t verdict = pg_judge (text, size);
+    ASSERT (verdict.params >= 0 && verdict.params <= PG_PARAMS_MAX);
+    free (text);
+    return verdict.refused != NULL;
+}

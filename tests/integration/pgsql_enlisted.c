@@ -1,0 +1,664 @@
+/*
+ * Enlisted branches: the library's scripts on a real connection, and what the agent's plugin sees of them.
+ *
+ * Most tests run with both kinds of driver: one that takes several statements in a text, and one that does
+ * not.
+ */
+#include "config.h"
+
+#include "pgsql_harness.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "libtxcoord/enlisted.h"
+#include "shared/pg_sql.h"
+
+/* An application's connection, with its current branch. */
+typedef struct app {
+    PGconn *pg;
+    bool several, markers;
+    unsigned number; /* tells the connection from earlier ones at the same address */
+    int round_trips; /* of the latest script */
+    branch_t id;
+    enlisted_t enlisted;
+} app_t;
+
+static int s_setup (void **state)
+{
+    fresh_bank (state);
+    if (admin_value ("SELECT to_regrole('shop')")[0])
+        return 0;
+    admin ("CREATE ROLE shop LOGIN", "CREATE ROLE \"ten'ant\\\" ROLE shop", "CREATE ROLE stranger LOGIN",
+           "GRANT ALL ON acct TO PUBLIC", NULL);
+    install ("bank", "postgres", "-v app=shop");
+    return 0;
+}
+
+/* --- the driver ------------------------------------------------------------------- */
+
+static void s_notice (void *arg, const PGresult *notice)
+{
+    if (strcmp (PQresultErrorField (notice, PG_DIAG_SEVERITY_NONLOCALIZED), "WARNING") == 0 && arg)
+        *(int *) arg = 1;
+}
+
+static void s_take (PGresult *result, txc_sql_reply_t *reply)
+{
+    copy_text (reply->sqlstate, sizeof reply->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
+    copy_text (reply->text, sizeof reply->text, PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
+    copy_text (reply->tag, sizeof reply->tag, PQcmdStatus (result));
+    if (PQntuples (result) == 0)
+        return;
+    reply->n_values = PQnfields (result) < TXC_SQL_VALUES ? PQnfields (result) : TXC_SQL_VALUES;
+    for (int i = 0; i < reply->n_values; i++)
+        copy_text (reply->values[i], sizeof reply->values[i], PQgetvalue (result, 0, i));
+}
+
+static txc_sql_reply_t s_send (app_t *app, const char *sql)
+{
+    txc_sql_reply_t reply = {0};
+    PQsetNoticeReceiver (app->pg, s_notice, &reply.warned);
+    PQsendQuery (app->pg, sql);
+    int n = 0;
+    for (PGresult *result; (result = PQgetResult (app->pg)) != NULL; n++) {
+        s_take (result, &reply);
+        PQclear (result);
+    }
+    PQsetNoticeReceiver (app->pg, s_notice, NULL);
+    reply.lost = PQstatus (app->pg) != CONNECTION_OK;
+    assert_true (app->several || reply.lost || n == 1);
+    return reply;
+}
+
+static unsigned long long s_session (void *arg)
+{
+    const app_t *app = arg;
+    return (unsigned long long) PQbackendPID (app->pg) << 32 | app->number;
+}
+
+static void s_connect_to (app_t *app, const char *user, const char *database, bool several)
+{
+    static unsigned number;
+    char conninfo[256];
+    snprintf (conninfo, sizeof conninfo, "host=%s user=%s dbname=%s", cluster(), user, database);
+    *app = (app_t){.pg = PQconnectdb (conninfo), .several = several, .markers = true, .number = ++number};
+    assert_int_equal (PQstatus (app->pg), CONNECTION_OK);
+}
+
+static void s_connect (app_t *app, bool several)
+{
+    s_connect_to (app, "shop", "bank", several);
+}
+
+/* The application's own statement, which must succeed.  Returns its first value, until the next call. */
+static const char *s_sql (app_t *app, const char *sql)
+{
+    static txc_sql_reply_t reply;
+    reply = s_send (app, sql);
+    if (reply.sqlstate[0])
+        fail_msg ("%s: %s", sql, reply.text);
+    return reply.values[0];
+}
+
+static work_status_t s_script (app_t *app, int op, bool is_prepared)
+{
+    enlisted_t *self = &app->enlisted;
+    app->round_trips = 0;
+    for (script_begin (self, (uint8_t) op, is_prepared); !self->over; app->round_trips++) {
+        txc_sql_reply_t reply = s_send (app, self->sql);
+        script_next (self, &reply);
+    }
+    return (work_status_t) self->done.status;
+}
+
+static work_status_t s_try_begin (app_t *app)
+{
+    identify (&app->id);
+    enlisted_t *self = &app->enlisted;
+    *self = (enlisted_t){
+        .rm = "bank_pg",
+        .driver = {.dialect = TXC_DIALECT_POSTGRESQL, .several = app->several, .session = s_session},
+        .arg = app,
+        .key = app->id.xid.key,
+        .lock = AGENT_LOCK,
+        .database = (uint64_t) atoll (admin_value (app->markers ? PG_SQL_DATABASE : PG_SQL_DATABASE_DIGEST)),
+        .markers = app->markers,
+        .left_ms = 60000};
+    snprintf (self->gid, sizeof self->gid, "%s:%s", app->id.gtrid, app->id.bqual);
+    greeting_recall (self);
+    return s_script (app, SCRIPT_BEGIN, false);
+}
+
+static void s_begin (app_t *app)
+{
+    if (s_try_begin (app) != WORK_OK)
+        fail_msg ("begin: %s", app->enlisted.done.error.text);
+}
+
+/* The branch did not begin, and has left no transaction. */
+static void s_assert_refused (app_t *app, int code, const char *says)
+{
+    assert_int_equal (s_try_begin (app), WORK_ERROR);
+    const errinfo_t *error = &app->enlisted.done.error;
+    if (error->code != code || !strstr (error->text, says))
+        fail_msg ("%d: %s", error->code, error->text);
+    assert_int_equal (PQtransactionStatus (app->pg), PQTRANS_IDLE);
+}
+
+static work_status_t s_prepare (app_t *app)
+{
+    return s_script (app, WORK_PREPARE, false);
+}
+
+/* Commits a debit in two phases.  Afterwards the library expects that the next branch writes, too. */
+static void s_debit (app_t *app)
+{
+    s_begin (app);
+    s_sql (app, DEBIT);
+    assert_int_equal (s_prepare (app), WORK_OK);
+    assert_int_equal (s_script (app, WORK_COMMIT, true), WORK_OK);
+}
+
+/* A branch can be concluded with a single-statement driver, in two texts, or in one. */
+enum { ONE_BY_ONE, IN_TWO_TEXTS, IN_ONE_TEXT, WAYS };
+
+/* Connects, and begins a branch that will be prepared in this way. */
+static void s_begin_for (app_t *app, int way)
+{
+    s_connect (app, way != ONE_BY_ONE);
+    if (way == IN_ONE_TEXT)
+        s_debit (app);
+    admin ("UPDATE acct SET bal = 1000", "DELETE FROM txcoord.branch", NULL);
+    s_begin (app);
+}
+
+/* --- preparing and committing --------------------------------------------------------- */
+
+static void test_an_enlisted_branch_is_prepared_with_its_marker (void **state)
+{
+    (void) state;
+    static const int round_trips[WAYS] = {4, 2, 1};
+    for (int way = 0; way < WAYS; way++) {
+        app_t app;
+        s_begin_for (&app, way);
+        assert_int_equal (app.round_trips, 3 - way);
+        s_sql (&app, DEBIT);
+        assert_int_equal (s_prepare (&app), WORK_OK);
+        assert_int_equal (app.round_trips, round_trips[way]);
+        assert_true (app.enlisted.done.marked);
+        assert_int_equal (app.enlisted.done.lock, AGENT_LOCK);
+        assert_status (settle (&app.id, false), TXC_RM_HELD);
+        assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
+        assert_status (settle (&app.id, false), TXC_RM_OK);
+        assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_ABSENT);
+        assert_int_equal (s_script (&app, WORK_ROLLBACK, true), WORK_ABSENT);
+        assert_balance ("995");
+        PQfinish (app.pg);
+    }
+}
+
+static void test_an_enlisted_one_phase_commit_has_a_marker_unless_it_was_refused (void **state)
+{
+    (void) state;
+    for (int several = 0; several < 2; several++) {
+        app_t app;
+        s_begin_for (&app, several);
+        s_sql (&app, DEBIT);
+        assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_OK);
+        assert_int_equal (app.round_trips, several ? 1 : 4);
+        s_begin (&app);
+        s_sql (&app, DEBIT);
+        assert_status (settle (&app.id, true), TXC_RM_ABSENT);
+        assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_ROLLED_BACK);
+        assert_int_equal (app.enlisted.done.error.code, TXC_EBRANCH);
+        assert_string_equal (app.enlisted.done.error.sqlstate, "");
+        assert_string_equal (markers(), "one-phase refused");
+        assert_balance ("995");
+        PQfinish (app.pg);
+    }
+}
+
+static void test_an_enlisted_branch_that_only_reads_is_never_prepared_without_a_marker (void **state)
+{
+    (void) state;
+    for (int i = 0; i < 2 * WAYS; i++) {
+        app_t app;
+        bool declared = i % 2;
+        s_begin_for (&app, i / 2);
+        s_sql (&app, declared ? "SET TRANSACTION READ ONLY" : "SELECT 1");
+        bool in_vain = i / 2 == IN_ONE_TEXT && !declared;
+        assert_int_equal (s_prepare (&app), in_vain ? WORK_OK : WORK_READ_ONLY);
+        assert_int_equal (s_script (&app, WORK_COMMIT, in_vain), WORK_OK);
+        assert_string_equal (markers(), in_vain ? "committed" : "");
+        s_begin (&app);
+        assert_int_equal (s_prepare (&app), WORK_READ_ONLY);
+        assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_ROLLED_BACK);
+        PQfinish (app.pg);
+    }
+}
+
+static void test_an_enlisted_write_before_read_only_is_not_lost_by_a_read_only_vote (void **state)
+{
+    (void) state;
+    for (int way = 0; way < WAYS; way++) {
+        app_t app;
+        s_begin_for (&app, way);
+        s_sql (&app, DEBIT);
+        s_sql (&app, "SET TRANSACTION READ ONLY");
+        assert_int_equal (s_prepare (&app), WORK_ROLLED_BACK);
+        assert_string_equal (app.enlisted.done.error.sqlstate, "25006");
+        PQfinish (app.pg);
+    }
+}
+
+static void test_no_enlisted_branch_commits_where_the_agent_has_lost_its_lock (void **state)
+{
+    (void) state;
+    for (int i = 0; i < 4 * WAYS; i++) {
+        app_t app;
+        s_begin_for (&app, i / 4);
+        app.enlisted.markers = i % 2;
+        s_sql (&app, DEBIT);
+        serve (false);
+        assert_int_equal (s_script (&app, i % 4 < 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false),
+                          WORK_ROLLED_BACK);
+        assert_int_equal (app.enlisted.done.error.code, TXC_EBRANCH);
+        assert_string_equal (app.enlisted.done.error.sqlstate, "");
+        assert_balance ("1000");
+        serve (true);
+        PQfinish (app.pg);
+    }
+}
+
+static void test_a_failed_statement_or_deferred_constraint_of_an_application_is_a_no (void **state)
+{
+    (void) state;
+    admin ("CREATE TABLE late (k int UNIQUE DEFERRABLE INITIALLY DEFERRED)", "GRANT ALL ON late TO shop",
+           NULL);
+    static const struct {
+        const char *sql, *sqlstate;
+        int code;
+    } cases[] = {{"SELECT 1 / 0", "25P02", TXC_ERM},
+                 {"INSERT INTO late VALUES (1), (1)", "23505", TXC_EBRANCH},
+                 {"CREATE TEMP TABLE scratch ()", "0A000", TXC_EBRANCH}};
+    for (size_t i = 0; i < WAYS * sizeof cases / sizeof *cases; i++) {
+        app_t app;
+        s_begin_for (&app, (int) (i % WAYS));
+        s_send (&app, cases[i / WAYS].sql);
+        assert_int_equal (s_prepare (&app), WORK_ROLLED_BACK);
+        assert_int_equal (app.enlisted.done.error.code, cases[i / WAYS].code);
+        assert_string_equal (app.enlisted.done.error.sqlstate, cases[i / WAYS].sqlstate);
+        assert_int_equal (PQtransactionStatus (app.pg), PQTRANS_IDLE);
+        PQfinish (app.pg);
+    }
+    admin ("DROP TABLE late", NULL);
+}
+
+/* --- the application's own SQL ----------------------------------------------------------- */
+
+static void test_the_applications_own_end_of_its_branch_leaves_no_marker_and_is_told (void **state)
+{
+    (void) state;
+    static const struct {
+        const char *sql[3], *balance;
+        work_status_t status;
+        heur_t heur;
+    } cases[] = {
+        {{"COMMIT"}, "995", WORK_HEURISTIC, HEUR_MIXED},
+        {{"COMMIT AND CHAIN", DEBIT}, "995", WORK_HEURISTIC, HEUR_MIXED},
+        {{"COMMIT", "RESET ALL"}, "995", WORK_HEURISTIC, HEUR_HAZARD},
+        {{"PREPARE TRANSACTION 'mine'"}, "1000", WORK_HEURISTIC, HEUR_HAZARD},
+        {{"ROLLBACK", "BEGIN", DEBIT}, "1000", WORK_ROLLED_BACK, HEUR_NONE},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        for (int way = 0; way < WAYS; way++) {
+            app_t app;
+            s_begin_for (&app, way);
+            s_sql (&app, DEBIT);
+            for (int k = 0; k < 3 && cases[i].sql[k]; k++)
+                s_sql (&app, cases[i].sql[k]);
+            int op = way == IN_TWO_TEXTS ? WORK_COMMIT_ONE_PHASE : WORK_PREPARE;
+            assert_int_equal (s_script (&app, op, false), cases[i].status);
+            assert_int_equal (app.enlisted.done.heur, cases[i].heur);
+            assert_int_equal (app.enlisted.done.error.code, TXC_EREFUSED);
+            if (strstr (app.enlisted.done.error.text, "ROLLBACK PREPARED 'mine'"))
+                s_sql (&app, "ROLLBACK PREPARED 'mine'");
+            assert_int_equal (prepared(), 0);
+            assert_balance (cases[i].balance);
+            assert_string_equal (markers(), "");
+            PQfinish (app.pg);
+        }
+}
+
+/* Pools reset a session between its transactions. */
+static void test_a_rollback_in_a_session_that_was_reset_is_no_hazard (void **state)
+{
+    (void) state;
+    for (int several = 0; several < 2; several++) {
+        app_t app;
+        s_connect (&app, several);
+        s_debit (&app);
+        s_sql (&app, "DISCARD ALL");
+        s_begin (&app);
+        s_sql (&app, "ROLLBACK");
+        assert_int_equal (s_prepare (&app), WORK_ROLLED_BACK);
+        PQfinish (app.pg);
+    }
+}
+
+static void test_a_branch_whose_mark_was_reset_is_known_by_its_beginning (void **state)
+{
+    (void) state;
+    for (int way = 0; way < WAYS; way++) {
+        app_t app;
+        s_begin_for (&app, way);
+        s_sql (&app, DEBIT);
+        s_sql (&app, "RESET ALL");
+        assert_int_equal (s_prepare (&app), WORK_OK);
+        assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
+        assert_string_equal (markers(), "committed");
+        PQfinish (app.pg);
+    }
+}
+
+/* The role has no privilege to mark.  Its name needs quotes. */
+#define TENANT "\"ten'ant\\\""
+
+static void test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished (void **state)
+{
+    (void) state;
+    for (int way = 0; way < WAYS; way++) {
+        app_t app;
+        s_begin_for (&app, way);
+        s_sql (&app, "SET LOCAL ROLE " TENANT);
+        s_sql (&app, DEBIT);
+        assert_int_equal (s_prepare (&app), WORK_OK);
+        assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
+        /* The session keeps this role, so only the agent can finish the branch. */
+        s_begin (&app);
+        s_sql (&app, "SET ROLE " TENANT);
+        s_sql (&app, DEBIT);
+        assert_int_equal (s_prepare (&app), WORK_OK);
+        assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_LOST);
+        app.id.conn = recovering();
+        assert_status (commit_prepared (&app.id), TXC_RM_OK);
+        done (&app.id);
+        /* The next branch belongs to the session's role from its beginning. */
+        s_debit (&app);
+        assert_string_equal (s_sql (&app, "SELECT current_user"), "ten'ant\\");
+        assert_string_equal (markers(), "committed committed committed");
+        PQfinish (app.pg);
+    }
+}
+
+/* --- beginning ------------------------------------------------------------------------------ */
+
+static void test_a_connection_that_the_agent_could_not_recover_is_not_enlisted (void **state)
+{
+    (void) state;
+    for (int several = 0; several < 2; several++) {
+        app_t app;
+        s_connect_to (&app, "stranger", "bank", several);
+        s_assert_refused (&app, TXC_ECONFIG, "roles.sql with -v app=stranger");
+        admin ("GRANT stranger TO txagent_recovery", NULL);
+        s_assert_refused (&app, TXC_ECONFIG, "txcoord.mark");
+        admin ("REVOKE stranger FROM txagent_recovery", NULL);
+        PQfinish (app.pg);
+        s_connect_to (&app, "postgres", "bank", several);
+        s_sql (&app, "SET SESSION AUTHORIZATION shop");
+        s_assert_refused (&app, TXC_EPERM, "superuser");
+        PQfinish (app.pg);
+    }
+}
+
+static void test_another_database_is_told_from_an_agent_that_is_away (void **state)
+{
+    (void) state;
+    install ("postgres", "postgres", "");
+    for (int i = 0; i < 4; i++) {
+        app_t app;
+        for (int installed = 0; installed < 2; installed++) {
+            s_connect_to (&app, "shop", installed ? "postgres" : "template1", i % 2);
+            app.markers = i < 2;
+            s_assert_refused (&app, TXC_EINVAL, "another database");
+            PQfinish (app.pg);
+        }
+        s_connect (&app, i % 2);
+        app.markers = i < 2;
+        for (int checked = 0; checked < 2; checked++) {
+            serve (false);
+            s_assert_refused (&app, TXC_ENOTREADY, "does not serve");
+            serve (true);
+            s_debit (&app);
+            assert_status (settle (&app.id, false), app.markers ? TXC_RM_OK : TXC_RM_ABSENT);
+        }
+        PQfinish (app.pg);
+    }
+}
+
+static void test_a_transaction_of_the_application_is_neither_taken_nor_ended (void **state)
+{
+    (void) state;
+    for (int i = 0; i < 4; i++) {
+        app_t app;
+        s_connect (&app, i % 2);
+        if (i >= 2)
+            s_debit (&app);
+        s_sql (&app, "BEGIN");
+        assert_int_equal (s_try_begin (&app), WORK_ERROR);
+        assert_int_equal (app.enlisted.done.error.code, TXC_EPROTO);
+        assert_int_equal (PQtransactionStatus (app.pg), PQTRANS_INTRANS);
+        PQfinish (app.pg);
+    }
+}
+
+static void test_an_idle_session_outlives_its_transaction_by_ten_seconds (void **state)
+{
+    (void) state;
+    app_t app;
+    s_begin_for (&app, IN_TWO_TEXTS);
+    assert_string_equal (s_sql (&app, "SHOW idle_in_transaction_session_timeout"), "70s");
+    assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_ROLLED_BACK);
+    app.enlisted.left_ms = UINT32_MAX; /* more than the server takes */
+    app.enlisted.isolation = TXC_ISOLATION_SERIALIZABLE;
+    assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
+    assert_string_equal (s_sql (&app, "SHOW idle_in_transaction_session_timeout"), "2147483647ms");
+    assert_string_equal (s_sql (&app, "SHOW transaction_isolation"), "serializable");
+    assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_ROLLED_BACK);
+    s_sql (&app, "SET idle_in_transaction_session_timeout = '5min'");
+    s_begin (&app);
+    assert_string_equal (s_sql (&app, "SHOW idle_in_transaction_session_timeout"), "5min");
+    PQfinish (app.pg);
+}
+
+/* txgate gives a program these statements, and sees no result.  The program may go on after an error. */
+static void s_run_as_a_program (app_t *app, const char *own_sql)
+{
+    identify (&app->id);
+    char gid[BRANCH_NAME_SIZE];
+    snprintf (gid, sizeof gid, "%s:%s", app->id.gtrid, app->id.bqual);
+    pg_sql_branch_t branch = {.gid = gid, .key = app->id.xid.key, .lock = AGENT_LOCK, .markers = true};
+    pg_sql_t sql = {0};
+    pg_sql_begin (&sql, &branch, TXC_ISOLATION_DEFAULT, 60000);
+    pg_sql_add (&sql, "%s", own_sql);
+    for (int i = 0; i < sql.n; i++)
+        s_sql (app, sql.statements[i]);
+    sql.n = 0;
+    pg_sql_require_rights (&sql, &branch);
+    pg_sql_mark (&sql, &branch, PG_SQL_ALWAYS);
+    pg_sql_prepare (&sql, gid);
+    for (int i = 0; i < sql.n; i++)
+        s_send (app, sql.statements[i]);
+}
+
+static void test_statements_for_a_program_prepare_only_what_the_agent_can_finish (void **state)
+{
+    (void) state;
+    app_t app;
+    s_connect_to (&app, "postgres", "bank", false);
+    s_run_as_a_program (&app, DEBIT);
+    assert_int_equal (prepared(), 0);
+    PQfinish (app.pg);
+    s_connect (&app, false);
+    s_run_as_a_program (&app, "ROLLBACK AND CHAIN");
+    assert_int_equal (prepared(), 0);
+    s_run_as_a_program (&app, DEBIT);
+    app.id.conn = recovering();
+    assert_status (commit_prepared (&app.id), TXC_RM_OK);
+    assert_string_equal (markers(), "committed");
+    done (&app.id);
+    PQfinish (app.pg);
+}
+
+/* --- the agent and the application's session --------------------------------------------------- */
+
+typedef struct sessions {
+    int n;
+    txc_rm_session_t last;
+} sessions_t;
+
+static void s_found (void *arg, const txc_rm_session_t *session)
+{
+    sessions_t *sessions = arg;
+    sessions->n++;
+    sessions->last = *session;
+}
+
+static sessions_t s_sessions (uint64_t key)
+{
+    txc_rm_conn_t *conn = recovering();
+    txc_rm_error_t error;
+    sessions_t sessions = {0};
+    assert_status (plugin->sessions->list_sessions (conn, key, s_found, &sessions, &error), TXC_RM_OK);
+    plugin->connection->disconnect (&conn);
+    return sessions;
+}
+
+static txc_rm_status_t s_end_session (branch_t *b)
+{
+    txc_rm_conn_t *conn = recovering();
+    txc_rm_status_t status = plugin->sessions->end_session (conn, &b->xid, false, &b->error);
+    plugin->connection->disconnect (&conn);
+    return status;
+}
+
+static void test_the_agent_finds_and_ends_the_session_of_an_open_branch (void **state)
+{
+    (void) state;
+    app_t app;
+    s_begin_for (&app, IN_TWO_TEXTS);
+    s_sql (&app, DEBIT);
+    s_sql (&app, "SAVEPOINT s");
+    s_send (&app, "SELECT 1 / 0"); /* the branch keeps its locks, and its name */
+    sessions_t sessions = s_sessions (RM_KEY);
+    assert_int_equal (sessions.n, 1);
+    assert_int_equal (sessions.last.session, PQbackendPID (app.pg));
+    assert_int_equal (sessions.last.key.n, app.id.xid.key.n);
+    assert_int_equal (sessions.last.key.token, app.id.xid.key.token);
+    assert_int_equal (s_sessions (RM_KEY + 1).n, 0);
+    assert_status (s_end_session (&app.id), TXC_RM_OK);
+    assert_non_null (strstr (app.id.error.text, "process"));
+    admin ("SELECT FROM acct FOR UPDATE NOWAIT", NULL);
+    assert_int_equal (s_prepare (&app), WORK_LOST);
+    PQfinish (app.pg);
+}
+
+static void test_a_session_with_another_transaction_is_not_taken_for_the_branch (void **state)
+{
+    (void) state;
+    app_t app;
+    s_begin_for (&app, IN_TWO_TEXTS);
+    s_sql (&app, "SELECT pg_advisory_lock(5)");
+    s_sql (&app, "COMMIT AND CHAIN");
+    assert_int_equal (s_sessions (RM_KEY).n, 0);
+    assert_status (s_end_session (&app.id), TXC_RM_OK);
+    assert_string_equal (app.id.error.text, "");
+    s_sql (&app, "ROLLBACK");
+    s_begin (&app);
+    s_sql (&app, DEBIT);
+    assert_int_equal (s_prepare (&app), WORK_OK);
+    assert_int_equal (s_sessions (RM_KEY).n, 0);
+    assert_status (s_end_session (&app.id), TXC_RM_OK);
+    assert_int_equal (s_script (&app, WORK_ROLLBACK, true), WORK_OK);
+    PQfinish (app.pg);
+}
+
+static void *s_conclude (void *arg)
+{
+    app_t *app = arg;
+    s_script (app, app->enlisted.op, false);
+    return NULL;
+}
+
+static void test_a_session_is_not_ended_in_the_middle_of_its_prepare_or_commit (void **state)
+{
+    (void) state;
+    for (int i = 0; i < 2 * WAYS; i++) {
+        app_t app;
+        pthread_t thread;
+        s_begin_for (&app, i / 2);
+        s_sql (&app, DEBIT);
+        await_standby (true);
+        app.enlisted.op = i % 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE;
+        assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
+        admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'", "1");
+        assert_status (s_end_session (&app.id), TXC_RM_RETRY);
+        assert_status (settle (&app.id, true), TXC_RM_HELD);
+        await_standby (false);
+        assert_int_equal (pthread_join (thread, NULL), 0);
+        assert_int_equal (app.enlisted.done.status, WORK_OK);
+        if (i % 2)
+            assert_int_equal (s_script (&app, WORK_ROLLBACK, true), WORK_OK);
+        PQfinish (app.pg);
+    }
+}
+
+/* It can be a part of a deadlock across databases, which only the end of a session resolves. */
+static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock (void **state)
+{
+    (void) state;
+    admin ("CREATE TABLE late (k int UNIQUE DEFERRABLE INITIALLY DEFERRED)", "GRANT ALL ON late TO shop",
+           NULL);
+    app_t app, other;
+    pthread_t thread;
+    s_connect (&other, true);
+    s_sql (&other, "BEGIN; INSERT INTO late VALUES (1)");
+    s_begin_for (&app, IN_ONE_TEXT);
+    s_sql (&app, "INSERT INTO late VALUES (1)");
+    app.enlisted.op = WORK_PREPARE;
+    assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
+    admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'", "1");
+    assert_status (s_end_session (&app.id), TXC_RM_OK);
+    assert_int_equal (pthread_join (thread, NULL), 0);
+    assert_int_equal (app.enlisted.done.status, WORK_LOST);
+    PQfinish (app.pg);
+    PQfinish (other.pg);
+    admin ("DROP TABLE late", NULL);
+}
+
+const struct CMUnitTest pgsql_enlisted_tests[] = {
+#define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, nothing_left)
+    TEST (test_an_enlisted_branch_is_prepared_with_its_marker),
+    TEST (test_an_enlisted_one_phase_commit_has_a_marker_unless_it_was_refused),
+    TEST (test_an_enlisted_branch_that_only_reads_is_never_prepared_without_a_marker),
+    TEST (test_an_enlisted_write_before_read_only_is_not_lost_by_a_read_only_vote),
+    TEST (test_no_enlisted_branch_commits_where_the_agent_has_lost_its_lock),
+    TEST (test_a_failed_statement_or_deferred_constraint_of_an_application_is_a_no),
+    TEST (test_the_applications_own_end_of_its_branch_leaves_no_marker_and_is_told),
+    TEST (test_a_rollback_in_a_session_that_was_reset_is_no_hazard),
+    TEST (test_a_branch_whose_mark_was_reset_is_known_by_its_beginning),
+    TEST (test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished),
+    TEST (test_a_connection_that_the_agent_could_not_recover_is_not_enlisted),
+    TEST (test_another_database_is_told_from_an_agent_that_is_away),
+    TEST (test_a_transaction_of_the_application_is_neither_taken_nor_ended),
+    TEST (test_an_idle_session_outlives_its_transaction_by_ten_seconds),
+    TEST (test_statements_for_a_program_prepare_only_what_the_agent_can_finish),
+    TEST (test_the_agent_finds_and_ends_the_session_of_an_open_branch),
+    TEST (test_a_session_with_another_transaction_is_not_taken_for_the_branch),
+    TEST (test_a_session_is_not_ended_in_the_middle_of_its_prepare_or_commit),
+    TEST (test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock),
+};
+const size_t pgsql_enlisted_count = sizeof pgsql_enlisted_tests / sizeof pgsql_enlisted_tests[0];

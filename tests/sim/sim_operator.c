@@ -1,0 +1,272 @@
+#include "sim_operator.h"
+
+#include "sim_agent.h"
+#include "sim_check.h"
+#include "sim_coordinator.h"
+#include "sim_reflog.h"
+#include "sim_trace.h"
+
+enum {
+    TRIES_MAX = 200,
+    QUARANTINE_S = 20, /* after healing, the operator ends a branch that its agent says needs him */
+    MEMBER_S = 100 /* after healing, the operator ends a member of a three-phase commit that still waits */
+};
+
+static sim_coordinator_t *s_leader (const sim_t *sim)
+{
+    sim_coordinator_t *leader = sim_coordinator_leader (sim);
+    return leader && !sim_proc_stopped (sim, &leader->proc) ? leader : NULL;
+}
+
+static bool s_is_prepared (const sim_branch_t *branch)
+{
+    return !branch->foreign && branch->rows[branch->rm->primary->index].state == SIM_BRANCH_PREPARED;
+}
+
+/* Runs `txctl resolve --agent`.  False: no agent has accepted the command. */
+static bool s_resolve (sim_t *sim, sim_branch_t *branch, bool commit)
+{
+    agent_event_t event = {.type = AGENT_OPERATOR,
+                           .vote = commit ? VOTE_YES : VOTE_NO,
+                           .id = {.gtrid = branch->tx->gtrid, .token = branch->token}};
+    sim_agent_t *agent = sim_agent_serving (sim, branch->rm, &event.id.rm);
+    if (!agent)
+        return false;
+    sim_trace (sim, agent->proc.name, "the operator %s %s", commit ? "commits" : "rolls back",
+               sim_branch_name (branch));
+    bool before = branch->by_hand, tx_before = branch->tx->by_hand;
+    branch->by_hand = branch->tx->by_hand = true;
+    if (sim_agent_command (sim, agent, &event) == TXC_OK)
+        return true;
+    branch->by_hand = before;
+    branch->tx->by_hand = tx_before;
+    return false;
+}
+
+void sim_operator_repair (sim_t *sim, const sim_rm_t *rm)
+{
+    agent_event_t event = {.type = AGENT_REPAIRED};
+    sim_agent_t *agent = sim_agent_serving (sim, rm, &event.id.rm);
+    if (!agent)
+        return;
+    sim_trace (sim, agent->proc.name, "the operator says that %s is repaired", rm->proc.name);
+    sim_agent_command (sim, agent, &event);
+}
+
+/* --- the operator as a fault ------------------------------------------------------------- */
+
+static bool s_has_prepared (const sim_tx_t *tx)
+{
+    SIM_EACH_BRANCH (branch, tx)
+        if (s_is_prepared (branch))
+            return true;
+    return false;
+}
+
+static bool s_has_last_resource (const sim_tx_t *tx)
+{
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->rm->last)
+            return true;
+    return false;
+}
+
+/* The operator aborts an undecided transaction, or guesses what its last resource has done. */
+static void s_meddle_with_undecided (sim_t *sim)
+{
+    sim_coordinator_t *leader = s_leader (sim);
+    SIM_EACH_TX (tx, sim) {
+        if (!leader || tx->logged != SIM_OUTCOME_NONE || !s_has_prepared (tx) || !sim_percent (sim, 50))
+            continue;
+        sim_count (sim, SIM_FAULT_OPERATOR_TRANSACTION);
+        /* The leader can be ahead of the log, and then takes the command as an answer for a branch. */
+        tx->operated |=
+            s_has_last_resource (tx) || sim_check_is_committed (sim, tx) || tx->n_members || tx->limit;
+        sim_coordinator_resolve (sim, leader, &tx->gtrid, sim_percent (sim, 50));
+        return;
+    }
+}
+
+static void s_meddle_with_branch (sim_t *sim)
+{
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx)
+            if (s_is_prepared (branch) && sim_percent (sim, 50)) {
+                sim_count (sim, SIM_FAULT_OPERATOR_BRANCH);
+                s_resolve (sim, branch, sim_percent (sim, 50));
+                return;
+            }
+}
+
+/* True if the commit waits for a database that is down, or that has no agent. */
+static bool s_waits_for_database (const sim_t *sim, const sim_tx_t *tx)
+{
+    if (tx->logged != SIM_OUTCOME_COMMIT || tx->logged_end || tx->operated)
+        return false;
+    SIM_EACH_BRANCH (branch, tx) {
+        uint8_t place;
+        bool is_away = !branch->rm->proc.up || !sim_agent_serving (sim, branch->rm, &place);
+        if (s_is_prepared (branch) && sim_check_is_listed (tx, branch->token) && is_away)
+            return true;
+    }
+    return false;
+}
+
+/* The operator's answer for a branch must hold when its database is back.  event->a counts the tries. */
+static void s_on_meddle_with_waiting (sim_t *sim, sim_event_t *event)
+{
+    sim_coordinator_t *leader = s_leader (sim);
+    if (sim->healed || event->a >= TRIES_MAX)
+        return;
+    SIM_EACH_TX (tx, sim)
+        if (leader && s_waits_for_database (sim, tx)) {
+            sim_count (sim, SIM_FAULT_OPERATOR_WAITING);
+            tx->operated = true;
+            sim_coordinator_resolve (sim, leader, &tx->gtrid, sim_percent (sim, 70));
+            return;
+        }
+    sim_after (sim, 20 * SIM_MS, NULL, 0, s_on_meddle_with_waiting)->a = event->a + 1;
+}
+
+void sim_operator_meddle (sim_t *sim, sim_fault_t fault)
+{
+    if (fault == SIM_FAULT_OPERATOR_TRANSACTION)
+        s_meddle_with_undecided (sim);
+    else if (fault == SIM_FAULT_OPERATOR_BRANCH)
+        s_meddle_with_branch (sim);
+    else if (fault == SIM_FAULT_OPERATOR_WAITING)
+        s_on_meddle_with_waiting (sim, &(sim_event_t){0});
+    else {
+        sim_count (sim, SIM_FAULT_OPERATOR_REPAIRED);
+        sim_operator_repair (sim, sim->rms[sim_below (sim, sim->n_rms)]);
+    }
+}
+
+/* --- the operator as a helper --------------------------------------------------------------- */
+
+/* The leader refuses the command unless a database has rejected its log, and sim_check.c tests the reason
+ * of each rejection. */
+static void s_accept_log (sim_t *sim)
+{
+    sim_coordinator_t *leader = s_leader (sim);
+    if (!leader || sim->rejection == SIM_WAIVER_NONE)
+        return;
+    replica_status_t status;
+    replica_status (leader->core, &status);
+    if (epoch_compare (status.lost_epoch, status.epoch) == 0)
+        return; /* this leader has recorded a Loss already */
+    if (sim_coordinator_command (sim, leader, &(event_t){.type = EVENT_ACCEPT_LOG}) != TXC_OK)
+        return;
+    sim_trace (sim, leader->proc.name, "the operator accepts the log");
+    sim_waive (sim, NULL, sim->restored ? SIM_WAIVER_ACCEPTED_OLD_LOG : sim->rejection);
+}
+
+/* True if a standby has found this branch of a three-phase commit, and the log will never get an outcome.
+ * Either no member has voted yes, or the members have aborted after the group's horizon. */
+static bool s_is_orphan (const sim_t *sim, const sim_branch_t *branch, const sim_agent_t *agent)
+{
+    const sim_tx_t *tx = branch->tx;
+    if (tx->gtrid.mode != MODE_3PC || branch->holder == &agent->proc)
+        return false;
+    if (tx->logged != SIM_OUTCOME_NONE)
+        return tx->logged == SIM_OUTCOME_ABORT && sim_reflog_forgotten (sim->reflog, sim, tx);
+    if (sim_check_is_rolled_back (sim, tx) && sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session))
+        return true;
+    SIM_EACH_BRANCH (other, tx)
+        if (other->member_durable)
+            return false;
+    return sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED;
+}
+
+/* Returns why only an operator can end this branch at its agent, or SIM_WAIVER_NONE. */
+static sim_waiver_t s_reason (const sim_t *sim, const sim_branch_t *branch, const sim_agent_t *agent,
+                              bool is_quarantined)
+{
+    const sim_tx_t *tx = branch->tx;
+    bool is_unknown = sim->restored && sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER;
+    if (is_quarantined && (is_unknown || tx->gtrid.session < sim->reflog->lost))
+        return SIM_WAIVER_RESOLVED_AFTER_LOSS;
+    bool is_unproved = !branch->rm->markers || branch->rm->primary->had_gap;
+    if (is_quarantined && is_unproved && sim_reflog_has_forgotten (sim->reflog))
+        return SIM_WAIVER_RESOLVED_FORGOTTEN;
+    bool has_waited = is_quarantined || sim->now > sim->healed_at + MEMBER_S * SIM_S;
+    if (has_waited && sim_check_has_lost_members (sim, tx))
+        return SIM_WAIVER_RESOLVED_MEMBER;
+    /* Without markers no cursor shows a gap, so the answer about a three-phase commit stays "pending". */
+    bool is_back_unnoticed = tx->gtrid.mode == MODE_3PC && !branch->rm->markers && branch->reappeared;
+    if (has_waited && is_back_unnoticed && sim_reflog_forgotten (sim->reflog, sim, tx))
+        return SIM_WAIVER_RESOLVED_FORGOTTEN;
+    if (has_waited && s_is_orphan (sim, branch, agent))
+        return SIM_WAIVER_RESOLVED_AT_STANDBY;
+    return SIM_WAIVER_NONE;
+}
+
+typedef struct s_search {
+    const sim_branch_t *branch;
+    bool is_quarantined;
+} s_search_t;
+
+static bool s_visit (void *arg, const branch_view_t *view)
+{
+    s_search_t *search = arg;
+    if (view->id.token == search->branch->token && gtrid_equal (&view->id.gtrid, &search->branch->tx->gtrid))
+        search->is_quarantined = view->quarantined;
+    return true;
+}
+
+/* The operator finds out the truth from the application, and so ends the branch like the others. */
+static bool s_must_commit (const sim_branch_t *branch)
+{
+    const sim_tx_t *tx = branch->tx;
+    if (tx->logged == SIM_OUTCOME_COMMIT || sim_check_decided (tx) == VOTE_YES)
+        return sim_check_is_listed (tx, branch->token);
+    return tx->logged == SIM_OUTCOME_NONE && branch->was_listed;
+}
+
+static void s_end_waiting (sim_t *sim, sim_branch_t *branch)
+{
+    uint8_t place;
+    const sim_agent_t *agent = sim_agent_serving (sim, branch->rm, &place);
+    if (!agent)
+        return;
+    s_search_t search = {.branch = branch};
+    agent_each (agent->core, s_visit, &search);
+    sim_waiver_t reason = s_reason (sim, branch, agent, search.is_quarantined);
+    if (reason == SIM_WAIVER_NONE || !s_resolve (sim, branch, s_must_commit (branch)))
+        return;
+    sim_waive (sim, NULL, reason);
+}
+
+/* After a Loss, a missing marker proves nothing, so the leader asks the operator about a last resource. */
+static void s_answer_for_last (sim_t *sim, sim_tx_t *tx)
+{
+    sim_coordinator_t *leader = s_leader (sim);
+    if (!leader || !tx->n_intended || tx->logged != SIM_OUTCOME_NONE ||
+        tx->gtrid.session >= sim->reflog->lost)
+        return;
+    bool commit = false;
+    SIM_EACH_BRANCH (branch, tx)
+        commit |= branch->was_listed;
+    tx->operated = true;
+    sim_waive (sim, tx, SIM_WAIVER_RESOLVED_AFTER_LOSS);
+    sim_coordinator_resolve (sim, leader, &tx->gtrid, commit);
+}
+
+static void s_on_watch (sim_t *sim, sim_event_t *event)
+{
+    (void) event;
+    s_accept_log (sim);
+    if (sim->healed && sim->now > sim->healed_at + QUARANTINE_S * SIM_S)
+        SIM_EACH_TX (tx, sim) {
+            s_answer_for_last (sim, tx);
+            SIM_EACH_BRANCH (branch, tx)
+                if (s_is_prepared (branch) || sim_service_is_open (branch))
+                    s_end_waiting (sim, branch);
+        }
+    sim_operator_watch (sim);
+}
+
+void sim_operator_watch (sim_t *sim)
+{
+    sim_after (sim, sim_between (sim, 100, 8000) * SIM_MS, NULL, 0, s_on_watch);
+}
