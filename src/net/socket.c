@@ -23,6 +23,9 @@ static void s_set_limits (socket_t *self, int type, const net_config_t *config)
     ASSERT (rc == 0);
     socket_set_int (self, ZMQ_SNDHWM, (int) config->queue);
     socket_set_int (self, ZMQ_RCVHWM, (int) config->queue);
+    /* An accepted connection keeps the linger time that its socket had when it was bound.  With ZeroMQ's
+     * default, a peer that leaves while the socket is being closed would block zmq_ctx_term for ever. */
+    socket_set_int (self, ZMQ_LINGER, (int) config->linger_ms);
     socket_set_int (self, ZMQ_RECONNECT_IVL, 20);
     socket_set_int (self, ZMQ_RECONNECT_IVL_MAX, 500);
     socket_set_int (self, ZMQ_CONNECT_TIMEOUT, 5000);

@@ -242,6 +242,32 @@ static void test_several_endpoints_and_callers (void **state)
     net_destroy (&server);
 }
 
+/* A connection that breaks while its socket is being closed ends with the linger time that the socket had
+ * when it was bound.  ZeroMQ's default is to wait for ever.  The race is short, so many peers try it often.
+ */
+static void test_peers_that_leave_do_not_hold_up_the_end (void **state)
+{
+    (void) state;
+    enum { ROUNDS = 300, PEERS = 16 };
+    for (int round = 0; round < ROUNDS; round++) {
+        net_t *server = s_listen ("tcp://127.0.0.1:*", NULL), *client = net_new (NULL);
+        s_seen_t seen = {.net = server};
+        uint64_t peers[PEERS];
+        for (unsigned i = 0; i < PEERS; i++) {
+            s_send (client, net_connect (client, net_endpoint (server, 0), NULL), i);
+            net_flush (client);
+            s_await (&seen, i + 1);
+            peers[i] = seen.last_route;
+        }
+        for (unsigned i = 0; i < PEERS; i++)
+            s_send (server, peers[i], i);
+        net_destroy (&client);
+        alarm (PATIENCE_MS / 1000);
+        net_destroy (&server);
+        alarm (0);
+    }
+}
+
 static void test_budget_bounds_a_round (void **state)
 {
     (void) state;
@@ -657,6 +683,7 @@ int main (void)
         cmocka_unit_test (test_a_full_frame_leaves_by_itself),
         cmocka_unit_test (test_a_message_that_no_frame_holds_is_refused),
         cmocka_unit_test (test_several_endpoints_and_callers),
+        cmocka_unit_test (test_peers_that_leave_do_not_hold_up_the_end),
         cmocka_unit_test (test_budget_bounds_a_round),
         cmocka_unit_test (test_malformed_frames_are_dropped),
         cmocka_unit_test (test_a_frame_that_is_too_large_cuts_its_sender_off),
