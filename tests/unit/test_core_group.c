@@ -457,6 +457,24 @@ static void candidate_whose_snapshot_tells_of_its_removal_does_not_go_on (void *
     assert_int_equal (paxos->role, PAXOS_FOLLOWER);
 }
 
+/* Agents believe a replica that names a leader, and would take its old list of members. */
+static void replica_without_a_vote_forgets_a_leader_that_no_longer_leads (void **state)
+{
+    (void) state;
+    uint32_t leader = s_three();
+    s_start (4, 0);
+    s_pass (3000);
+    assert_int_equal (s_status (4).leader, leader);
+    s_world.cut[4] = true;
+    msg_t prevote = {.type = MSG_PAXOS_PREVOTE,
+                     .paxos = {.replica = leader, .disk = s_world.replicas[leader]->paxos->disk}};
+    for (int i = 0; i < 50; i++) {
+        s_step (4, (event_t){.type = EVENT_MESSAGE, .message = &prevote});
+        s_pass (100);
+    }
+    assert_int_equal (s_status (4).leader, 0);
+}
+
 static void group_of_one_grows_to_three_and_survives_the_first (void **state)
 {
     (void) state;
@@ -831,9 +849,10 @@ static void member_that_does_not_know_it_asks_others_than_its_dead_leader (void 
     assert_int_equal (s_add (1, 2), TXC_OK);
     s_start (3, 0);
     s_pass (3000);
+    assert_int_equal (s_status (3).leader, 1);
     s_world.cut[3] = true;
     assert_int_equal (s_add (1, 3), TXC_OK);
-    assert_int_equal (s_status (3).leader, 1);
+    assert_false (s_status (3).voter);
     s_world.cut[1] = true;
     s_world.cut[3] = false;
     s_pass (5000);
@@ -1066,6 +1085,7 @@ int main (void)
         TEST (candidate_that_is_behind_learns_from_whom_it_asks),
         TEST (each_member_knows_its_group_before_anything_is_chosen),
         TEST (candidate_whose_snapshot_tells_of_its_removal_does_not_go_on),
+        TEST (replica_without_a_vote_forgets_a_leader_that_no_longer_leads),
         TEST (group_of_one_grows_to_three_and_survives_the_first),
         TEST (group_that_shrank_to_one_leads_itself_after_a_restart),
         TEST (lost_disk_never_votes_and_comes_back_under_a_new_number),

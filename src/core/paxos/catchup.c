@@ -257,7 +257,7 @@ void paxos_catchup_tick (paxos_t *self)
     self->fetch_due_ms = NEVER_MS;
     if (self->role >= PAXOS_RECOVERING || (self->behind <= self->chosen && !self->incoming.whole))
         return;
-    /* One without a vote does not notice that its leader is gone. */
+    /* The leader may be gone, although the election timer has not yet said so. */
     const paxos_peer_t *leader = paxos_peer (self, self->leader);
     bool is_there = leader && leader->heard_ms + self->config.election_ms > self->now_ms;
     paxos_fetch (self, is_there ? self->leader : self->fetch_from);

@@ -21,7 +21,7 @@ static uint64_t s_draw (paxos_t *self)
 
 void paxos_election_reset (paxos_t *self)
 {
-    self->election_due_ms = self->voter ? self->now_ms + self->config.election_ms + s_draw (self) : NEVER_MS;
+    self->election_due_ms = self->now_ms + self->config.election_ms + s_draw (self);
 }
 
 void paxos_follow (paxos_t *self, uint32_t leader)
@@ -301,8 +301,13 @@ void paxos_election_tick (paxos_t *self)
         self->transfer_to = 0; /* the other replica did not take over in time, so this one keeps leading */
         self->transfer_due_ms = NEVER_MS;
     }
-    if (self->election_due_ms > self->now_ms || !self->voter || self->role >= PAXOS_RECOVERING)
+    if (self->election_due_ms > self->now_ms || self->role >= PAXOS_RECOVERING)
         return;
+    if (!self->voter) { /* It never campaigns, but must not name a leader that it no longer hears. */
+        self->leader = 0;
+        self->election_due_ms = NEVER_MS;
+        return;
+    }
     if (self->role == PAXOS_PREPARING)
         paxos_follow (self, 0);
     if (paxos_is_alone (self))

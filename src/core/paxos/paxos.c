@@ -415,13 +415,6 @@ epoch_t paxos_promised (const paxos_t *self)
 
 uint32_t paxos_leader (const paxos_t *self)
 {
-    /* A replica that was removed never campaigns, so it would name its last leader for ever. */
-    for (uint32_t i = 1; !self->voter && i < self->n_peers; i++) {
-        const paxos_peer_t *peer = &self->peers[i];
-        if (peer->id == self->leader &&
-            peer->heard_ms + 2 * (uint64_t) self->config.election_ms <= self->now_ms)
-            return 0;
-    }
     return self->leader;
 }
 
