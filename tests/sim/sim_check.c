@@ -557,9 +557,12 @@ static void s_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
         sim_contradiction (sim, tx, "commit-sent-undecided",
                            "COMMIT of %s leaves, no majority has pre-committed", s_gtrid (&message->gtrid));
 
-    /* An operator's rollback at the coordinator is an order for all branches that are left.  A member repeats
+    /* After End, a member that was away takes the refusals of the others for an abort.  It does so whether or
+     * not a restored log still has the End.
+     *
+     * An operator's rollback at the coordinator is an order for all branches that are left.  A member repeats
      * it, also if a crash has lost the End that followed. */
-    bool has_ended = tx->logged_end || tx->operated;
+    bool has_ended = tx->had_end || tx->operated;
     if (message->member.vote == VOTE_NO && !has_ended && !sim_check_is_rolled_back (sim, tx))
         sim_contradiction (sim, tx, "abort-sent-undecided", "ABORT of %s leaves, it could still commit",
                            s_gtrid (&message->gtrid));

@@ -122,6 +122,14 @@ static void s_missing (sim_t *sim, sim_branch_t *branch)
         sim_violation (sim, "lost-untold", "%s is missing, and no marker names it", sim_branch_name (branch));
 }
 
+/* True if the branch was committed and swept by records that the restored log lacks.  Only the cursor of its
+ * database can reveal that, so the operator must have accepted the log. */
+static bool s_was_swept_by_lost_log (const sim_t *sim, const sim_branch_t *branch)
+{
+    bool is_swept = branch->was_listed && s_row (branch)->marker == SIM_MARKER_NONE;
+    return is_swept && branch->tx->gtrid.session < sim->reflog->lost;
+}
+
 /* The database has this branch committed, and no decision says so. */
 static void s_surplus (sim_t *sim, sim_branch_t *branch)
 {
@@ -134,6 +142,8 @@ static void s_surplus (sim_t *sim, sim_branch_t *branch)
         sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
     else if (!branch->rm->markers)
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
+    else if (branch->rm->went_back && s_was_swept_by_lost_log (sim, branch))
+        sim_waive (sim, tx, SIM_WAIVER_LOG_AND_DATA_LOST); /* the log has aborted it beside an older copy */
     else
         sim_violation (sim, "torn-untold", "%s is committed against the outcome, and nobody is told",
                        sim_branch_name (branch));

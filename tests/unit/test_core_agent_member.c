@@ -142,7 +142,8 @@ static void an_agent_never_answers_for_another_journal (void **state)
     s_prepare (rig, &id);
     rig_done (rig, (work_done_t){.op = WORK_SETTLE, .status = WORK_PREPARED, .marked = true});
     rig_sync (rig);
-    assert_null (rig_take (rig, MSG_VOTE));
+    /* Without this answer, the leader would wait until the transaction's time-out, if it has one. */
+    assert_int_equal (rig_expect (rig, MSG_VOTE)->vote.vote, VOTE_NO_NOT_FINAL);
     rig_pass (rig, 2000);
     assert_false (rig_expect (rig, MSG_INQUIRY)->inquiry.unvoted);
 

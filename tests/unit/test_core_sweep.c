@@ -839,6 +839,41 @@ static void a_log_learns_the_commit_of_members_before_it_is_accepted (void **sta
     assert_int_equal (s_request (A, &marker, 1)->sweep.standing, STANDING_ACCEPTED);
 }
 
+/* A Heuristic record would let the member forget its commit, and then refuse when the others ask. */
+static void an_operator_cannot_explain_the_marker_of_a_member (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_EPROTO);
+    assert_int_equal (w.records[REC_HEURISTIC], 0);
+}
+
+/* The log may be an older copy.  Members that have ended a commit then refuse a member that was away. */
+static void a_log_that_no_database_has_checked_learns_no_abort (void **state)
+{
+    (void) state;
+    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_hello();
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_NO;
+    decided.member.branches = members;
+    decided.member.n_branches = RMS;
+    s_send (AGENT, decided);
+    assert_int_equal (w.records[REC_ABORT], 0);
+
+    s_accept (A); /* One is enough, because three-phase commit must go on without a lost agent. */
+    s_send (AGENT, decided);
+    assert_int_equal (w.records[REC_ABORT], 1);
+}
+
 static void a_database_without_markers_accepts_by_its_cursor (void **state)
 {
     (void) state;
@@ -1114,6 +1149,8 @@ int main (void)
         TEST (a_cursor_of_a_higher_epoch_is_overtaken_and_rejected),
         TEST (a_member_without_a_vote_waits_for_an_accepted_leader),
         TEST (a_log_learns_the_commit_of_members_before_it_is_accepted),
+        TEST (an_operator_cannot_explain_the_marker_of_a_member),
+        TEST (a_log_that_no_database_has_checked_learns_no_abort),
         TEST (a_database_without_markers_accepts_by_its_cursor),
         TEST (a_retired_database_does_not_stop_presumed_abort_for_ever),
         TEST (two_agents_never_serve_one_database),

@@ -392,13 +392,16 @@ static void s_resolve_waiting (replica_t *self, gtx_t *gtx, const event_t *event
 
 /* A database has rejected the log for a marker of this transaction, which can no longer get an Abort record.
  * The operator says that the branch was committed by hand, and a Heuristic record then explains the marker.
- * False: no database has rejected the log for this transaction. */
+ * False: no database has rejected the log for this transaction, or it can still be decided.
+ *
+ * The members of a three-phase commit may have committed it.  After the record, the member with this marker
+ * would forget its commit while others still ask for it. */
 static bool s_resolve_unexplained (replica_t *self, const event_t *event)
 {
     const reg_session_t *session = registry_session (&self->registry, event->gtrid.session);
     session_state_t state = registry_session_state (&self->registry, event->gtrid.session);
-    if (state == SESSION_NEVER || (state == SESSION_OPEN && event->gtrid.n >= session->low &&
-                                   !protocol_of (&event->gtrid)->members_decide))
+    bool can_abort = state == SESSION_OPEN && event->gtrid.n >= session->low;
+    if (state == SESSION_NEVER || can_abort || protocol_of (&event->gtrid)->members_decide)
         return false;
     char text[TEXT_MAX + 1];
     snprintf (text, sizeof text, "resolved by %s", event->text ? event->text : "operator");

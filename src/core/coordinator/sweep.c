@@ -206,13 +206,13 @@ static void s_reject_for (s_sweep_t *sweep, const s_row_t *row)
     database->token = row->marker.token;
 
     /* A member whose machine has crashed can have lost its final state, and must learn it again. */
-    const char *advice = database->unexplained.mode == MODE_3PC
-                             ? "Wait a minute for its members' report, and then see txctl resolve."
-                             : "If that was done by hand, roll the rest back with txctl resolve.";
-    error_set (
-        &database->error, TXC_ELOGLOSS,
-        "%s has committed %s, which the log lacks. %s If the log is an older copy, run txctl accept-log",
-        sweep->rm->rm, gtrid_format (&database->unexplained, text), advice);
+    const char *advice =
+        database->unexplained.mode == MODE_3PC
+            ? "Wait a minute for its members' report. If none comes"
+            : "If that was done by hand, roll the rest back with txctl resolve. If the log is an older copy";
+    error_set (&database->error, TXC_ELOGLOSS,
+               "%s has committed %s, which the log lacks. %s, run txctl accept-log", sweep->rm->rm,
+               gtrid_format (&database->unexplained, text), advice);
 }
 
 static void s_accept_or_reject (s_sweep_t *sweep, const s_rows_t *rows)

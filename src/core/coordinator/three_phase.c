@@ -144,16 +144,22 @@ static void s_give_up (replica_t *self, gtx_t *gtx)
 
 /* --- the group as a terminator ------------------------------------------------------------------ */
 
-/* True if an operator or a database says that this log is an older copy, and the transaction began
- * before the copy was restored. */
+/* True if this log may be an older copy that lacks records of the transaction.  The group trusts the log once
+ * a database has accepted it, and none rejects it.  It cannot wait for all of them, because the members must
+ * be able to decide without a lost agent. */
 static bool s_may_lack_answers (const replica_t *self, const gtrid_t *gtrid)
 {
     if (registry_is_lost (&self->registry, gtrid))
         return true;
-    for (uint32_t i = 0; i < self->n_databases; i++)
+    if (replica_knows_all_of (self, gtrid))
+        return false;
+    bool is_accepted = false;
+    for (uint32_t i = 0; i < self->n_databases; i++) {
         if (database_is_rejected (&self->databases[i]))
-            return !replica_knows_all_of (self, gtrid);
-    return false;
+            return true;
+        is_accepted |= self->databases[i].check == CHECK_PASSED;
+    }
+    return !is_accepted;
 }
 
 static void s_again (const replica_t *self, gtx_t *gtx)

@@ -189,17 +189,14 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
         return;
     }
 
-    /* A branch that this incarnation is not running may have been a member, which has ended and was
-     * forgotten. So it never votes yes.  This no is not final: the leader treats it like a time-out.
-     */
-    if (cast->deadline_ms == 0 && members_would_know (&self->members, id)) {
+    /* A branch that this incarnation is not running, or that began under another journal, may have been a
+     * member before.  So it never votes yes.  This no is not final, and says nothing about an earlier vote:
+     * the leader treats it like a time-out. */
+    bool is_new = cast->deadline_ms != 0 && members_would_know (&self->members, id);
+    if (!is_new) {
         errinfo_t error;
-        error_set (&error, TXC_EBRANCH, "the branch's agent was restarted before the branch had voted");
+        error_set (&error, TXC_EBRANCH, "the branch's agent was restarted or replaced during the commit");
         context_vote (context, id, prepare, VOTE_NO_NOT_FINAL, &error)->lock = cast->lock;
-        return;
-    }
-    if (!members_would_know (&self->members, id)) {
-        context_drop (context, prepare, "the journal has no vote of this branch, so the agent abstains");
         return;
     }
     member = members_add (&self->members, id, prepare->prepare.branches, prepare->prepare.n_branches);
