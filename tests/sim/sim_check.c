@@ -265,11 +265,25 @@ static void s_ended (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
 }
 
 /* Returns why a database can reject the log, as the waiver for accepting it; SIM_WAIVER_NONE: it cannot. */
+/* True if an operator has rolled a transaction back whose last resource has committed, before or afterwards.
+ * The marker of that branch is like one of a commit by hand. */
+static bool s_has_defied_operator (const sim_t *sim)
+{
+    SIM_EACH_TX (tx, sim) {
+        if (!tx->operated || tx->logged == SIM_OUTCOME_COMMIT)
+            continue;
+        SIM_EACH_BRANCH (branch, tx)
+            if (branch->rm->last && branch->committed && branch->marked)
+                return true;
+    }
+    return false;
+}
+
 static sim_waiver_t s_why_rejected (const sim_t *sim)
 {
     if (sim->restored)
         return SIM_WAIVER_ACCEPTED_OLD_LOG;
-    if (sim->hand_committed)
+    if (sim->hand_committed || s_has_defied_operator (sim))
         return SIM_WAIVER_ACCEPTED_BY_HAND;
     SIM_EACH_TX (tx, sim)
         SIM_EACH_BRANCH (branch, tx)

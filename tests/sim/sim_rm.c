@@ -141,9 +141,7 @@ void sim_rm_commit (sim_t *sim, sim_server_t *server, sim_branch_t *branch)
         branch->rows[server->index] = row;
     branch->committed = branch->ended_by_op = true;
     branch->ended_at = sim->now;
-    bool defies_operator = branch->rm->last && branch->tx->operated;
-    sim->hand_committed |=
-        branch->marked && (branch->by_hand || defies_operator || sim_branch_is_split (branch));
+    sim->hand_committed |= branch->marked && (branch->by_hand || sim_branch_is_split (branch));
     s_detach (server, branch);
 }
 
