@@ -113,11 +113,47 @@ static void a_branch_that_is_asked_before_its_vote_never_votes (void **state)
     assert_null (rig_take (rig, MSG_VOTE));
     const msg_t *answer = rig_expect (rig, MSG_MEMBER_STATE);
     assert_true (answer->member.final && answer->member.vote == VOTE_NO);
+    s_from_peer (rig, MSG_DECIDED, &id, PEER_NUMBER, VOTE_NO);
     rig_take_work (rig, WORK_ROLLBACK);
 
     rig_serve (rig);
     rig_find (rig, &id);
+    s_from_peer (rig, MSG_DECIDED, &id, PEER_NUMBER, VOTE_NO);
     rig_take_work (rig, WORK_ROLLBACK);
+}
+
+/* The terminator's order to roll back is lost, and the group is gone. */
+static void a_refusal_ends_a_prepared_branch_if_no_leader_answers (void **state)
+{
+    rig_t *rig = *state;
+    branch_id_t id = rig_active (rig, MODE_3PC);
+    s_from_peer (rig, MSG_TERMINATE, &id, PEER_NUMBER, VOTE_NONE);
+    rig_sync (rig);
+    rig_take_work (rig, WORK_END); /* an open branch does not wait */
+    rig_start (rig);
+    rig_find (rig, &id);
+    assert_null (rig_work (rig, WORK_ROLLBACK));
+    rig_pass (rig, 6000);
+    rig_find (rig, &id);
+    rig_take_work (rig, WORK_ROLLBACK);
+}
+
+/* The member has committed and is forgotten.  Then its database fails over, and has the branch prepared. */
+static void a_late_question_does_not_roll_back_a_commit (void **state)
+{
+    rig_t *rig = *state;
+    branch_id_t id = s_voted (rig, WORK_OK);
+    rig_decide (rig, &id, true);
+    rig_answer (rig, WORK_COMMIT, WORK_OK);
+    rig_deliver (rig, rig_about (rig, MSG_ENDED, &id));
+    s_from_peer (rig, MSG_TERMINATE, &id, PEER_NUMBER, VOTE_NONE);
+    rig_sync (rig);
+    rig_find (rig, &id);
+    assert_null (rig_work (rig, WORK_ROLLBACK));
+
+    rig_deliver (rig, rig_about (rig, MSG_ENDED, &id)); /* the answer to the report of the refusal */
+    rig_decide (rig, &id, true);
+    rig_take_work (rig, WORK_COMMIT);
 }
 
 static void a_pre_committed_member_is_never_refused (void **state)
@@ -328,6 +364,8 @@ int main (void)
         TEST (no_branch_begins_before_the_journal_has_its_number),
         TEST (promises_are_durable_before_they_are_told_and_survive_a_restart),
         TEST (a_branch_that_is_asked_before_its_vote_never_votes),
+        TEST (a_refusal_ends_a_prepared_branch_if_no_leader_answers),
+        TEST (a_late_question_does_not_roll_back_a_commit),
         TEST (a_pre_committed_member_is_never_refused),
         TEST (an_agent_never_answers_for_another_journal),
         TEST (an_older_copy_of_the_journal_abstains_for_good),

@@ -261,6 +261,8 @@ static void s_pass_notes (agent_t *self)
         note_t *note = CONTAINER (link, note_t, link);
         if (note->kind == NOTE_REQUEST)
             s_branch_request (self, &note->id, note->request);
+        else if (note->kind == NOTE_REFUSAL)
+            open_decide (self->open, &note->id, note->request);
         else if (note->kind == NOTE_VOTE)
             s_vote (self, note);
         else if (note->kind == NOTE_HANDOVER)

@@ -140,7 +140,7 @@ static void s_written (three_phase_t *self, agent_member_t *member, const member
     case MEMBER_REFUSING:
         member->final = VOTE_NO;
         s_send_state (self, member, write->route, promise->elected);
-        member_end_branch (&self->members, member);
+        context_note (self->context, NOTE_REFUSAL, &member->id, &(msg_t){.type = MSG_PHASE2_ROLLBACK});
         break;
     case MEMBER_GRANTING:
         s_send_state (self, member, write->route, promise->elected);
@@ -471,11 +471,24 @@ void three_phase_tick (three_phase_t *self)
 
 /* --- branches ------------------------------------------------------------------------------------ */
 
+static bool s_is_leader_gone (const three_phase_t *self)
+{
+    const context_t *context = self->context;
+    uint64_t heard_ms = later_ms (context->welcomed_ms, context->started_ms);
+    return context->now_ms >= heard_ms + context->config.terminate_ms;
+}
+
 void three_phase_found (three_phase_t *self, const branch_id_t *id)
 {
     const agent_member_t *member = members_find (&self->members, id);
-    if (member && member->final)
-        member_end_branch (&self->members, member);
+    if (!member || !member->final)
+        return;
+
+    /* A refusal may be the answer to a late question, about a commit that has ended and was forgotten.  A
+     * restored database can have that branch prepared again, and the leader knows its outcome. */
+    if (member->refused && !s_is_leader_gone (self))
+        return;
+    member_end_branch (&self->members, member);
 }
 
 bool three_phase_is_member (const three_phase_t *self, const branch_id_t *id)
