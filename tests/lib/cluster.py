@@ -15,6 +15,7 @@ import tempfile
 from databases import MariaDb, Postgres
 from group import Group
 from processes import Failure, Process, poll
+from transfer import is_stopped
 
 __all__ = ["Cluster", "Failure", "Process", "poll"]
 
@@ -34,6 +35,7 @@ class Cluster:
         self.settings = settings or {}
         self.database = self.settings.get("database", "bank")
         self.processes = {}
+        self.restarted = set()  # kinds of agents whose earlier process the leader may still list
         self.others = []  # processes of a test's own that end with the cluster
         self.sections = {}  # of agents that a test makes up: kind -> its resource managers
         self.extra_environment = {}  # of the daemons
@@ -133,14 +135,14 @@ class Cluster:
             "pg": f"""    bank_pg
         plugin = pgsql
         connections = {self.settings.get("connections", 80)}
-        lock_timeout = 5s
+        lock_timeout = {self.settings.get("lock_timeout", "5s")}
         conninfo = "{self.postgres.conninfo("txagent", self.database) if self.postgres else ""}"
         last_resource = {int(bool(self.settings.get("last_resource")))}
 """,
             "my": f"""    bank_my
         plugin = mysql
         connections = {self.settings.get("connections", 80)}
-        lock_timeout = 5s
+        lock_timeout = {self.settings.get("lock_timeout", "5s")}
         socket = "{self.mariadb.socket if self.mariadb else ""}"
         user = txagent
         database = {self.database}
@@ -172,6 +174,8 @@ rm
 {rms[kind]}"""
 
     def start_agent(self, kind, *options):
+        if f"agent_{kind}" in self.processes:
+            self.restarted.add(kind)
         config = self.write(f"agent_{kind}.cfg", self.agent_config(kind))
         self.start_daemon(f"agent_{kind}", ["--config", config, *options], program="txagent", prefix=self.outside())
 
@@ -235,6 +239,13 @@ rm
         leader = self.group.find_leader()
         return {rm["rm"]: rm for rm in self.group.status(leader).get("rms", [])} if leader else {}
 
+    def _is_stale(self, rm):
+        """True if the leader's entry is from an earlier process of the agent.  It counts as up for five more seconds."""
+        kind, process = rm["agent"].removeprefix("agent_"), self.processes.get(rm["agent"])
+        if kind not in self.restarted or not process or not process.running() or is_stopped(process.pid):
+            return False
+        return rm["incarnation"] not in {own["incarnation"] for own in self.ask_agent(kind, "status").get("rms", ())}
+
     def wait_ready(self, seconds=60):
         """Until the coordinator leads and every agent's resource managers are up and have accepted its log."""
         expected = sum(2 if kind in ("mem", "both") else 1 for kind in self.agents)
@@ -243,9 +254,11 @@ rm
             for name, process in self.processes.items():
                 if name.startswith(("txcoord", "agent_")) and name not in self.group.dead and not process.running():
                     raise Failure(f"{name} ended at start: see {process.log}:\n" + self.tail(name))
-            return len([rm for rm in self.rms().values() if rm["up"] and rm["standing"] == "accepted"]) >= expected
+            accepted = [rm for rm in self.rms().values() if rm["up"] and rm["standing"] == "accepted"]
+            return len(accepted) >= expected and not any(self._is_stale(rm) for rm in accepted)
 
         poll(ready, seconds, "the cluster is ready")
+        self.restarted.clear()
 
     def tail(self, name, lines=15):
         with open(self.path(f"{name}.log"), encoding="utf-8", errors="replace") as file:

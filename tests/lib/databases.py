@@ -133,6 +133,8 @@ class Postgres:
         state = "sync" if synchronous else "async"
         sql = f"SELECT count(*) FROM pg_stat_replication WHERE application_name = '{name}' AND sync_state = '{state}'"
         poll(lambda: self.psql("-c", sql, database="postgres") == "1", 30, "the standby follows")
+        if synchronous:  # Commits wait only after the checkpointer has read the setting, which it does before a checkpoint.
+            self.psql("-c", "CHECKPOINT", database="postgres")
         return standby
 
     def hold_replicas(self):
@@ -309,6 +311,21 @@ class MariaDb:
     def promote(self):
         """A replica becomes a server of its own."""
         self.sql("STOP SLAVE; RESET SLAVE ALL", database=None)
+
+    # --- sessions
+
+    def end_sessions(self, condition):
+        """Kills the sessions of the process list that meet the condition, and waits until they have released their prepared
+        branches.  A session leaves that list before it does so.  In between, XA COMMIT and XA ROLLBACK answer OK and do nothing."""
+        listed = f"SELECT ID FROM information_schema.PROCESSLIST WHERE {condition}"
+        sessions = self.sql(listed).split()
+        self.sql("".join(f"KILL {session};" for session in sessions))
+
+        def are_gone():
+            alive, status = self.sql(listed).split(), self.sql("SHOW ENGINE INNODB STATUS")
+            return not any(session in alive or f" thread id {session}," in status for session in sessions)
+
+        poll(are_gone, 30, "the killed sessions end")
 
     # --- processes
 
