@@ -264,13 +264,12 @@ static void s_ended (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
                        sim_branch_name (branch));
 }
 
-/* Returns why a database can reject the log, as the waiver for accepting it; SIM_WAIVER_NONE: it cannot. */
-/* True if an operator has rolled a transaction back whose last resource has committed, before or afterwards.
- * The marker of that branch is like one of a commit by hand. */
+/* True if an operator has aborted a transaction, and its last resource has committed nevertheless.  The
+ * marker of that branch is like one of a commit by hand. */
 static bool s_has_defied_operator (const sim_t *sim)
 {
     SIM_EACH_TX (tx, sim) {
-        if (!tx->operated || tx->logged == SIM_OUTCOME_COMMIT)
+        if (!tx->operated || tx->logged != SIM_OUTCOME_ABORT)
             continue;
         SIM_EACH_BRANCH (branch, tx)
             if (branch->rm->last && branch->committed && branch->marked)
@@ -279,6 +278,7 @@ static bool s_has_defied_operator (const sim_t *sim)
     return false;
 }
 
+/* Returns why a database can reject the log, as the waiver for accepting it; SIM_WAIVER_NONE: it cannot. */
 static sim_waiver_t s_why_rejected (const sim_t *sim)
 {
     if (sim->restored)

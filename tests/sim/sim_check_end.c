@@ -122,12 +122,15 @@ static void s_missing (sim_t *sim, sim_branch_t *branch)
         sim_violation (sim, "lost-untold", "%s is missing, and no marker names it", sim_branch_name (branch));
 }
 
-/* True if the branch was committed and swept by records that the restored log lacks.  Only the cursor of its
- * database can reveal that, so the operator must have accepted the log. */
-static bool s_was_swept_by_lost_log (const sim_t *sim, const sim_branch_t *branch)
+/* True if the restored log has aborted a committed transaction, because it saw only older copies of the
+ * databases.  Then a newer copy has returned, in which the marker is already swept.  Nothing names the
+ * transaction any more, so the operator must at least have accepted the log. */
+static bool s_has_returned_unmarked (const sim_t *sim, const sim_branch_t *branch)
 {
+    const sim_tx_t *tx = branch->tx;
     bool is_swept = branch->was_listed && s_row (branch)->marker == SIM_MARKER_NONE;
-    return is_swept && branch->tx->gtrid.session < sim->reflog->lost;
+    bool is_accepted = sim->restored && tx->gtrid.session < sim->reflog->lost;
+    return is_swept && is_accepted && branch->rm->went_back && tx->logged == SIM_OUTCOME_ABORT;
 }
 
 /* The database has this branch committed, and no decision says so. */
@@ -142,8 +145,8 @@ static void s_surplus (sim_t *sim, sim_branch_t *branch)
         sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
     else if (!branch->rm->markers)
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
-    else if (branch->rm->went_back && s_was_swept_by_lost_log (sim, branch))
-        sim_waive (sim, tx, SIM_WAIVER_LOG_AND_DATA_LOST); /* the log has aborted it beside an older copy */
+    else if (s_has_returned_unmarked (sim, branch))
+        sim_waive (sim, tx, SIM_WAIVER_LOG_AND_DATA_LOST);
     else
         sim_violation (sim, "torn-untold", "%s is committed against the outcome, and nobody is told",
                        sim_branch_name (branch));

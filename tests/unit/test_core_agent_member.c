@@ -113,12 +113,12 @@ static void a_branch_that_is_asked_before_its_vote_never_votes (void **state)
     assert_null (rig_take (rig, MSG_VOTE));
     const msg_t *answer = rig_expect (rig, MSG_MEMBER_STATE);
     assert_true (answer->member.final && answer->member.vote == VOTE_NO);
-    s_from_peer (rig, MSG_DECIDED, &id, PEER_NUMBER, VOTE_NO);
+    rig_decide (rig, &id, false);
     rig_take_work (rig, WORK_ROLLBACK);
 
     rig_serve (rig);
     rig_find (rig, &id);
-    s_from_peer (rig, MSG_DECIDED, &id, PEER_NUMBER, VOTE_NO);
+    rig_decide (rig, &id, false);
     rig_take_work (rig, WORK_ROLLBACK);
 }
 
@@ -149,9 +149,9 @@ static void a_late_question_does_not_roll_back_a_commit (void **state)
     s_from_peer (rig, MSG_TERMINATE, &id, PEER_NUMBER, VOTE_NONE);
     rig_sync (rig);
     rig_find (rig, &id);
+    s_from_peer (rig, MSG_DECIDED, &id, PEER_NUMBER, VOTE_NO); /* it only repeats the refusal */
     assert_null (rig_work (rig, WORK_ROLLBACK));
 
-    rig_deliver (rig, rig_about (rig, MSG_ENDED, &id)); /* the answer to the report of the refusal */
     rig_decide (rig, &id, true);
     rig_take_work (rig, WORK_COMMIT);
 }

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "core/common/markers.h"
+#include "core/common/quorum.h"
 #include "core/coordinator/replica.h"
 #include "wire/codec.h"
 
@@ -874,6 +875,43 @@ static void a_log_that_no_database_has_checked_learns_no_abort (void **state)
     assert_int_equal (w.records[REC_ABORT], 1);
 }
 
+/* The members may have committed meanwhile, although every vote was cast for this leader. */
+static void a_leader_that_has_forgotten_its_precommit_does_not_abort_alone (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_vote (A, gtrid, VOTE_YES, LOCK);
+    s_vote (B, gtrid, VOTE_YES, LOCK);
+    s_expect (MSG_PRE_DECIDE);
+    msg_t refusal = s_about (MSG_PRE_DECIDED, B, gtrid);
+    refusal.member.number = NUMBER_FIRST;
+    refusal.member.elected = 2 * NUMBER_MEMBERS + 1;
+    refusal.member.vote = VOTE_YES;
+    s_send (AGENT, refusal);
+    s_pass (KEEP_MS);
+    assert_int_equal (s_status().transactions, 0);
+
+    s_hello();
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_vote (A, gtrid, VOTE_NO_NOT_FINAL, LOCK);
+    assert_int_equal (w.records[REC_ABORT], 0);
+    s_expect (MSG_TERMINATE);
+}
+
+static void an_operator_is_not_promised_an_abort_that_only_members_can_decide (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_serve();
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_EPROTO);
+    assert_int_equal (w.records[REC_ABORT], 0);
+}
+
 static void a_database_without_markers_accepts_by_its_cursor (void **state)
 {
     (void) state;
@@ -1151,6 +1189,8 @@ int main (void)
         TEST (a_log_learns_the_commit_of_members_before_it_is_accepted),
         TEST (an_operator_cannot_explain_the_marker_of_a_member),
         TEST (a_log_that_no_database_has_checked_learns_no_abort),
+        TEST (a_leader_that_has_forgotten_its_precommit_does_not_abort_alone),
+        TEST (an_operator_is_not_promised_an_abort_that_only_members_can_decide),
         TEST (a_database_without_markers_accepts_by_its_cursor),
         TEST (a_retired_database_does_not_stop_presumed_abort_for_ever),
         TEST (two_agents_never_serve_one_database),

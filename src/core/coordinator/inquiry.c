@@ -394,8 +394,8 @@ static void s_resolve_waiting (replica_t *self, gtx_t *gtx, const event_t *event
  * The operator says that the branch was committed by hand, and a Heuristic record then explains the marker.
  * False: no database has rejected the log for this transaction, or it can still be decided.
  *
- * The members of a three-phase commit may have committed it.  After the record, the member with this marker
- * would forget its commit while others still ask for it. */
+ * A three-phase commit is refused, because its members may have committed it.  The record would let the
+ * member with this marker forget its commit while the others still ask for it. */
 static bool s_resolve_unexplained (replica_t *self, const event_t *event)
 {
     const reg_session_t *session = registry_session (&self->registry, event->gtrid.session);
@@ -453,7 +453,10 @@ void replica_resolve (replica_t *self, const event_t *event)
                     "branches at their agents");
     else if (!gtx && protocol_of (&event->gtrid)->members_decide)
         s_resolved (self, event, TXC_EPROTO, members_decide);
-    else {
+    else if (protocol_of (&event->gtrid)->members_decide && !replica_is_first_terminator (self, gtx)) {
+        replica_terminate (self, gtx);
+        s_resolved (self, event, TXC_EPROTO, members_decide);
+    } else {
         if (gtx)
             protocol_of (&gtx->gtrid)->give_up (self, gtx);
         else

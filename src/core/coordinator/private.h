@@ -353,6 +353,10 @@ bool replica_last_is_open (const reg_session_t *session);
 /* Ends a transaction of which only the branches are known.  If no majority of them answers, or the session
  * has too many of them, it is forgotten (gtx is freed then). */
 void replica_terminate (replica_t *self, gtx_t *gtx);
+
+/* For a transaction that is preparing: true if nobody can have sent PreCommit, so the leader may abort alone.
+ */
+bool replica_is_first_terminator (const replica_t *self, const gtx_t *gtx);
 /* The message that a branch needs in this state, or NONE. */
 msg_type_t replica_member_message (const gtx_t *gtx, uint32_t place);
 void replica_member_timer (replica_t *self, gtx_t *gtx);

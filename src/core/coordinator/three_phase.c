@@ -119,10 +119,14 @@ static void s_precommit (replica_t *self, gtx_t *gtx)
     replica_pump (self, gtx);
 }
 
-/* No other leader can have all votes: the session was opened under this one, or a branch has voted for it,
- * and a branch votes only once.  (This leader has not sent PreCommit either: it is still preparing.) */
-static bool s_is_the_first (const replica_t *self, const gtx_t *gtx)
+bool replica_is_first_terminator (const replica_t *self, const gtx_t *gtx)
 {
+    /* This leader may have sent PreCommit, and forgotten the transaction.  The log has a grant then. */
+    if (registry_is_member (&self->registry, &gtx->gtrid))
+        return false;
+
+    /* No other leader can have all votes if the session was opened under this one.  The same holds if a
+     * branch has voted for this leader, because a branch votes only once. */
     const reg_session_t *session = registry_session (&self->registry, gtx->gtrid.session);
     if ((session && session->slot > self->lead_slot))
         return true;
@@ -136,7 +140,7 @@ static bool s_is_the_first (const replica_t *self, const gtx_t *gtx)
 static void s_give_up (replica_t *self, gtx_t *gtx)
 {
     ASSERT (gtx->state == GTX_PREPARING);
-    if (s_is_the_first (self, gtx))
+    if (replica_is_first_terminator (self, gtx))
         replica_abort (self, gtx);
     else
         replica_terminate (self, gtx);
@@ -186,7 +190,9 @@ static bool s_is_in_vain (replica_t *self, gtx_t *gtx)
 
 void replica_terminate (replica_t *self, gtx_t *gtx)
 {
-    if (s_may_lack_answers (self, &gtx->gtrid) || s_is_in_vain (self, gtx)) {
+    /* A PreCommit is not forgotten before the log has a grant, or a repeated request could abort alone. */
+    bool is_hopeless = s_may_lack_answers (self, &gtx->gtrid) || s_is_in_vain (self, gtx);
+    if (is_hopeless && gtx->state != GTX_PRECOMMITTING) {
         replica_transaction_forget (self, gtx);
         return;
     }

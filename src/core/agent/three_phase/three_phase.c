@@ -236,6 +236,12 @@ bool three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *orde
     agent_member_t *member = members_find (&self->members, id);
     if (!member)
         return true;
+
+    /* The log has a commit, so the refusal has answered a late question about a member that was forgotten. */
+    if (member->refused && member->final && order->type == MSG_PHASE2_COMMIT) {
+        members_forget (&self->members, member);
+        return true;
+    }
     order->phase2.read_only = member->read_only;
     order->phase2.marked = !member->read_only && !member->refused;
 
@@ -369,12 +375,25 @@ static void s_pre_decide (three_phase_t *self, agent_member_t *member, const msg
     member->write.route = s_route_back (request);
 }
 
+/* True if the member has refused, and a leader can tell what becomes of its prepared branch.
+ *
+ * The refusal may be the answer to a late question, about a commit that has ended and was forgotten.  A
+ * restored database can have that branch prepared again.  A terminator that aborts only repeats the refusal.
+ */
+static bool s_awaits_leader (const three_phase_t *self, const agent_member_t *member)
+{
+    const context_t *context = self->context;
+    bool is_our_leader = context->cluster == member->id.gtrid.cluster;
+    uint64_t heard_ms = later_ms (is_our_leader ? context->welcomed_ms : 0, context->started_ms);
+    return member->refused && context->now_ms < heard_ms + context->config.terminate_ms;
+}
+
 /* An agent that abstains has no member, but its branch still follows the outcome. */
 static void s_decided (three_phase_t *self, const branch_id_t *id, const msg_t *message, bool is_in_doubt)
 {
     bool commit = message->member.vote == VOTE_YES;
     agent_member_t *member = members_find (&self->members, id);
-    if (member && s_take_outcome (self, member, commit, message))
+    if (member && s_take_outcome (self, member, commit, message) && !s_awaits_leader (self, member))
         member_end_branch (&self->members, member);
     else if (!member && is_in_doubt)
         context_note (self->context, NOTE_REQUEST, id,
@@ -471,24 +490,11 @@ void three_phase_tick (three_phase_t *self)
 
 /* --- branches ------------------------------------------------------------------------------------ */
 
-static bool s_is_leader_gone (const three_phase_t *self)
-{
-    const context_t *context = self->context;
-    uint64_t heard_ms = later_ms (context->welcomed_ms, context->started_ms);
-    return context->now_ms >= heard_ms + context->config.terminate_ms;
-}
-
 void three_phase_found (three_phase_t *self, const branch_id_t *id)
 {
     const agent_member_t *member = members_find (&self->members, id);
-    if (!member || !member->final)
-        return;
-
-    /* A refusal may be the answer to a late question, about a commit that has ended and was forgotten.  A
-     * restored database can have that branch prepared again, and the leader knows its outcome. */
-    if (member->refused && !s_is_leader_gone (self))
-        return;
-    member_end_branch (&self->members, member);
+    if (member && member->final && !s_awaits_leader (self, member))
+        member_end_branch (&self->members, member);
 }
 
 bool three_phase_is_member (const three_phase_t *self, const branch_id_t *id)
@@ -509,6 +515,8 @@ const char *three_phase_waits (const three_phase_t *self, const branch_id_t *id)
         return "the coordinator or another member; the journal has no vote of it";
     if (!member)
         return "the coordinator or another member; its vote is in a lost journal, or at another agent";
+    if (member->refused)
+        return "the coordinator; it has refused to vote";
     if (member->quorum.phase != QUORUM_NONE)
         return "a majority of the members that it asks";
     if (member->promise.kind != VOTE_NONE)
