@@ -50,7 +50,7 @@ bool sim_check_is_rolled_back (const sim_t *sim, const sim_tx_t *tx)
     if (has_members) /* neither a session's end nor a mark decides for them */
         return sim_check_decided (tx) == VOTE_NO || !tx->commit_sent || s_is_forgotten (sim, tx);
     return sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED ||
-           sim_reflog_passed (sim->reflog, &tx->gtrid);
+           sim_reflog_skipped (sim->reflog, tx->gtrid.session) || sim_reflog_passed (sim->reflog, &tx->gtrid);
 }
 
 /* True if a branch has committed on one primary, after the agent of the other one had ruled that out. */

@@ -33,6 +33,16 @@ sim_ref_session_t sim_reflog_session (const sim_reflog_t *self, uint64_t number)
     return i < 0 ? SIM_REF_NEVER : self->sessions[i].closed ? SIM_REF_CLOSED : SIM_REF_OPEN;
 }
 
+bool sim_reflog_skipped (const sim_reflog_t *self, uint64_t number)
+{
+    enum { SLOT_BITS = 28 };
+    uint64_t round = number >> SLOT_BITS, slot = number & ((UINT64_C (1) << SLOT_BITS) - 1);
+    for (uint32_t i = 0; i + 1 < self->n_barriers; i++)
+        if (self->barriers[i].epoch.round == round)
+            return slot < self->barriers[i + 1].slot && s_find (self, number) < 0;
+    return false;
+}
+
 bool sim_reflog_passed (const sim_reflog_t *self, const gtrid_t *gtrid)
 {
     int i = s_find (self, gtrid->session);

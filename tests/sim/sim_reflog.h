@@ -42,6 +42,10 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
 typedef enum sim_ref_session { SIM_REF_NEVER, SIM_REF_OPEN, SIM_REF_CLOSED } sim_ref_session_t;
 sim_ref_session_t sim_reflog_session (const sim_reflog_t *self, uint64_t number);
 
+/* True if the next leadership has filled the slot of this session with a no-op.  A backup can have such a
+ * hole in front of a later value.  The session can never open in this log, so it is as good as closed. */
+bool sim_reflog_skipped (const sim_reflog_t *self, uint64_t number);
+
 /* True if the session's durable low-water mark has passed this gtrid. */
 bool sim_reflog_passed (const sim_reflog_t *self, const gtrid_t *gtrid);
 /* True if the session was closed longer ago than outcomes are kept. */
