@@ -18,13 +18,7 @@
 #include "tools/endpoint.h"
 #include "tools/output.h"
 
-enum {
-    TIMEOUT_MS = 5000,
-    TIMEOUT_MAX_MS = 600000,
-    OLDER_MS = 3000,
-    DAY_S = 86400,
-    LOOK_MS = 5000 /* for which agents may look through their databases */
-};
+enum { TIMEOUT_MS = 5000, TIMEOUT_MAX_MS = 600000, OLDER_MS = 3000, DAY_S = 86400 };
 
 /* Whom a command asks. */
 typedef enum { ANYBODY, COORDINATOR, NOBODY } asked_t;
@@ -152,7 +146,7 @@ ctl_status_t ctl_library_told (int rc)
 cluster_t ctl_cluster (const ctl_options_t *options)
 {
     return (cluster_t){
-        .endpoints = options->endpoints, .timeout_ms = options->timeout_ms, .look_ms = LOOK_MS};
+        .endpoints = options->endpoints, .timeout_ms = options->timeout_ms, .look_ms = options->timeout_ms};
 }
 
 void ctl_print_json (const json_t *answer)
