@@ -100,7 +100,8 @@ uint64_t my_now_ms (void)
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
-/* The server denies that a session exists only after the session has rolled back or released its branch. */
+/* The server denies that a session exists only after the session has rolled back its open branch.  A prepared
+ * branch is released a moment later, which finish.c allows for. */
 txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error)
 {
     uint64_t deadline = my_now_ms() + conn->rm->fence_timeout_ms;

@@ -470,7 +470,7 @@ static void s_canceled (void)
               txc_tx_exec_last (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL, NULL) ==
                   TXC_OK &&
               txc_tx_cancel (tx) == TXC_OK &&
-              txc_client_outcome (other, txc_tx_gtrid (tx), 2000) == TXC_ROLLED_BACK;
+              txc_client_outcome (other, txc_tx_gtrid (tx), 20000) == TXC_ROLLED_BACK;
     int rc = txc_tx_commit (tx);
     ok = ok && rc == TXC_ROLLED_BACK && fixture_pg (fixture.pg, "BEGIN") &&
          fixture_pg (fixture.pg, "COMMIT") && fixture_moved (0);

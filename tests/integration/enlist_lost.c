@@ -155,7 +155,7 @@ static void s_time_out (bool pg, bool commit)
     fixture_remember();
     bool ok = pg ? fixture_pg (fixture.pg2, "BEGIN") && fixture_pg (fixture.pg2, PLUS_5)
                  : mysql_query (fixture.my2, "BEGIN") == 0 && mysql_query (fixture.my2, PLUS_5) == 0;
-    txc_tx_t *tx = txc_tx_begin (fixture.client, &(txc_tx_options_t){.timeout_ms = 500});
+    txc_tx_t *tx = txc_tx_begin (fixture.client, &(txc_tx_options_t){.timeout_ms = 2000});
     ok = ok && (pg ? txc_tx_enlist_pg (tx, "bank_pg", fixture.pg)
                    : txc_tx_enlist_mysql (tx, "bank_my", fixture.my)) == TXC_OK;
     ok = ok && !s_write (pg);
@@ -209,18 +209,31 @@ static void s_run_contradicted_pg (void *arg, const char *sql, txc_sql_reply_t *
     enlist_driver_run_pg (arg, sql, reply);
 }
 
+/* A killed session leaves the process list before it releases its prepared branch.  MariaDB loses a branch
+ * that is finished in between, and only InnoDB's status shows the session then. */
+static void s_await_release (unsigned long session)
+{
+    char words[40];
+    snprintf (words, sizeof words, " thread id %lu,", session);
+    MYSQL *root = mysql_init (NULL);
+    bool holds = mysql_real_connect (root, NULL, "root", NULL, NULL, 0, fixture.socket, 0);
+    while (holds && mysql_query (root, "SHOW ENGINE INNODB STATUS") == 0) {
+        MYSQL_RES *status = mysql_store_result (root);
+        holds = strstr (mysql_fetch_row (status)[2], words);
+        mysql_free_result (status);
+        poll (NULL, 0, 1);
+    }
+    mysql_close (root);
+}
+
 /* Just before the library commits its prepared branch, an administrator ends the session and rolls back. */
 static void s_run_contradicted_my (void *arg, const char *sql, txc_sql_reply_t *reply)
 {
-    char opposite[400], alive[100];
+    char opposite[400];
     if (strncmp (sql, "XA COMMIT ", 10) == 0) {
         snprintf (opposite, sizeof opposite, "XA ROLLBACK %s", sql + 10);
-        snprintf (alive, sizeof alive, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu",
-                  mysql_thread_id (arg));
         s_end_session (false);
-        /* MariaDB loses a branch that is finished while its session is ending. */
-        while (fixture_my_number (alive) > 0)
-            poll (NULL, 0, 1);
+        s_await_release (mysql_thread_id (arg));
         mysql_query (fixture.my2, opposite);
     }
     enlist_driver_run_my (arg, sql, reply);

@@ -351,6 +351,7 @@ static void branch_of_a_reset_session_is_really_committed (void **state)
     if (!fx_detaches) {
         assert_status (fx_commit_from (conn, &app.branch), TXC_RM_HELD);
         assert_status (s_end_session (&app, true), TXC_RM_OK);
+        fx_expect_ended (app.branch.session);
     }
     assert_status (fx_commit_from (conn, &app.branch), TXC_RM_OK);
     assert_balance (0, "101");
@@ -369,6 +370,7 @@ static void held_branch_is_finished_after_its_session_was_ended (void **state)
     assert_int_equal (s_script (&app, WORK_PREPARE, false), WORK_OK);
     assert_status (fx_commit_from (conn, &app.branch), TXC_RM_HELD);
     assert_status (s_end_session (&app, true), TXC_RM_OK);
+    fx_expect_ended (app.branch.session);
     assert_status (fx_commit_from (conn, &app.branch), TXC_RM_OK);
     assert_balance (0, "101");
     mysql_close (app.my);

@@ -379,7 +379,8 @@ static void fence_frees_a_held_branch_without_a_privilege (void **state)
     txc_rm_status_t status = fx_rm->connection->fence (other, branch.conn, &error);
     fx_admin ("GRANT %s ON *.* TO txagent_recovery@localhost", FX_CONNECTION_ADMIN);
     assert_status (status, TXC_RM_OK);
-    assert_status (fx_commit_from (other, &branch), TXC_RM_OK); /* at once: the session is gone */
+    fx_expect_ended (branch.session);
+    assert_status (fx_commit_from (other, &branch), TXC_RM_OK);
     assert_balance (0, "90");
     assert_status (fx_rm->connection->fence (other, branch.conn, &error), TXC_RM_OK);
     assert_status (fx_commit (&branch), TXC_RM_LOST);

@@ -155,11 +155,39 @@ void fx_wait (const char *value, const char *sql)
     fail_msg ("%s is '%s', not '%s'", sql, s_value (sql), value);
 }
 
+/* Waits until InnoDB has no transaction of a session that its status names with these words.  A session that
+ * has left the process list can still have one, and XA ROLLBACK would then answer OK and leave its locks. */
+static void s_wait_released (const char *words)
+{
+    for (int i = 0; i < 200; i++, s_nap()) {
+        if (mysql_query (s_admin, "SHOW ENGINE INNODB STATUS") != 0)
+            fail_msg ("SHOW ENGINE: %s", mysql_error (s_admin));
+        MYSQL_RES *rows = mysql_store_result (s_admin);
+        const char *list = strstr (mysql_fetch_row (rows)[2], "LIST OF TRANSACTIONS FOR EACH SESSION");
+        assert_non_null (list);
+        bool is_released = !strstr (list, words);
+        mysql_free_result (rows);
+        if (is_released)
+            return;
+    }
+    fail_msg ("InnoDB's status still has '%s'", words);
+}
+
+#define IS_LISTED "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu"
+
 void fx_wait_gone (unsigned long session)
 {
-    char sql[96];
-    snprintf (sql, sizeof sql, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu", session);
-    fx_wait ("0", sql);
+    char text[96];
+    snprintf (text, sizeof text, IS_LISTED, session);
+    fx_wait ("0", text);
+    snprintf (text, sizeof text, " thread id %lu,", session);
+    s_wait_released (text);
+}
+
+void fx_expect_ended (unsigned long session)
+{
+    assert_string_equal (fx_value (IS_LISTED, session), "0");
+    fx_wait_gone (session);
 }
 
 void fx_install (const char *database)
@@ -349,20 +377,6 @@ static void s_roll_back_prepared (void)
     mysql_free_result (rows);
 }
 
-/* True if InnoDB has a transaction that belongs to a session.  A session that has left the process list can
- * still have one, and XA ROLLBACK would then answer OK and leave its locks. */
-static bool s_has_attached_transaction (void)
-{
-    if (mysql_query (s_admin, "SHOW ENGINE INNODB STATUS") != 0)
-        fail_msg ("SHOW ENGINE: %s", mysql_error (s_admin));
-    MYSQL_RES *rows = mysql_store_result (s_admin);
-    const char *list = strstr (mysql_fetch_row (rows)[2], "LIST OF TRANSACTIONS FOR EACH SESSION");
-    assert_non_null (list);
-    bool has = strstr (list, " thread id ") != NULL;
-    mysql_free_result (rows);
-    return has;
-}
-
 static void s_kill_sessions (void)
 {
     char sql[64];
@@ -374,8 +388,7 @@ static void s_kill_sessions (void)
         snprintf (sql, sizeof sql, "KILL %s", session);
         fx_admin_try (sql);
     }
-    for (int i = 0; s_has_attached_transaction(); i++)
-        assert_true (i < 100000);
+    s_wait_released (" thread id ");
 }
 
 int fx_fresh (void **state)

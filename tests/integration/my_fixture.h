@@ -105,6 +105,8 @@ MYSQL *fx_app_connection (void);
 unsigned int fx_try (MYSQL *my, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 /* Waits until the server has no session with this number. */
 void fx_wait_gone (unsigned long session);
+/* The session must have left the process list already.  Waits until it has released its branch, too. */
+void fx_expect_ended (unsigned long session);
 /* Another connection of the administrator, for a thread of its own; the caller closes it. */
 MYSQL *fx_admin_connection (void);
 /* A function of tests/lib/mariadb.sh on the server; its failure fails the test.  The administrator is

@@ -299,10 +299,13 @@ static branch_t *s_prepared (uint64_t session, uint64_t n)
     return self;
 }
 
-/* Finishes a prepared branch with the recovery account, after its own connection is closed. */
+/* Finishes a prepared branch with the recovery account, after its own connection is closed.  The session is
+ * fenced first, as by an agent: without markers, a plugin cannot tell when a closed session has ended. */
 static txc_rm_status_t s_finish (branch_t *self, bool commit)
 {
     txc_rm_status_t status;
+    if (self->conn && !markers_are_on && !plugin->detaches && plugin->connection->fence)
+        EXPECT (plugin->connection->fence (a.recovery, *self->conn, &error), TXC_RM_OK);
     if (self->conn)
         s_disconnect (self->conn);
     self->conn = NULL;

@@ -143,6 +143,7 @@ class Case:
     side = "pg"  # the database that has not heard of the decision to commit when the copy is put back
     loses = ()  # fates of transactions that a database may lack then
     all_went_back = False
+    needs_operator = False  # branches stay prepared
     fates = tuple(FATES)
     log_elsewhere = False  # MariaDB's binary log is not in its data folder
     quick = "old"  # the age of the copy in a run that is to be short; None: it is left out there
@@ -260,8 +261,6 @@ def commit_in_postgres(cluster, gtrid):
 def commit_in_mariadb(cluster, gtrid):
     """Only the session that has prepared a branch can commit it, until this session has ended."""
     server = cluster.mariadb
-    server.sql("KILL USER txagent")
-    sessions = "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'txagent'"
-    poll(lambda: not server.rows(sessions), 30, "the agent's sessions have ended")
+    server.end_sessions("USER = 'txagent'")
     (format_id, _, _, xid), = [row for row in server.rows("XA RECOVER") if row[3].startswith(gtrid)]
     server.sql(f"XA COMMIT '{gtrid}', '{xid.removeprefix(gtrid)}', {format_id}")

@@ -34,6 +34,7 @@ SILENT_TEAR = "SILENT TEAR"
 WAITS_UNSEEN = "WAITS UNSEEN"
 FALSE = "FALSE"  # both databases agree, and the application or txctl lost says otherwise
 EARLY = ("half committed", "unreported")  # whose applications are told as soon as it is decided
+PATIENCE = 60  # seconds for what happens without an operator
 BEGUN = "begun"
 SENDS = threading.Lock()  # of an application
 BROKEN = "BROKEN"  # the run itself
@@ -247,10 +248,10 @@ def settle(cluster, payments, seconds):
         time.sleep(0.25)  # each look starts two programs
 
 
-def judge(cluster, payments, seconds, case):
-    """A verdict on each, when they have had so much time to end; a fault is one that stays."""
-    settle(cluster, payments, seconds)
-    end = time.monotonic() + seconds
+def judge(cluster, payments, case, seconds=12):
+    """A verdict on each; a fault is one that stays.  seconds: for how long branches that need an operator are watched."""
+    settle(cluster, payments, seconds if case.needs_operator else PATIENCE)
+    end = time.monotonic() + PATIENCE
     while True:
         answers = asked(cluster, payments)
         seen = Seen(cluster)

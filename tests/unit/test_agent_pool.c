@@ -426,12 +426,14 @@ static void test_many_branches (void **state)
     s_open (&f, 8);
     int stage[BRANCHES + 1] = {0};
     int committed = 0, lost = 0, left = BRANCHES;
+    char sql[64];
+    snprintf (sql, sizeof sql, "fault prepare lost %d", LOST);
+    assert_int_equal (s_run_sql (&f, BRANCHES + 1, sql, true),
+                      WORK_OK); /* before any branch can be prepared */
+    assert_int_equal (s_run (&f, WORK_END, BRANCHES + 1), WORK_OK);
+    s_submit (&f, WORK_UNPIN, BRANCHES + 1);
     for (uint64_t b = 1; b <= BRANCHES; b++) {
-        char sql[64];
-        if (b == 1) /* one order for all: a second one would replace what is left of the first */
-            snprintf (sql, sizeof sql, "fault prepare lost %d", LOST);
-        else
-            snprintf (sql, sizeof sql, "add k%d 1", (int) (b % 97));
+        snprintf (sql, sizeof sql, "add k%d 1", (int) (b % 97));
         s_exec (&f, b, sql, true);
     }
     while (left > 0) {
