@@ -28,7 +28,8 @@ src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord.la
 src_libtxcoord_libtxcoord_la_SOURCES =
 src_libtxcoord_libtxcoord_la_LIBADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la
-src_libtxcoord_libtxcoord_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
+# nodelete: a thread that waits for DNS can outlive its client, and then returns into this library.
+src_libtxcoord_libtxcoord_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined -Wl,-z,nodelete \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord/libtxcoord.map
 EXTRA_src_libtxcoord_libtxcoord_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord/libtxcoord.map
 

@@ -77,6 +77,8 @@ static int s_parse_tcp (const char *text, bool to_bind, endpoint_t *self, errinf
     if (!s_host_is_valid (self, to_bind))
         return error_set (error, TXC_ECONFIG, "'%s': the host must be %s", text,
                           to_bind ? "an IP address or *" : "an IP address or a host name");
+    self->is_named = !to_bind && !s_host_is_valid (self, true);
+    self->port = (uint16_t) strtoul (colon + 1, NULL, 10);
     return TXC_OK;
 }
 

@@ -6,12 +6,15 @@
 #define NET_ENDPOINT_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "core/common/message.h"
 
 typedef struct endpoint {
     bool ipc;
     bool ipv6;      /* tcp with an address in brackets */
+    bool is_named;  /* tcp with a host name */
+    uint16_t port;  /* tcp; 0: "*" */
     char path[108]; /* ipc: the socket's path, "@name" if it is abstract */
     char host[128]; /* tcp, without brackets */
 } endpoint_t;

@@ -3,6 +3,7 @@ noinst_LTLIBRARIES += src/net/libnet.la
 src_net_libnet_la_SOURCES = \
 	src/net/calls.c src/net/calls.h \
 	src/net/endpoint.c src/net/endpoint.h \
+	src/net/host.c src/net/host.h \
 	src/net/keyring.c src/net/keyring.h \
 	src/net/net.c src/net/net.h \
 	src/net/net_impl.h src/net/net_keys.c src/net/net_peers.c \

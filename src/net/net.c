@@ -41,6 +41,7 @@ net_t *net_new (const net_config_t *config)
     if (!self->config.queue)
         self->config.queue = 256;
     self->context = context;
+    self->hosts_due_ms = UINT64_MAX;
     uint64_t seed;
     if (getrandom (&seed, sizeof seed, 0) != sizeof seed)
         seed = (uint64_t) (uintptr_t) self ^ (uint64_t) time (NULL);
@@ -77,6 +78,8 @@ static void s_close_call (const net_t *self, route_t *route)
 {
     call_t *call = route->call;
     socket_t *socket = route->socket;
+    host_t *host = route->host;
+    host_destroy (&host);
     if (call)
         secure_unwatch (socket, call->monitor);
     socket_destroy (&socket, self->config.linger_ms);
@@ -243,7 +246,7 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, call_t *call,
         s_set_fresh (socket);
     if (owner)
         call->monitor = secure_connect (self->secure, self->context, socket, owner->key);
-    if ((!call || owner) && zmq_connect (socket->zmq, endpoint) != 0) {
+    if (!parsed.is_named && (!call || owner) && zmq_connect (socket->zmq, endpoint) != 0) {
         error_set (error, TXC_ECONFIG, "%s: %s", endpoint, zmq_strerror (errno));
         if (owner)
             secure_unwatch (socket, call->monitor);
@@ -265,7 +268,6 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
             return 0;
         call = mem_calloc (1, sizeof *call);
         copy_text (call->endpoint, sizeof call->endpoint, endpoint);
-        call->fresh = fresh;
         call->pause_ms = CALL_PAUSE_MS;
     }
     socket_t *socket = net_open (self, endpoint, fresh, call, owner, error);
@@ -275,6 +277,13 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
     }
     route_t *route = routes_call (&self->routes, socket);
     route->call = call;
+    route->is_fresh = fresh;
+    endpoint_t parsed;
+    if (endpoint_parse (endpoint, false, &parsed, NULL) == TXC_OK && parsed.is_named) {
+        route->host = host_new (&parsed, &self->config);
+        host_use (route->host, socket);
+        self->hosts_due_ms = 0;
+    }
     net_set_key (route, owner);
     self->calls = mem_realloc (self->calls, (self->n_calls + 1) * sizeof *self->calls);
     self->calls[self->n_calls++] = route;
@@ -306,12 +315,17 @@ static void s_give_frame_back (net_t *self, route_t *route)
         frame_destroy (&frame);
 }
 
-void net_forget (net_t *self, route_t *route)
+void net_drop_frame (net_t *self, route_t *route)
 {
     if (route->frame) {
         self->counters.dropped += frame_count (route->frame);
         s_give_frame_back (self, route);
     }
+}
+
+void net_forget (net_t *self, route_t *route)
+{
+    net_drop_frame (self, route);
     routes_remove (&self->routes, route);
 }
 
@@ -408,11 +422,30 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
     }
 }
 
+static void s_look_at_hosts (net_t *self, uint64_t now_ms)
+{
+    self->hosts_due_ms = UINT64_MAX;
+    for (size_t i = 0; i < self->n_calls; i++) {
+        host_t *host = self->calls[i]->host;
+        uint64_t due_ms = host ? now_ms + host_look (host, net_now_ms()) : UINT64_MAX;
+        if (due_ms < self->hosts_due_ms)
+            self->hosts_due_ms = due_ms;
+    }
+}
+
+/* ZeroMQ keeps messages only for an address.  Those for a host name wait in the route's frame. */
+static bool s_awaits_connection (const route_t *route)
+{
+    return route->host && !route->is_fresh && !host_is_connected (route->host);
+}
+
 void net_flush (net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
     LIST_EACH (&self->pending, node)
     CONTAINER (node, route_t, pending)->may_wait = false;
+    if (self->hosts_due_ms != UINT64_MAX)
+        self->hosts_due_ms = 0; /* the caller's clock is not known here */
     net_flush_due (self, 0);
 }
 
@@ -421,11 +454,15 @@ void net_flush_due (net_t *self, uint64_t now_ms)
     MAGIC_CHECK (self, MAGIC);
     if (self->secure)
         net_look_at_calls (self);
+    if (self->hosts_due_ms <= now_ms)
+        s_look_at_hosts (self, now_ms);
     if (self->reports > REPORTS_IN_WINDOW)
         s_renew_window (self);
     LIST_EACH (&self->pending, node)
     {
         route_t *route = CONTAINER (node, route_t, pending);
+        if (s_awaits_connection (route))
+            continue;
         if (route->may_wait && !route->due_ms)
             route->due_ms = now_ms + WAIT_MS;
         if ((!route->may_wait || route->due_ms <= now_ms) && s_send_frame (self, route))
@@ -436,10 +473,12 @@ void net_flush_due (net_t *self, uint64_t now_ms)
 uint64_t net_next_ms (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
-    uint64_t next = UINT64_MAX;
+    uint64_t next = self->hosts_due_ms;
     LIST_EACH ((list_t *) &self->pending, node)
     {
         const route_t *route = CONTAINER (node, route_t, pending);
+        if (s_awaits_connection (route))
+            continue;
         uint64_t due_ms = route->may_wait ? route->due_ms : 0;
         next = due_ms < next ? due_ms : next;
     }

@@ -78,9 +78,9 @@ void net_list_peers (net_t *self, char *text, size_t size);
 /* Returns the keyring's digest, 0 without keys.  *key, if not NULL: this process's public key, or NULL. */
 uint64_t net_keyring (const net_t *self, const char **key);
 
-/* Returns why connections with keys fail, or "". */
+/* Returns why connections with keys fail, or why a host name has no address, or "". */
 const char *net_trouble (const net_t *self);
-/* The same for the connection with this route. */
+/* Returns why the handshake of the connection with this route fails, or "". */
 const char *net_trouble_of (const net_t *self, uint64_t route);
 /* True if the route's last handshake failed because the peer's keyring lacks this process's key. */
 bool net_is_refused (const net_t *self, uint64_t route);
@@ -102,7 +102,8 @@ const char *net_endpoint (const net_t *self, size_t index);
 int net_check_endpoint (const char *endpoint, bool to_bind, errinfo_t *error);
 
 /* Connects to a listening peer.  Returns at once; ZeroMQ connects in the background, and reconnects for ever.
- * Returns the route, or 0 with error set. */
+ * A host name is looked up in the background too (host.h), driven by net_flush or net_flush_due.  Returns the
+ * route, or 0 with error set. */
 uint64_t net_connect (net_t *self, const char *endpoint, errinfo_t *error);
 
 /* Like net_connect, for a peer that needs only new messages.  While there is no connection, messages are
@@ -124,7 +125,7 @@ void net_flush (net_t *self);
  * it. now_ms: by any clock. */
 void net_flush_due (net_t *self, uint64_t now_ms);
 
-/* When the next such frame is to leave, by that clock; 0: now; UINT64_MAX: there is none. */
+/* When net_flush_due is to be called again, by that clock; 0: now; UINT64_MAX: nothing is due. */
 uint64_t net_next_ms (const net_t *self);
 
 /* Reads up to budget frames, and calls visit for each message, with message->route set.  Data to which the

@@ -6,6 +6,7 @@
 #define NET_NET_IMPL_H
 
 #include "net/endpoint.h"
+#include "net/host.h"
 #include "net/net.h"
 #include "net/routes.h"
 #include "net/secure.h"
@@ -20,7 +21,6 @@ enum {
 /* A connection with keys, which is made anew when a handshake fails. */
 typedef struct call {
     char endpoint[ENDPOINT_MAX + 1];
-    bool fresh;
     unsigned turn; /* of the keys that the keyring has for the endpoint */
     void *monitor;
     uint64_t due_ms; /* when it is made anew; 0: it is not */
@@ -53,6 +53,8 @@ struct net {
     uint8_t id_prefix[ZAP_ID_BYTES / 2]; /* of the routing ids that this process gives out; a secret */
     char sender[KEY_TEXT + 1];           /* the key of the frame that is being read; "": it needed none */
     secure_t *secure;                    /* NULL: without keys */
+    uint64_t hosts_due_ms; /* when to look at the hosts, by the clock of net_flush_due; UINT64_MAX: there are
+                              none */
     unsigned version;
     char trouble[TEXT_MAX + 1];
 };
@@ -63,6 +65,9 @@ uint64_t net_now_ms (void);
 
 /* Reports an error of a peer, at a limited rate. */
 void net_report (net_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
+/* Drops the messages that wait for the route. */
+void net_drop_frame (net_t *self, route_t *route);
 
 /* Drops the route, and the messages that wait for it. */
 void net_forget (net_t *self, route_t *route);
@@ -75,7 +80,8 @@ bool net_probe (net_t *self, route_t *route);
 int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, errinfo_t *error);
 
 /* Opens a socket to an endpoint.  call: NULL without keys; owner: of the key that is expected there; NULL:
- * the socket leads nowhere for now.  NULL with error set. */
+ * the socket leads nowhere for now.  A socket for a host name is connected by host_use.  NULL with error set.
+ */
 socket_t *net_open (net_t *self, const char *endpoint, bool fresh, call_t *call, const principal_t *owner,
                     errinfo_t *error);
 

@@ -104,7 +104,7 @@ static void s_call_again (net_t *self, route_t *route)
     call->accepted = false;
     const principal_t *owner = net_expect (self, call->endpoint, ++call->turn, &error);
     socket_t *old = route->socket,
-             *socket = net_open (self, call->endpoint, call->fresh, call, owner, &error);
+             *socket = net_open (self, call->endpoint, route->is_fresh, call, owner, &error);
     call->due_ms = owner && socket ? 0 : net_now_ms() + PAUSE_MAX_MS;
     if (!socket) {
         call->monitor = monitor;
@@ -113,6 +113,11 @@ static void s_call_again (net_t *self, route_t *route)
     secure_unwatch (old, monitor);
     socket_destroy (&old, 0);
     route->socket = socket;
+    if (route->host) {
+        net_drop_frame (self, route); /* it has waited in place of the old socket's queue */
+        host_use (route->host, owner ? socket : NULL);
+        self->hosts_due_ms = 0;
+    }
     if (owner) /* otherwise the socket leads nowhere */
         net_set_key (route, owner);
     self->version++;
@@ -247,7 +252,11 @@ uint64_t net_keyring (const net_t *self, const char **key)
 const char *net_trouble (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
-    return self->trouble;
+    const char *trouble = self->trouble;
+    for (size_t i = 0; !*trouble && i < self->n_calls; i++)
+        if (self->calls[i]->host)
+            trouble = host_trouble (self->calls[i]->host);
+    return trouble;
 }
 
 const char *net_trouble_of (const net_t *self, uint64_t number)

@@ -28,6 +28,8 @@ typedef struct route {
     void *socket;           /* its own socket, a socket_t of the owner; NULL: the listening socket */
     void *frame;            /* belongs to the owner */
     void *call;             /* likewise: of a connection with keys */
+    void *host;             /* likewise: of a connection to a host name */
+    bool is_fresh;          /* messages are dropped while there is no connection */
     char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
     uint64_t owner;         /* principal_t.id of this key, for counting connections; 0: none */
     uint64_t seen_ms;       /* when the connection was last known to be open */

@@ -107,6 +107,16 @@ uint64_t socket_peer (const zmq_msg_t *part)
     return address ? digest64 (0, address, strlen (address)) | 1 : 0;
 }
 
+bool socket_can_send (socket_t *self)
+{
+    int events = 0;
+    size_t size = sizeof events;
+    self->alert = true;
+    while (zmq_getsockopt (self->zmq, ZMQ_EVENTS, &events, &size) != 0 && errno == EINTR)
+        continue;
+    return events & ZMQ_POLLOUT;
+}
+
 bool socket_look (socket_t *self)
 {
     if (!self->alert)

@@ -46,6 +46,9 @@ bool socket_receive (socket_t *self, zmq_msg_t *part);
 /* Names whoever sent a part: a process of this machine, or an address.  0: not known. */
 uint64_t socket_peer (const zmq_msg_t *part);
 
+/* True if the socket would take a message now. */
+bool socket_can_send (socket_t *self);
+
 /* For an alert socket: true if there is something to receive.  Otherwise it is no longer alert. */
 bool socket_look (socket_t *self);
 
