@@ -31,6 +31,7 @@ pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA =
 
 include src/base/local.mk
+include src/secret/local.mk
 include src/core/local.mk
 include src/wire/local.mk
 include src/log/local.mk

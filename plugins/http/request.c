@@ -9,7 +9,7 @@
 #include "base/buffer.h"
 #include "http.h"
 #include "shared/exact_json.h"
-#include "shared/password.h"
+#include "secret/secret.h"
 
 enum { ANSWER_MAX = 1 << 20, URL_SIZE = 1024, TOKEN_SIZE = 4096 };
 
@@ -38,7 +38,7 @@ static size_t s_collect (char *bytes, size_t one, size_t size, void *arg)
 static const char *s_set_token (txc_rm_conn_t *conn)
 {
     char token[TOKEN_SIZE];
-    const char *why = password_read (conn->rm->token_file, token, sizeof token);
+    const char *why = secret_read_line (conn->rm->token_file, token, sizeof token);
     curl_easy_setopt (conn->curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
     curl_easy_setopt (conn->curl, CURLOPT_XOAUTH2_BEARER, token);
     explicit_bzero (token, sizeof token);

@@ -17,7 +17,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "shared/password.h"
+#include "secret/secret.h"
 
 #include "my.h"
 #ifdef MARIADB_PACKAGE_VERSION
@@ -294,7 +294,7 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *er
                                 : recovery ? rm->recovery_password_file
                                            : rm->password_file;
     char password[S_PASSWORD_MAX];
-    const char *why = password_file ? password_read (password_file, password, sizeof password) : NULL;
+    const char *why = password_file ? secret_read_line (password_file, password, sizeof password) : NULL;
     if (why) {
         my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "%s %.120s: %s",
                  recovery ? "recovery_password_file" : "password_file", password_file, why);

@@ -19,11 +19,10 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/sessions.c \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
-	plugins/shared/my_sql.c plugins/shared/my_sql.h \
-	plugins/shared/password.c plugins/shared/password.h
+	plugins/shared/my_sql.c plugins/shared/my_sql.h
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS)
-plugins_mysql_txc_rm_mysql_la_LIBADD = src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS)
+plugins_mysql_txc_rm_mysql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS)
 # nodelete: threads that used the client library call back into the plugin when they end.
 plugins_mysql_txc_rm_mysql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version \
 	-export-symbols-regex '^txc_rm_switch$$' -Wl,-z,nodelete

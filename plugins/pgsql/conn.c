@@ -13,7 +13,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "shared/password.h"
+#include "secret/secret.h"
 
 enum { S_PASSWORD_MAX = 1024 };
 
@@ -45,9 +45,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, pg_dial_fn *dial, txc_r
     const txc_rm_login_t *login = s_login (rm, account);
     const char *user = login ? login->user : recovers ? rm->recovery_user : NULL;
     const char *file = login ? login->password_file : rm->password_files[account];
-    const char *why = file ? password_read (file, password, sizeof password) : NULL;
-    if (!why && file && !password[0])
-        why = "it has no password";
+    const char *why = file ? secret_read_line (file, password, sizeof password) : NULL;
     if (why) {
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%spassword_file %s: %s", recovers ? "recovery_" : "",
                  file, why);

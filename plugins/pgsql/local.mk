@@ -20,7 +20,6 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/sql.c \
 	plugins/pgsql/switch.c \
 	plugins/pgsql/waits.c \
-	plugins/shared/password.c plugins/shared/password.h \
 	plugins/shared/pg_sql.c plugins/shared/pg_sql.h
 plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS)
 # nodelete: libpq's TLS library leaves destructors in the threads that used it.
@@ -29,4 +28,4 @@ plugins_pgsql_txc_rm_pgsql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -sh
 if !SANITIZED
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS += -Wl,-z,defs
 endif
-plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/base/libbase.la $(LIBPQ_LIBS)
+plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(LIBPQ_LIBS)

@@ -15,7 +15,7 @@
 
 static const char *const s_keys[] = {
     "conninfo",               /* libpq's connection string or URI, without a password */
-    "password_file",          /* a file with the password in its first line, readable by its owner only */
+    "password_file",          /* a file with the password in its first line */
     "recovery_user",          /* the recovery role [the work role's name + _recovery] */
     "recovery_password_file", /* the file with that role's password */
     "statement_cache",        /* texts kept for each connection [256], 0: none */

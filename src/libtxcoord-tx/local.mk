@@ -45,11 +45,11 @@ pkginclude_HEADERS += src/include/txcoord/txc_xopen_mysql.h
 pkgconfig_DATA += src/libtxcoord-tx/libtxcoord-tx-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-mysql.la
 endif
-src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c \
-	plugins/shared/password.c plugins/shared/password.h
+src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
-src_libtxcoord_tx_libtxcoord_tx_mysql_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-mysql.la $(MYSQL_LIBS)
+src_libtxcoord_tx_libtxcoord_tx_mysql_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-mysql.la \
+	src/secret/libsecret.la $(MYSQL_LIBS)
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-mysql.map
 EXTRA_src_libtxcoord_tx_libtxcoord_tx_mysql_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-mysql.map

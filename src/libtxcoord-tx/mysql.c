@@ -11,7 +11,7 @@
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_xopen_mysql.h>
 
-#include "shared/password.h"
+#include "secret/secret.h"
 
 enum { PASSWORD_MAX = 256 };
 
@@ -70,7 +70,8 @@ static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
         return false;
     }
     s_options (mysql, rm);
-    const char *why = rm->password_file ? password_read (rm->password_file, password, sizeof password) : NULL;
+    const char *why =
+        rm->password_file ? secret_read_line (rm->password_file, password, sizeof password) : NULL;
     if (why) {
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: password_file %.100s: %s", rm->name, rm->password_file, why);
         return false;

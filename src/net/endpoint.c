@@ -129,6 +129,16 @@ int endpoint_check_free (const endpoint_t *self, errinfo_t *error)
     return TXC_OK;
 }
 
+static int s_no_group (const char *group, errinfo_t *error)
+{
+    return error_set (error, TXC_ECONFIG, "socket_group = %.60s: this group does not exist", group);
+}
+
+int endpoint_check_group (const char *group, errinfo_t *error)
+{
+    return group && !getgrnam (group) ? s_no_group (group, error) : TXC_OK;
+}
+
 int endpoint_permit (const char *text, const char *mode, const char *group, errinfo_t *error)
 {
     endpoint_t endpoint;
@@ -137,7 +147,7 @@ int endpoint_permit (const char *text, const char *mode, const char *group, erri
         return rc;
     const struct group *entry = group ? getgrnam (group) : NULL;
     if (group && !entry)
-        return error_set (error, TXC_ECONFIG, "socket_group = %.60s: this group does not exist", group);
+        return s_no_group (group, error);
     if (entry && chown (endpoint.path, (uid_t) -1, entry->gr_gid) != 0)
         return error_set (error, TXC_ECONFIG, "socket_group = %.60s: %s; this process must be a member of it",
                           group, strerror (errno));

@@ -27,6 +27,10 @@ int endpoint_parse (const char *text, bool to_bind, endpoint_t *endpoint, errinf
  * the socket of a running daemon.  TXC_OK, or TXC_ELOCKED, TXC_ECONFIG, TXC_EIO with error set. */
 int endpoint_check_free (const endpoint_t *self, errinfo_t *error);
 
+/* Checks that the group for endpoint_permit exists, unless it is NULL.  TXC_OK, or TXC_ECONFIG with error
+ * set. */
+int endpoint_check_group (const char *group, errinfo_t *error);
+
 /* Sets who may connect to an ipc endpoint on which this process listens: the mode (in octal) and the group of
  * its socket.  group NULL: unchanged.  Other endpoints are ignored.  TXC_OK, or TXC_ECONFIG with error set.
  */

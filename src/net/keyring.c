@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "core/common/name_items.h"
 #include "net/endpoint.h"
+#include "secret/secret.h"
 
 enum { FILE_MAX = 4 << 20, KEY_BYTES = 32 };
 enum { DEFAULT_QUOTA = 1000, DEFAULT_CONNECTIONS = 1000, DEFAULT_TIMEOUT_S = 3600 };
@@ -47,19 +48,18 @@ role_t role_of_name (const char *name)
 static char *s_read (const char *file, bool secret, size_t *size, errinfo_t *error)
 {
     struct stat status;
-    int fd = open (file, O_RDONLY | O_CLOEXEC);
+    int fd = secret ? -1 : open (file, O_RDONLY | O_CLOEXEC);
+    const char *why = secret ? secret_open (file, &fd) : NULL;
     if (fd < 0 || fstat (fd, &status) != 0) {
-        error_set (error, TXC_EIO, "cannot read the %s %.160s: %s", secret ? "key" : "keyring", file,
-                   strerror (errno));
+        error_set (error, secret ? TXC_ECONFIG : TXC_EIO, "cannot read the %s %.150s: %s",
+                   secret ? "key" : "keyring", file, why ? why : strerror (errno));
         if (fd >= 0)
             close (fd);
         return NULL;
     }
     char *text = NULL;
     *size = 0;
-    if (secret && status.st_mode & S_IROTH)
-        error_set (error, TXC_ECONFIG, "%.160s: every user can read this secret key: run chmod o-r", file);
-    else if (!S_ISREG (status.st_mode) || status.st_size > FILE_MAX)
+    if (!S_ISREG (status.st_mode) || status.st_size > FILE_MAX)
         error_set (error, TXC_ECONFIG, "%.160s: not a regular file, or larger than 4 MB", file);
     else {
         text = mem_calloc (1, (size_t) status.st_size + 1);

@@ -13,4 +13,4 @@ src_net_libnet_la_SOURCES = \
 	src/net/secure.c src/net/secure.h \
 	src/net/socket.c src/net/socket.h
 src_net_libnet_la_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)
-src_net_libnet_la_LIBADD = $(ZMQ_LIBS)
+src_net_libnet_la_LIBADD = src/secret/libsecret.la $(ZMQ_LIBS)

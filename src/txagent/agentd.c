@@ -159,6 +159,7 @@ int agentd_check (const config_t *config, errinfo_t *error)
     const char *first = config_nth (config, "agent/listen", 0);
     int rc = s_check_endpoints (config, "agent/listen", true, error);
     rc = rc ? rc : s_check_endpoints (config, "agent/coordinator", false, error);
+    rc = rc ? rc : endpoint_check_group (config_string (config, "agent/socket_group"), error);
     if (rc == TXC_OK && config_nth (config, "agent/coordinator", REPLICAS_MAX))
         rc = error_set (error, TXC_ECONFIG, "agent/coordinator: at most %d endpoints are allowed",
                         REPLICAS_MAX);

@@ -5,12 +5,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
 #include "log/log.h"
 #include "net/keyring.h"
+#include "secret/secret.h"
 
 #define KILO 1024
 #define MEGA (1024 * 1024)
@@ -185,6 +187,45 @@ static int s_read_accounts (target_t *target, const section_t *section, errinfo_
     if (calls->set_logins (target->rm, target->n_logins, target->logins, &rm_error) != TXC_RM_OK)
         return error_set (error, TXC_ECONFIG, "%.45s: %.200s", path, rm_error.text);
     return TXC_OK;
+}
+
+/* --- secrets -------------------------------------------------------------------- */
+
+/* is_line: the secret is the first line of the file. */
+static int s_check_secret (const section_t *section, const char *key, bool is_line, errinfo_t *error)
+{
+    char path[128], start[2];
+    const char *file = config_string (section->config, s_path (section, key, path));
+    if (!file || !*file)
+        return TXC_OK;
+    int fd = -1;
+    const char *why = is_line ? secret_read_line (file, start, sizeof start) : secret_open (file, &fd);
+    if (fd >= 0)
+        close (fd);
+    return why ? error_set (error, TXC_ECONFIG, "%.70s: %.100s: %s", path, file, why) : TXC_OK;
+}
+
+static int s_check_secrets (const target_t *target, const config_t *config, errinfo_t *error)
+{
+    static const char *const lines[] = {"password_file", "recovery_password_file", "token_file"};
+    section_t section = {config, target->name};
+    int rc = s_check_secret (&section, "ssl_key", false, error);
+    for (size_t i = 0; rc == TXC_OK && i < sizeof lines / sizeof *lines; i++)
+        rc = s_check_secret (&section, lines[i], true, error);
+    for (uint32_t i = 0; rc == TXC_OK && i < target->n_logins; i++) {
+        char key[64];
+        snprintf (key, sizeof key, "accounts/%.31s/password_file", target->logins[i].key);
+        rc = s_check_secret (&section, key, true, error);
+    }
+    return rc;
+}
+
+int served_check_secrets (const served_list_t *self, const config_t *config, errinfo_t *error)
+{
+    int rc = TXC_OK;
+    for (uint32_t i = 0; rc == TXC_OK && i < self->n; i++)
+        rc = s_check_secrets (&self->items[i].target, config, error);
+    return rc;
 }
 
 /* --- opening -------------------------------------------------------------------- */

@@ -29,6 +29,10 @@ typedef struct served_list {
  * or TXC_EVERSION with error set; then *self is empty. */
 int served_open (served_list_t *self, const config_t *config, errinfo_t *error);
 
+/* Checks the files with passwords, tokens and TLS keys, which the plugins read only when they connect.
+ * TXC_OK, or TXC_ECONFIG with error set. */
+int served_check_secrets (const served_list_t *self, const config_t *config, errinfo_t *error);
+
 /* The pools must have been destroyed. */
 void served_close (served_list_t *self);
 

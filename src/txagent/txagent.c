@@ -87,9 +87,11 @@ int main (int argc, char **argv)
         config_destroy (&config);
         return status;
     }
-    if (!options.check_config)
+    int rc = served_check_secrets (&served, config, &error);
+    if (rc == TXC_OK && !options.check_config)
         return s_serve (config, &served);
-    status = agentd_use_keys (config, NULL, OWN_KEY_CHECK, &error) == TXC_OK ? EXIT_SUCCESS : s_fail (&error);
+    rc = rc ? rc : agentd_use_keys (config, NULL, OWN_KEY_CHECK, &error);
+    status = rc == TXC_OK ? EXIT_SUCCESS : s_fail (&error);
     if (status == EXIT_SUCCESS)
         printf ("the configuration is valid\n");
     served_close (&served);

@@ -9,6 +9,7 @@
 #include "core/coordinator/history.h"
 #include "listen/own_key.h"
 #include "daemon/report.h"
+#include "net/endpoint.h"
 #include "txcoord/coord.h"
 
 enum { MEMBER_ID_MAX = 255 };
@@ -196,6 +197,8 @@ int coord_config_check (const config_t *config, errinfo_t *error)
             if (strcmp (config_nth (config, "coordinator/listen", k), endpoint) == 0)
                 return error_set (error, TXC_ECONFIG, "coordinator/listen: %s is listed twice", endpoint);
     }
+    if (endpoint_check_group (config_string (config, "coordinator/socket_group"), error))
+        return TXC_ECONFIG;
     if (config_int (config, "agent/retry") > config_int (config, "agent/retry_max"))
         return error_set (error, TXC_ECONFIG, "agent/retry must not be longer than agent/retry_max");
     /* Two checkpoints and what comes between them have to find room, or the log runs full. */

@@ -3,12 +3,15 @@
 #include "txgate/tls.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "secret/secret.h"
 
 struct tls {
     _Atomic unsigned references;
@@ -17,13 +20,17 @@ struct tls {
 };
 
 /* Returns the text of a file, which the caller frees; NULL: *error says why. */
-static char *s_read (const char *path, errinfo_t *error)
+static char *s_read (const char *path, bool is_secret, errinfo_t *error)
 {
     char *text = NULL;
     size_t size = 0;
-    FILE *file = fopen (path, "re");
+    int fd = is_secret ? -1 : open (path, O_RDONLY | O_CLOEXEC);
+    const char *why = is_secret ? secret_open (path, &fd) : NULL;
+    FILE *file = fd >= 0 ? fdopen (fd, "r") : NULL;
     if (!file) {
-        error_set (error, TXC_ECONFIG, "cannot read %s: %s", path, strerror (errno));
+        error_set (error, TXC_ECONFIG, "cannot read %s: %s", path, why ? why : strerror (errno));
+        if (fd >= 0)
+            close (fd);
         return NULL;
     }
     if (getdelim (&text, &size, '\0', file) <= 0) {
@@ -43,8 +50,8 @@ static gnutls_datum_t s_datum (char *text)
 
 static bool s_fill (tls_t *self, const char *cert_file, const char *key_file, errinfo_t *error)
 {
-    self->cert = s_read (cert_file, error);
-    self->key = self->cert ? s_read (key_file, error) : NULL;
+    self->cert = s_read (cert_file, false, error);
+    self->key = self->cert ? s_read (key_file, true, error) : NULL;
     if (!self->key)
         return false;
     gnutls_datum_t cert = s_datum (self->cert), key = s_datum (self->key);

@@ -66,11 +66,13 @@ static void password_file_is_private (void **state)
     close (fd);
     s_expect_no_connection ("password_file", path, TXC_ECONFIG, "Access denied");
     s_expect_no_connection ("password_file", path, TXC_ECONFIG, "run roles.sql");
-    assert_int_equal (chmod (path, 0640), 0);
-    s_expect_no_connection ("password_file", path, TXC_ECONFIG, "chmod 600");
+    assert_int_equal (chmod (path, 0440), 0);
+    s_expect_no_connection ("password_file", path, TXC_ECONFIG, "Access denied"); /* the file was read */
+    assert_int_equal (chmod (path, 0644), 0);
+    s_expect_no_connection ("password_file", path, TXC_ECONFIG, "chmod o-rw");
     assert_int_equal (unlink (path), 0);
     s_expect_no_connection ("password_file", path, TXC_ECONFIG, "No such file");
-    s_expect_no_connection ("password_file", "/tmp", TXC_ECONFIG, "chmod 600");
+    s_expect_no_connection ("password_file", "/tmp", TXC_ECONFIG, "not a regular file");
     s_expect_no_connection ("socket", "/tmp/no such socket", TXC_ERMFAIL, "cannot connect");
     s_expect_no_connection ("database", "no_such_database", TXC_ECONFIG, "no_such_database");
 }

@@ -111,11 +111,11 @@ static void test_a_password_file_that_others_can_read_is_refused (void **state)
     s_write_password (path, "open sesame\n", 0644);
     assert_status (s_connect (settings, &error), TXC_RM_LOST);
     assert_int_equal (error.code, TXC_ECONFIG);
-    assert_non_null (strstr (error.text, "chmod 600"));
+    assert_non_null (strstr (error.text, "chmod o-rw"));
     s_write_password (path, "open barley\n", 0600);
     assert_status (s_connect (settings, &error), TXC_RM_LOST);
     assert_null (strstr (error.text, "barley"));
-    s_write_password (path, "open sesame\n", 0600);
+    s_write_password (path, "open sesame\n", 0440); /* as a mounted secret has it */
     assert_status (s_connect (settings, &error), TXC_RM_OK);
     /* Each role has its own file. */
     const config_t shared[] = {{"recovery_user", "locked"}, {"password_file", path}, {NULL, NULL}};

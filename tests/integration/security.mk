@@ -2,6 +2,10 @@
 PLAIN_TESTS += tests/integration/security
 EXTRA_DIST += tests/integration/security
 
+# Files with passwords and keys.
+PLAIN_TESTS += tests/integration/secrets
+EXTRA_DIST += tests/integration/secrets
+
 # Real databases: agents that reach them over TLS, their accounts as the boundary between clients, and the limits of keys.
 if HAVE_PGSQL
 if HAVE_MYSQL
