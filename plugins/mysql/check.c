@@ -162,16 +162,6 @@ static txc_rm_status_t s_check_engines (const s_checking_t *checking)
 
 /* --- privileges --------------------------------------------------------------------------- */
 
-static void s_grant (void *arg, char **values, const unsigned long *sizes)
-{
-    static const char *const enough[] = {"ALL PRIVILEGES ON *.*", "CONNECTION ADMIN", "CONNECTION_ADMIN",
-                                         "SUPER"};
-    bool *may = arg;
-    (void) sizes;
-    for (size_t i = 0; i < sizeof enough / sizeof *enough; i++)
-        *may |= values[0] && strstr (values[0], enough[i]);
-}
-
 /* Without its privilege MySQL says only XAER_RMERR. */
 static txc_rm_status_t s_check_recover (const s_checking_t *checking)
 {
@@ -393,9 +383,8 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
         status = my_status (conn, my_read_secret (conn, error), error);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    /* The list includes the account's roles.  A server without its tables of grants refuses only this query.
-     */
-    int rc = my_query (conn, "SHOW GRANTS", s_grant, &identity->ends_sessions, error);
-    identity->ends_sessions |= rc != 0;
-    return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_OK;
+    my_ending_t ending;
+    int rc = my_find_ending (conn, &ending, error);
+    identity->ends_sessions = ending.way != MY_ENDS_NEVER;
+    return my_status (conn, rc, error);
 }

@@ -6,6 +6,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/branch.c \
 	plugins/mysql/check.c \
 	plugins/mysql/conn.c \
+	plugins/mysql/ending.c \
 	plugins/mysql/finish.c \
 	plugins/mysql/lock.c \
 	plugins/mysql/markers.c \

@@ -104,6 +104,7 @@ struct txc_rm {
     char *recovery_user, *recovery_password_file;
     const txc_rm_login_t *logins; /* the accounts of keys; borrowed */
     uint32_t n_logins;
+    char *kill_procedure; /* ends the session of another account; NULL: there is none */
     char *default_file, *default_group;
     char *ssl_ca, *ssl_cert, *ssl_key;
     bool ssl_verify;
@@ -383,12 +384,35 @@ txc_rm_status_t my_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, v
                                   txc_rm_error_t *error);
 txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
 
-/* Ends a session, and waits until it is gone: OK, RETRY, LOST.  ABSENT: there was no such session. */
-txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);
-
 /* Ends the sessions of other agents for this resource manager, as far as conn's account sees them: OK, RETRY,
  * LOST. */
 txc_rm_status_t my_end_other_agents (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- ending.c ---------------------------------------------------------------- */
+
+/* A longer idle limit does not count as a way to end a session. */
+enum { MY_IDLE_LIMIT_MAX_S = 600 };
+
+/* How the session of a stopped application ends. */
+typedef struct my_ending {
+    enum { MY_ENDS_BY_KILL, MY_ENDS_BY_PROCEDURE, MY_ENDS_BY_IDLE_LIMIT, MY_ENDS_NEVER } way;
+    uint32_t idle_s; /* the server's idle limit; only for the last two ways */
+} my_ending_t;
+
+/* These three return 0, an error number, or MY_LOST. */
+int my_find_ending (txc_rm_conn_t *conn, my_ending_t *ending, txc_rm_error_t *error);
+/* Reads after how many seconds the server ends a session that is idle in a branch. */
+int my_read_idle_limit (txc_rm_conn_t *conn, uint32_t *idle_s, txc_rm_error_t *error);
+/* An account sees a procedure only if it has a privilege for it.  name must pass my_is_procedure_name. */
+int my_sees_procedure (txc_rm_conn_t *conn, const char *name, bool *sees, txc_rm_error_t *error);
+
+/* True if name is DATABASE.PROCEDURE, and needs no quotes. */
+bool my_is_procedure_name (const char *name);
+/* True if this row of SHOW GRANTS has a privilege to end the sessions of other accounts. */
+bool my_grant_allows_kill (const char *grant);
+
+/* Ends a session, and waits until it is gone: OK, RETRY, LOST.  ABSENT: there was no such session. */
+txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);
 
 /* --- markers.c --------------------------------------------------------------- */
 

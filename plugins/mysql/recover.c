@@ -100,36 +100,6 @@ uint64_t my_now_ms (void)
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
-/* The server denies that a session exists only after the session has rolled back its open branch.  A prepared
- * branch is released a moment later, which finish.c allows for. */
-txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error)
-{
-    uint64_t deadline = my_now_ms() + conn->rm->fence_timeout_ms;
-    long pause_ns = 500000;
-    for (bool killed = false;; killed = true) {
-        int rc = my_run (conn, error, "KILL CONNECTION %lu", session);
-        if (rc == MY_NO_SUCH_THREAD) {
-            *error = (txc_rm_error_t){0};
-            return killed ? TXC_RM_OK : TXC_RM_ABSENT;
-        }
-        if (rc == MY_LOST)
-            return TXC_RM_LOST;
-        if (rc == MY_KILL_DENIED)
-            return my_fail (error, TXC_RM_RETRY, TXC_EPERM,
-                            "session %lu of another account holds a branch: GRANT %s ON *.* to the agent's "
-                            "recovery account, or end the session",
-                            session, conn->mariadb ? "CONNECTION ADMIN" : "CONNECTION_ADMIN");
-        if (rc != 0)
-            return TXC_RM_RETRY;
-        if (my_now_ms() >= deadline)
-            return my_fail (error, TXC_RM_RETRY, TXC_ETIMEDOUT,
-                            "session %lu was killed, but has not ended yet", session);
-        nanosleep (&(struct timespec){.tv_nsec = pause_ns}, NULL);
-        if (pause_ns < 50000000)
-            pause_ns *= 2;
-    }
-}
-
 /* The numbers of sessions begin again when the server restarts. */
 static txc_rm_status_t s_kill_dead (txc_rm_conn_t *conn, const txc_rm_conn_t *dead, txc_rm_error_t *error)
 {

@@ -35,6 +35,7 @@ static const char *const s_keys[] = {"socket",
                                      "fence_timeout_ms",
                                      "takeover_ms",
                                      "statement_cache",
+                                     "kill_procedure",
                                      NULL};
 
 /* --- values ------------------------------------------------------------------------ */
@@ -128,6 +129,7 @@ static void s_close (txc_rm_t **rm_p)
                       &rm->ssl_cert, &rm->ssl_key,      &rm->recovery_user, &rm->recovery_password_file};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         free (*texts[i]);
+    free (rm->kill_procedure);
     int rc = pthread_mutex_destroy (&rm->lock);
     ASSERT (rc == 0);
     free (rm);
@@ -155,6 +157,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     rm->database = s_text (config, arg, "database");
     rm->default_file = s_text (config, arg, "default_file");
     rm->default_group = s_text (config, arg, "default_group");
+    rm->kill_procedure = s_text (config, arg, "kill_procedure");
     rm->ssl_ca = s_text (config, arg, "ssl_ca");
     rm->ssl_cert = s_text (config, arg, "ssl_cert");
     rm->ssl_key = s_text (config, arg, "ssl_key");
@@ -166,6 +169,12 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     bool good = s_numbers (rm, config, arg, error) && s_name_recovery_user (rm, error);
     if (good && rm->host && rm->socket) {
         my_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "host and socket are both set: remove one of the two");
+        good = false;
+    }
+    if (good && rm->kill_procedure && !my_is_procedure_name (rm->kill_procedure)) {
+        my_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                 "kill_procedure = '%.64s': must be DATABASE.PROCEDURE, such as mysql.rds_kill",
+                 rm->kill_procedure);
         good = false;
     }
     if (!good) {

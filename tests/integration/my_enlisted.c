@@ -433,6 +433,47 @@ static void session_is_not_taken_for_gone_without_the_privilege (void **state)
     fx_disconnect (&conn);
 }
 
+static bool s_ends_sessions (txc_rm_t *rm)
+{
+    txc_rm_identity_t identity = {0};
+    txc_rm_error_t error;
+    txc_rm_conn_t *conn = fx_recovery (rm);
+    fx_rm->connection->identify (conn, &identity, &error);
+    fx_disconnect (&conn);
+    return identity.ends_sessions;
+}
+
+static void procedure_or_idle_limit_takes_the_place_of_the_privilege (void **state)
+{
+    (void) state;
+    const char *limit = fx_is_mysql ? "wait_timeout" : "idle_transaction_timeout";
+    s_app_t app;
+    s_written (&app, fx_app_connection(), 0);
+    txc_rm_t *rm = fx_open ("bank", "kill_procedure", "bank.end_session");
+    fx_create ("PROCEDURE", "end_session", "(id BIGINT) KILL id");
+    fx_admin ("REVOKE %s ON *.* FROM txagent_recovery@localhost", FX_CONNECTION_ADMIN);
+    fx_admin ("SET GLOBAL %s = 601", limit);
+    bool with_long_limit = s_ends_sessions (rm);
+    fx_admin ("SET GLOBAL %s = 600", limit);
+    bool with_limit = s_ends_sessions (rm);
+    fx_admin ("SET GLOBAL %s = DEFAULT", limit);
+    fx_admin ("GRANT EXECUTE ON PROCEDURE bank.end_session TO txagent_recovery@localhost");
+    bool with_procedure = s_ends_sessions (rm);
+    txc_rm_conn_t *conn = fx_recovery (rm);
+    txc_rm_status_t status =
+        fx_rm->sessions->end_session (conn, &app.branch.id.xid, false, &app.branch.error);
+    fx_admin ("GRANT %s ON *.* TO txagent_recovery@localhost", FX_CONNECTION_ADMIN);
+    fx_admin ("DROP PROCEDURE bank.end_session");
+    assert_false (with_long_limit);
+    assert_true (with_limit);
+    assert_true (with_procedure);
+    assert_status (status, TXC_RM_OK);
+    assert_int_not_equal (fx_try (app.my, "DO 0"), 0);
+    mysql_close (app.my);
+    fx_disconnect (&conn);
+    fx_rm->connection->close (&rm);
+}
+
 int my_enlisted_tests (void)
 {
     const struct CMUnitTest tests[] = {
@@ -451,6 +492,7 @@ int my_enlisted_tests (void)
         cmocka_unit_test_setup (held_branch_is_finished_after_its_session_was_ended, fx_fresh),
         cmocka_unit_test_setup (session_that_is_ending_its_branch_is_not_killed, fx_fresh),
         cmocka_unit_test_setup (session_is_not_taken_for_gone_without_the_privilege, fx_fresh),
+        cmocka_unit_test_setup (procedure_or_idle_limit_takes_the_place_of_the_privilege, fx_fresh),
     };
     return cmocka_run_group_tests_name ("enlisted branches", tests, fx_setup, fx_teardown);
 }
