@@ -14,13 +14,19 @@ from processes import Failure, Process, as_user, has_ended, poll
 
 MYSQLD = os.environ.get("TXC_MYSQLD")
 SQL = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))), "sql")
+_port_holders = []
 
 
 def free_port():
-    """Of this machine."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    """Returns a port that the system gives to nobody else while this process lives, also while its server restarts.
+
+    A socket stays bound to the port, and does not listen.  A server can bind it, too, because both set SO_REUSEADDR.
+    """
+    holder = socket.socket()
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("", 0))
+    _port_holders.append(holder)
+    return holder.getsockname()[1]
 
 
 def fill(data, make, template):
@@ -319,7 +325,12 @@ class MariaDb:
         branches.  A session leaves that list before it does so.  In between, XA COMMIT and XA ROLLBACK answer OK and do nothing."""
         listed = f"SELECT ID FROM information_schema.PROCESSLIST WHERE {condition}"
         sessions = self.sql(listed).split()
-        self.sql("".join(f"KILL {session};" for session in sessions))
+        for session in sessions:
+            try:
+                self.sql(f"KILL {session}")
+            except Failure as failure:
+                if "ERROR 1094" not in str(failure):  # This error says that the session has ended since it was listed.
+                    raise
 
         def are_gone():
             alive, status = self.sql(listed).split(), self.sql("SHOW ENGINE INNODB STATUS")
@@ -352,6 +363,10 @@ class MariaDb:
 
     def rows(self, sql):
         return [line.split("\t") for line in self.sql(sql).splitlines()]
+
+    def locked_rows(self, table):
+        """How many rows are locked now.  INNODB_TRX cannot tell: it is a cache that grows older while anybody reads it."""
+        return len(self.rows(f"SELECT * FROM {table}")) - len(self.rows(f"SELECT * FROM {table} FOR UPDATE SKIP LOCKED"))
 
     def prepared(self):
         return len(self.sql("XA RECOVER", database=None).splitlines())

@@ -104,6 +104,10 @@ class Group:
                                          "status")
         return json.loads(out) if code == 0 else {}
 
+    def await_status(self, number):
+        """The status of a replica that runs, although it may be slow to answer."""
+        return poll(lambda: self.status(number), 30, f"replica {number} tells its status")
+
     def leads(self, number):
         status = self.status(number)
         return bool(status.get("leading") and (status.get("lease") or self.size == 1))

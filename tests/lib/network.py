@@ -8,10 +8,10 @@ Nothing of it is seen outside: other runs may have the same addresses in namespa
 import itertools
 import os
 import shutil
-import socket
 import subprocess
 import sys
 
+from databases import free_port
 from processes import Failure
 
 HUB = "hub"
@@ -42,11 +42,7 @@ def _run(*arguments):
 class Loopback:
     """No network: replicas on free ports of the loopback interface."""
     def __init__(self, replicas):
-        self.ports = {}
-        sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(replicas)]
-        for number, one in enumerate(sockets, 1):
-            self.ports[number] = one.getsockname()[1]
-            one.close()
+        self.ports = {number: free_port() for number in range(1, replicas + 1)}
 
     def endpoint(self, number):
         return f"tcp://127.0.0.1:{self.ports[number]}"

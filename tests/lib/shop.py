@@ -190,7 +190,8 @@ class Shop(Cluster):
     """agent_both serves the databases, and agent_payment the service."""
 
     def __init__(self, replicas=1, **settings):
-        super().__init__(agents=("both", "payment"), replicas=replicas, settings={"lease": "2s"} | settings)
+        """Some cases wait for the end of a lease.  In all others, sessions must outlast a pause of a busy machine."""
+        super().__init__(agents=("both", "payment"), replicas=replicas, settings={"lease": "8s", "lock_timeout": "30s"} | settings)
         self.gate = self.payment = self.proxy = None
 
     def start(self, *options, proxy=True):
