@@ -36,6 +36,15 @@ uint64_t clock_wall_ms (void)
     return s_clock (CLOCK_REALTIME, 1000);
 }
 
+/* A small block in one of glibc's fast bins is merged with the free memory around it only later.  If that
+ * happens at the end of a thread's heap, neither free nor malloc_trim shrinks this heap, of up to 64 MB. */
+void memory_setup (void)
+{
+#ifdef M_MXFAST
+    mallopt (M_MXFAST, 0);
+#endif
+}
+
 void memory_give_back (uint64_t now_ms)
 {
 #if defined __GLIBC__ && __GLIBC_PREREQ(2, 33)

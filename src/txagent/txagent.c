@@ -71,6 +71,7 @@ int main (int argc, char **argv)
 {
     options_t options;
     int status;
+    memory_setup();
     config_t *config = options_start (&s_daemon, argc, argv, &options, &status);
     if (!config)
         return status;
