@@ -76,9 +76,23 @@ typedef struct s_rule {
     const char *question, *text;
 } s_rule_t;
 
+#define S_IN_GROUP "LENGTH(@@group_replication_group_name) > 0"
+
 static const s_rule_t s_rules[] = {
-    {S_MARIADB, TXC_ECONFIG, "SELECT @@wsrep_on",
-     "Galera does not replicate XA transactions (MDEV-26575): use a server with wsrep_on=OFF"},
+    /* With wsrep_on=OFF a node accepts XA, and silently differs from its cluster. */
+    {S_BOTH, TXC_ECONFIG, "SELECT @@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
+     "the server is a node of Galera (wsrep_provider is set), which cannot replicate XA transactions "
+     "(MDEV-26575): move the database to a server outside of the cluster; see doc/topologies.md"},
+    /* The agent's lock exists on one server only, so each primary could have an agent of its own. */
+    {S_MYSQL, TXC_ECONFIG, "SELECT " S_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
+     "Group Replication runs with several primaries: run SELECT "
+     "group_replication_switch_to_single_primary_mode()"},
+    /* A member that has not joined its group can be writable. */
+    {S_MYSQL, TXC_ERMFAIL,
+     "SELECT " S_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
+     " WHERE MEMBER_ID = @@server_uuid AND MEMBER_STATE = 'ONLINE' AND MEMBER_ROLE = 'PRIMARY')",
+     "the server belongs to a group of Group Replication, and is not its primary: configure an address that "
+     "follows the primary, or run START GROUP_REPLICATION if the server has left the group"},
     {S_BOTH, TXC_ERMFAIL, "SELECT @@read_only",
      "the server is read-only: configure the primary, or run SET GLOBAL read_only=0"},
     /* The first of them is that of the unnamed connection alone, and off while its primary is not reached. */
@@ -89,7 +103,8 @@ static const s_rule_t s_rules[] = {
      "the server is a replica, and would differ from its primary: configure the primary, or run STOP ALL "
      "SLAVES if this server is the new primary"},
     {S_MYSQL, TXC_ERMFAIL,
-     "SELECT COUNT(*) FROM performance_schema.replication_connection_status WHERE SERVICE_STATE <> 'OFF'",
+     "SELECT COUNT(*) > 0 FROM performance_schema.replication_connection_status WHERE SERVICE_STATE <> 'OFF'"
+     " AND CHANNEL_NAME NOT IN ('group_replication_applier', 'group_replication_recovery')",
      "the server is a replica, and would differ from its primary: configure the primary, or run STOP REPLICA "
      "if "
      "this server is the new primary"},

@@ -29,6 +29,8 @@ enum { S_PASSWORD_MAX = 256, S_ENDS_MAX = 2, S_CLEAN_SIZE = 384, S_TRUSTED_MAX =
 /* The recovery account waits so long for a lock on a table or the server, such as that of a backup. */
 enum { S_RECOVERY_WAIT_S = 2 };
 
+enum { S_SILENCE_MS = 5000 }; /* a longer connect_timeout_ms takes its place */
+
 /* --- threads ------------------------------------------------------------------------- */
 
 /* The library keeps memory for each thread that used it; it is given back when the thread ends. */
@@ -198,10 +200,11 @@ static int s_socket (MYSQL *my)
 #endif
 }
 
-/* A machine that vanished is noticed within two minutes, however long a statement may take. */
-static void s_keepalive (MYSQL *my)
+/* A machine that is silent for S_SILENCE_MS counts as gone, because a failover takes hardly longer.  Its
+ * kernel answers the probes however long a statement takes. */
+static void s_keepalive (const txc_rm_t *rm, MYSQL *my)
 {
-    int fd = s_socket (my), domain = 0, on = 1, idle_s = 60, interval_s = 15, probes = 4;
+    int fd = s_socket (my), domain = 0, on = 1, idle_s = 2, interval_s = 1;
     socklen_t size = sizeof domain;
     if (fd < 0 || getsockopt (fd, SOL_SOCKET, SO_DOMAIN, &domain, &size) != 0 ||
         (domain != AF_INET && domain != AF_INET6))
@@ -209,9 +212,9 @@ static void s_keepalive (MYSQL *my)
     setsockopt (fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
     setsockopt (fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
     setsockopt (fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
-    setsockopt (fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
-    /* While something sent is not acknowledged there are no probes. */
-    unsigned int unacknowledged_ms = 120000;
+    /* This limit holds both for probes and for data. */
+    unsigned int unacknowledged_ms =
+        rm->connect_timeout_ms > S_SILENCE_MS ? rm->connect_timeout_ms : S_SILENCE_MS;
     setsockopt (fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms, sizeof unacknowledged_ms);
 }
 
@@ -318,7 +321,7 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *er
         mysql_close (my);
         return NULL;
     }
-    s_keepalive (my);
+    s_keepalive (rm, my);
     return my;
 }
 

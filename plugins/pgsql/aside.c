@@ -76,7 +76,7 @@ static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
     const char *params[] = {conn->pid, conn->started_us};
     /* A client must not escape a cancel by changing the password or the settings of its own role. */
     txc_rm_account_t account = conn->account < TXC_RM_FIRST_KEY ? conn->account : TXC_RM_RECOVERY;
-    PGconn *pg = pg_dial (conn->rm, account, PQconnectStartParams, &ignored);
+    PGconn *pg = pg_dial (conn->rm, account, conn->host, PQconnectStartParams, &ignored);
     PGresult *result = NULL;
     if (pg && s_connects (pg, until_ms) && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
         pg_answers (pg, until_ms))

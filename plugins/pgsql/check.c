@@ -222,6 +222,7 @@ txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     ASSERT (conn->account == TXC_RM_RECOVERY);
+    pg_lead_to_host (conn);
     s_check_t check = {.warn = warn, .arg = arg, .recovery_user = conn->user, .error = error};
     txc_rm_status_t status = s_check_session (conn, &check);
     if (status == TXC_RM_OK && conn->rm->markers)

@@ -38,7 +38,8 @@ static const txc_rm_login_t *s_login (const txc_rm_t *rm, txc_rm_account_t accou
 
 /* libpq takes the last value of a key that is not NULL.  So conninfo can override the keys before it, but not
  * those after it.  The server must read statements in UTF-8, as our parser does. */
-PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, pg_dial_fn *dial, txc_rm_error_t *error)
+PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
+                 txc_rm_error_t *error)
 {
     bool recovers = account == TXC_RM_RECOVERY;
     char password[S_PASSWORD_MAX] = "";
@@ -51,15 +52,23 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, pg_dial_fn *dial, txc_r
                  file, why);
         return NULL;
     }
+    char *hosts[PG_HOST_LISTS];
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        hosts[i] = pg_rotate_hosts (rm->hosts[i], first_host);
+    /* A machine that is silent for 5 s counts as gone, because a failover takes hardly longer.  Its kernel
+     * answers the probes however busy the server is. */
     const char *const options[][2] = {
-        {"connect_timeout", "10"},
-        {"keepalives_idle", "30"},
-        {"keepalives_interval", "10"},
+        {"connect_timeout", pg_has_several_hosts (rm) ? "3" : "10"}, /* for each host */
+        {"keepalives_idle", "2"},
+        {"keepalives_interval", "1"},
         {"keepalives_count", "3"},
-        {"tcp_user_timeout", "30000"},
+        {"tcp_user_timeout", "5000"},
         {"options", recovers ? S_SERVER_OPTIONS S_RECOVERY_PATH : S_SERVER_OPTIONS},
         {"dbname", rm->conninfo}, /* libpq expands the first dbname */
         {"dbname", rm->database},
+        {"host", hosts[PG_HOST]},
+        {"hostaddr", hosts[PG_HOSTADDR]},
+        {"port", hosts[PG_PORT]},
         {"user", user},
         {"password", password[0] ? password : NULL},
         {"application_name", rm->application},
@@ -73,6 +82,8 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, pg_dial_fn *dial, txc_r
     }
     PGconn *pg = dial (keys, values, 1);
     explicit_bzero (password, sizeof password);
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        free (hosts[i]);
     if (pg == NULL)
         pg_fail (error, TXC_RM_LOST, TXC_ENOMEM, "out of memory for a connection");
     return pg;
@@ -180,7 +191,7 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     *conn_p = NULL;
     txc_rm_error_t local;
     error = error ? error : &local;
-    PGconn *pg = pg_dial (rm, account, PQconnectdbParams, error);
+    PGconn *pg = pg_dial (rm, account, atomic_load (&rm->first_host), PQconnectdbParams, error);
     if (pg == NULL)
         return TXC_RM_LOST;
     txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
@@ -188,6 +199,7 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->rm = rm;
     conn->pg = pg;
     conn->account = account;
+    conn->host = pg_host_of (rm, pg);
     conn->wire = -1;
     conn->cache = pg_cache_new (rm->statement_cache);
     PQsetNoticeReceiver (pg, s_notice, conn);
@@ -216,6 +228,7 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
         return;
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     MAGIC_CLEAR (conn, PG_CONN_MAGIC);
+    pg_stop_leading (conn);
     PQfinish (conn->pg);
     if (conn->wire >= 0)
         close (conn->wire);

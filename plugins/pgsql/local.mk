@@ -11,6 +11,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/conn.c \
 	plugins/pgsql/fence.c \
 	plugins/pgsql/finish.c \
+	plugins/pgsql/hosts.c \
 	plugins/pgsql/lock.c \
 	plugins/pgsql/markers.c \
 	plugins/pgsql/pipe.c \

@@ -52,6 +52,9 @@ enum {
     PG_EXPECT_MAX = 2 * PG_CLOSING_MAX + 32
 };
 
+/* The keywords of libpq that can have a list, with one item for each host. */
+enum { PG_HOST, PG_HOSTADDR, PG_PORT, PG_HOST_LISTS };
+
 typedef struct pg_cache pg_cache_t;
 typedef struct pg_entry pg_entry_t;
 
@@ -79,6 +82,9 @@ struct txc_rm {
 
     /* How often sessions were ended, and this count when a synchronous standby last had all their changes. */
     _Atomic uint32_t sessions_ended, sessions_awaited;
+
+    char *hosts[PG_HOST_LISTS];  /* NULL: unknown, or not set */
+    _Atomic uint32_t first_host; /* the position of the host that new connections try first */
 
     /* Another agent that holds the lock.  Only `check` uses these. */
     char holder_heard[PG_HEARD_SIZE]; /* when the server last heard that agent, by the server's clock */
@@ -129,6 +135,8 @@ struct txc_rm_conn {
     bool pooled;     /* a pooler between the agent and the server changes the sessions */
     uint64_t lock;   /* the agent's lock, once `ping` or `check` has succeeded; else 0 */
     bool holds_lock; /* this session holds the agent's lock */
+    uint32_t host;   /* the position of its host in conninfo */
+    bool leads;      /* rm->first_host is its host */
 
     /* the branch */
     pg_phase_t phase;
@@ -166,9 +174,21 @@ txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* If libpq has closed a lost connection the server is to notice, though we still have a descriptor. */
 void pg_let_go (txc_rm_conn_t *conn);
 /* A session with our settings, made by PQconnectdbParams, or begun by PQconnectStartParams.  NULL with error:
- * it was not tried. */
+ * it was not tried.  first_host: the position in conninfo of the host to begin with. */
 typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
-PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, pg_dial_fn *dial, txc_rm_error_t *error);
+PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
+                 txc_rm_error_t *error);
+
+/* --- hosts.c -------------------------------------------------------- */
+
+bool pg_has_several_hosts (const txc_rm_t *rm);
+/* Returns the position in conninfo of the host that an open connection has reached. */
+uint32_t pg_host_of (const txc_rm_t *rm, const PGconn *pg);
+/* Returns a copy of one of rm->hosts that begins with the item `first`, or NULL if nothing would change. */
+char *pg_rotate_hosts (const char *list, uint32_t first);
+/* New connections try the host of this one first, until it is lost or closed. */
+void pg_lead_to_host (txc_rm_conn_t *conn);
+void pg_stop_leading (txc_rm_conn_t *conn);
 
 /* --- aside.c -------------------------------------------------------- */
 

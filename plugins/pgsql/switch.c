@@ -87,9 +87,10 @@ static char *s_copy (const char *text)
     return text ? mem_strdup (text) : NULL;
 }
 
-/* Finds the name of the recovery role.  Without dbname, libpq takes the role's name for the database; then
- * both roles must use the name of the work role.  libpq does not tell what the file of a service contains. */
-static bool s_configure_roles (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
+/* Finds the hosts, and the name of the recovery role.  Without dbname, libpq takes the role's name for the
+ * database; then both roles must use the name of the work role.  libpq does not tell what the file of a
+ * service contains. */
+static bool s_read_conninfo (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
     char *user = s_option (rm->conninfo, "user"), *database = s_option (rm->conninfo, "dbname"),
          *service = s_option (rm->conninfo, "service");
@@ -103,6 +104,9 @@ static bool s_configure_roles (txc_rm_t *rm, txc_rm_config_fn *config, void *arg
         rm->database = s_copy (user);
     rm->password_files[TXC_RM_WORK] = s_copy (config (arg, "password_file"));
     rm->password_files[TXC_RM_RECOVERY] = s_copy (config (arg, "recovery_password_file"));
+    static const char *const lists[] = {[PG_HOST] = "host", [PG_HOSTADDR] = "hostaddr", [PG_PORT] = "port"};
+    for (int i = 0; i < PG_HOST_LISTS && !service; i++)
+        rm->hosts[i] = s_option (rm->conninfo, lists[i]);
     free (user);
     free (database);
     free (service);
@@ -136,6 +140,8 @@ static void s_close (txc_rm_t **rm_p)
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     MAGIC_CLEAR (rm, PG_RM_MAGIC);
     free (rm->conninfo);
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        free (rm->hosts[i]);
     free (rm->database);
     free (rm->recovery_user);
     free (rm->password_files[TXC_RM_WORK]);
@@ -177,7 +183,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     s_draw_application (&rm);
     *rm_p = mem_alloc (sizeof **rm_p);
     **rm_p = rm;
-    if (s_configure_roles (*rm_p, config, arg, error))
+    if (s_read_conninfo (*rm_p, config, arg, error))
         return TXC_RM_OK;
     s_close (rm_p);
     return TXC_RM_ERROR;

@@ -27,16 +27,17 @@ enum {
 };
 
 enum {
-    SYNTAX_ERROR = 1064,   /* ER_PARSE_ERROR */
-    XA_NOTA = 1397,        /* ER_XAER_NOTA */
-    XA_RMFAIL = 1399,      /* ER_XAER_RMFAIL */
-    XA_OUTSIDE = 1400,     /* ER_XAER_OUTSIDE */
-    XA_RBROLLBACK = 1402,  /* ER_XA_RBROLLBACK */
-    XA_DUPID = 1440,       /* ER_XAER_DUPID */
-    IN_TRANSACTION = 1568, /* ER_CANT_CHANGE_TX_CHARACTERISTICS */
-    XA_RBTIMEOUT = 1613,   /* ER_XA_RBTIMEOUT */
-    XA_RBDEADLOCK = 1614,  /* ER_XA_RBDEADLOCK */
-    IS_READ_ONLY = 1792    /* ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION */
+    SYNTAX_ERROR = 1064,     /* ER_PARSE_ERROR */
+    SERVER_READ_ONLY = 1290, /* ER_OPTION_PREVENTS_STATEMENT */
+    XA_NOTA = 1397,          /* ER_XAER_NOTA */
+    XA_RMFAIL = 1399,        /* ER_XAER_RMFAIL */
+    XA_OUTSIDE = 1400,       /* ER_XAER_OUTSIDE */
+    XA_RBROLLBACK = 1402,    /* ER_XA_RBROLLBACK */
+    XA_DUPID = 1440,         /* ER_XAER_DUPID */
+    IN_TRANSACTION = 1568,   /* ER_CANT_CHANGE_TX_CHARACTERISTICS */
+    XA_RBTIMEOUT = 1613,     /* ER_XA_RBTIMEOUT */
+    XA_RBDEADLOCK = 1614,    /* ER_XA_RBDEADLOCK */
+    IS_READ_ONLY = 1792      /* ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION */
 };
 
 /* A step names the statement whose reply comes next.  At step 0 nothing was sent yet. */
@@ -49,7 +50,8 @@ enum {
     STEP_VERB, /* XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
     STEP_WARNING,
     STEP_ABANDON, /* XA END before a rollback; the rollback follows in any case */
-    STEP_ROLLBACK
+    STEP_ROLLBACK,
+    STEP_KILL
 };
 
 static const char s_not_served[] = "the agent does not serve the database on the server of this connection "
@@ -149,6 +151,15 @@ static void s_abandon (enlisted_t *self)
     script_sql (self, STEP_ABANDON, "XA END %s", self->name);
 }
 
+/* A server that has become read-only, as in a switchover, refuses to end a branch that has written.  The
+ * session would keep the branch and its locks, and answer a pool's ping, but could never be enlisted again.
+ */
+static void s_end_session (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    script_blame (self, TXC_ERMFAIL, reply, NULL);
+    script_sql (self, STEP_KILL, "KILL CONNECTION CONNECTION_ID()");
+}
+
 /* Returns the result of the script, after the server has said that it no longer has the branch. */
 static work_status_t s_rolled_back (const enlisted_t *self, const txc_sql_reply_t *reply)
 {
@@ -172,6 +183,8 @@ static void s_roll_back (enlisted_t *self, const txc_sql_reply_t *reply)
         script_sql (self, STEP_ROLLBACK, "XA ROLLBACK %s", self->name);
     else if (s_ok (reply) || reply->native == XA_RBROLLBACK || reply->native == XA_NOTA)
         script_end (self, s_rolled_back (self, reply));
+    else if (reply->native == SERVER_READ_ONLY)
+        s_end_session (self, reply);
     else if (++self->tries < TRIES)
         s_abandon (self);
     else
@@ -460,6 +473,8 @@ static void s_finish_prepared (enlisted_t *self, const txc_sql_reply_t *reply)
         script_end (self, commit && self->my.marked ? WORK_ABSENT : WORK_OK);
     else if (reply && reply->native == XA_NOTA)
         script_end (self, WORK_ABSENT);
+    else if (reply && reply->native == SERVER_READ_ONLY)
+        s_end_session (self, reply);
     else if (self->tries++ < TRIES)
         script_sql (self, STEP_VERB, "XA %s %s", commit ? "COMMIT" : "ROLLBACK", self->name);
     else {
@@ -470,6 +485,10 @@ static void s_finish_prepared (enlisted_t *self, const txc_sql_reply_t *reply)
 
 void script_my (enlisted_t *self, const txc_sql_reply_t *reply)
 {
+    if (self->step == STEP_KILL) {
+        script_end (self, WORK_LOST);
+        return;
+    }
     if (self->step == STEP_ABANDON || self->step == STEP_ROLLBACK) {
         s_roll_back (self, reply);
         return;

@@ -7,4 +7,5 @@ if HAVE_MYSQL
 PLAIN_TESTS += $(copies_suites)
 endif
 endif
-EXTRA_DIST += $(copies_suites) tests/integration/takeover tests/lib/copies.py tests/lib/fates.py
+EXTRA_DIST += $(copies_suites) tests/integration/takeover tests/lib/copies.py tests/lib/fates.py \
+	tests/integration/topologies tests/lib/replicated.py

@@ -5,6 +5,8 @@
 
 Nothing of it is seen outside: other runs may have the same addresses in namespaces of theirs.  Needs root, ip and nft.
 """
+import contextlib
+import ctypes
 import itertools
 import os
 import shutil
@@ -15,6 +17,7 @@ from databases import free_port
 from processes import Failure
 
 HUB = "hub"
+SERVICE_ADDRESS = "10.77.0.100"  # see Network.move_service_address
 
 
 def missing():
@@ -37,6 +40,12 @@ def _run(*arguments):
     done = subprocess.run(arguments, capture_output=True, text=True, check=False)
     if done.returncode:
         raise Failure(f"{' '.join(arguments)}: {done.stderr.strip()}")
+
+
+def _join(namespace):
+    """Moves the calling thread into the namespace of this open file."""
+    if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) != 0:
+        raise Failure(f"setns: {os.strerror(ctypes.get_errno())}")
 
 
 class Loopback:
@@ -107,6 +116,28 @@ class Network:
     def inside(self, where):
         """What a command line begins with that runs there; the process has the pid that was started."""
         return ["ip", "netns", "exec", self._space(where)]
+
+    @contextlib.contextmanager
+    def entered(self, where):
+        """The calling thread is there during the block.  Threads and processes that it starts meanwhile stay there."""
+        with open("/proc/thread-self/ns/net", "rb") as before, open(f"/run/netns/{self._space(where)}", "rb") as there:
+            _join(there)
+            try:
+                yield
+            finally:
+                _join(before)
+
+    def pids(self, where):
+        """The processes that run there."""
+        listed = subprocess.run(["ip", "netns", "pids", self._space(where)], capture_output=True, text=True, check=True)
+        return [int(pid) for pid in listed.stdout.split()]
+
+    def move_service_address(self, old, new):
+        """Moves SERVICE_ADDRESS from one host (or None) to another, as keepalived does."""
+        if old is not None:
+            self._ip(old, "addr", "del", f"{SERVICE_ADDRESS}/24", "dev", "eth")
+        self._ip(new, "addr", "add", f"{SERVICE_ADDRESS}/24", "dev", "eth")
+        self._ip(HUB, "neigh", "flush", "to", SERVICE_ADDRESS)
 
     # --- faults: a replica's own packets, nobody else's
 
