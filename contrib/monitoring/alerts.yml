@@ -56,6 +56,13 @@ groups:
         annotations:
           summary: "Prepared branches of another cluster hold locks in {{ $labels.rm }}"
           action: "txctl in-doubt lists them, with the commands that end them."
+      - alert: TxcoordDatabaseWarning
+        expr: txcoord_rm_warnings > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A setting or an account of {{ $labels.rm }} can lose or fail transactions"
+          action: "txctl doctor names the setting and the remedy. To accept it, set accept in txagent.cfg."
       - alert: TxcoordAgentDown
         expr: txcoord_agent_up == 0
         for: 5m

@@ -1,5 +1,6 @@
 /*
- * check.c - finds what would lose data later, and identifies the database.
+ * check.c - refuses a server that would lose data, examines the accounts, and
+ * identifies the database.
  */
 #include "config.h"
 
@@ -18,15 +19,9 @@ enum { S_VALUE_SIZE = 256 };
 
 typedef struct s_checking {
     txc_rm_conn_t *conn;
-    txc_rm_warn_fn *warn;
-    void *arg;
+    const findings_t *findings; /* only for the functions s_examine_* */
     txc_rm_error_t *error;
 } s_checking_t;
-
-static void s_warn (const s_checking_t *checking, const char *text)
-{
-    checking->warn (checking->arg, text);
-}
 
 static txc_rm_status_t s_refuse (const s_checking_t *checking, const char *text)
 {
@@ -34,18 +29,6 @@ static txc_rm_status_t s_refuse (const s_checking_t *checking, const char *text)
 }
 
 /* --- versions --------------------------------------------------------------------------- */
-
-/* MDEV-37141: statements behind a deadlock ran outside of the branch.  Fixed in these and in 12.0. */
-static bool s_has_deadlock_fault (unsigned long version)
-{
-    static const struct {
-        unsigned long series, fixed;
-    } fixes[] = {{1006, 23}, {1011, 14}, {1104, 8}, {1108, 3}};
-    for (size_t i = 0; i < sizeof fixes / sizeof *fixes; i++)
-        if (version / 100 == fixes[i].series)
-            return version % 100 < fixes[i].fixed;
-    return version < 120000;
-}
 
 static txc_rm_status_t s_check_version (const s_checking_t *checking)
 {
@@ -56,10 +39,6 @@ static txc_rm_status_t s_check_version (const s_checking_t *checking)
     if (checking->conn->mariadb && version < 100500)
         return s_refuse (checking, "this version of MariaDB rolls prepared branches back when their "
                                    "connection ends (MDEV-742): use 10.5 or later");
-    if (checking->conn->mariadb && s_has_deadlock_fault (version))
-        s_warn (checking,
-                "this version of MariaDB can run statements outside of the branch, after a procedure has "
-                "handled a deadlock (MDEV-37141): use 10.6.23, 10.11.14, 11.4.8, 11.8.3 or later");
     return TXC_RM_OK;
 }
 
@@ -70,8 +49,8 @@ typedef enum s_family { S_BOTH, S_MARIADB, S_MYSQL } s_family_t;
 /* A question to the server, asked as one that is answered with 1 where something is wrong. */
 typedef struct s_rule {
     s_family_t family;
-    /* TXC_OK: only a warning.  TXC_ERMFAIL: the server is not the primary, which is normal during a failover,
-     * so that transactions can be tried again. */
+    /* TXC_ERMFAIL: the server is not the primary, which is normal during a failover, so that transactions can
+     * be tried again. */
     int refusal;
     const char *question, *text;
 } s_rule_t;
@@ -108,18 +87,6 @@ static const s_rule_t s_rules[] = {
      "the server is a replica, and would differ from its primary: configure the primary, or run STOP REPLICA "
      "if "
      "this server is the new primary"},
-    {S_MYSQL, TXC_OK, "SELECT @@xa_detach_on_prepare",
-     "xa_detach_on_prepare is ON: branches cannot use temporary tables"},
-    {S_BOTH, TXC_OK, "SELECT @@innodb_flush_log_at_trx_commit <> 1",
-     "innodb_flush_log_at_trx_commit is not 1: a crash of the machine can lose prepared and committed "
-     "branches; run SET GLOBAL innodb_flush_log_at_trx_commit=1"},
-    {S_BOTH, TXC_OK, "SELECT @@log_bin AND @@sync_binlog <> 1",
-     "the binary log is on, and sync_binlog is not 1: a crash of the machine can lose prepared branches; run "
-     "SET GLOBAL sync_binlog=1"},
-    {S_BOTH, TXC_OK, "SELECT @@default_storage_engine NOT IN ('InnoDB', 'ROCKSDB')",
-     "default_storage_engine has no transactions, so branches cannot write to new tables: set it to InnoDB"},
-    {S_BOTH, TXC_OK, "SELECT @@innodb_rollback_on_timeout",
-     "innodb_rollback_on_timeout is ON: a lock time-out rolls the whole branch back at once"},
 };
 
 static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_t *rule)
@@ -130,19 +97,13 @@ static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_
         return TXC_RM_LOST;
     if (rc != 0 || strcmp (value, "1") != 0)
         return TXC_RM_OK; /* a setting that the server lacks or hides does not count as wrong */
-    if (rule->refusal != TXC_OK)
-        return my_fail (checking->error, TXC_RM_ERROR, rule->refusal, "%s", rule->text);
-    s_warn (checking, rule->text);
-    return TXC_RM_OK;
+    return my_fail (checking->error, TXC_RM_ERROR, rule->refusal, "%s", rule->text);
 }
 
-/* Without checking->warn, asks only the questions that can refuse the server. */
 static txc_rm_status_t s_check_settings (const s_checking_t *checking)
 {
     s_family_t family = checking->conn->mariadb ? S_MARIADB : S_MYSQL;
     for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
-        if (!checking->warn && s_rules[i].refusal == TXC_OK)
-            continue;
         txc_rm_status_t status = TXC_RM_OK;
         if (s_rules[i].family == S_BOTH || s_rules[i].family == family)
             status = s_check_rule (checking, &s_rules[i]);
@@ -153,7 +114,7 @@ static txc_rm_status_t s_check_settings (const s_checking_t *checking)
 }
 
 /* Tables of the branch's database whose engine cannot roll back. */
-static txc_rm_status_t s_check_engines (const s_checking_t *checking)
+static txc_rm_status_t s_examine_engines (const s_checking_t *checking)
 {
     char value[S_VALUE_SIZE], text[S_VALUE_SIZE + 160];
     int rc =
@@ -165,13 +126,13 @@ static txc_rm_status_t s_check_engines (const s_checking_t *checking)
                   value, sizeof value, checking->error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
-    if (rc != 0 || !*value)
-        return TXC_RM_OK;
-    snprintf (
-        text, sizeof text,
-        "branches cannot write to these tables without transactions (ALTER TABLE ... ENGINE=InnoDB): %s",
-        value);
-    s_warn (checking, text);
+    snprintf (text, sizeof text, "the engines of these tables have no transactions: %s", value);
+    findings_judge (checking->findings, rc == 0 && *value, "all tables have transactions",
+                    &(txc_rm_finding_t){.check = "tables",
+                                        .result = TXC_RM_WARNING,
+                                        .text = text,
+                                        .consequence = "branches cannot write to them",
+                                        .remedy = "ALTER TABLE ... ENGINE=InnoDB"});
     return TXC_RM_OK;
 }
 
@@ -193,19 +154,24 @@ static void s_ignore (void *arg, const txc_rm_wait_t *wait)
     (void) arg, (void) wait;
 }
 
-static txc_rm_status_t s_check_waits (const s_checking_t *checking)
+static txc_rm_status_t s_examine_waits (const s_checking_t *checking)
 {
     txc_rm_status_t status = my_lock_waits (checking->conn, false, s_ignore, NULL, checking->error);
-    if (status == TXC_RM_UNKNOWN)
-        s_warn (
-            checking,
-            checking->conn->mariadb
-                ? "deadlocks with transactions in other databases are not found, and a prepared branch can "
-                  "stay "
-                  "locked after its session has ended: GRANT PROCESS ON *.* TO "
-                  "the agent's recovery account"
-                : "deadlocks with transactions in other databases are not found: GRANT PROCESS ON *.* and "
-                  "SELECT ON performance_schema.* TO the agent's recovery account");
+    bool mariadb = checking->conn->mariadb;
+    findings_judge (
+        checking->findings, status == TXC_RM_UNKNOWN, "the agent sees who waits for locks",
+        &(txc_rm_finding_t){
+            .check = "lock_waits",
+            .result = TXC_RM_WARNING,
+            .text = "the recovery account may not see other sessions",
+            .consequence = mariadb
+                               ? "deadlocks with transactions in other databases are not found, replicas are "
+                                 "not seen, and a prepared branch can stay locked after its session has ended"
+                               : "deadlocks with transactions in other databases are not found, and replicas "
+                                 "are not seen",
+            .remedy = mariadb ? "GRANT PROCESS ON *.* TO the agent's recovery account"
+                              : "GRANT PROCESS ON *.* and SELECT ON performance_schema.* TO the agent's "
+                                "recovery account"});
     return status == TXC_RM_LOST ? status : TXC_RM_OK;
 }
 
@@ -275,8 +241,6 @@ static txc_rm_status_t s_check_server (const s_checking_t *checking)
         status = s_check_settings (checking);
     if (status == TXC_RM_OK)
         status = s_check_recover (checking);
-    if (status == TXC_RM_OK)
-        status = s_check_waits (checking);
     if (status != TXC_RM_OK || !conn->rm->markers)
         return status;
     if (!conn->my->db)
@@ -285,21 +249,25 @@ static txc_rm_status_t s_check_server (const s_checking_t *checking)
 }
 
 /* An account sees a table only if it has a privilege on this table, or on the whole database. */
-static txc_rm_status_t s_check_markers_are_hidden (const s_checking_t *checking)
+static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checking)
 {
     char account[S_VALUE_SIZE], text[S_VALUE_SIZE + 200];
     int rc = my_value (checking->conn,
                        "SELECT CURRENT_USER() FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()"
                        " AND TABLE_NAME IN ('txcoord_branch', 'txcoord_swept', 'txcoord_database') LIMIT 1",
                        account, sizeof account, checking->error);
-    if (rc != 0 || !*account)
-        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_OK;
-    snprintf (
-        text, sizeof text,
-        "the account %s may use the tables of the markers, so clients can harm each other: run %s for it "
-        "again, and revoke its global privileges",
-        account, my_script (checking->conn));
-    s_warn (checking, text);
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    bool is_wrong = rc == 0 && *account;
+    snprintf (text, sizeof text, "the account %s may%s use the tables of the markers",
+              is_wrong ? account : checking->conn->my->user, is_wrong ? "" : " not");
+    findings_judge (
+        checking->findings, is_wrong, text,
+        &(txc_rm_finding_t){.check = "work_account",
+                            .result = TXC_RM_WARNING,
+                            .text = text,
+                            .consequence = "clients can harm each other",
+                            .remedy = "run txctl setup for it again, and revoke its global privileges"});
     return TXC_RM_OK;
 }
 
@@ -307,57 +275,24 @@ static txc_rm_status_t s_check_markers_are_hidden (const s_checking_t *checking)
 static txc_rm_status_t s_check_work_account (const s_checking_t *checking)
 {
     txc_rm_status_t status = s_check_recover (checking);
-    if (status != TXC_RM_OK || !checking->conn->rm->markers)
-        return status;
-    status = s_check_procedure (checking);
-    return status == TXC_RM_OK ? s_check_markers_are_hidden (checking) : status;
+    return status == TXC_RM_OK && checking->conn->rm->markers ? s_check_procedure (checking) : status;
 }
 
-/* A client can change the password of its account, which must not stop the other clients. */
-static void s_warn_key (const s_checking_t *checking, txc_rm_account_t account)
-{
-    txc_rm_t *rm = checking->conn->rm;
-    txc_rm_error_t error = {0};
-    s_checking_t key = {NULL, checking->warn, checking->arg, &error};
-    if (my_connect (rm, account, &key.conn, &error) != TXC_RM_OK ||
-        s_check_work_account (&key) != TXC_RM_OK) {
-        char text[sizeof error.text + 80];
-        snprintf (text, sizeof text, "the key %s cannot run transactions: %s", my_login (rm, account)->key,
-                  error.text);
-        s_warn (checking, text);
-    }
-    my_disconnect (&key.conn);
-}
-
-/* The server would end the session that holds the lock, if it were idle during the checks of many accounts.
- */
-static txc_rm_status_t s_check_keys (const s_checking_t *checking)
-{
-    for (uint32_t i = 0; i < checking->conn->rm->n_logins; i++) {
-        s_warn_key (checking, TXC_RM_FIRST_KEY + i);
-        if (my_run (checking->conn, checking->error, "DO 0") == MY_LOST)
-            return TXC_RM_LOST;
-    }
-    return TXC_RM_OK;
-}
-
-/* Only the work account sees the application's tables.  It can also end its own sessions without a privilege.
- */
+/* The work account can end its own sessions without a privilege. */
 static txc_rm_status_t s_take_over_work (const s_checking_t *checking, uint64_t lock)
 {
     txc_rm_status_t status = my_test_lock (checking->conn, lock, checking->error);
     if (status == TXC_RM_ERROR) /* the two connections lead to different servers, or the lock is lost */
         return TXC_RM_RETRY;
-    if (status == TXC_RM_OK)
-        status = my_end_other_agents (checking->conn, checking->error);
-    return status == TXC_RM_OK ? s_check_engines (checking) : status;
+    return status == TXC_RM_OK ? my_end_other_agents (checking->conn, checking->error) : status;
 }
 
 txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    s_checking_t recovery = {conn, warn, arg, error}, work = {NULL, warn, arg, error};
+    (void) warn, (void) arg;
+    s_checking_t recovery = {.conn = conn, .error = error}, work = {.error = error};
     txc_rm_status_t status = s_check_server (&recovery);
     if (status != TXC_RM_OK)
         return status;
@@ -376,9 +311,80 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     if (status == TXC_RM_OK)
         status = my_end_other_agents (conn, error);
     my_disconnect (&work.conn);
-    if (status == TXC_RM_OK)
-        status = s_check_keys (&recovery);
     return status == TXC_RM_LOST && !conn->lost ? TXC_RM_RETRY : status;
+}
+
+/* --- examine ------------------------------------------------------------------------------ */
+
+/* Examines the work account or that of a key, in a session of its own: OK, ERROR, RETRY. */
+static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account, const findings_t *findings,
+                                          txc_rm_error_t *error)
+{
+    s_checking_t work = {NULL, findings, error};
+    txc_rm_status_t status = my_connect (rm, account, &work.conn, error);
+    if (status == TXC_RM_OK)
+        status = s_check_work_account (&work);
+    if (status == TXC_RM_OK && rm->markers)
+        status = s_examine_markers_are_hidden (&work);
+    if (status == TXC_RM_OK && account == TXC_RM_WORK) /* the recovery account does not see the tables */
+        status = s_examine_engines (&work);
+    my_disconnect (&work.conn);
+    return status == TXC_RM_LOST ? TXC_RM_RETRY : status;
+}
+
+/* Only enlisted connections need a way to end sessions, so its absence is a warning only if one is
+ * configured. */
+static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
+{
+    my_ending_t ending;
+    int rc = my_find_ending (checking->conn, &ending, checking->error);
+    if (rc != 0)
+        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    const char *procedure = checking->conn->rm->kill_procedure;
+    char delay[128];
+    snprintf (delay, sizeof delay,
+              "a stopped application keeps its locks until its enlisted session has been idle for %" PRIu32
+              " s",
+              ending.idle_s);
+    findings_judge (
+        checking->findings, ending.way == MY_ENDS_BY_IDLE_LIMIT || ending.way == MY_ENDS_NEVER,
+        ending.way == MY_ENDS_BY_KILL
+            ? "the agent may end the sessions of stopped applications"
+            : "the agent ends the sessions of stopped applications with kill_procedure",
+        &(txc_rm_finding_t){
+            .check = "end_sessions",
+            .result = procedure ? TXC_RM_WARNING : TXC_RM_NOTE,
+            .text = procedure ? "kill_procedure does not exist, or the recovery account may not call it"
+                              : "the agent may not end the sessions of applications",
+            .consequence =
+                ending.way == MY_ENDS_NEVER ? "applications cannot enlist their own connections" : delay,
+            .remedy =
+                "if applications enlist connections, grant CONNECTION ADMIN to the recovery account, or "
+                "EXECUTE on a kill_procedure"});
+    return TXC_RM_OK;
+}
+
+txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    txc_rm_t *rm = conn->rm;
+    s_checking_t recovery = {conn, findings, error};
+    txc_rm_status_t status = s_check_server (&recovery);
+    if (status == TXC_RM_OK)
+        status = s_examine_account (rm, TXC_RM_WORK, findings, error);
+    if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
+        return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
+    /* A client can change the password of its account, which must not stop the other clients. */
+    for (uint32_t i = 0; i < rm->n_logins; i++) {
+        txc_rm_error_t own = {0};
+        status = s_examine_account (rm, TXC_RM_FIRST_KEY + i, findings, &own);
+        findings_key (findings, rm->logins[i].key, status == TXC_RM_OK ? NULL : own.text);
+        /* The server would end the session that holds the lock, if it were idle during many checks. */
+        if (my_run (conn, error, "DO 0") == MY_LOST)
+            return TXC_RM_LOST;
+    }
+    status = s_examine_waits (&recovery);
+    return status == TXC_RM_OK ? s_examine_ending (&recovery) : status;
 }
 
 /* --- identify ----------------------------------------------------------------------------- */

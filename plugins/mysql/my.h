@@ -35,6 +35,7 @@
 
 #include "base/bounds.h"
 #include "base/buffer.h"
+#include "shared/findings.h"
 #include "shared/my_sql.h"
 #include <txcoord/txc_rm.h>
 
@@ -463,5 +464,12 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
 txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error);
 txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+/* `examine` for TXC_RM_ACCOUNTS. */
+txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+
+/* --- examine.c -------------------------------------------------------------- */
+
+txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
+                            txc_rm_error_t *error);
 
 #endif

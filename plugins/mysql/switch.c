@@ -216,6 +216,7 @@ static const txc_rm_connection_t s_connection = {
     .fence = my_fence,
     .check = my_check,
     .identify = my_identify,
+    .examine = my_examine,
 };
 
 static const txc_rm_branch_t s_branch = {

@@ -1,6 +1,6 @@
 /*
- * check.c - checks what would lose data or stop everything later, and identifies
- * the database.
+ * check.c - checks what would stop everything later, examines the roles, and
+ * identifies the database.
  */
 #include "pg.h"
 
@@ -11,29 +11,12 @@
 
 #include "base/check.h"
 
-typedef struct s_check {
-    txc_rm_warn_fn *warn;
-    void *arg;
-    const char *recovery_user;
-    txc_rm_error_t *error;
-} s_check_t;
-
-static void s_warn (const s_check_t *check, const char *text)
-{
-    if (check->warn)
-        check->warn (check->arg, text);
-}
-
 /* --- settings and privileges -------------------------------------------------------- */
 
 enum {
     S_MAX_PREPARED,
     S_READ_ONLY,
     S_NO_SYNC_COMMIT,
-    S_NO_FSYNC,
-    S_NO_FULL_PAGES,
-    S_NO_AUTOVACUUM,
-    S_SQL_ASCII,
     S_IDLE_TIMEOUT,
     S_RECOVERABLE,
     S_MAY_MARK,
@@ -43,9 +26,7 @@ enum {
 /* Each role has its own settings.  $1 is the recovery role. */
 static const char s_settings[] =
     "SELECT current_setting('max_prepared_transactions'), current_setting('transaction_read_only')::bool,"
-    " current_setting('synchronous_commit') = 'off', NOT current_setting('fsync')::bool,"
-    " NOT current_setting('full_page_writes')::bool, NOT current_setting('autovacuum')::bool,"
-    " current_setting('server_encoding') = 'SQL_ASCII',"
+    " current_setting('synchronous_commit') = 'off',"
     " current_setting('idle_in_transaction_session_timeout') <> '0',"
     " pg_has_role($1::name, session_user, 'USAGE'), " PG_SQL_MAY_MARK
     ", pg_has_role(session_user, $1::name, 'MEMBER')";
@@ -107,96 +88,60 @@ static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult 
 }
 
 /* PostgreSQL counts a superuser as a member of every role. */
-static void s_warn_powerful (const txc_rm_conn_t *work, const PGresult *settings, const s_check_t *check)
+static void s_examine_role (const txc_rm_conn_t *work, const PGresult *settings, const findings_t *findings)
 {
-    char text[256];
-    snprintf (
-        text, sizeof text,
-        "role \"%s\" is a superuser or a member of the recovery role, so clients can harm each other: use a "
-        "role with fewer privileges, as in " PG_SQL_SCRIPT,
-        work->user);
-    if (pg_is_true (settings, S_MAY_RECOVER))
-        s_warn (check, text);
+    char fine[128], wrong[160];
+    snprintf (fine, sizeof fine, "role \"%s\" lacks the privileges of the recovery role", work->user);
+    snprintf (wrong, sizeof wrong, "role \"%s\" is a superuser or a member of the recovery role", work->user);
+    findings_judge (findings, pg_is_true (settings, S_MAY_RECOVER), fine,
+                    &(txc_rm_finding_t){.check = "work_account",
+                                        .result = TXC_RM_WARNING,
+                                        .text = wrong,
+                                        .consequence = "clients can harm each other",
+                                        .remedy = "use a role with fewer privileges"});
+    if (work->account != TXC_RM_WORK)
+        return;
+    findings_judge (findings, pg_is_true (settings, S_IDLE_TIMEOUT), "the server lets branches wait",
+                    &(txc_rm_finding_t){
+                        .check = "idle_timeout",
+                        .result = TXC_RM_WARNING,
+                        .text = "idle_in_transaction_session_timeout is set for the work role",
+                        .consequence = "the server rolls back branches that wait for their next statement",
+                        .remedy = "set it to 0 with ALTER ROLE"});
 }
 
-static void s_warn_work (const txc_rm_conn_t *work, const PGresult *settings, const s_check_t *check)
-{
-    const txc_rm_t *rm = work->rm;
-    uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED);
-    if (rm->max_branches > slots && !rm->last_resource) {
-        char text[256];
-        snprintf (text, sizeof text,
-                  "max_prepared_transactions (%" PRIu64 ") is smaller than the agent's max_branches (%" PRIu32
-                  "): if many branches are prepared, others are rolled back",
-                  slots, rm->max_branches);
-        s_warn (check, text);
-    }
-    if (pg_is_true (settings, S_NO_FSYNC))
-        s_warn (check, "fsync is off: a crash of the machine can lose prepared and committed branches, or "
-                       "damage the database");
-    if (pg_is_true (settings, S_NO_FULL_PAGES))
-        s_warn (check, "full_page_writes is off: a crash of the machine can damage the database");
-    if (pg_is_true (settings, S_NO_AUTOVACUUM) && rm->markers)
-        s_warn (check, "autovacuum is off: the table txcoord.branch grows with each commit, unless you run "
-                       "VACUUM on it regularly");
-    if (pg_is_true (settings, S_IDLE_TIMEOUT))
-        s_warn (check,
-                "idle_in_transaction_session_timeout is set: it rolls back branches that wait for their "
-                "next statement");
-    if (pg_is_true (settings, S_SQL_ASCII))
-        s_warn (check, "the database's encoding is SQL_ASCII: the agent cannot read text that is not UTF-8");
-}
-
-static txc_rm_status_t s_check_session (txc_rm_conn_t *conn, const s_check_t *check)
+/* findings may be NULL. */
+static txc_rm_status_t s_check_session (txc_rm_conn_t *conn, const findings_t *findings,
+                                        txc_rm_error_t *error)
 {
     PGresult *settings;
-    txc_rm_status_t status =
-        pg_query_rows (conn, s_settings, 1, &check->recovery_user, &settings, check->error);
+    const char *recovery_user = conn->rm->recovery_user;
+    txc_rm_status_t status = pg_query_rows (conn, s_settings, 1, &recovery_user, &settings, error);
     if (status == TXC_RM_OK)
-        status = s_refuse_session (conn, settings, check->error);
+        status = s_refuse_session (conn, settings, error);
     if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY)
-        status = s_refuse_work (conn, settings, check->error);
-    if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY)
-        s_warn_powerful (conn, settings, check);
-    if (status == TXC_RM_OK && conn->account == TXC_RM_WORK)
-        s_warn_work (conn, settings, check);
+        status = s_refuse_work (conn, settings, error);
+    if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY && findings)
+        s_examine_role (conn, settings, findings);
     PQclear (settings);
     return status;
 }
 
-/* Only a session of the work role shows which settings that role gets. */
-static txc_rm_status_t s_check_work (txc_rm_t *rm, const s_check_t *check)
+/* Only a session of a role shows which settings that role gets. */
+static txc_rm_status_t s_check_role (txc_rm_t *rm, txc_rm_account_t account, const findings_t *findings,
+                                     txc_rm_error_t *error)
 {
     txc_rm_conn_t *work;
-    txc_rm_status_t status = pg_connect (rm, TXC_RM_WORK, &work, check->error);
+    txc_rm_status_t status = pg_connect (rm, account, &work, error);
     if (status == TXC_RM_OK)
-        status = s_check_session (work, check);
+        status = s_check_session (work, findings, error);
     pg_disconnect (&work);
     return status == TXC_RM_LOST ? TXC_RM_RETRY : status; /* the caller's connection is not lost */
 }
 
-txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, void *arg,
-                                   txc_rm_error_t *error)
+txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    s_check_t check = {.warn = warn, .arg = arg, .recovery_user = conn->rm->recovery_user, .error = error};
-    return s_check_session (conn, &check);
-}
-
-/* A client can change the password and the settings of its role, which must not stop the other clients. */
-static void s_warn_keys (txc_rm_t *rm, const s_check_t *check)
-{
-    for (uint32_t i = 0; i < rm->n_logins; i++) {
-        txc_rm_conn_t *conn;
-        txc_rm_error_t error = {0};
-        if (pg_connect (rm, TXC_RM_FIRST_KEY + i, &conn, &error) != TXC_RM_OK ||
-            pg_check_key_role (conn, check->warn, check->arg, &error) != TXC_RM_OK) {
-            char text[sizeof error.text + 80];
-            snprintf (text, sizeof text, "the key %s cannot run transactions: %s", rm->logins[i].key,
-                      error.text);
-            s_warn (check, text);
-        }
-        pg_disconnect (&conn);
-    }
+    return s_check_session (conn, NULL, error);
 }
 
 static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *error)
@@ -217,25 +162,65 @@ static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *erro
     return status;
 }
 
+/* Checks the agent's two roles.  findings may be NULL. */
+static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    ASSERT (conn->account == TXC_RM_RECOVERY);
+    txc_rm_status_t status = s_check_session (conn, NULL, error);
+    if (status == TXC_RM_OK && conn->rm->markers)
+        status = s_check_tables (conn, error);
+    return status == TXC_RM_OK ? s_check_role (conn->rm, TXC_RM_WORK, findings, error) : status;
+}
+
 txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    ASSERT (conn->account == TXC_RM_RECOVERY);
     pg_lead_to_host (conn);
-    s_check_t check = {.warn = warn, .arg = arg, .recovery_user = conn->user, .error = error};
-    txc_rm_status_t status = s_check_session (conn, &check);
-    if (status == TXC_RM_OK && conn->rm->markers)
-        status = s_check_tables (conn, error);
-    if (status == TXC_RM_OK)
-        status = s_check_work (conn->rm, &check);
+    txc_rm_status_t status = s_check_rights (conn, NULL, error);
     if (status == TXC_RM_OK)
         status = pg_lock (conn, instance, lock, warn, arg, error);
     if (status == TXC_RM_OK)
         status = pg_fence_others (conn, error);
-    if (status == TXC_RM_OK)
-        s_warn_keys (conn->rm, &check);
     return status == TXC_RM_RETRY && error->code == TXC_ECONFIG ? TXC_RM_ERROR : status;
+}
+
+static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t *findings,
+                                           txc_rm_error_t *error)
+{
+    static const char sql[] =
+        "SELECT 'these tables are unlogged: ' || string_agg(relname, ', ' ORDER BY relname)"
+        " FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK)
+        findings_judge (
+            findings, !PQgetisnull (result, 0, 0), "no table is unlogged",
+            &(txc_rm_finding_t){.check = "tables",
+                                .result = TXC_RM_WARNING,
+                                .text = PQgetvalue (result, 0, 0),
+                                .consequence = "a crash or a failover empties them, and txctl lost "
+                                               "does not list this",
+                                .remedy = "ALTER TABLE ... SET LOGGED, if transactions write there"});
+    PQclear (result);
+    return status;
+}
+
+txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    txc_rm_t *rm = conn->rm;
+    txc_rm_status_t status = s_check_rights (conn, findings, error);
+    if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
+        return status;
+    findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
+    /* A client can change the password and the settings of its role, which must not stop the other clients.
+     */
+    for (uint32_t i = 0; i < rm->n_logins; i++) {
+        txc_rm_error_t own = {0};
+        status = s_check_role (rm, TXC_RM_FIRST_KEY + i, findings, &own);
+        findings_key (findings, rm->logins[i].key, status == TXC_RM_OK ? NULL : own.text);
+    }
+    return s_examine_unlogged (conn, findings, error);
 }
 
 /* --- identity ------------------------------------------------------------------------- */

@@ -208,8 +208,7 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
         status = s_fail_connect (conn, error);
     else
         status = s_greet (conn, error);
-    if (status == TXC_RM_OK && account >= TXC_RM_FIRST_KEY &&
-        pg_check_key_role (conn, NULL, NULL, error) != TXC_RM_OK)
+    if (status == TXC_RM_OK && account >= TXC_RM_FIRST_KEY && pg_check_key_role (conn, error) != TXC_RM_OK)
         status = TXC_RM_LOST;
     if (status == TXC_RM_OK && (conn->wire = fcntl (PQsocket (pg), F_DUPFD_CLOEXEC, 0)) < 0)
         status = pg_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");

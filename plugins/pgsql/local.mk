@@ -9,6 +9,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/cache.c \
 	plugins/pgsql/check.c \
 	plugins/pgsql/conn.c \
+	plugins/pgsql/examine.c plugins/shared/findings.c plugins/shared/findings.h \
 	plugins/pgsql/fence.c \
 	plugins/pgsql/finish.c \
 	plugins/pgsql/hosts.c \

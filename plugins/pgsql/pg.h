@@ -14,6 +14,7 @@
  *     finish.c   list and finish prepared branches
  *     markers.c  settle, list and sweep markers
  *     check.c    checks the server and the roles, and identifies the database
+ *     examine.c  reports the settings that can lose data
  *     lock.c     the agent's locks
  *     fence.c    find and end sessions
  *     waits.c    sessions that wait for locks
@@ -33,6 +34,7 @@
 #include <libpq-fe.h>
 
 #include "base/bounds.h"
+#include "shared/findings.h"
 #include "shared/pg_sql.h"
 #include <txcoord/txc_rm.h>
 
@@ -384,11 +386,16 @@ void pg_key_params (const txc_rm_key_t *key, pg_key_text_t *text, const char *pa
 
 txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error);
-/* Checks the settings and privileges of a new session with a key's role: OK, ERROR, RETRY, LOST.  warn may be
- * NULL. */
-txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, void *arg,
-                                   txc_rm_error_t *error);
+/* Checks the settings and privileges of a new session with a key's role: OK, ERROR, RETRY, LOST. */
+txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* `examine` for TXC_RM_ACCOUNTS. */
+txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+
+/* --- examine.c ------------------------------------------------------ */
+
+txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
+                            txc_rm_error_t *error);
 
 /* --- lock.c --------------------------------------------------------- */
 

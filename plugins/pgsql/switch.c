@@ -220,6 +220,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .fence = pg_fence,
         .check = pg_check,
         .identify = pg_identify,
+        .examine = pg_examine,
     };
     static const txc_rm_branch_t branch = {
         .start = pg_start,

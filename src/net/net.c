@@ -329,6 +329,13 @@ void net_forget (net_t *self, route_t *route)
     routes_remove (&self->routes, route);
 }
 
+bool net_is_connected (const net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    return route && route->socket && socket_can_send (route->socket);
+}
+
 void net_disconnect (net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);

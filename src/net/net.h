@@ -110,6 +110,9 @@ uint64_t net_connect (net_t *self, const char *endpoint, errinfo_t *error);
  * dropped, not kept for later.  A connection on which TCP makes no progress is closed within seconds. */
 uint64_t net_connect_fresh (net_t *self, const char *endpoint, errinfo_t *error);
 
+/* True if a route from net_connect_fresh has a connection that takes messages now. */
+bool net_is_connected (const net_t *self, uint64_t route);
+
 /* Closes the socket of a route from net_connect.  Unknown routes are ignored. */
 void net_disconnect (net_t *self, uint64_t route);
 

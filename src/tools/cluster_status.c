@@ -95,6 +95,41 @@ void cluster_explain_rms (const json_t *answer)
     }
 }
 
+/* Silence must not look like a database without warnings. */
+static json_t *s_unknown_warnings (const json_t *rm)
+{
+    return json_pack ("[{s:s, s:s, s:o, s:s, s:s}]", "check", "examination", "result", "warning", "text",
+                      json_sprintf ("its agent cannot be asked at %s", tool_admin_text (rm, "endpoint")),
+                      "consequence", "the warnings about this database are not known", "remedy",
+                      "check the agent, the network and your key");
+}
+
+void cluster_add_warnings (const cluster_t *self, const json_t *status)
+{
+    json_t *up = json_array(), *rm;
+    size_t index;
+    json_array_foreach (tool_admin_list (status, "rms"), index, rm)
+    {
+        if (tool_admin_bool (rm, "up"))
+            json_array_append (up, rm);
+    }
+    json_t *request = json_pack ("{s:s}", "command", "status");
+    json_t *answers =
+        json_array_size (up) > 0 ? tool_admin_hear_all (up, request, cluster_others_ms (self)) : NULL;
+    json_array_foreach (up, index, rm)
+    {
+        const json_t *answer = json_array_get (answers, index);
+        json_t *warnings = json_object_get (cluster_find_rm (answer, tool_admin_text (rm, "rm")), "warnings");
+        json_object_set_new (rm, "warnings", warnings ? json_incref (warnings) : s_unknown_warnings (rm));
+        json_object_set_new (rm, "keyring", json_string (tool_admin_text (answer, "keyring")));
+        if (*tool_admin_text (answer, "error"))
+            json_object_set (rm, "refusal", json_object_get (answer, "error"));
+    }
+    json_decref (answers);
+    json_decref (request);
+    json_decref (up);
+}
+
 /* --- the group ----------------------------------------------------------------------- */
 
 /* What one replica says of itself, in a line; answer null: it says nothing. */

@@ -36,7 +36,7 @@ static json_t *s_any_text (const char *text)
     json_t *string = json_string (text);
     if (string)
         return string;
-    char copy[TEXT_MAX + 1];
+    char copy[2 * TEXT_MAX];
     copy_text (copy, sizeof copy, text);
     for (char *c = copy; *c; c++)
         if ((unsigned char) *c >= 0x80)
@@ -74,6 +74,75 @@ typedef struct request {
     uint64_t route;
 } request_t;
 
+/* --- findings ---------------------------------------------------------------------- */
+
+static bool s_is_accepted (const agentd_t *self, const served_t *rm, const finding_t *finding)
+{
+    char path[RM_NAME_MAX + 16];
+    snprintf (path, sizeof path, "rm/%s/accept", rm->target.name);
+    const char *check;
+    for (size_t i = 0; (check = config_nth (self->config, path, i)); i++)
+        if (strcmp (check, finding->check) == 0)
+            return finding->result == TXC_RM_WARNING;
+    return false;
+}
+
+static json_t *s_finding (const agentd_t *self, const served_t *rm, const finding_t *finding)
+{
+    static const char *const results[] = {[TXC_RM_FINE] = "ok",
+                                          [TXC_RM_NOTE] = "note",
+                                          [TXC_RM_WARNING] = "warning",
+                                          [TXC_RM_FAILURE] = "failed"};
+    return json_pack ("{s:o, s:s, s:o, s:o, s:o}", "check", s_any_text (finding->check), "result",
+                      s_is_accepted (self, rm, finding) ? "accepted" : results[finding->result], "text",
+                      s_any_text (finding->text), "consequence", s_any_text (finding->consequence), "remedy",
+                      s_any_text (finding->remedy));
+}
+
+/* Lists the findings whose result is at least this bad.  If failover is not NULL, it gets the sentence that
+ * says what a failover can lose. */
+static json_t *s_findings (const agentd_t *self, const served_t *rm, txc_rm_result_t least,
+                           const char **failover)
+{
+    json_t *list = json_array();
+    const buffer_t *scopes = pool_findings (rm->pool).findings;
+    for (int scope = 0; scope < SCOPES; scope++)
+        for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, scopes[scope]); i++) {
+            const finding_t *finding = &ARRAY_OF (finding_t, scopes[scope])[i];
+            if (finding->result >= least)
+                json_array_append_new (list, s_finding (self, rm, finding));
+            if (failover && finding->failover[0])
+                *failover = finding->failover;
+        }
+    return list;
+}
+
+/* Answers with the findings about the databases that this agent serves.  If they are older than within_ms,
+ * the databases are examined again, and "looking" tells the caller to repeat the request. */
+static json_t *s_examine (agentd_t *self, const request_t *request)
+{
+    uint64_t within_ms = (uint64_t) json_integer_value (json_object_get (request->json, "within_ms"));
+    json_t *rms = json_array();
+    for (uint32_t i = 0; i < self->served.n; i++) {
+        const served_t *rm = &self->served.items[i];
+        database_view_t view;
+        agent_database (self->agent, i, &view);
+        if (!view.attached)
+            continue;
+        examined_t seen = pool_findings (rm->pool);
+        bool is_old = rm->target.plugin->connection->examine &&
+                      (seen.began_ms == 0 || clock_ms() - seen.began_ms > within_ms);
+        const char *failover = "";
+        json_t *findings = s_findings (self, rm, TXC_RM_FINE, &failover);
+        json_array_append_new (rms, json_pack ("{s:s, s:b, s:o, s:o, s:o}", "rm", rm->target.name, "looking",
+                                               is_old, "error", s_any_text (seen.error), "findings", findings,
+                                               "failover", s_any_text (failover)));
+        if (is_old)
+            pool_examine (rm->pool);
+    }
+    return json_pack ("{s:b, s:o}", "ok", 1, "rms", rms);
+}
+
 /* --- status ------------------------------------------------------------------------ */
 
 static const char *const s_standings[] = {[STANDING_STANDBY] = "standby",
@@ -110,12 +179,13 @@ static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation)
     agent_database (self->agent, index, &view);
     return s_merge (
         s_database (rm, &view),
-        json_pack ("{s:s, s:s, s:o, s:b, s:i, s:i, s:i, s:i, s:i, s:i, s:o}", "plugin",
+        json_pack ("{s:s, s:s, s:o, s:b, s:i, s:i, s:i, s:i, s:i, s:i, s:o, s:o}", "plugin",
                    rm->module.plugin->name, "agent", self->name, "incarnation", s_hex (incarnation), "up",
                    agent_rm_is_up (self->agent, index), "connections", (int) pool.connections, "pinned",
                    (int) pool.pinned, "waiting", (int) pool.waiting, "lost", (int) pool.lost, "max_branches",
                    (int) rm->max_branches, "foreign", (int) ARRAY_COUNT (listed_t, rm->watch.foreign),
-                   "last_error", s_any_text (pool.last_error)));
+                   "last_error", s_any_text (pool.last_error), "warnings",
+                   view.attached ? s_findings (self, rm, TXC_RM_WARNING, NULL) : json_array()));
 }
 
 static json_t *s_counters (agentd_t *self, const agent_status_t *status)
@@ -155,13 +225,14 @@ static json_t *s_status (agentd_t *self, const request_t *request)
     for (uint32_t i = 0; i < self->served.n; i++)
         json_array_append_new (rms, s_rm (self, i, status.incarnation));
     return json_pack (
-        "{s:b, s:s, s:s, s:s, s:i, s:o, s:o, s:s, s:{s:I, s:i}, s:b, s:b, s:b, s:i, s:i, s:o, s:o, s:o}",
+        "{s:b, s:s, s:s, s:s, s:i, s:o, s:o, s:s, s:{s:I, s:i}, s:b, s:b, s:b, s:i, s:i, s:o, s:o, s:o, s:I}",
         "ok", 1, "role", "txagent", "name", self->name, "version", PACKAGE_VERSION, "pid", (int) getpid(),
         "incarnation", s_hex (status.incarnation), "cluster", s_hex (status.cluster), "coordinator",
         agent_leader (self->agent), "epoch", "round", (json_int_t) status.epoch.round, "replica",
         (int) status.epoch.replica, "registered", status.registered, "journal", self->journal != NULL,
         "draining", status.draining, "quarantined", (int) status.quarantined, "ended", (int) status.ended,
-        "rms", rms, "keyring", s_keyring (self), "counters", s_counters (self, &status));
+        "rms", rms, "keyring", s_keyring (self), "counters", s_counters (self, &status), "time_ms",
+        (json_int_t) clock_wall_ms());
 }
 
 /* --- branches ----------------------------------------------------------------------- */
@@ -564,8 +635,9 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
 static const struct {
     const char *name;
     json_t *(*answer) (agentd_t *self, const request_t *request);
-} s_commands[] = {{"status", s_status}, {"branches", s_branches}, {"resolve", s_resolve},
-                  {"lost", s_lost},     {"repaired", s_repaired}, {"waits", s_lock_waits}};
+} s_commands[] = {{"status", s_status},  {"branches", s_branches}, {"resolve", s_resolve},
+                  {"lost", s_lost},      {"repaired", s_repaired}, {"waits", s_lock_waits},
+                  {"examine", s_examine}};
 
 static json_t *s_answer (agentd_t *self, const request_t *request)
 {
@@ -582,7 +654,8 @@ static json_t *s_answer (agentd_t *self, const request_t *request)
     for (size_t i = 0; i < sizeof s_commands / sizeof *s_commands; i++)
         if (strcmp (s_commands[i].name, command) == 0)
             return s_commands[i].answer (self, request);
-    return s_no (TXC_EINVAL, "the commands of an agent are status, branches, waits, lost, repaired, resolve");
+    return s_no (TXC_EINVAL,
+                 "the commands of an agent are status, branches, waits, examine, lost, repaired, resolve");
 }
 
 void agentd_admin (agentd_t *self, const msg_t *message)

@@ -38,6 +38,8 @@ void item_destroy (item_t **self_p)
     free (self->sessions.bytes);
     free (self->waits.bytes);
     free (self->texts.bytes);
+    for (int scope = 0; scope < SCOPES; scope++)
+        free (self->findings[scope].bytes);
     free (self);
 }
 

@@ -22,6 +22,7 @@ typedef enum item_purpose {
     ITEM_FENCE,    /* the pool: the item only ends the session of `dead` */
     ITEM_CLOSE,    /* the pool: the worker closes its connection */
     ITEM_DESCRIBE, /* the pool: LOCK_WAITS with texts for operators */
+    ITEM_EXAMINE,  /* the pool: the item only examines the database */
     ITEM_FOREIGN   /* an operator: COMMIT or ROLLBACK of another cluster's branch */
 } item_purpose_t;
 
@@ -53,6 +54,15 @@ typedef struct wait_text {
     uint64_t waits_ms;
     char waiter_is[TEXT_MAX + 1], blocker_is[TEXT_MAX + 1];
 } wait_text_t;
+
+/* A copy of a txc_rm_finding_t.  A text that is missing is "". */
+typedef struct finding {
+    txc_rm_result_t result;
+    char check[RM_NAME_MAX + 1];
+    char text[2 * TEXT_MAX], consequence[TEXT_MAX + 1], remedy[TEXT_MAX + 1], failover[TEXT_MAX + 1];
+} finding_t;
+
+enum { SCOPES = TXC_RM_ACCOUNTS + 1 };
 
 /* A buffer that is used as an array of this type. */
 #define ARRAY_OF(type, buffer)    ((type *) (void *) (buffer).bytes)
@@ -86,6 +96,8 @@ typedef struct item {
     buffer_t sessions; /* enlisted_session_t */
     buffer_t waits;    /* seen_wait_t */
     buffer_t texts;    /* ITEM_DESCRIBE: a wait_text_t for each wait */
+
+    buffer_t findings[SCOPES]; /* finding_t; empty: the scope was not examined */
 } item_t;
 
 /* Returns a new item for the core.  It takes work->body. */

@@ -207,7 +207,10 @@ static void s_operate (const target_t *target, txc_rm_conn_t *conn, item_t *item
 void perform (const target_t *target, txc_rm_conn_t *conn, item_t *item)
 {
     bool is_fenced = !item->dead || s_fence (target, conn, item);
-    if (is_fenced && item->purpose != ITEM_FENCE)
+    if (item->purpose == ITEM_EXAMINE) {
+        survey_examine (target, conn, TXC_RM_SERVER, item);
+        survey_examine (target, conn, TXC_RM_ACCOUNTS, item);
+    } else if (is_fenced && item->purpose != ITEM_FENCE)
         s_operate (target, conn, item);
     if (!target->plugin->connection->is_alive (conn))
         item->done.connection_lost = true;

@@ -3,10 +3,12 @@
 #include "txagent/pool.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "daemon/report.h"
 #include "daemon/system.h"
 #include "txagent/waits.h"
 
@@ -55,6 +57,12 @@ struct pool {
     uint64_t waits_asked_ms; /* when the server was last asked, also for the core */
     buffer_t waits, texts;
     char describe_error[TEXT_MAX + 1];
+
+    /* The findings that operators see. */
+    uint64_t examining_ms; /* when the running ITEM_EXAMINE began; 0: there is none */
+    uint64_t examined_ms;  /* the same, of the last one that has ended */
+    buffer_t findings[SCOPES];
+    char examine_error[TEXT_MAX + 1];
 };
 
 /* --- pins ----------------------------------------------------------------------- */
@@ -444,6 +452,59 @@ described_t pool_waits (const pool_t *self)
                          .texts = ARRAY_OF (wait_text_t, self->texts)};
 }
 
+/* --- findings -------------------------------------------------------------------------------- */
+
+void pool_examine (pool_t *self)
+{
+    MAGIC_CHECK (self, POOL_MAGIC);
+    if (self->examining_ms)
+        return;
+    self->examining_ms = clock_ms();
+    s_run_unpinned (self, s_item_new (self, ITEM_EXAMINE, &(work_t){.lock = self->lock}));
+}
+
+examined_t pool_findings (const pool_t *self)
+{
+    MAGIC_CHECK (self, POOL_MAGIC);
+    return (examined_t){self->examined_ms, self->examine_error, self->findings};
+}
+
+static bool s_has_finding (const buffer_t *list, const finding_t *finding)
+{
+    const finding_t *others = ARRAY_OF (finding_t, *list);
+    for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, *list); i++)
+        if (others[i].result == finding->result && strcmp (others[i].text, finding->text) == 0)
+            return true;
+    return false;
+}
+
+/* Replaces the known findings of a scope, and logs those that are new. */
+static void s_take_findings (const pool_t *self, buffer_t *known, buffer_t *fresh)
+{
+    for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, *fresh); i++) {
+        const finding_t *one = &ARRAY_OF (finding_t, *fresh)[i];
+        if (one->result != TXC_RM_FINE && !s_has_finding (known, one))
+            report_line (one->result == TXC_RM_NOTE ? REPORT_INFO : REPORT_WARNING, NULL,
+                         "resource manager %s: %s: %s%s%s", self->group.target->name, one->text,
+                         one->consequence, one->remedy[0] ? "; " : "", one->remedy);
+    }
+    array_move (known, fresh);
+}
+
+static void s_examined (pool_t *self, item_t *item)
+{
+    for (int scope = 0; scope < SCOPES; scope++)
+        if (item->findings[scope].size > 0)
+            s_take_findings (self, &self->findings[scope], &item->findings[scope]);
+    if (item->purpose != ITEM_EXAMINE)
+        return;
+    self->examined_ms = self->examining_ms;
+    self->examining_ms = 0;
+    const char *error = item->done.error.text;
+    copy_text (self->examine_error, sizeof self->examine_error,
+               !*error && item->done.connection_lost ? "the connection was lost" : error);
+}
+
 /* --- items that came back ------------------------------------------------------------------ */
 
 static void s_keeper_finished (pool_t *self, const item_t *item)
@@ -507,6 +568,7 @@ bool pool_finished (pool_t *self, item_t *item)
         item->done.error.code = TXC_ETIMEDOUT;
     if (item->work.op == WORK_LOCK_WAITS)
         s_waits_finished (self, item);
+    s_examined (self, item);
     if (s_is_for_keeper (&item->work))
         s_keeper_finished (self, item);
     if (worker && !item->pinned)
@@ -686,6 +748,8 @@ bool pool_destroy (pool_t **self_p, uint32_t timeout_ms)
     hash_fini (&self->pins);
     free (self->waits.bytes);
     free (self->texts.bytes);
+    for (int scope = 0; scope < SCOPES; scope++)
+        free (self->findings[scope].bytes);
     worker_group_fini (&self->group);
     free (self->workers);
     MAGIC_CLEAR (self, POOL_MAGIC);

@@ -68,6 +68,20 @@ void pool_describe_waits (pool_t *self);
 /* Returns the last answer, which is valid until the next pool_finished. */
 described_t pool_waits (const pool_t *self);
 
+/* Examines the server and the accounts, unless such an examination is running.  A service worker does it,
+ * because the keeper would lose its lock if it were silent for long. */
+void pool_examine (pool_t *self);
+
+/* The latest findings about the database. */
+typedef struct examined {
+    uint64_t began_ms;        /* when the last pool_examine that has ended was called; 0: there is none */
+    const char *error;        /* why that one has failed, or "" */
+    const buffer_t *findings; /* finding_t, for each of the SCOPES */
+} examined_t;
+
+/* The result is valid until the next pool_finished. */
+examined_t pool_findings (const pool_t *self);
+
 /* Returns the server's number for the session to which this branch (work_t.branch) is pinned, or 0. */
 uint64_t pool_session_of (const pool_t *self, uint64_t branch);
 

@@ -348,3 +348,34 @@ void survey_lock_waits (const target_t *target, txc_rm_conn_t *conn, item_t *ite
         s_name_enlisted (item, &waits[i].blocker);
     }
 }
+
+/* --- examinations ------------------------------------------------------------------ */
+
+static void s_add_finding (void *arg, const txc_rm_finding_t *found)
+{
+    finding_t finding = {.result = found->result > TXC_RM_FAILURE ? TXC_RM_FAILURE : found->result};
+    copy_text (finding.check, sizeof finding.check, found->check);
+    copy_text (finding.text, sizeof finding.text, found->text);
+    copy_text (finding.consequence, sizeof finding.consequence, found->consequence);
+    copy_text (finding.remedy, sizeof finding.remedy, found->remedy);
+    copy_text (finding.failover, sizeof finding.failover, found->failover);
+    buffer_add (arg, &finding, sizeof finding);
+}
+
+void survey_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope_t scope, item_t *item)
+{
+    const txc_rm_connection_t *calls = target->plugin->connection;
+    buffer_t *findings = &item->findings[scope];
+    txc_rm_error_t error = {0};
+    if (!calls->examine)
+        return;
+    txc_rm_status_t status = calls->examine (conn, scope, s_add_finding, findings, &error);
+    if (status == TXC_RM_LOST || !calls->is_alive (conn))
+        findings->size = 0;
+    else if (status != TXC_RM_OK)
+        s_add_finding (findings, &(txc_rm_finding_t){.check = "examination",
+                                                     .result = TXC_RM_WARNING,
+                                                     .text = error.text,
+                                                     .consequence = "the agent has not completed its checks",
+                                                     .remedy = "run txctl doctor again"});
+}

@@ -21,4 +21,7 @@ void survey_sweep (const target_t *target, txc_rm_conn_t *conn, item_t *item);
  * The pool adds the branches of its own connections, and makes done.body. */
 void survey_lock_waits (const target_t *target, txc_rm_conn_t *conn, item_t *item);
 
+/* Fills in item->findings[scope], unless the connection is lost.  Leaves item->done alone. */
+void survey_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope_t scope, item_t *item);
+
 #endif

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "daemon/report.h"
 #include "daemon/system.h"
+#include "txagent/survey.h"
 
 #define WORKER_MAGIC 0x77726b72u
 
@@ -228,7 +229,10 @@ static void s_connection_lost (worker_t *self, item_t *item)
     const gtrid_t *gtrid =
         item->work.id.gtrid.session ? &item->work.id.gtrid : NULL; /* else only a cluster */
     report_limited (&limit, REPORT_WARNING, gtrid, "resource manager %s: connection lost in %s: %s",
-                    group->target->name, item->purpose == ITEM_FENCE ? "FENCE" : work_name (item->work.op),
+                    group->target->name,
+                    item->purpose == ITEM_FENCE     ? "FENCE"
+                    : item->purpose == ITEM_EXAMINE ? "EXAMINE"
+                                                    : work_name (item->work.op),
                     item->done.error.text);
     atomic_fetch_add (&group->losses, 1);
     if (s_needs_fence (self, item))
@@ -272,16 +276,9 @@ static void s_run (worker_t *self, item_t *item)
 
 /* --- the keeper ------------------------------------------------------------------------------ */
 
-/* A standby repeats the check every second, so each warning is logged only once. */
 static void s_warn (void *arg, const char *text)
 {
-    worker_t *self = arg;
-    uint64_t digest = digest64 (0, text, strlen (text));
-    for (uint32_t i = 0; i < self->keeper.n_warnings; i++)
-        if (self->keeper.warnings[i] == digest)
-            return;
-    if (self->keeper.n_warnings < WORKER_WARNINGS)
-        self->keeper.warnings[self->keeper.n_warnings++] = digest;
+    const worker_t *self = arg;
     report_line (REPORT_WARNING, NULL, "resource manager %s: %s", self->group->target->name, text);
 }
 
@@ -327,6 +324,12 @@ static txc_rm_status_t s_take_lock (worker_t *self, uint64_t lock, txc_rm_error_
     return calls->check (self->conn, self->group->target->instance, lock, s_warn, self, error);
 }
 
+static void s_examine_server (worker_t *self, item_t *item)
+{
+    self->keeper.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
+    survey_examine (self->group->target, self->conn, TXC_RM_SERVER, item);
+}
+
 static void s_recover (worker_t *self, item_t *item)
 {
     worker_group_t *group = self->group;
@@ -337,7 +340,8 @@ static void s_recover (worker_t *self, item_t *item)
         return;
     }
     self->lock = item->work.lock;
-    self->keeper.n_warnings = 0;
+    s_examine_server (self, item);
+    survey_examine (group->target, self->conn, TXC_RM_ACCOUNTS, item);
     for (uint32_t i = 0; i < s_n_outages (group); i++)
         s_set_outage (group, &group->outages[i], "");
     perform (group->target, self->conn, item);
@@ -370,8 +374,12 @@ static void s_keep (worker_t *self, item_t *item)
     else if (s_is_left_behind (self))
         s_lose (self, item,
                 "new connections reach another server than the one on which the agent holds its lock");
-    else
+    else {
         perform (self->group->target, self->conn, item);
+        /* If this loses the connection, the next item reports it. */
+        if (work->op == WORK_SCAN && done->status == WORK_OK && clock_ms() >= self->keeper.examine_ms)
+            s_examine_server (self, item);
+    }
 
     bool keeps_lock = worker_keeps_lock (done);
     s_set_outage (self->group, s_outage (self), keeps_lock ? "" : done->error.text);

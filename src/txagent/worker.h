@@ -16,7 +16,7 @@
 enum {
     WORKER_LOOK_MS = 10000, /* if an item takes this long, the server is asked whether it still works on it */
     WORKER_OBEY_MS = 5000,  /* an item that ignores its cancel for so long loses its connection */
-    WORKER_WARNINGS = 32
+    WORKER_EXAMINE_MS = 10000 /* how often the keeper examines the server's settings */
 };
 
 typedef enum worker_kind {
@@ -84,8 +84,7 @@ typedef struct worker {
     struct {
         txc_rm_conn_t *lost;     /* its last connection, whose session may still hold the lock */
         bool work_account_works; /* the server has once accepted the work account */
-        uint32_t n_warnings;
-        uint64_t warnings[WORKER_WARNINGS]; /* digests of the warnings since it last got the lock */
+        uint64_t examine_ms;     /* when it examines the server next */
     } keeper;
 } worker_t;
 

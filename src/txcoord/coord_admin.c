@@ -28,8 +28,8 @@
  *               "not a member" | "starting", "leading", "lease", "voter", "leader": {"replica", "endpoint"}
  * or null, "epoch": {"round", "replica"}, "promised": likewise, "proposed_slot", "applied_slot", "members":
  * as below, and more. member-list:  "members": [{"replica", "endpoint", "leader": BOOL, "self": BOOL, "disk":
- * HEX or null, "heard_ms": how long ago this replica heard of it, or null}], "joining": [the same, of
- *               replicas that ask to be made members].
+ * HEX or null, "heard_ms": how long ago this replica heard of it, or null, "connected": BOOL}], "joining":
+ * [the same, of replicas that ask to be made members].
  */
 #include "config.h"
 
@@ -251,6 +251,7 @@ static json_t *s_status (const coord_t *self)
                                  : json_string (config_bool (self->config, "coordinator/insecure")
                                                     ? "none: insecure = 1"
                                                     : "none: ipc only"));
+    json_object_set_new (answer, "time_ms", coord_answer_u64 (clock_wall_ms()));
     json_object_set_new (answer, "elections", json_integer (status.elections));
     json_object_set_new (answer, "modes", s_modes (&status));
     json_object_set_new (answer, "latencies", s_latencies (self));

@@ -43,10 +43,11 @@ static json_t *s_replica (const coord_t *self, const replica_status_t *status, u
     const coord_peer_t *peer = coord_peers_find (self, id);
     uint64_t now_ms = clock_ms();
     bool heard = peer && peer->heard_ms;
-    return json_pack ("{s:i, s:s, s:b, s:b, s:o, s:o}", "replica", (int) id, "endpoint", endpoint, "leader",
-                      id == status->leader, "self", id == status->id, "disk",
+    return json_pack ("{s:i, s:s, s:b, s:b, s:o, s:o, s:b}", "replica", (int) id, "endpoint", endpoint,
+                      "leader", id == status->leader, "self", id == status->id, "disk",
                       disk ? coord_answer_hex (disk) : json_null(), "heard_ms",
-                      heard ? coord_answer_u64 (now_ms - peer->heard_ms) : json_null());
+                      heard ? coord_answer_u64 (now_ms - peer->heard_ms) : json_null(), "connected",
+                      peer && net_is_connected (self->net, peer->route));
 }
 
 json_t *coord_group_members (const coord_t *self, const replica_status_t *status)

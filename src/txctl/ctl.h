@@ -30,6 +30,7 @@ typedef struct ctl_options {
     bool journal;                          /* log dump: of an agent's journal */
     const char *rm, *token;                /* resolve at an agent; key new: rm */
     const char *at, *names, *read, *quota; /* key new */
+    const char *accept;                    /* doctor: names of checks, separated by commas */
     bool shared;                           /* lock run */
     uint32_t wait_ms;                      /* lock run */
     uint64_t expected;                     /* node put, node delete: the version */
@@ -121,6 +122,9 @@ ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char 
 /* ctl_node.c */
 ctl_status_t ctl_node (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_watch (const ctl_options_t *options, int n, char **words);
+
+/* ctl_doctor.c */
+ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words);
 
 /* ctl_lost.c */
 ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words);

@@ -12,8 +12,6 @@
 #include "txctl/ctl.h"
 #include "tools/admin.h"
 
-enum { OTHERS_MS = 1000 }; /* for which the agents are waited for */
-
 /* --- one daemon ------------------------------------------------------------------- */
 
 /* The members of an object that are plain values, one a line; those of objects in it behind "name.". */
@@ -45,7 +43,12 @@ static void s_print_notes (const json_t *rm)
 {
     const char *name = tool_admin_text (rm, "rm");
     size_t index;
-    json_t *agent;
+    json_t *agent, *warning;
+    json_array_foreach (tool_admin_list (rm, "warnings"), index, warning)
+    {
+        printf ("%s: %s: %s: %s (see txctl doctor)\n", name, tool_admin_text (warning, "result"),
+                tool_admin_text (warning, "text"), tool_admin_text (warning, "consequence"));
+    }
     json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
     {
         const char *other = tool_admin_text (agent, "agent"), *endpoint = tool_admin_text (agent, "endpoint");
@@ -102,12 +105,12 @@ static void s_print_rms (const json_t *answer)
 /* --- keyrings --------------------------------------------------------------------------- */
 
 /* keyrings: who -> the digest of its keyring. */
-static void s_note (json_t *keyrings, const char *who, const json_t *answer)
+static void s_note (json_t *keyrings, const char *who, const json_t *answer, const char *error)
 {
     if (*tool_admin_text (answer, "keyring"))
         json_object_set (keyrings, who, json_object_get (answer, "keyring"));
-    else if (*tool_admin_text (answer, "error"))
-        fprintf (stderr, "txctl: %s cannot be asked: %s\n", who, tool_admin_text (answer, "error"));
+    else if (*error)
+        fprintf (stderr, "txctl: %s cannot be asked: %s\n", who, error);
 }
 
 static void s_note_replicas (json_t *keyrings, const json_t *status)
@@ -118,35 +121,22 @@ static void s_note_replicas (json_t *keyrings, const json_t *status)
     json_array_foreach (tool_admin_list (status, "replicas"), index, replica)
     {
         snprintf (who, sizeof who, "replica %lld", tool_admin_int (replica, "replica"));
-        s_note (keyrings, who, replica);
+        s_note (keyrings, who, replica, tool_admin_text (replica, "error"));
     }
     if (!tool_admin_list (status, "replicas"))
-        s_note (keyrings, "the coordinator", status);
+        s_note (keyrings, "the coordinator", status, "");
 }
 
-/* Also adds to each resource manager the keyring of its agent. */
 static void s_note_agents (json_t *keyrings, const json_t *rms)
 {
     char who[AGENT_NAME_MAX + 8];
-    json_t *up = json_array(), *rm;
+    json_t *rm;
     size_t index;
-    json_array_foreach ((json_t *) (uintptr_t) rms, index, rm)
+    json_array_foreach (rms, index, rm)
     {
-        if (tool_admin_bool (rm, "up"))
-            json_array_append (up, rm);
-    }
-    json_t *request = json_pack ("{s:s}", "command", "status");
-    json_t *answers = tool_admin_hear_all (up, request, OTHERS_MS);
-    json_decref (request);
-    json_array_foreach (up, index, rm)
-    {
-        const json_t *answer = json_array_get (answers, index);
         snprintf (who, sizeof who, "agent %s", tool_admin_text (rm, "agent"));
-        s_note (keyrings, who, answer);
-        json_object_set_new (rm, "keyring", json_string (tool_admin_text (answer, "keyring")));
+        s_note (keyrings, who, rm, tool_admin_text (rm, "refusal"));
     }
-    json_decref (answers);
-    json_decref (up);
 }
 
 static void s_note_own (json_t *keyrings)
@@ -168,9 +158,9 @@ static size_t s_count (json_t *keyrings, const json_t *digest)
 }
 
 /* Names those whose keyring is not the one that most have. */
-static void s_compare_keyrings (const ctl_options_t *options, const json_t *status)
+static void s_compare_keyrings (const json_t *status)
 {
-    if (options->agent || strncmp (tool_admin_text (status, "keyring"), "none", 4) == 0)
+    if (strncmp (tool_admin_text (status, "keyring"), "none", 4) == 0)
         return;
     json_t *keyrings = json_object(), *digest, *usual = NULL;
     const char *who;
@@ -252,17 +242,19 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
     json_decref (request);
     if (status != CTL_OK)
         return status;
+    cluster_t cluster = ctl_cluster (options);
     if (!s_may_ask_others (answer)) {
         fputs ("txctl: this shows one daemon: to ask the others, set TXCOORD_KEY to your key\n", stderr);
         if (!options->agent && json_is_null (json_object_get (answer, "leader")))
             status = CTL_FOUND;
     } else if (json_array_size (tool_admin_list (answer, "members")) > 1) {
-        cluster_t cluster = ctl_cluster (options);
         cluster_add_replicas (&cluster, answer);
         status = s_judge (tool_admin_list (answer, "replicas"));
     }
-    if (s_may_ask_others (answer))
-        s_compare_keyrings (options, answer);
+    if (s_may_ask_others (answer) && !options->agent) {
+        cluster_add_warnings (&cluster, answer);
+        s_compare_keyrings (answer);
+    }
     cluster_explain_rms (answer);
     if (options->json)
         ctl_print_json (answer);

@@ -30,6 +30,7 @@ static const struct {
     ctl_status_t (*run) (const ctl_options_t *options, int n, char **words);
 } s_commands[] = {
     {"status", 0, 0, ANYBODY, ctl_status_show},
+    {"doctor", 0, 0, COORDINATOR, ctl_doctor},
     {"list", 0, 0, COORDINATOR, ctl_list},
     {"show", 1, 1, COORDINATOR, ctl_show},
     {"in-doubt", 0, 0, COORDINATOR, ctl_in_doubt},
@@ -55,6 +56,7 @@ static const char s_usage[] =
     "usage: txctl [OPTION]... COMMAND\n"
     "\n"
     "  status                          the state of the coordinator and its replicas, or of an agent\n"
+    "  doctor [--accept CHECK,...]     check the daemons and the databases; say what a failover can lose\n"
     "  list                            running transactions, and open ones, which hold locks\n"
     "  show GTRID                      one transaction, and what each of its branches waits for\n"
     "  in-doubt [--older SECONDS]      transactions and branches that have waited for so long [3]\n"
@@ -103,7 +105,7 @@ static const char s_usage[] =
     "  -V, --version                   print the version\n"
     "\n"
     "Exit status: 0 success; 1 command line not valid, or no answer; 2 refused, or no such transaction;\n"
-    "3 in-doubt or lost found something, or status found no leader.\n"
+    "3 doctor, in-doubt or lost found something, or status found no leader.\n"
     "lock run: that of its command; 124 the lock was not free in time; 125 it may have been lost.\n";
 
 ctl_status_t ctl_usage (const char *text)
@@ -165,6 +167,7 @@ enum {
     OPTION_TIMEOUT,
     OPTION_OLDER,
     OPTION_ANYWAY,
+    OPTION_ACCEPT,
     OPTION_NAMES,
     OPTION_READ,
     OPTION_QUOTA,
@@ -188,6 +191,7 @@ static const struct option s_options[] = {{"coordinator", required_argument, NUL
                                           {"json", no_argument, NULL, 'j'},
                                           {"yes", no_argument, NULL, 'y'},
                                           {"anyway", no_argument, NULL, OPTION_ANYWAY},
+                                          {"accept", required_argument, NULL, OPTION_ACCEPT},
                                           {"timeout", required_argument, NULL, OPTION_TIMEOUT},
                                           {"older", required_argument, NULL, OPTION_OLDER},
                                           {"help", no_argument, NULL, 'h'},
@@ -254,6 +258,9 @@ static bool s_take_option (int option, ctl_options_t *options, const char **endp
         return true;
     case 'y':
         options->yes = true;
+        return true;
+    case OPTION_ACCEPT:
+        options->accept = optarg;
         return true;
     case OPTION_ANYWAY:
         options->anyway = true;

@@ -88,6 +88,7 @@ char *console_state (const char *endpoints, size_t *size)
     json_t *status = cluster_ask (&cluster, "status", NULL, &error);
     if (status) {
         cluster_add_replicas (&cluster, status);
+        cluster_add_warnings (&cluster, status);
         cluster_explain_rms (status);
     }
     json_object_set_new (answer, "status", status ? status : json_object());

@@ -289,6 +289,22 @@ static void s_print_rms (FILE *out, const json_t *leader)
     }
 }
 
+static void s_print_warnings (FILE *out, const json_t *rms, bool accepted, const char *name, const char *help)
+{
+    family_t family = {out, name, "gauge", help, false};
+    size_t index, i;
+    json_t *rm, *warning;
+    json_array_foreach (rms, index, rm)
+    {
+        unsigned count = 0;
+        json_array_foreach (tool_admin_list (rm, "warnings"), i, warning)
+        {
+            count += (strcmp (tool_admin_text (warning, "result"), "accepted") == 0) == accepted;
+        }
+        s_sample (&family, "rm", tool_admin_text (rm, "rm"), NULL, NULL, count);
+    }
+}
+
 /* Prints what the agents know of the resource managers that they serve.  A standby agent is left out, because
  * Prometheus refuses two samples with the same labels. */
 static void s_print_databases (FILE *out, const json_t *leader, const json_t *agents)
@@ -318,6 +334,10 @@ static void s_print_databases (FILE *out, const json_t *leader, const json_t *ag
         }
     }
     s_columns (out, rms, "rm", "rm", COLUMNS (columns));
+    s_print_warnings (out, rms, false, "txcoord_rm_warnings",
+                      "Checks of txctl doctor that the database does not pass, without the accepted ones.");
+    s_print_warnings (out, rms, true, "txcoord_rm_accepted_warnings",
+                      "Warnings that an operator has accepted.");
     json_decref (rms);
 }
 

@@ -127,6 +127,19 @@ static txc_rm_status_t s_check (txc_rm_conn_t *conn, s_warnings_t *warnings, txc
     return fx_rm->connection->check (conn, "test", S_LOCK, s_warn, warnings, error);
 }
 
+static void s_found (void *arg, const txc_rm_finding_t *finding)
+{
+    if (finding->result >= TXC_RM_WARNING)
+        s_warn (arg, finding->text);
+}
+
+static txc_rm_status_t s_examine (txc_rm_conn_t *conn, s_warnings_t *warnings, txc_rm_error_t *error)
+{
+    warnings->text[0] = '\0';
+    assert_status (fx_rm->connection->examine (conn, TXC_RM_SERVER, s_found, warnings, error), TXC_RM_OK);
+    return fx_rm->connection->examine (conn, TXC_RM_ACCOUNTS, s_found, warnings, error);
+}
+
 static void check_warns_of_what_loses_data (void **state)
 {
     (void) state;
@@ -134,16 +147,18 @@ static void check_warns_of_what_loses_data (void **state)
     txc_rm_error_t error;
     txc_rm_conn_t *conn = fx_recovery (fx_bank);
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
+    assert_status (s_examine (conn, &warnings, &error), TXC_RM_OK);
     assert_non_null (strstr (warnings.text, "plain")); /* the MyISAM table */
     assert_null (strstr (warnings.text, "innodb_flush_log_at_trx_commit"));
-    assert_null (strstr (warnings.text, "MDEV-37141"));
+    assert_null (strstr (warnings.text, "MariaDB"));
     fx_admin ("SET GLOBAL innodb_flush_log_at_trx_commit = 2");
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK); /* holding the lock already is well */
+    assert_status (s_examine (conn, &warnings, &error), TXC_RM_OK);
     assert_non_null (strstr (warnings.text, "innodb_flush_log_at_trx_commit"));
     fx_admin ("SET GLOBAL innodb_flush_log_at_trx_commit = 1");
     if (atoi (fx_value ("SELECT @@log_bin"))) {
         fx_admin ("SET GLOBAL sync_binlog = 0");
-        assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
+        assert_status (s_examine (conn, &warnings, &error), TXC_RM_OK);
         assert_non_null (strstr (warnings.text, "sync_binlog"));
         fx_admin ("SET GLOBAL sync_binlog = 1");
     }

@@ -142,7 +142,13 @@ static void s_warn (void *arg, const char *text)
     strcat (strcat (warnings->text, text), "\n");
 }
 
-/* Checks on a connection of its own. */
+static void s_found (void *arg, const txc_rm_finding_t *finding)
+{
+    if (finding->result >= TXC_RM_WARNING)
+        s_warn (arg, finding->text);
+}
+
+/* Checks and examines on a connection of its own, as an agent does. */
 static txc_rm_status_t s_check (const config_t *settings, warnings_t *warnings, txc_rm_error_t *error)
 {
     txc_rm_t *opened;
@@ -152,6 +158,8 @@ static txc_rm_status_t s_check (const config_t *settings, warnings_t *warnings, 
     assert_status (open_rm (settings, &opened, error), TXC_RM_OK);
     assert_status (plugin->connection->connect (opened, TXC_RM_RECOVERY, &conn, error), TXC_RM_OK);
     txc_rm_status_t status = plugin->connection->check (conn, "agent-2", 2, s_warn, warnings, error);
+    for (txc_rm_scope_t scope = TXC_RM_SERVER; scope <= TXC_RM_ACCOUNTS && status == TXC_RM_OK; scope++)
+        status = plugin->connection->examine (conn, scope, s_found, warnings, error);
     plugin->connection->disconnect (&conn);
     plugin->connection->close (&opened);
     return status;

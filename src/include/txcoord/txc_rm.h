@@ -33,7 +33,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 10
+#define TXC_RM_ABI 11
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -106,6 +106,31 @@ typedef struct txc_rm_identity {
 
 typedef void (txc_rm_warn_fn) (void *arg, const char *text);
 
+/* What `examine` looks at. */
+typedef enum txc_rm_scope {
+    TXC_RM_SERVER,  /* the server's settings: a few quick queries, which the agent repeats regularly */
+    TXC_RM_ACCOUNTS /* the accounts and their tables: this can take long, and connect with each account */
+} txc_rm_scope_t;
+
+typedef enum txc_rm_result {
+    TXC_RM_FINE,
+    TXC_RM_NOTE,    /* an operator should know this, but need not act */
+    TXC_RM_WARNING, /* an operator must repair this, or accept it */
+    TXC_RM_FAILURE  /* an operator must repair this */
+} txc_rm_result_t;
+
+/* The result of one check.  Its texts are valid only during the call, and all but the first two may be NULL.
+ */
+typedef struct txc_rm_finding {
+    const char *check; /* the name by which an operator accepts a warning: at most 31 of [a-z0-9_] */
+    const char *text;  /* what the plugin has found */
+    txc_rm_result_t result;
+    const char *consequence, *remedy;
+    /* A sentence that says what a failover can lose.  That of the last finding which has one counts. */
+    const char *failover;
+} txc_rm_finding_t;
+typedef void (txc_rm_finding_fn) (void *arg, const txc_rm_finding_t *finding);
+
 /* When cut_off ends an operation. */
 typedef enum txc_rm_cut {
     TXC_RM_CUT_IF_LOST,        /* the server says that it no longer works on it */
@@ -155,8 +180,8 @@ typedef struct txc_rm_connection {
 
     /* Makes this agent the one that serves the database, on a connection with the recovery account.
      *
-     * First checks everything that could lose data later: privileges, tables, settings, versions, a server
-     * that is a replica.  Warnings go to warn, one line each.
+     * First checks everything that makes the server unusable: privileges, tables, settings, versions, a
+     * server that is a replica.  warn gets lines for the agent's log.
      *
      * Then takes two locks, which conn holds until it is disconnected.  One keeps other agents away.  If its
      * holder has sent nothing for the configured time, that session is ended; therefore the agent uses conn
@@ -172,6 +197,11 @@ typedef struct txc_rm_connection {
 
     /* Tells which database this is, and what the recovery account may do: OK, RETRY, LOST. */
     txc_rm_status_t (*identify) (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+
+    /* Calls found for each check of the scope, also for those that pass.  Changes nothing.  conn has the
+     * recovery account.  OK, RETRY, LOST.  NULL: the plugin has nothing to examine. */
+    txc_rm_status_t (*examine) (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found,
+                                void *arg, txc_rm_error_t *error);
 } txc_rm_connection_t;
 
 /* --- branch ----------------------------------------------------------------------------------------------

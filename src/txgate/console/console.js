@@ -104,6 +104,12 @@ function operator_problems() {
   return list;
 }
 
+/* The agents' warnings about their databases: those that an operator has accepted, or the others. */
+const warnings = (accepted) => (state.status.rms || []).flatMap((rm) => (rm.warnings || [])
+  .filter((one) => (one.result === "accepted") === accepted)
+  .map((one) => ({ bad: one.result === "failed", title: `${rm.rm}: ${one.text}`, text: `Consequence: ${one.consequence}.`,
+    hint: `Remedy: ${one.remedy}.`, commands: ["txctl doctor"] })));
+
 function problems() {
   const list = [], { status } = state;
   const replicas = status.replicas || [], silent = replicas.filter((replica) => !("applied_slot" in replica));
@@ -130,7 +136,7 @@ function problems() {
   for (const rm of status.rms || [])
     for (const agent of rm.standby.filter((one) => one.misconfigured))
       list.push({ title: `Agent ${agent.agent} cannot serve ${rm.rm}`, text: agent.error, commands: ["txctl status"] });
-  list.push(...operator_problems());
+  list.push(...operator_problems(), ...warnings(false));
   for (const [gtrid, branches] of Map.groupBy(in_doubt(), (branch) => branch.gtrid)) list.push(doubt_problem(gtrid, branches));
   for (const wait of state.waits) if (wait.waits_ms >= LONG_MS) list.push(wait_problem(wait));
   return list.sort((a, b) => !!b.bad - !!a.bad);
@@ -152,12 +158,13 @@ function replica_state(replica) {
 const tile = (value, label) => make("div", { class: "tile" }, make("b", {}, value), label);
 
 function show_cluster() {
-  const { status } = state, found = problems();
+  const { status } = state, found = problems(), accepted = warnings(true);
   const replicas = status.replicas || [];
   return [
-    make("h1", {}, found.length ? plural(found.length, "problem") : "All is well"),
+    make("h1", {}, found.length ? plural(found.length, "problem") : accepted.length ? plural(accepted.length, "accepted warning") : "All is well"),
     found.length ? found.map(show_problem)
       : make("p", { class: "well" }, "A leader serves the group, all databases are reached, and nothing is in doubt."),
+    accepted.map((one) => make("p", { class: "soft" }, `Accepted: ${one.title}. ${one.text}`)),
     make("div", { class: "tiles" },
       tile(status.sessions ?? "–", "applications' sessions"), tile(state.open.length, "open transactions"),
       tile(state.transactions.length, "being committed"), tile(new Set(in_doubt().map((branch) => branch.gtrid)).size, "in doubt"),
