@@ -569,7 +569,7 @@ SHAPE (s_rec_abort, record, HEAD, GTRID, BOOL (several), OWN_BRANCHES)
 SHAPE (s_rec_end, record, HEAD, GTRID, U32 (marked), U64 (slot))
 #undef PART
 #define PART heuristic.
-SHAPE (s_rec_heuristic, record, HEAD, BRANCH, HEUR, BOOL (unseen), TEXT (text, TEXT_MAX))
+SHAPE (s_rec_heuristic, record, HEAD, BRANCH, HEUR, BOOL (unseen), U32 (marked), TEXT (text, TEXT_MAX))
 #undef PART
 #define PART member.
 SHAPE (s_rec_member, record, HEAD, GTRID, ID (number), VOTE (vote))

@@ -123,11 +123,12 @@ struct sim_proc {
     char name[16];
     const sim_t *sim; /* of coordinators and agents, for their traces */
     uint64_t life;
-    uint64_t paused_until; /* us; 0: runs */
-    uint64_t clock_ms;     /* its monotonic clock shows virtual time plus this */
-    int32_t drift;         /* and is so many permille fast */
-    uint64_t drift_since;  /* us, from then on */
-    uint64_t tick_at;      /* us of the tick that is scheduled; UINT64_MAX: none */
+    uint64_t powered_off_at; /* us, when its machine last crashed; 0: never */
+    uint64_t paused_until;   /* us; 0: runs */
+    uint64_t clock_ms;       /* its monotonic clock shows virtual time plus this */
+    int32_t drift;           /* and is so many permille fast */
+    uint64_t drift_since;    /* us, from then on */
+    uint64_t tick_at;        /* us of the tick that is scheduled; UINT64_MAX: none */
 };
 
 /* Something that will happen.  run is called unless its owner has entered another life; drop frees data. */

@@ -368,6 +368,8 @@ void sim_agent_crash (sim_t *sim, sim_agent_t *self, bool machine)
         return;
     sim_trace (sim, self->proc.name, machine ? "crashes with its machine" : "crashes");
     self->proc.up = false;
+    if (machine)
+        self->proc.powered_off_at = sim->now;
     agent_destroy (&self->core);
     if (self->log)
         sim_log_crash (self->log, machine);

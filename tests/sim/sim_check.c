@@ -278,6 +278,14 @@ static bool s_has_defied_operator (const sim_t *sim)
     return false;
 }
 
+/* True if the member of a committed branch is away, or if a crash may have lost its final state.  This entry
+ * of the journal is not forced. */
+static bool s_cannot_report (const sim_t *sim, const sim_branch_t *branch)
+{
+    bool has_crashed = branch->member_durable && branch->holder->powered_off_at >= branch->ended_at;
+    return has_crashed || sim_check_is_away (sim, branch);
+}
+
 /* Returns why a database can reject the log, as the waiver for accepting it; SIM_WAIVER_NONE: it cannot. */
 static sim_waiver_t s_why_rejected (const sim_t *sim)
 {
@@ -287,7 +295,7 @@ static sim_waiver_t s_why_rejected (const sim_t *sim)
         return SIM_WAIVER_ACCEPTED_BY_HAND;
     SIM_EACH_TX (tx, sim)
         SIM_EACH_BRANCH (branch, tx)
-            if (tx->logged == SIM_OUTCOME_NONE && branch->committed && sim_check_is_away (sim, branch))
+            if (tx->logged == SIM_OUTCOME_NONE && branch->committed && s_cannot_report (sim, branch))
                 return SIM_WAIVER_ACCEPTED_MEMBER;
     return SIM_WAIVER_NONE;
 }

@@ -134,8 +134,9 @@ static void s_check_fences (sim_t *sim, const char *who, const sim_asked_t *mine
         LIST_EACH ((list_t *) &tx->branches, node)
         {
             const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-            if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && sim_check_is_listed (tx, branch->token) &&
-                !branch->reappeared)
+            bool is_prepared = sim_branch_state (branch) == SIM_BRANCH_PREPARED && !branch->reappeared;
+            bool is_lost = branch->vanished && tx->reported; /* only a former primary still has it */
+            if (is_prepared && !is_lost && sim_check_is_listed (tx, branch->token))
                 sim_violation (sim, "lock-before-end", "%s gets %s, and %s is still prepared at %s", who,
                                sim_lock_names[mine->lock], gtrid_format (&tx->gtrid, gtrid),
                                branch->rm->proc.name);

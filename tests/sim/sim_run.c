@@ -313,12 +313,25 @@ static bool s_is_waiting (const sim_branch_t *branch)
     return !branch->foreign && !needs_group && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
 }
 
+/* True if too few members are left for a majority, after the group is gone and a journal was lost. */
+static bool s_lacks_majority (const sim_t *sim, const sim_tx_t *tx)
+{
+    if (!sim->journal_gone || tx->n_members == 0)
+        return false;
+    uint32_t gone = 1;
+    SIM_EACH_BRANCH (branch, tx)
+        gone += branch->holder && branch->holder->index == sim->loser;
+    return 2 * gone >= tx->n_members;
+}
+
 /* True if no member can end this branch.  A copy of the database has brought it back, or a standby lacks the
  * member's journal, or the group has logged the abort and released the member. */
 static bool s_has_no_member (const sim_t *sim, const sim_branch_t *branch)
 {
     if (branch->tx->gtrid.mode != MODE_3PC)
         return false;
+    if (s_lacks_majority (sim, branch->tx))
+        return true;
     return branch->reappeared || sim_check_is_away (sim, branch) || branch->tx->logged == SIM_OUTCOME_ABORT;
 }
 

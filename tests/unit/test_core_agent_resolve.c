@@ -393,6 +393,21 @@ static void an_operators_end_without_a_marker_is_journaled_until_it_is_recorded 
     assert_null (rig_take (rig, MSG_INQUIRY));
 }
 
+/* The leader may never record the heuristic end, for example if its log lacks the session. */
+static void an_operators_end_without_a_marker_is_repeated_after_a_failover (void **state)
+{
+    rig_t *rig = *state;
+    rig->config.rms[0].markers = false;
+    rig_serve (rig);
+    branch_id_t id = rig_prepared (rig);
+    s_operator (rig, &id, false);
+    rig_answer (rig, WORK_ROLLBACK, WORK_OK);
+    rig_find (rig, &id);
+    rig_answer (rig, WORK_ROLLBACK, WORK_OK);
+    rig_decide (rig, &id, true);
+    assert_int_equal (s_acknowledged (rig), HEUR_ROLLED_BACK);
+}
+
 static void an_operators_command_whose_result_was_lost_is_a_hazard (void **state)
 {
     rig_t *rig = *state;
@@ -704,6 +719,7 @@ int main (void)
         TEST (a_gap_stays_while_an_older_branch_is_in_doubt),
         TEST (a_gap_stays_while_a_branch_waits_for_an_operator),
         TEST (an_operators_end_without_a_marker_is_journaled_until_it_is_recorded),
+        TEST (an_operators_end_without_a_marker_is_repeated_after_a_failover),
         TEST (an_operators_command_whose_result_was_lost_is_a_hazard),
         TEST (a_heuristic_end_is_forgotten_only_after_it_is_recorded),
         TEST (a_try_whose_answer_was_lost_is_cancelled_although_it_is_not_listed),

@@ -528,6 +528,25 @@ static void a_commit_learned_from_members_leaves_no_marker (void **state)
     assert_int_equal (markers_at (s_sweep (B)->body, 0).letter, gtrid_letter (&gtrid));
 }
 
+/* Neither the Commit nor the End says who has a marker, so the later report must. */
+static void a_learned_commit_that_an_operator_has_ended_is_still_checked (void **state)
+{
+    (void) state;
+    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_YES;
+    decided.member.branches = members;
+    decided.member.n_branches = RMS;
+    s_send (AGENT, decided);
+    assert_int_equal (s_resolve (gtrid, VOTE_YES), TXC_OK);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    assert_int_equal (s_count (s_sweep (A), MARKER_COMMITTED), 1);
+    s_show (B, gtrid);
+    assert_int_equal (s_count (s_sweep (B), MARKER_COMMITTED), 1);
+}
+
 static void one_phase_markers_stay_while_the_library_may_ask (void **state)
 {
     (void) state;
@@ -1172,6 +1191,7 @@ int main (void)
         TEST (new_tables_do_not_make_good_commits_lost),
         TEST (agent_forget_neither_hides_nor_invents_new_tables),
         TEST (a_commit_learned_from_members_leaves_no_marker),
+        TEST (a_learned_commit_that_an_operator_has_ended_is_still_checked),
         TEST (one_phase_markers_stay_while_the_library_may_ask),
         TEST (a_dead_database_loses_no_entry_and_stops_no_forgetting),
         TEST (an_old_backup_does_not_roll_back_a_forgotten_commit),

@@ -87,6 +87,7 @@ static void s_record (rec_t *record, rec_type_t type)
         s_name_branch (record);
         record->heuristic.heur = (uint8_t) test_below (HEUR_HAZARD + 1);
         record->heuristic.unseen = test_below (2);
+        record->heuristic.marked = (uint32_t) test_below (2);
         wire_sample_text (record->heuristic.text, TEXT_MAX);
         break;
     case REC_INTENT:

@@ -120,7 +120,7 @@ const transitions_t *resolve_transitions (void)
                            [HEURISTIC] = true,
                            [ENDED] = true},
             [ENDING_SESSION] = {[UNKNOWN] = true},
-            [HEURISTIC] = {[ENDED] = true},
+            [HEURISTIC] = {[PREPARED] = true, [ENDED] = true},
         }};
     table.reached = &reached;
     return &table;
@@ -727,6 +727,20 @@ void resolve_found (resolve_t *self, const branch_id_t *id, uint64_t age_ms, boo
     branch->doubt.swept_slot = context->rms[id->rm].swept_slot;
 }
 
+/* True if an operator has ended the branch, and a later scan lists it: the database has gone back since. */
+static bool s_is_undone (const branch_t *branch, uint64_t scan_began_ms)
+{
+    bool was_ended = branch->state == HEURISTIC && branch->verdict.by_operator;
+    return was_ended && branch->since_ms < scan_began_ms && branch->seen_ms >= scan_began_ms;
+}
+
+static void s_end_again (resolve_t *self, branch_t *branch)
+{
+    branch->heur = HEUR_NONE;
+    s_move (self, branch, PREPARED);
+    s_advance (self, branch);
+}
+
 void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms)
 {
     const context_t *context = self->context;
@@ -741,6 +755,8 @@ void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms)
             s_free (self, branch);
         else if (s_is_in_doubt (branch) && is_unlisted && !branch->request)
             s_forget (self, branch);
+        else if (s_is_undone (branch, began_ms))
+            s_end_again (self, branch);
         else if (is_stalled)
             s_advance (self, branch);
     }

@@ -29,6 +29,7 @@
  *   ending session   The session that holds the branch is being ended.
  *   heuristic        The branch has no marker, and did not end by a decision of the
  *                    coordinator.  This is reported until the leader has recorded it.
+ *                    An operator's order is repeated if the branch is prepared again.
  *   ended            The branch is kept only because a running scan may still list it.
  */
 #ifndef CORE_AGENT_RESOLVE_H

@@ -93,6 +93,7 @@ typedef struct rec {
         struct {
             uint8_t heur;            /* heur_t */
             bool unseen;             /* an operator has answered for the branch, but its agent has not */
+            uint32_t marked;         /* 1: the branch is known to have a marker */
             char text[TEXT_MAX + 1]; /* how this became known, for operators */
         } heuristic;
 

@@ -14,7 +14,7 @@
 #include "core/coordinator/private.h"
 
 void replica_propose_heuristic (replica_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token,
-                                heur_t heur, const char *text, bool seen)
+                                heur_t heur, const char *text, witness_t witness)
 {
     ASSERT (heur != HEUR_NONE);
     rec_t *record = replica_record (self, REC_HEURISTIC);
@@ -22,7 +22,8 @@ void replica_propose_heuristic (replica_t *self, const gtrid_t *gtrid, const cha
     record->token = token;
     copy_text (record->rm, sizeof record->rm, rm);
     record->heuristic.heur = (uint8_t) heur;
-    record->heuristic.unseen = !seen;
+    record->heuristic.unseen = witness == WITNESS_OPERATOR;
+    record->heuristic.marked = witness == WITNESS_MARKER;
     copy_text (record->heuristic.text, sizeof record->heuristic.text, text);
     replica_propose (self, record, true);
 }
@@ -51,7 +52,7 @@ void replica_heuristic (replica_t *self, const gtx_t *gtx, gtx_branch_t *branch,
         replica_propose (self, record, true);
     }
     replica_propose_heuristic (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur,
-                               message->error ? message->error->text : "", true);
+                               message->error ? message->error->text : "", WITNESS_AGENT);
 }
 
 /* The branch ended differently from its transaction, and this is not recorded yet. */
@@ -82,7 +83,7 @@ bool replica_inquiry_heuristic (replica_t *self, const msg_t *question, const re
     replica_propose_heuristic (
         self, &question->gtrid, question->rm, question->token, (heur_t) question->inquiry.heur,
         decision ? "told after the transaction was over" : "how its transaction ended is off the record",
-        true);
+        WITNESS_AGENT);
     return true; /* the answer follows when the record is applied */
 }
 
@@ -98,7 +99,8 @@ void replica_heuristic_seen (replica_t *self, const msg_t *message)
                   : message->phase2_done.outcome == VOTE_YES ? HEUR_COMMITTED
                                                              : HEUR_ROLLED_BACK;
     replica_propose_heuristic (self, &message->gtrid, message->rm, message->token, heur,
-                               "told by its agent, behind the operator", true);
+                               "told by its agent, behind the operator",
+                               message->phase2_done.marked ? WITNESS_MARKER : WITNESS_AGENT);
 }
 
 /* An agent knows nothing of a branch that is no longer prepared, so it would never report it by itself. */

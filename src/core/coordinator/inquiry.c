@@ -384,7 +384,7 @@ static void s_resolve_waiting (replica_t *self, gtx_t *gtx, const event_t *event
         char text[TEXT_MAX + 1];
         snprintf (text, sizeof text, "resolved by %s", event->text ? event->text : "operator");
         replica_propose_heuristic (self, &gtx->gtrid, branch->ref.rm, branch->ref.token,
-                                   (heur_t) branch->heur, text, false);
+                                   (heur_t) branch->heur, text, WITNESS_OPERATOR);
     }
     s_resolved (self, event, TXC_OK,
                 "the heuristic is being recorded for every branch that had not acknowledged");
@@ -411,7 +411,7 @@ static bool s_resolve_unexplained (replica_t *self, const event_t *event)
         if (database->check != CHECK_FAILED_MARKER || !gtrid_equal (&database->unexplained, &event->gtrid))
             continue;
         replica_propose_heuristic (self, &database->unexplained, self->registry.rms[i].rm, database->token,
-                                   HEUR_COMMITTED, text, true);
+                                   HEUR_COMMITTED, text, WITNESS_MARKER);
         is_found = true;
     }
     return is_found;

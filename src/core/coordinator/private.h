@@ -250,10 +250,16 @@ void replica_lock_waits (replica_t *self, const msg_t *message);
 void replica_waits_forget (replica_t *self);
 
 /* --- heuristics */
-/* Records a heuristic end.  seen: the agent has reported it; otherwise an operator answers for the branch,
- * until the agent reports. */
+/* Who vouches for a heuristic end. */
+typedef enum witness {
+    WITNESS_OPERATOR, /* answers for the branch until its agent reports */
+    WITNESS_AGENT,
+    WITNESS_MARKER /* the agent, which also knows that the branch has a marker */
+} witness_t;
+
+/* Records a heuristic end. */
 void replica_propose_heuristic (replica_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token,
-                                heur_t heur, const char *text, bool seen);
+                                heur_t heur, const char *text, witness_t witness);
 /* A branch reports that it did not end as decided. */
 void replica_heuristic (replica_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message);
 /* Answers an agent that asks whether it may forget a heuristic end.  True: not yet, and the question is

@@ -399,6 +399,7 @@ static void s_apply_heuristic (outcome_t *outcome, const rec_t *record)
     if (outcome->heur[place] == HEUR_NONE)
         outcome->heuristics++;
     outcome->heur[place] = record->heuristic.heur;
+    outcome->branches[place].marked |= outcome->commit && record->heuristic.marked;
     uint32_t bit = UINT32_C (1) << place;
     outcome->unseen = record->heuristic.unseen ? outcome->unseen | bit : outcome->unseen & ~bit;
 }

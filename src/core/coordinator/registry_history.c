@@ -138,7 +138,8 @@ void registry_history_heuristic (registry_t *self, const outcome_t *outcome, con
     if (place >= 0 && !outcome->ended)
         return; /* End will make the branch due */
     bool was_unseen = place >= 0 && outcome_is_unseen (outcome, (uint32_t) place);
-    if (was_unseen && !record->heuristic.unseen && outcome->branches[place].marked)
+    bool is_seen_now = was_unseen && !record->heuristic.unseen;
+    if (is_seen_now && (outcome->branches[place].marked || record->heuristic.marked))
         s_add_due (self, &record->gtrid, record->rm, record->token, DUE_COMMITTED);
     else
         s_add_stray (self, record);

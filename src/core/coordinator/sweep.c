@@ -244,7 +244,7 @@ static void s_report (s_sweep_t *sweep, const s_rows_t *rows)
             s_add (sweep, row->marker, MARKER_UNLOGGED);
         else if (verdict == VERDICT_HEURISTIC && is_accepted && heuristics++ < HEURISTICS_MAX)
             replica_propose_heuristic (sweep->replica, &gtrid, sweep->rm->rm, row->marker.token,
-                                       HEUR_COMMITTED, "the database has its marker", true);
+                                       HEUR_COMMITTED, "the database has its marker", WITNESS_MARKER);
     }
 }
 
