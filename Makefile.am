@@ -38,6 +38,7 @@ include src/log/local.mk
 include src/net/local.mk
 include src/daemon/local.mk
 include src/listen/local.mk
+include src/plugin/local.mk
 include src/txcoord/local.mk
 include src/txagent/local.mk
 include src/libtxcoord/local.mk

@@ -1,6 +1,4 @@
 # What a database administrator runs in MariaDB and MySQL.
 mariadbsqldir = $(pkgdatadir)/sql/mariadb
-dist_mariadbsql_DATA = sql/mariadb/bank.sql sql/mariadb/in_doubt.sql sql/mariadb/roles.sql sql/mariadb/saga.sql \
+dist_mariadbsql_DATA = sql/mariadb/bank.sql sql/mariadb/in_doubt.sql sql/mariadb/saga.sql \
 	sql/mariadb/service.sql
-mysqlsqldir = $(pkgdatadir)/sql/mysql
-dist_mysqlsql_DATA = sql/mysql/roles.sql

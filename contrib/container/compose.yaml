@@ -33,6 +33,7 @@ services:
       POSTGRES_PASSWORD: *root-password
       BANK_PASSWORD: *password
     command: [postgres, -c, max_prepared_transactions=100]
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 2s, retries: 60}
     volumes:
       - postgres:/var/lib/postgresql/data
       - ../../sql:/sql:ro
@@ -43,10 +44,22 @@ services:
     environment:
       MARIADB_ROOT_PASSWORD: *root-password
       BANK_PASSWORD: *password
+    healthcheck: {test: [CMD, mariadb-admin, ping, -h, 127.0.0.1], interval: 2s, retries: 60}
     volumes:
       - mariadb:/var/lib/mysql
       - ../../sql:/sql:ro
       - ./mariadb.sh:/docker-entrypoint-initdb.d/bank.sh:ro
+
+  # Makes the grants and the tables of the markers. It runs at each start, and then ends.
+  setup:
+    <<: *txcoord
+    command: [sh, -ec, 'txctl setup postgres://postgres@postgres/bank; txctl setup mariadb://root@mariadb/bank']
+    environment:
+      PGPASSWORD: *root-password
+      MYSQL_PWD: *root-password
+    depends_on:
+      postgres: {condition: service_healthy}
+      mariadb: {condition: service_healthy}
 
   # A replica never creates its log by itself: an empty folder can also be a volume that was lost.
   init:

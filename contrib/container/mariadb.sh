@@ -1,10 +1,9 @@
 #!/bin/sh
-# Creates the agent's accounts, the markers and the bank, at the first start of MariaDB's container.
+# Creates the bank, and the agent's accounts with a known password, at the first start of MariaDB's container.
 set -e
 password=$(printf %s "$BANK_PASSWORD" | sed "s/['\\\\]/&&/g")
 MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -u root </sql/mariadb/bank.sql
-cat - /sql/mariadb/roles.sql <<END | MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -u root bank
+MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -u root bank <<END
 CALL bank_fill (10, 1000);
 CREATE USER txagent@'%' IDENTIFIED BY '$password', txagent_recovery@'%' IDENTIFIED BY '$password';
-SET @work = "txagent@'%'";
 END

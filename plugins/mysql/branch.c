@@ -215,13 +215,13 @@ static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return false;
 }
 
-/* The SQL script grants the tables and routines one by one, so the account lacks those that were made later.
+/* txctl setup grants the tables and routines one by one, so the account lacks those that were made later.
  * The server gives the same error for a name that does not exist. */
 static void s_explain_denial (const txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     txc_rm_error_t cause = *error;
-    snprintf (error->text, sizeof error->text, "%.160s; if it exists and is new, run %s again%s", cause.text,
-              my_script (conn), my_login (conn->rm, conn->account) ? " with @account" : "");
+    snprintf (error->text, sizeof error->text, "%.160s; if it exists and is new, run txctl setup again%s",
+              cause.text, my_login (conn->rm, conn->account) ? " with --account" : "");
 }
 
 /* Takes the outcome into the branch. */

@@ -145,7 +145,7 @@ static txc_rm_status_t s_check_recover (const s_checking_t *checking)
     if (rc == MY_XA_RMERR)
         return s_refuse (checking,
                          "an account of the agent may not list prepared branches (XA_RECOVER_ADMIN): run "
-                         "sql/mysql/roles.sql in the database");
+                         "txctl setup in the database");
     return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_OK;
 }
 
@@ -175,7 +175,7 @@ static txc_rm_status_t s_examine_waits (const s_checking_t *checking)
     return status == TXC_RM_LOST ? status : TXC_RM_OK;
 }
 
-/* --- the objects of the SQL script --------------------------------------------------------- */
+/* --- the objects of txctl setup --------------------------------------------------------- */
 
 /* As my_status, but something that only an operator can repair is an ERROR. */
 static txc_rm_status_t s_setup_status (const s_checking_t *checking, int rc)
@@ -184,7 +184,7 @@ static txc_rm_status_t s_setup_status (const s_checking_t *checking, int rc)
     return status == TXC_RM_RETRY && checking->error->code == TXC_ECONFIG ? TXC_RM_ERROR : status;
 }
 
-/* Reads a positive number from a row that the script inserts. */
+/* Reads a positive number from a row that txctl setup inserts. */
 static txc_rm_status_t s_read_row (const s_checking_t *checking, const char *sql, const char *what,
                                    uint64_t *number)
 {
@@ -194,8 +194,7 @@ static txc_rm_status_t s_read_row (const s_checking_t *checking, const char *sql
     *number = strtoull (value, NULL, 10);
     if (status != TXC_RM_OK || *number != 0)
         return status;
-    return my_fail (checking->error, TXC_RM_ERROR, TXC_ECONFIG, "%s is missing: " MY_RUN_SCRIPT, what,
-                    my_script (checking->conn));
+    return my_fail (checking->error, TXC_RM_ERROR, TXC_ECONFIG, "%s is missing: run txctl setup", what);
 }
 
 static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *identity)
@@ -301,7 +300,7 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     if (strcmp (work.conn->my->user, conn->my->user) == 0)
         status =
             s_refuse (&work, "the statements of applications would run with the recovery account: create two "
-                             "accounts with roles.sql, and correct user or recovery_user");
+                             "accounts with txctl setup, and correct user or recovery_user");
     if (status == TXC_RM_OK)
         status = s_check_work_account (&work);
     if (status == TXC_RM_OK)

@@ -261,25 +261,23 @@ const txc_rm_login_t *my_login (const txc_rm_t *rm, txc_rm_account_t account)
 static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_account_t account,
                                      txc_rm_error_t *error)
 {
-    bool refused = s_is_refused (mysql_errno (my));
+    bool refused = s_is_refused (mysql_errno (my)) && !rm->is_administrator;
     const txc_rm_login_t *login = my_login (rm, account);
     if (refused && login)
         my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
-                 "cannot connect: %.100s; run roles.sql (sql/mariadb or sql/mysql) with @account, and check "
+                 "cannot connect: %.100s; run txctl setup with --account, and check "
                  "accounts/%s/password_file",
                  mysql_error (my), login->key);
     else if (refused && account == TXC_RM_RECOVERY)
-        my_fail (
-            error, TXC_RM_LOST, TXC_ECONFIG,
-            "cannot connect with the recovery account: %.110s; run roles.sql (sql/mariadb or sql/mysql), and "
-            "set recovery_user and recovery_password_file",
-            mysql_error (my));
+        my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                 "cannot connect with the recovery account: %.110s; run txctl setup, and "
+                 "set recovery_user and recovery_password_file",
+                 mysql_error (my));
     else if (refused)
-        my_fail (
-            error, TXC_RM_LOST, TXC_ECONFIG,
-            "cannot connect: %.120s; run roles.sql (sql/mariadb or sql/mysql) in the database, and check "
-            "user, password_file and database",
-            mysql_error (my));
+        my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                 "cannot connect: %.120s; run txctl setup, and check "
+                 "user, password_file and database",
+                 mysql_error (my));
     else
         my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %s", mysql_error (my));
     error->native = (int) mysql_errno (my);
@@ -309,8 +307,8 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *er
         return NULL;
     }
     s_options (rm, my);
-    MYSQL *good = mysql_real_connect (my, rm->host, user, password_file ? password : NULL, rm->database,
-                                      rm->port, rm->socket, CLIENT_MULTI_RESULTS);
+    MYSQL *good = mysql_real_connect (my, rm->host, user, password_file ? password : rm->password,
+                                      rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
     explicit_bzero (password, sizeof password);
     if (!good) {
         s_explain_no_connection (rm, my, account, error);

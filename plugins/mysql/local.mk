@@ -19,8 +19,10 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/result.c \
 	plugins/mysql/screen.c \
 	plugins/mysql/sessions.c \
+	plugins/mysql/setup.c \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
+	plugins/mysql/url.c \
 	plugins/shared/my_sql.c plugins/shared/my_sql.h
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS)

@@ -77,6 +77,7 @@ enum {
 
 /* The server's error numbers that are told apart; mysqld_error.h differs between the two families. */
 enum {
+    MY_ACCESS_DENIED = 1045,
     MY_NO_SUCH_THREAD = 1094,
     MY_KILL_DENIED = 1095,
     MY_TABLE_DENIED = 1142,
@@ -95,9 +96,6 @@ enum {
 /* Answers of a statement of our own: 0, the server's error number, or this. */
 enum { MY_LOST = -1 };
 
-/* The advice for a missing table, procedure, account or privilege; a format for my_script. */
-#define MY_RUN_SCRIPT "run %s in the database"
-
 struct txc_rm {
     uint32_t magic;
     char name[RM_NAME_MAX + 1];
@@ -113,6 +111,9 @@ struct txc_rm {
     uint32_t port;
     uint32_t connect_timeout_ms, read_timeout_ms, fence_timeout_ms, takeover_ms;
     uint32_t statement_cache;
+
+    bool is_administrator; /* `setup` has opened it, so `user` is not an account of the agent */
+    const char *password;  /* of this administrator; borrowed */
 
     _Atomic uint64_t secret[2]; /* for the proofs of markers; `identify` reads it from the database */
 
@@ -196,10 +197,8 @@ txc_rm_status_t my_fail (txc_rm_error_t *error, txc_rm_status_t status, int code
 txc_rm_status_t my_fail_lost (txc_rm_error_t *error);
 
 /* Returns the status of an operation of the recovery account whose statements have answered rc: OK, LOST, or
- * RETRY.  If something of the SQL script is missing, error gets TXC_ECONFIG and says so. */
+ * RETRY.  If something of txctl setup is missing, error gets TXC_ECONFIG and says so. */
 txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
-/* Returns the name of the SQL script for this kind of server. */
-const char *my_script (const txc_rm_conn_t *conn);
 
 /* Takes over the client library's last error (context: what was tried) and notes a lost connection.  Returns
  * the server's error number, or MY_LOST. */
@@ -414,6 +413,23 @@ bool my_grant_allows_kill (const char *grant);
 
 /* Ends a session, and waits until it is gone: OK, RETRY, LOST.  ABSENT: there was no such session. */
 txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);
+
+/* --- url.c, setup.c ------------------------------------------------------------ */
+
+enum { MY_URL_KEYS = 14 };
+
+typedef struct my_url {
+    char *text; /* has the values; the caller frees it, also after a failure */
+    char *values[MY_URL_KEYS];
+} my_url_t;
+
+/* False, with error, if the URL is not valid. */
+bool my_url_parse (my_url_t *self, const char *url, txc_rm_error_t *error);
+/* Returns the part of the URL that a key of the plugin names, or that "password" names; NULL if there is
+ * none. */
+const char *my_url_value (const my_url_t *self, const char *key);
+
+txc_rm_setup_fn my_setup;
 
 /* --- markers.c --------------------------------------------------------------- */
 

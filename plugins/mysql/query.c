@@ -42,11 +42,6 @@ txc_rm_status_t my_fail_lost (txc_rm_error_t *error)
     return my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to the server was already lost");
 }
 
-const char *my_script (const txc_rm_conn_t *conn)
-{
-    return conn->mariadb ? "sql/mariadb/roles.sql" : "sql/mysql/roles.sql";
-}
-
 txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
 {
     if (rc == 0)
@@ -56,8 +51,8 @@ txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *er
     if (my_sql_lacks_setup (rc)) {
         txc_rm_error_t cause = *error;
         my_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
-                 "txcoord's tables, procedures or privileges are incomplete: " MY_RUN_SCRIPT " (%.150s)",
-                 my_script (conn), cause.text);
+                 "txcoord's tables, procedures or privileges are incomplete: run txctl setup%s (%.150s)",
+                 my_login (conn->rm, conn->account) ? " with --account" : "", cause.text);
         error->native = rc;
     }
     return TXC_RM_RETRY;

@@ -191,11 +191,10 @@ static txc_rm_status_t s_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_logi
     MAGIC_CHECK (rm, MY_RM_MAGIC);
     for (uint32_t i = 0; i < n; i++)
         if (strcmp (logins[i].user, rm->recovery_user) == 0)
-            return my_fail (
-                error, TXC_RM_ERROR, TXC_ECONFIG,
-                "the user of the key %s is the recovery account: create another one with roles.sql "
-                "(sql/mariadb or sql/mysql) and @account",
-                logins[i].key);
+            return my_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                            "the user of the key %s is the recovery account: create another one with txctl "
+                            "setup --account",
+                            logins[i].key);
     rm->logins = logins;
     rm->n_logins = n;
     return TXC_RM_OK;
@@ -255,6 +254,7 @@ static const txc_rm_switch_t s_switch = {
     .recovery = &s_recovery,
     .markers = &s_markers,
     .sessions = &s_sessions,
+    .setup = my_setup,
 };
 
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)

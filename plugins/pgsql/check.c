@@ -31,10 +31,10 @@ static const char s_settings[] =
     " pg_has_role($1::name, session_user, 'USAGE'), " PG_SQL_MAY_MARK
     ", pg_has_role(session_user, $1::name, 'MEMBER')";
 
-/* Returns the variable with which the SQL script sets up the role of this session. */
-static const char *s_variable (const txc_rm_conn_t *conn)
+/* Returns the option with which txctl setup sets up the role of this session. */
+static const char *s_option (const txc_rm_conn_t *conn)
 {
-    return conn->account == TXC_RM_RECOVERY ? "recovery" : conn->account == TXC_RM_WORK ? "agent" : "account";
+    return conn->account == TXC_RM_RECOVERY ? "recovery" : conn->account == TXC_RM_WORK ? "work" : "account";
 }
 
 /* Refuses settings that no role may have. */
@@ -48,15 +48,14 @@ static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresu
             "directly");
     if (pg_is_true (settings, S_READ_ONLY))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "default_transaction_read_only is on for role \"%s\": run " PG_SQL_SCRIPT
-                        " with -v %s=%s, which turns it off",
-                        conn->user, s_variable (conn), conn->user);
+                        "default_transaction_read_only is on for role \"%s\": run txctl setup with --%s %s, "
+                        "which turns it off",
+                        conn->user, s_option (conn), conn->user);
     if (pg_is_true (settings, S_NO_SYNC_COMMIT))
-        return pg_fail (
-            error, TXC_RM_ERROR, TXC_ECONFIG,
-            "synchronous_commit is off for role \"%s\", so a commit could be lost: run " PG_SQL_SCRIPT
-            " with -v %s=%s, which turns it on",
-            conn->user, s_variable (conn), conn->user);
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "synchronous_commit is off for role \"%s\", so a commit could be lost: run txctl "
+                        "setup with --%s %s, which turns it on",
+                        conn->user, s_option (conn), conn->user);
     return TXC_RM_OK;
 }
 
@@ -72,18 +71,17 @@ static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult 
     if (strcmp (work->user, rm->recovery_user) == 0)
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                         "the statements of applications would run as the recovery role: create two roles "
-                        "with " PG_SQL_SCRIPT ", and correct conninfo or recovery_user");
+                        "with txctl setup, and correct conninfo or recovery_user");
     if (!pg_is_true (settings, S_RECOVERABLE))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "the recovery role could not finish the branches of the work role: run " PG_SQL_SCRIPT
-                        " with -v %s=%s -v recovery=%s",
-                        s_variable (work), work->user, rm->recovery_user);
+                        "the recovery role could not finish the branches of the work role: run txctl setup "
+                        "with --%s %s --recovery %s",
+                        s_option (work), work->user, rm->recovery_user);
     if (rm->markers && !pg_is_true (settings, S_MAY_MARK))
-        return pg_fail (
-            error, TXC_RM_ERROR, TXC_ECONFIG,
-            "the function txcoord.mark is missing, or the work role may not call it: run " PG_SQL_SCRIPT
-            " in this database with -v %s=%s",
-            s_variable (work), work->user);
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "the function txcoord.mark is missing, or the work role may not call it: run txctl "
+                        "setup in this database with --%s %s",
+                        s_option (work), work->user);
     return TXC_RM_OK;
 }
 
@@ -156,7 +154,7 @@ static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *erro
         status = pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
             "the recovery role may not change the tables of the schema txcoord, or txcoord.identity is "
-            "empty: run " PG_SQL_SCRIPT " in this database with -v recovery=%s",
+            "empty: run txctl setup in this database with --recovery %s",
             conn->user);
     PQclear (result);
     return status;
@@ -255,7 +253,7 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
     if (identity->database == 0)
         status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
-                          "the table txcoord.identity is empty: run " PG_SQL_SCRIPT " in this database");
+                          "the table txcoord.identity is empty: run txctl setup in this database");
     else if (pg_is_true (result, 1))
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "the database has become read-only");
     PQclear (result);

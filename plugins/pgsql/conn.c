@@ -173,12 +173,11 @@ static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t
     const txc_rm_login_t *login = s_login (conn->rm, conn->account);
     if (login)
         return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
-                        "cannot connect: %.*s: run " PG_SQL_SCRIPT
-                        " with -v account=%s, and check pg_hba.conf and "
+                        "cannot connect: %.*s: run txctl setup with --account %s, and check pg_hba.conf and "
                         "accounts/%s/password_file",
                         (int) strcspn (refusal, "\n"), refusal, login->user, login->key);
     return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
-                    "cannot connect: %.*s: run " PG_SQL_SCRIPT ", and check pg_hba.conf, %s",
+                    "cannot connect: %.*s: run txctl setup, and check pg_hba.conf, %s",
                     (int) strcspn (refusal, "\n"), refusal,
                     conn->account == TXC_RM_RECOVERY ? "conninfo, recovery_user and recovery_password_file"
                                                      : "conninfo and password_file");

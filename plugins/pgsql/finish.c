@@ -86,10 +86,10 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, boo
     if (PQntuples (owner) == 0)
         status = pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch is not prepared");
     else if (!pg_is_true (owner, 0))
-        status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
-                          "role \"%s\" may not finish this branch of another role: run " PG_SQL_SCRIPT
-                          " with -v app=%s",
-                          conn->user, PQgetvalue (owner, 0, 1));
+        status =
+            pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                     "role \"%s\" may not finish this branch of another role: run txctl setup with --app %s",
+                     conn->user, PQgetvalue (owner, 0, 1));
     else {
         status = s_run (conn, gid, commit, error);
         PGresult *reset = pg_run (conn, "RESET ROLE", 0, NULL);

@@ -262,7 +262,8 @@ txc_rm_status_t pg_fail (txc_rm_error_t *error, txc_rm_status_t status, int code
     __attribute__ ((format (printf, 4, 5)));
 txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, int code,
                                 const PGresult *result);
-/* For a statement of the plugin itself: TXC_ECONFIG if it has missed an object of roles.sql, else TXC_ERM. */
+/* For a statement of the plugin itself: TXC_ECONFIG if it has missed an object of txctl setup, else TXC_ERM.
+ */
 txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result);
 txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
@@ -421,6 +422,10 @@ txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
 
 /* The condition for the session of a connection, whose pid and started_us are $1 and $2. */
 #define PG_IS_SESSION "pid = $1::int4 AND (extract(epoch FROM backend_start) * 1000000)::int8 = $2::int8"
+
+/* --- setup.c -------------------------------------------------------- */
+
+txc_rm_setup_fn pg_setup;
 
 /* --- waits.c -------------------------------------------------------- */
 

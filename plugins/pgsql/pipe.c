@@ -385,7 +385,7 @@ txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, cons
 {
     if (pg_failure (result) != PG_SQL_IS_NOT_SET_UP && !pg_has_state (result, "42501"))
         return pg_fail_result (error, status, TXC_ERM, result);
-    return pg_fail (error, status, TXC_ECONFIG, "%.150s: run " PG_SQL_SCRIPT " in this database",
+    return pg_fail (error, status, TXC_ECONFIG, "%.150s: run txctl setup in this database",
                     PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
 }
 

@@ -91,7 +91,8 @@ static txc_rm_status_t s_end_refused (txc_rm_conn_t *conn, txc_rm_error_t *error
     return conn->lost ? pg_fail_lost (conn, error) : TXC_RM_ROLLED_BACK;
 }
 
-/* The marker also lacks its privilege if the branch has changed its role.  Then roles.sql is not to blame. */
+/* The marker also lacks its privilege if the branch has changed its role.  Then txctl setup is not to blame.
+ */
 static bool s_may_mark (txc_rm_conn_t *conn)
 {
     PGresult *result = pg_run (conn, "SELECT " PG_SQL_MAY_MARK, 0, NULL);

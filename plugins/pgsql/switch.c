@@ -195,11 +195,10 @@ static txc_rm_status_t s_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_logi
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     for (uint32_t i = 0; i < n; i++)
         if (strcmp (logins[i].user, rm->recovery_user) == 0)
-            return pg_fail (
-                error, TXC_RM_ERROR, TXC_ECONFIG,
-                "the user of the key %s is the recovery account: create another one with " PG_SQL_SCRIPT
-                " and -v account=ROLE",
-                logins[i].key);
+            return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                            "the user of the key %s is the recovery account: create another one with txctl "
+                            "setup --account",
+                            logins[i].key);
     rm->logins = logins;
     rm->n_logins = n;
     return TXC_RM_OK;
@@ -254,6 +253,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .recovery = &recovery,
         .markers = &markers,
         .sessions = &sessions,
+        .setup = pg_setup,
     };
     return &table;
 }

@@ -2,8 +2,7 @@
  * my_sql.h - the statements that begin, mark and prepare a branch in MariaDB and
  * MySQL.  The plugin, the library and txgate all use them.
  *
- * The procedures and their error numbers are defined in sql/mariadb/roles.sql
- * and sql/mysql/roles.sql.
+ * The procedures and their error numbers are defined in mysql/setup.c.
  *
  * [!] Both servers prepare a branch in which a statement has failed.  So a
  * caller must see that the marker was inserted before it sends XA PREPARE or
@@ -81,7 +80,7 @@ void my_sql_commit_one_phase (my_steps_t *steps, const char *xid);
  * statement. */
 void my_sql_join (const my_steps_t *steps, char sql[MY_JOINED_SIZE]);
 
-/* True if the server's error means that a table, a procedure or a privilege of roles.sql is missing. */
+/* True if the server's error means that a table, a procedure or a privilege of txctl setup is missing. */
 bool my_sql_lacks_setup (int error);
 
 #endif

@@ -139,8 +139,8 @@ void pg_sql_require_rights (pg_sql_t *self, const pg_sql_branch_t *branch)
         " AND (l.classid::int8 << 32 | l.objid::int8) = " S_INT8 ";"
         " IF agent IS NULL THEN RAISE '" PG_SQL_NOT_SERVED "' USING ERRCODE = 'TXC01'; END IF;"
         " IF NOT pg_catalog.pg_has_role(agent, login, 'USAGE') THEN"
-        " RAISE 'txcoord: the agent could not end this branch: run " PG_SQL_SCRIPT
-        " with -v app=%%', pg_catalog.pg_get_userbyid(login); END IF; END$$",
+        " RAISE 'txcoord: the agent could not end this branch: run txctl setup with --app %%', "
+        "pg_catalog.pg_get_userbyid(login); END IF; END$$",
         (int64_t) branch->lock);
 }
 

@@ -20,8 +20,6 @@
 
 #include <txcoord/txc_rm.h>
 
-#define PG_SQL_SCRIPT "sql/postgresql/roles.sql"
-
 /* --- pieces: each argument is the text of an SQL expression -------------------------------------- */
 
 #define PG_SQL_NOT_BRANCH                                                                                    \
@@ -155,7 +153,7 @@ typedef enum pg_sql_failure {
     PG_SQL_IS_NOT_SERVED, /* the agent's lock is not held in this database */
     PG_SQL_IS_REFUSED,    /* the agent has already answered that the branch can never commit */
     PG_SQL_IS_READ_ONLY,  /* PG_SQL_ALWAYS in a READ ONLY transaction that has written nothing */
-    PG_SQL_IS_NOT_SET_UP  /* a table, the function or a privilege of PG_SQL_SCRIPT is missing */
+    PG_SQL_IS_NOT_SET_UP  /* a table, the function or a privilege of txctl setup is missing */
 } pg_sql_failure_t;
 
 /* Tells why the statements that mark have failed.  Both arguments may be NULL. */

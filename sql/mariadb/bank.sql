@@ -6,7 +6,7 @@
 --     mariadb < bank.sql
 --     mariadb -e 'CALL bank.bank_fill (10000, 1000)'
 --
--- Then run roles.sql, which lets the agent use these tables.
+-- Then run txctl setup, which lets the agent use these tables.
 
 CREATE DATABASE IF NOT EXISTS bank CHARACTER SET utf8mb4;
 USE bank;

@@ -59,10 +59,8 @@ static const char s_not_served[] = "the agent does not serve the database on the
 static const char s_other_database[] =
     "the connection leads to another database than the resource manager's: "
     "connect to the server of the agent";
-static const char s_lacks_setup[] =
-    "the account cannot call txcoord's procedures in the resource manager's "
-    "database: run sql/mariadb/roles.sql (or sql/mysql/roles.sql) there, with "
-    "this account in @app";
+static const char s_lacks_setup[] = "the account cannot call txcoord's procedures in the resource manager's "
+                                    "database: run txctl setup with --app and this account";
 
 static bool s_ok (const txc_sql_reply_t *reply)
 {

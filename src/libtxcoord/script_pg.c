@@ -215,7 +215,7 @@ static bool s_refuse_role (enlisted_t *self, const txc_sql_reply_t *reply)
     if (!problem)
         return false;
     char text[TEXT_MAX + 1];
-    snprintf (text, sizeof text, "%s: run " PG_SQL_SCRIPT " with -v app=%.63s -v recovery=%.63s", problem,
+    snprintf (text, sizeof text, "%s: run txctl setup with --app %.63s --recovery %.63s", problem,
               reply->values[CHECK_LOGIN], reply->values[CHECK_AGENT]);
     script_fail (self, TXC_ECONFIG, NULL, text);
     return true;
@@ -291,9 +291,9 @@ static void s_identified (enlisted_t *self, const txc_sql_reply_t *reply)
             "the connection leads to another database than the one that the resource manager's agent "
             "serves: connect to the database in the agent's conninfo");
     else if (pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_NOT_SET_UP)
-        script_fail (self, TXC_ECONFIG, NULL,
-                     "this connection's role may not read txcoord.identity: run " PG_SQL_SCRIPT
-                     " in this database");
+        script_fail (
+            self, TXC_ECONFIG, NULL,
+            "this connection's role may not read txcoord.identity: run txctl setup in this database");
     else
         script_fail (
             self, TXC_ENOTREADY, NULL,
@@ -373,8 +373,8 @@ static void s_refuse (enlisted_t *self, const txc_sql_reply_t *reply)
         break;
     case PG_SQL_IS_NOT_SET_UP:
         script_blame (self, TXC_ECONFIG, NULL,
-                      "the branch cannot insert its marker: run " PG_SQL_SCRIPT
-                      " in this database, with -v app= and the role of this connection");
+                      "the branch cannot insert its marker: run txctl setup in this database, with --app and "
+                      "the role of this connection");
         break;
     default:
         if (s_ok (reply))

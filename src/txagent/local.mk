@@ -6,7 +6,6 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/canceler.c src/txagent/canceler.h \
 	src/txagent/item.c src/txagent/item.h \
 	src/txagent/jfile.c src/txagent/jfile.h \
-	src/txagent/module.c src/txagent/module.h \
 	src/txagent/perform.c src/txagent/perform.h \
 	src/txagent/pool.c src/txagent/pool.h \
 	src/txagent/served.c src/txagent/served.h \
@@ -16,6 +15,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/watch.c src/txagent/watch.h \
 	src/txagent/worker.c src/txagent/worker.h
 src_txagent_libtxagent_la_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
+src_txagent_libtxagent_la_LIBADD = src/plugin/libplugin.la
 
 sbin_PROGRAMS += src/txagent/txagent
 src_txagent_txagent_SOURCES = src/txagent/txagent.c

@@ -5,7 +5,7 @@
 #define TXAGENT_SERVED_H
 
 #include "daemon/settings.h"
-#include "txagent/module.h"
+#include "plugin/module.h"
 #include "txagent/pool.h"
 #include "txagent/watch.h"
 

@@ -8,6 +8,7 @@
 #include <txcoord/txc_names.h>
 
 #include "core/common/message.h"
+#include "plugin/setup.h"
 #include "tools/cluster.h"
 
 typedef enum ctl_status {
@@ -34,6 +35,7 @@ typedef struct ctl_options {
     bool shared;                           /* lock run */
     uint32_t wait_ms;                      /* lock run */
     uint64_t expected;                     /* node put, node delete: the version */
+    setup_options_t setup;
     uint32_t timeout_ms;
     uint32_t request_ms; /* the same, for the library; 0: it was not given */
     uint32_t older_ms;   /* in-doubt: what has waited for less is no news */
@@ -105,6 +107,9 @@ ctl_status_t ctl_branches (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_resolve (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words);
+
+/* ctl_setup.c */
+ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words);
 
 /* ctl_waits.c */
 ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words);

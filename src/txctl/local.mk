@@ -3,9 +3,10 @@ bin_PROGRAMS += src/txctl/txctl
 src_txctl_txctl_SOURCES = src/txctl/txctl.c src/txctl/ctl.h src/txctl/ctl_agents.c src/txctl/ctl_dump.c \
 	src/txctl/ctl_doctor.c \
 	src/txctl/ctl_group.c src/txctl/ctl_history.c src/txctl/ctl_key.c src/txctl/ctl_lock.c \
-	src/txctl/ctl_lock_run.c src/txctl/ctl_lost.c src/txctl/ctl_node.c \
+	src/txctl/ctl_lock_run.c src/txctl/ctl_lost.c src/txctl/ctl_node.c src/txctl/ctl_setup.c \
 	src/txctl/ctl_resolve.c src/txctl/ctl_show.c src/txctl/ctl_status.c src/txctl/ctl_waits.c
 src_txctl_txctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 # With its own copy of the client library: txctl has the parts below that library anyway.
-src_txctl_txctl_LDADD = src/tools/libtools.la src/libtxcoord/libclient.la src/daemon/libdaemon.la src/log/liblog.la \
+src_txctl_txctl_LDADD = src/plugin/libplugin.la \
+	src/tools/libtools.la src/libtxcoord/libclient.la src/daemon/libdaemon.la src/log/liblog.la \
 	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(JANSSON_LIBS)

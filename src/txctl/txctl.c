@@ -48,6 +48,7 @@ static const struct {
     {"log", 2, 2, NOBODY, ctl_log},
     {"history", 1, CTL_FOLDERS_MAX, NOBODY, ctl_history},
     {"key", 3, 4, NOBODY, ctl_key},
+    {"setup", 1, 1, NOBODY, ctl_setup},
 };
 
 enum { COMMANDS = sizeof s_commands / sizeof *s_commands };
@@ -82,7 +83,11 @@ static const char s_usage[] =
     "  history FOLDER...               print the decisions in the logs of one group's replicas, in order\n"
     "  key new ROLE NAME [FILE]        make a key, write it to FILE [NAME.key], and print its line for the\n"
     "                                  keyring; ROLE: replica, agent, client, operator or monitor\n"
-    "\n"
+    "  setup URL                       create the agent's accounts, grants and tables in a database;\n"
+    "                                  URL: postgres://, mariadb:// or mysql://ADMIN@HOST/DATABASE\n"
+    "\n";
+
+static const char s_usage_options[] =
     "  -C, --coordinator ENDPOINTS     the endpoints of the coordinator's replicas, separated by commas;\n"
     "                                  one that answers is enough [$TXCOORD, client.cfg,\n"
     "                                  " TOOL_DEFAULT_ENDPOINT "]\n"
@@ -97,6 +102,15 @@ static const char s_usage[] =
     "      --wait SECONDS              how long \"lock run\" waits for the lock [no limit]\n"
     "      --expect VERSION            change the node only if it has this version; 0: if it does not exist\n"
     "      --journal                   the folder of \"log dump\" is an agent's journal\n"
+    "      --dry-run                   \"setup\" prints its SQL, and changes nothing\n"
+    "      --passwords DIRECTORY       \"setup\" keeps the passwords of new accounts there [prints them]\n"
+    "      --work NAME, --recovery NAME  \"setup\": the agent's accounts [txagent, txagent_recovery]\n"
+    "      --app NAME                  \"setup\": an application's account that may enlist connections\n"
+    "      --account NAME              \"setup\": the account of one key, instead of the work account\n"
+    "      --schemas SCHEMA,...        \"setup\" grants the tables of these schemas [public]\n"
+    "      --no-grants                 \"setup\" grants none of the application's tables\n"
+    "      --kill-procedure NAME       \"setup\": the procedure that ends a session [mysql.rds_kill]\n"
+    "      --plugins DIRECTORY:...     where \"setup\" finds the agent's plugins\n"
     "  -j, --json                      print the answer as JSON\n"
     "  -y, --yes                       do not ask for confirmation\n"
     "      --anyway                    \"resolve\" against what the coordinator has decided\n"
@@ -106,6 +120,7 @@ static const char s_usage[] =
     "\n"
     "Exit status: 0 success; 1 command line not valid, or no answer; 2 refused, or no such transaction;\n"
     "3 doctor, in-doubt or lost found something, or status found no leader.\n"
+    "setup: 2 the server refused a statement; 3 done, but something is left to do, such as a restart.\n"
     "lock run: that of its command; 124 the lock was not free in time; 125 it may have been lost.\n";
 
 ctl_status_t ctl_usage (const char *text)
@@ -173,7 +188,17 @@ enum {
     OPTION_QUOTA,
     OPTION_SHARED,
     OPTION_WAIT,
-    OPTION_EXPECT
+    OPTION_EXPECT,
+    OPTION_DRY_RUN,
+    OPTION_NO_GRANTS,
+    OPTION_PASSWORDS,
+    OPTION_PLUGINS,
+    OPTION_WORK,
+    OPTION_RECOVERY,
+    OPTION_APP,
+    OPTION_ACCOUNT,
+    OPTION_SCHEMAS,
+    OPTION_KILL_PROCEDURE
 };
 
 static const struct option s_options[] = {{"coordinator", required_argument, NULL, 'C'},
@@ -194,6 +219,16 @@ static const struct option s_options[] = {{"coordinator", required_argument, NUL
                                           {"accept", required_argument, NULL, OPTION_ACCEPT},
                                           {"timeout", required_argument, NULL, OPTION_TIMEOUT},
                                           {"older", required_argument, NULL, OPTION_OLDER},
+                                          {"dry-run", no_argument, NULL, OPTION_DRY_RUN},
+                                          {"no-grants", no_argument, NULL, OPTION_NO_GRANTS},
+                                          {"passwords", required_argument, NULL, OPTION_PASSWORDS},
+                                          {"plugins", required_argument, NULL, OPTION_PLUGINS},
+                                          {"work", required_argument, NULL, OPTION_WORK},
+                                          {"recovery", required_argument, NULL, OPTION_RECOVERY},
+                                          {"app", required_argument, NULL, OPTION_APP},
+                                          {"account", required_argument, NULL, OPTION_ACCOUNT},
+                                          {"schemas", required_argument, NULL, OPTION_SCHEMAS},
+                                          {"kill-procedure", required_argument, NULL, OPTION_KILL_PROCEDURE},
                                           {"help", no_argument, NULL, 'h'},
                                           {"version", no_argument, NULL, 'V'},
                                           {0}};
@@ -212,6 +247,44 @@ static bool s_take_version (uint64_t *version)
     char *end;
     *version = strtoull (optarg, &end, 10);
     return *optarg >= '0' && *optarg <= '9' && !*end && *version <= INT64_MAX;
+}
+
+static bool s_take_setup_option (int option, setup_options_t *setup)
+{
+    switch (option) {
+    case OPTION_DRY_RUN:
+        setup->database.dry_run = true;
+        return true;
+    case OPTION_NO_GRANTS:
+        setup->database.no_grants = true;
+        return true;
+    case OPTION_PASSWORDS:
+        setup->passwords = optarg;
+        return true;
+    case OPTION_PLUGINS:
+        setup->plugins = optarg;
+        return true;
+    case OPTION_WORK:
+        setup->database.work = optarg;
+        return true;
+    case OPTION_RECOVERY:
+        setup->database.recovery = optarg;
+        return true;
+    case OPTION_APP:
+        setup->database.app = optarg;
+        return true;
+    case OPTION_ACCOUNT:
+        setup->database.account = optarg;
+        return true;
+    case OPTION_SCHEMAS:
+        setup->database.schemas = optarg;
+        return true;
+    case OPTION_KILL_PROCEDURE:
+        setup->database.kill_procedure = optarg;
+        return true;
+    default:
+        return false;
+    }
 }
 
 static bool s_take_option (int option, ctl_options_t *options, const char **endpoints)
@@ -271,7 +344,7 @@ static bool s_take_option (int option, ctl_options_t *options, const char **endp
     case OPTION_OLDER:
         return s_take_time (1000, 0, DAY_S, &options->older_ms);
     default:
-        return false;
+        return s_take_setup_option (option, &options->setup);
     }
 }
 
@@ -285,6 +358,10 @@ static ctl_status_t s_run (ctl_options_t *options, const char *endpoints, int n,
                  n == 0          ? "the command is missing"
                  : i == COMMANDS ? "unknown command"
                                  : "wrong number of arguments");
+        return CTL_USAGE;
+    }
+    if (options->setup.database.dry_run && s_commands[i].run != ctl_setup) {
+        fprintf (stderr, "txctl: only \"setup\" has a dry run: leave out --dry-run\n");
         return CTL_USAGE;
     }
     asked_t asked = s_commands[i].asked;
@@ -313,8 +390,11 @@ static bool s_has_command (int n, char **words)
 int main (int argc, char **argv)
 {
     setlocale (LC_ALL, "");
-    ctl_options_t options = {
-        .timeout_ms = TIMEOUT_MS, .older_ms = OLDER_MS, .wait_ms = TXC_FOREVER, .expected = TXC_ANY_VERSION};
+    ctl_options_t options = {.timeout_ms = TIMEOUT_MS,
+                             .older_ms = OLDER_MS,
+                             .wait_ms = TXC_FOREVER,
+                             .expected = TXC_ANY_VERSION,
+                             .setup = {.database.work = "txagent", .plugins = PLUGIN_DIR}};
     const char *endpoints = NULL;
     char **words = argv + 1; /* they take the places of the arguments that were read */
     int option, n = 0;
@@ -326,6 +406,7 @@ int main (int argc, char **argv)
         }
         if (option == 'h') {
             fputs (s_usage, stdout);
+            fputs (s_usage_options, stdout);
             return CTL_OK;
         }
         if (option == 'V') {

@@ -265,7 +265,7 @@ static void s_strangers (void)
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
     int rc = txc_tx_enlist_pg (tx, "bank_pg", conn);
     fixture_check ("a role whose branches the agent could not finish is refused",
-                   rc == TXC_ECONFIG && strstr (txc_tx_error (tx).text, "roles.sql") != NULL, tx);
+                   rc == TXC_ECONFIG && strstr (txc_tx_error (tx).text, "txctl setup") != NULL, tx);
     txc_tx_destroy (&tx);
     fixture_check ("and keeps its connection as it was",
                    PQtransactionStatus (conn) == PQTRANS_IDLE && fixture_pg (conn, "SELECT 1"), NULL);

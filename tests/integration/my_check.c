@@ -65,7 +65,7 @@ static void password_file_is_private (void **state)
     assert_int_equal (write (fd, "wrong\n", 6), 6);
     close (fd);
     s_expect_no_connection ("password_file", path, TXC_ECONFIG, "Access denied");
-    s_expect_no_connection ("password_file", path, TXC_ECONFIG, "run roles.sql");
+    s_expect_no_connection ("password_file", path, TXC_ECONFIG, "run txctl setup");
     assert_int_equal (chmod (path, 0440), 0);
     s_expect_no_connection ("password_file", path, TXC_ECONFIG, "Access denied"); /* the file was read */
     assert_int_equal (chmod (path, 0644), 0);
@@ -222,7 +222,7 @@ static void s_expect_script_is_named (const char *damage)
     fx_install ("bank");
     if (status != TXC_RM_ERROR || error.code != TXC_ECONFIG)
         fail_msg ("after %s: status %d, %s", damage, (int) status, error.text);
-    assert_says (error, fx_is_mysql ? "sql/mysql/roles.sql" : "sql/mariadb/roles.sql");
+    assert_says (error, "txctl setup");
     conn = fx_recovery (fx_bank);
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
     fx_disconnect (&conn);
@@ -252,7 +252,7 @@ static void missing_recovery_account_names_the_script (void **state)
     txc_rm_t *rm = fx_open ("bank", "recovery_user", "nobody");
     assert_status (fx_rm->connection->connect (rm, TXC_RM_RECOVERY, &conn, &error), TXC_RM_LOST);
     assert_int_equal (error.code, TXC_ECONFIG);
-    assert_says (error, "roles.sql");
+    assert_says (error, "txctl setup");
     assert_says (error, "recovery_password_file");
     fx_rm->connection->close (&rm);
 }
@@ -399,7 +399,7 @@ static void bank_is_as_described (void **state)
         FX_CHECK_FAILED);
 }
 
-/* Everything in these tests runs as the account of roles.sql; what it may not do: */
+/* Everything in these tests runs as the account of txctl setup; what it may not do: */
 static void agents_account_has_few_privileges (void **state)
 {
     (void) state;

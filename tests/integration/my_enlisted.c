@@ -178,7 +178,7 @@ static void account_without_the_grant_is_told_the_script (void **state)
     fx_install ("bank");
     assert_int_equal (status, WORK_ERROR);
     assert_int_equal (app.enlisted.done.error.code, TXC_ECONFIG);
-    assert_says (app.enlisted.done.error, "roles.sql");
+    assert_says (app.enlisted.done.error, "txctl setup");
 }
 
 static void application_cannot_change_markers (void **state)

@@ -193,11 +193,10 @@ void fx_expect_ended (unsigned long session)
 void fx_install (const char *database)
 {
     char command[1024];
-    const char *source = s_env ("TXC_TEST_SOURCE");
     snprintf (command, sizeof command,
-              ". '%s/tests/lib/mariadb.sh' && mariadb_sql '%s' --init-command=\"SET @app = 'app@localhost'\" "
-              "%s <'%s/sql/%s/roles.sql'",
-              source, s_env ("TXC_TEST_SERVER"), database, source, fx_is_mysql ? "mysql" : "mariadb");
+              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" --app app 'mariadb://root@/%s?socket=%s/sock' "
+              ">/dev/null",
+              s_env ("TXC_TEST_TXCTL"), database, s_env ("TXC_TEST_SERVER"));
     if (system (command) != 0)
         fail_msg ("%s failed", command);
     fx_admin ("GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON %s.* TO txagent@localhost", database);

@@ -185,7 +185,7 @@ static void missing_procedure_is_a_no_that_names_the_script (void **state)
     fx_install ("bank");
     assert_status (status, TXC_RM_ROLLED_BACK);
     assert_int_equal (branch.error.code, TXC_ECONFIG);
-    assert_says (branch.error, "roles.sql");
+    assert_says (branch.error, "txctl setup");
 }
 
 /* Without key checks, MariaDB locks an empty table for the first INSERT.  The permanent row prevents this. */

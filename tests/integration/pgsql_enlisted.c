@@ -33,7 +33,7 @@ static int s_setup (void **state)
         return 0;
     admin ("CREATE ROLE shop LOGIN", "CREATE ROLE \"ten'ant\\\" ROLE shop", "CREATE ROLE stranger LOGIN",
            "GRANT ALL ON acct TO PUBLIC", NULL);
-    install ("bank", "postgres", "-v app=shop");
+    install ("bank", "postgres", "--app shop");
     return 0;
 }
 
@@ -402,7 +402,7 @@ static void test_a_connection_that_the_agent_could_not_recover_is_not_enlisted (
     for (int several = 0; several < 2; several++) {
         app_t app;
         s_connect_to (&app, "stranger", "bank", several);
-        s_assert_refused (&app, TXC_ECONFIG, "roles.sql with -v app=stranger");
+        s_assert_refused (&app, TXC_ECONFIG, "txctl setup with --app stranger");
         admin ("GRANT stranger TO txagent_recovery", NULL);
         s_assert_refused (&app, TXC_ECONFIG, "txcoord.mark");
         admin ("REVOKE stranger FROM txagent_recovery", NULL);

@@ -117,8 +117,10 @@ const char *markers (void)
 void install (const char *database, const char *user, const char *arguments)
 {
     char command[1024];
-    snprintf (command, sizeof command, "%s/psql -X -q -o /dev/null -h %s -U %s -d %s %s -f %s/roles.sql",
-              s_env ("TXC_TEST_BIN"), cluster(), user, database, arguments, s_env ("TXC_TEST_SQL"));
+    snprintf (command, sizeof command,
+              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" --no-grants %s 'postgres://%s@/%s?host=%s' "
+              ">/dev/null",
+              s_env ("TXC_TEST_TXCTL"), arguments, user, database, cluster());
     if (system (command) != 0)
         fail_msg ("failed: %s", command);
 }

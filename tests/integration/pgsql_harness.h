@@ -69,7 +69,7 @@ int prepared (void);
 void assert_balance (const char *wanted); /* of the account that DEBIT changes */
 /* The states of all markers, in the order of n, separated by spaces; static, as for admin_value. */
 const char *markers (void);
-/* Runs sql/postgresql/roles.sql in this database as this role, with these arguments of psql. */
+/* Runs txctl setup in this database as this role, with these options. */
 void install (const char *database, const char *user, const char *arguments);
 /* Makes commits wait for a synchronous standby that never comes, or no longer. */
 void await_standby (bool wait);

@@ -174,7 +174,7 @@ static void test_a_marker_that_cannot_be_inserted_names_the_script (void **state
         install ("bank", "postgres", "");
         assert_status (answer, TXC_RM_ROLLED_BACK);
         assert_int_equal (b.error.code, TXC_ECONFIG);
-        assert_non_null (strstr (b.error.text, "sql/postgresql/roles.sql"));
+        assert_non_null (strstr (b.error.text, "txctl setup"));
         done (&b);
     }
 }

@@ -78,7 +78,7 @@ static void test_a_server_that_is_not_there_is_lost_and_not_an_error_of_the_bran
                    TXC_RM_LOST);
     assert_int_equal (error.code, TXC_ECONFIG);
     assert_non_null (strstr (error.text, "nobody_here_recovery"));
-    assert_non_null (strstr (error.text, "roles.sql"));
+    assert_non_null (strstr (error.text, "txctl setup"));
     /* Without dbname, both roles go to the database with the name of the work role. */
     snprintf (conninfo, sizeof conninfo, "host=%s user=txagent", cluster());
     assert_status (s_connect_as (TXC_RM_RECOVERY, (config_t[]){{"conninfo", conninfo}, {NULL, NULL}}, &error),
@@ -191,7 +191,7 @@ static void test_the_check_names_the_script_that_repairs_what_is_missing (void *
         install ("bank", "postgres", "");
         assert_status (status, TXC_RM_ERROR);
         assert_int_equal (error.code, TXC_ECONFIG);
-        if (!strstr (error.text, cases[i].says) || !strstr (error.text, "sql/postgresql/roles.sql"))
+        if (!strstr (error.text, cases[i].says) || !strstr (error.text, "txctl setup"))
             fail_msg ("%s: %s", cases[i].spoil, error.text);
         assert_status (s_check (NULL, &warnings, &error), TXC_RM_OK);
         assert_int_equal (warnings.n, 0);
@@ -343,7 +343,7 @@ static void test_nothing_needs_a_superuser (void **state)
     (void) state;
     admin ("CREATE ROLE manager LOGIN CREATEROLE", "GRANT pg_read_all_stats TO manager WITH ADMIN OPTION",
            "CREATE DATABASE managed OWNER manager", NULL);
-    install ("managed", "manager", "-v agent=worker");
+    install ("managed", "manager", "--work worker");
     char conninfo[256];
     snprintf (conninfo, sizeof conninfo, "host=%s user=worker dbname=managed", cluster());
     configure ((config_t[]){{"conninfo", conninfo}, {NULL, NULL}});
@@ -447,8 +447,8 @@ static void test_the_scripts_can_be_run_again_and_give_the_agent_little (void **
     (void) state;
     char arguments[512];
     const char *sql = getenv ("TXC_TEST_SQL");
-    snprintf (arguments, sizeof arguments, "-v rows=10 -f %s/roles.sql -f %s/in_doubt.sql -f %s/bank.sql",
-              sql, sql, sql);
+    snprintf (arguments, sizeof arguments, "-v rows=10 -f %s/in_doubt.sql -f %s/bank.sql", sql, sql);
+    install ("bank", "postgres", "");
     s_psql (arguments);
     assert_string_equal (
         admin_value ("SELECT concat_ws('|', rolsuper, rolcreatedb, rolcreaterole, rolreplication,"

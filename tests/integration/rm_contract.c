@@ -16,7 +16,7 @@
 
 #include "../unit/test.h"
 #include "daemon/system.h"
-#include "txagent/module.h"
+#include "plugin/module.h"
 
 enum { WAIT_MS = 30000, CONNECTIONS = 8, MARKERS = 16 };
 

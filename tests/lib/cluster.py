@@ -28,6 +28,7 @@ class Cluster:
         here = os.path.dirname(os.path.abspath(__file__))
         self.source = source or os.path.dirname(os.path.dirname(here))
         self.build = os.path.abspath(build or os.environ.get("TXC_BUILD", "."))
+        os.environ["TXC_BUILD"] = self.build  # databases.set_up runs its txctl
         self.folder = tempfile.mkdtemp(prefix="txc.", dir=os.environ.get("TMPDIR", "/tmp"))
         os.chmod(self.folder, 0o755)
         self.agents = agents

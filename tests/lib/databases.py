@@ -9,11 +9,11 @@ import shutil
 import signal
 import socket
 import subprocess
+import urllib.parse
 
 from processes import Failure, Process, as_user, has_ended, poll
 
 MYSQLD = os.environ.get("TXC_MYSQLD")
-SQL = os.path.join(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))), "sql")
 _port_holders = []
 
 
@@ -27,6 +27,21 @@ def free_port():
     holder.bind(("", 0))
     _port_holders.append(holder)
     return holder.getsockname()[1]
+
+
+def setup_command(url, *options):
+    """txctl setup of the build tree, which TXC_BUILD names."""
+    build = os.path.abspath(os.environ.get("TXC_BUILD", "."))
+    return [f"{build}/src/txctl/txctl", "setup", f"--plugins={build}/plugins/pgsql/.libs:{build}/plugins/mysql/.libs", *options, url]
+
+
+def set_up(url, *options, **named):
+    """Runs txctl setup, and returns the lines for txagent.cfg.  named: options with values; None leaves one out."""
+    options += tuple(f"--{name}={value}" for name, value in named.items() if value)
+    done = subprocess.run(setup_command(url, *options), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if done.returncode not in (0, 3):  # 3: the server needs a restart, as one without prepared transactions does
+        raise Failure(f"txctl setup: {done.stderr}")
+    return done.stdout
 
 
 def fill(data, make, template):
@@ -109,14 +124,14 @@ class Postgres:
     # --- txcoord's roles and markers
 
     def install(self, database="bank", agent="txagent", app=None, managed=False, account=None):
-        """Runs roles.sql in this database.  app: an existing role that may enlist its connections.  managed: as the
+        """Runs txctl setup in this database.  app: an existing role that may enlist its connections.  managed: as the
         administrator of a managed service, who is no superuser.  account: the role of a key, to set up instead of agent."""
-        options = ["-v", f"agent={agent}", *(["-v", f"app={app}"] if app else [])]
-        options += ["-v", f"account={account}"] if account else []
         if managed:
-            self.psql("-c", "CREATE ROLE administrator CREATEROLE", "-c", f"ALTER DATABASE {database} OWNER TO administrator")
-            options += ["-c", "SET SESSION AUTHORIZATION administrator"]
-        self.psql(*options, "-f", f"{SQL}/postgresql/roles.sql", database=database)
+            self.psql("-c", "CREATE ROLE administrator LOGIN CREATEROLE", "-c", f"ALTER DATABASE {database} OWNER TO administrator")
+        set_up(self.url("administrator" if managed else "postgres", database), "--no-grants", work=agent, app=app, account=account)
+
+    def url(self, user="postgres", database="bank"):
+        return f"postgres://{user}@/{database}?host={urllib.parse.quote(self.folder)}"
 
     def markers(self, state):
         """How many markers have this state: committed, one-phase, refused, lost or unsure."""
@@ -268,15 +283,17 @@ class MariaDb:
     # --- txcoord's accounts and markers
 
     def install(self, database="bank", agent="txagent", app=None, host="localhost", account=None, whole_database=True):
-        """Runs roles.sql in this database.  The agent's two accounts get no passwords, unless they exist already.
+        """Runs txctl setup in this database.  The agent's two accounts get no passwords, unless they exist already.
         app: an existing account that may enlist its connections.  account: that of a key, to set up instead of agent.
         whole_database: the work account also gets the tables that a test creates later, and so those of the markers."""
         work, recovery = f"{agent}@'{host}'", f"{agent}_recovery@'{host}'"
-        accounts = {name: f"{user}@'{host}'" for name, user in {"work": agent, "app": app, "account": account}.items() if user}
-        variables = "SET " + ", ".join(f'@{name} = "{value}"' for name, value in accounts.items())
-        more = f"GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON * TO {work};" if whole_database else ""
-        with open(f"{SQL}/{'mysql' if MYSQLD else 'mariadb'}/roles.sql", encoding="utf-8") as file:
-            self.sql(f"CREATE USER IF NOT EXISTS {work}, {recovery}; {variables};\n{file.read()}{more}", database=database)
+        self.sql(f"CREATE USER IF NOT EXISTS {work}, {recovery}", database=database)
+        set_up(self.url(database=database), work=f"{agent}@{host}", app=app and f"{app}@{host}", account=account)
+        if whole_database:
+            self.sql(f"GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON * TO {work}", database=database)
+
+    def url(self, user="root", database="bank"):
+        return f"mariadb://{user}@/{database}?socket={urllib.parse.quote(self.socket)}"
 
     def markers(self, state):
         """How many markers have this state: committed, one-phase, refused, lost or unsure."""

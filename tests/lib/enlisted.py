@@ -121,7 +121,7 @@ class MixedBank(EnlistBank):
 
 
 def accounts(cluster):
-    """The application's accounts are its own, and the agents' may do no more than sql/ says."""
+    """The application's accounts are its own, and the agents' may do no more than txctl setup grants."""
     cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; CREATE ROLE member LOGIN NOINHERIT; CREATE ROLE stranger LOGIN;"
                           "CREATE ROLE tenant; GRANT txagent TO member; GRANT tenant TO app, member;"
                           "GRANT SELECT, INSERT, UPDATE, DELETE ON acct, ledger TO app, member, stranger, tenant")

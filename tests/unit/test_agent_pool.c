@@ -18,7 +18,7 @@
 
 #include "daemon/report.h"
 #include "daemon/system.h"
-#include "txagent/module.h"
+#include "plugin/module.h"
 #include "txagent/pool.h"
 #include "txagent/waits.h"
 #include "wire/rows.h"

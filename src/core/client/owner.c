@@ -221,8 +221,8 @@ static int s_obstacle (const session_t *self, const client_branch_t *branch, err
                           rm);
     if (entry->up && !entry->ends_sessions)
         return error_set (error, TXC_EPERM,
-                          "the agent of \"%s\" could not end this session if the application stopped: grant "
-                          "CONNECTION ADMIN to its recovery account (roles.sql with @app does that)",
+                          "the agent of \"%s\" could not end this session if the application stopped: run "
+                          "txctl setup with --app, which grants CONNECTION ADMIN or names another way",
                           rm);
     if (entry->up && self->now_ms >= branch->owner.since_ms + STALE_LOCK_MS)
         return error_set (error, TXC_ERMFAIL,

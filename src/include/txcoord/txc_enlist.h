@@ -147,7 +147,7 @@ typedef struct txc_enlist_driver {
  * rm.  TXC_EPROTO: there is already a branch at rm; or this process has only joined the transaction; or the
  * connection is in a transaction, or has a result that was not read.  TXC_EMODE: the transaction's mode is
  * not two-phase commit.  TXC_EPERM: the agent could not finish branches of this role.  TXC_ECONFIG: the
- * database lacks a table or a grant of the script in sql/, or the driver cannot insert markers.  TXC_ERMFAIL:
+ * database lacks a table or a grant of txctl setup, or the driver cannot insert markers.  TXC_ERMFAIL:
  * the connection is lost, or leads to a copy of the database that the agent does not serve.  TXC_ERM, and
  * the errors of txc_tx_exec.  After an error, the transaction can only be rolled back. */
 int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver, void *arg);

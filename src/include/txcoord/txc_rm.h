@@ -387,6 +387,40 @@ typedef struct txc_rm_sessions {
     uint32_t lock_waits_ms;
 } txc_rm_sessions_t;
 
+/* --- setup -----------------------------------------------------------------------------------------------
+ */
+
+typedef enum txc_rm_say {
+    TXC_RM_SAY_SQL,  /* a statement of a dry run, as the database's own shell reads it */
+    TXC_RM_SAY_NOTE, /* something that the administrator should know */
+    TXC_RM_SAY_TASK  /* something that the administrator must still do, such as a restart */
+} txc_rm_say_t;
+
+/* What `txctl setup` asks of a plugin.  txctl(8) explains the options.  NULL: the option was not given. */
+typedef struct txc_rm_setup {
+    const char *url;      /* of the database, with the administrator's account */
+    const char *password; /* of the administrator; NULL: the URL or the client library has it */
+    const char *work;     /* never NULL */
+    const char *recovery, *account, *app;
+    const char *schemas, *kill_procedure;
+    bool no_grants, dry_run;
+
+    void *arg;
+    /* Names an account of the agent.  If is_new, the plugin will create it with the password that this
+     * function returns, which has less than 256 bytes and is valid until the next call.  NULL, with error
+     * set: the setup must fail. */
+    const char *(*login) (void *arg, txc_rm_account_t account, const char *user, bool is_new,
+                          txc_rm_error_t *error);
+    void (*say) (void *arg, txc_rm_say_t kind, const char *text);
+    /* Names a key of the plugin that the resource manager's section needs, besides those of the logins. */
+    void (*setting) (void *arg, const char *key, const char *value);
+} txc_rm_setup_t;
+
+/* Connects as an administrator, and creates the agent's accounts, their grants, and the tables of the
+ * markers. Can be repeated at any time.  OK, or ERROR with TXC_EINVAL or TXC_ECONFIG (the request), TXC_EPERM
+ * (a password could help), TXC_ERMFAIL (no connection), or TXC_ERM (the server has refused a statement). */
+typedef txc_rm_status_t (txc_rm_setup_fn) (const txc_rm_setup_t *request, txc_rm_error_t *error);
+
 /* --- the plugin ------------------------------------------------------------------------------------------
  */
 
@@ -409,6 +443,7 @@ typedef struct txc_rm_switch {
      * with this group must insert no markers if its configuration has markers = 0. */
     const txc_rm_markers_t *markers;
     const txc_rm_sessions_t *sessions; /* NULL: the agent sees no sessions */
+    txc_rm_setup_fn *setup;            /* NULL: `txctl setup` cannot prepare this kind of resource manager */
 } txc_rm_switch_t;
 
 /* Returns the plugin's functions.  The structure is static. */

@@ -1,6 +1,6 @@
 #include "config.h"
 
-#include "txagent/module.h"
+#include "plugin/module.h"
 
 #include <dlfcn.h>
 #include <stdbool.h>
@@ -61,8 +61,8 @@ static int s_check (const txc_rm_switch_t *plugin, const char *path, const char 
     if (!plugin || plugin->abi != TXC_RM_ABI)
         return error_set (
             error, TXC_EVERSION,
-            "plugin %.150s has version %u, but this agent needs %u: install both from the same release", path,
-            plugin ? plugin->abi : 0u, TXC_RM_ABI);
+            "plugin %.150s has version %u, but this program needs %u: install both from the same release",
+            path, plugin ? plugin->abi : 0u, TXC_RM_ABI);
     if (!s_is_whole (plugin) || strcmp (plugin->name, name) != 0)
         return error_set (error, TXC_EVERSION, "plugin %.150s is not the plugin '%s', or lacks functions",
                           path, name);

@@ -1,8 +1,8 @@
 /*
  * module.h - loads the plugin of a resource manager.
  */
-#ifndef TXAGENT_MODULE_H
-#define TXAGENT_MODULE_H
+#ifndef PLUGIN_MODULE_H
+#define PLUGIN_MODULE_H
 
 #include <txcoord/txc_rm.h>
 

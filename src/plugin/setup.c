@@ -1,0 +1,256 @@
+#include "config.h"
+
+#include "plugin/setup.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/id.h"
+#include "base/mem.h"
+#include "plugin/module.h"
+#include "secret/secret.h"
+
+enum { NAME_SIZE = 256, PASSWORD_SIZE = 256, RANDOM_BYTES = 16, ACCOUNTS = TXC_RM_FIRST_KEY + 1 };
+
+typedef struct login {
+    char user[NAME_SIZE]; /* "": the plugin has not set this account up */
+    char file[PATH_MAX];  /* "": its password is in no file that we know */
+} login_t;
+
+typedef struct setup {
+    const setup_options_t *options;
+    FILE *settings; /* collects the plugin's lines of the section */
+    login_t logins[ACCOUNTS];
+    char password[PASSWORD_SIZE];
+    uint32_t n_tasks;
+} setup_t;
+
+/* --- passwords ---------------------------------------------------------------------------- */
+
+/* The first letters satisfy servers that demand each class of characters. */
+static void s_draw_password (char password[PASSWORD_SIZE])
+{
+    uint8_t bytes[RANDOM_BYTES];
+    if (getrandom (bytes, sizeof bytes, 0) != (ssize_t) sizeof bytes)
+        NEVER();
+    char *at = stpcpy (password, "Tx1-");
+    for (size_t i = 0; i < sizeof bytes; i++)
+        at += sprintf (at, "%02x", bytes[i]);
+    explicit_bzero (bytes, sizeof bytes);
+}
+
+/* A user's name can contain a slash, so unusual bytes are written as in a URL.  False: errno says why. */
+static bool s_name_file (const char *directory, const char *user, char path[PATH_MAX])
+{
+    char name[3 * NAME_SIZE], *at = name;
+    for (; *user; user++)
+        at += strchr ("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-", *user)
+                  ? sprintf (at, "%c", *user)
+                  : sprintf (at, "%%%02X", (unsigned char) *user);
+    *at = '\0';
+    char *absolute = realpath (directory, NULL);
+    if (!absolute)
+        return false;
+    int size = snprintf (path, PATH_MAX, "%s/%s.password", absolute, name);
+    free (absolute);
+    errno = ENAMETOOLONG;
+    return size < PATH_MAX;
+}
+
+/* The file comes before the account, so that a failure never leaves an account with an unknown password.
+ * Returns NULL, or the reason of a failure. */
+static const char *s_write_password (const char *path, char password[PASSWORD_SIZE])
+{
+    s_draw_password (password);
+    int fd = open (path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return strerror (errno);
+    const char *why = dprintf (fd, "%s\n", password) < 0 || fsync (fd) != 0 ? strerror (errno) : NULL;
+    close (fd);
+    if (why)
+        unlink (path);
+    return why;
+}
+
+/* Finds or makes the file of a login.  Returns NULL, or the reason of a failure. */
+static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
+{
+    const setup_options_t *options = self->options;
+    if ((mkdir (options->passwords, 0700) != 0 && errno != EEXIST) ||
+        !s_name_file (options->passwords, login->user, login->file))
+        return strerror (errno);
+    if (access (login->file, F_OK) == 0)
+        return is_new ? secret_read_line (login->file, self->password, sizeof self->password) : NULL;
+    if (!is_new) {
+        fprintf (options->notes, "The account %s exists, and keeps its password. There is no file %s.\n",
+                 login->user, login->file);
+        login->file[0] = '\0';
+        return NULL;
+    }
+    const char *why = s_write_password (login->file, self->password);
+    if (!why)
+        fprintf (options->notes, "The password of %s is in %s: make the agent's user its owner.\n",
+                 login->user, login->file);
+    return why;
+}
+
+static const char *s_login (void *arg, txc_rm_account_t account, const char *user, bool is_new,
+                            txc_rm_error_t *error)
+{
+    setup_t *self = arg;
+    const setup_options_t *options = self->options;
+    ASSERT (account < ACCOUNTS);
+    login_t *login = &self->logins[account];
+    copy_text (login->user, sizeof login->user, user);
+    explicit_bzero (self->password, sizeof self->password);
+    if (options->database.dry_run)
+        return self->password;
+    const char *why = options->passwords ? s_use_file (self, login, is_new) : NULL;
+    if (why) {
+        error->code = TXC_EIO;
+        snprintf (error->text, sizeof error->text, "cannot keep the password of %.32s in %.80s: %.100s", user,
+                  options->passwords, why);
+        return NULL;
+    }
+    if (is_new && !options->passwords) {
+        s_draw_password (self->password);
+        fprintf (options->notes, "The password of %s, which is not shown again: %s\n", user, self->password);
+    }
+    return self->password;
+}
+
+/* --- output ------------------------------------------------------------------------------- */
+
+static void s_say (void *arg, txc_rm_say_t kind, const char *text)
+{
+    setup_t *self = arg;
+    self->n_tasks += kind == TXC_RM_SAY_TASK;
+    fprintf (kind == TXC_RM_SAY_SQL ? self->options->out : self->options->notes, "%s%s\n",
+             kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
+}
+
+/* A configuration file has no escapes, so a value can contain only one kind of quotes. */
+static void s_print_line (setup_t *self, FILE *to, int depth, const char *key, const char *value)
+{
+    const char *quote = strchr (value, '"') ? "'" : strpbrk (value, " #'") ? "\"" : "";
+    fprintf (to, "%*s%s = %s%s%s\n", 4 * depth, "", key, quote, value, quote);
+    if (strchr (value, '"') && strchr (value, '\''))
+        s_say (self, TXC_RM_SAY_TASK,
+               "txagent.cfg cannot hold a name with both kinds of quotes: use another name.");
+}
+
+static void s_setting (void *arg, const char *key, const char *value)
+{
+    setup_t *self = arg;
+    s_print_line (self, self->settings, 2, key, value);
+}
+
+static void s_print_password_file (setup_t *self, int depth, const char *key, const login_t *login)
+{
+    if (login->file[0])
+        s_print_line (self, self->options->out, depth, key, login->file);
+    else
+        fprintf (self->options->out, "%*s# %s = FILE\n", 4 * depth, "", key);
+}
+
+static void s_print_section (setup_t *self, const char *plugin, const char *settings)
+{
+    const setup_options_t *options = self->options;
+    const login_t *recovery = &self->logins[TXC_RM_RECOVERY], *key = &self->logins[TXC_RM_FIRST_KEY];
+    fprintf (options->notes, "These lines belong below \"rm\" in txagent.cfg:\n");
+    fprintf (options->out, "    %s\n        plugin = %s\n%s", options->rm ? options->rm : plugin, plugin,
+             settings);
+    s_print_password_file (self, 2, "password_file", &self->logins[TXC_RM_WORK]);
+    s_print_line (self, options->out, 2, "recovery_user", recovery->user);
+    s_print_password_file (self, 2, "recovery_password_file", recovery);
+    if (!key->user[0])
+        return;
+    fprintf (options->out, "        accounts\n            KEY    # the name of the key in the keyring\n");
+    s_print_line (self, options->out, 4, "user", key->user);
+    s_print_password_file (self, 4, "password_file", key);
+}
+
+/* --- the run ------------------------------------------------------------------------------ */
+
+static const char *s_plugin_of (const char *url)
+{
+    static const struct {
+        const char *scheme, *plugin;
+    } schemes[] = {
+        {"postgres://", "pgsql"}, {"postgresql://", "pgsql"}, {"mysql://", "mysql"}, {"mariadb://", "mysql"}};
+    for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++)
+        if (strncmp (url, schemes[i].scheme, strlen (schemes[i].scheme)) == 0)
+            return schemes[i].plugin;
+    return NULL;
+}
+
+/* A name becomes a part of one line in txagent.cfg. */
+static bool s_is_name (const char *name)
+{
+    for (const char *at = name; *at; at++)
+        if ((unsigned char) *at < ' ')
+            return false;
+    return *name && strlen (name) < NAME_SIZE;
+}
+
+static int s_check_options (const setup_options_t *options, errinfo_t *error)
+{
+    const txc_rm_setup_t *database = &options->database;
+    const char *names[] = {database->work, database->recovery, database->account, database->app};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (names[i] && !s_is_name (names[i]))
+            return error_set (error, TXC_EINVAL,
+                              "the name of an account must have 1 to %d bytes, and no control characters",
+                              NAME_SIZE - 1);
+    if (options->rm && !name_is_valid (options->rm))
+        return error_set (error, TXC_EINVAL, "\"%.64s\" is not a valid name of a resource manager",
+                          options->rm);
+    if (!s_plugin_of (database->url))
+        return error_set (error, TXC_EINVAL, "the URL must begin with postgres://, mariadb:// or mysql://");
+    return TXC_OK;
+}
+
+static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *error)
+{
+    if (!plugin->setup)
+        return error_set (error, TXC_EVERSION, "the plugin %s cannot set a database up", plugin->name);
+    txc_rm_setup_t database = self->options->database;
+    database.arg = self;
+    database.login = s_login;
+    database.say = s_say;
+    database.setting = s_setting;
+
+    char *settings = NULL;
+    size_t size;
+    self->settings = open_memstream (&settings, &size);
+    ASSERT (self->settings != NULL);
+    txc_rm_error_t failure = {0};
+    txc_rm_status_t status = plugin->setup (&database, &failure);
+    fclose (self->settings);
+    if (status == TXC_RM_OK && !database.dry_run)
+        s_print_section (self, plugin->name, settings);
+    free (settings);
+    return status == TXC_RM_OK ? TXC_OK : error_set (error, failure.code, "%s", failure.text);
+}
+
+int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error)
+{
+    module_t module = {0};
+    setup_t self = {.options = options};
+    int rc = s_check_options (options, error);
+    if (rc == TXC_OK)
+        rc = module_load (&module, options->plugins, s_plugin_of (options->database.url), error);
+    if (rc == TXC_OK)
+        rc = s_call (&self, module.plugin, error);
+    explicit_bzero (self.password, sizeof self.password);
+    module_unload (&module);
+    *n_tasks = self.n_tasks;
+    return rc;
+}

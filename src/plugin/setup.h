@@ -1,0 +1,29 @@
+/*
+ * setup.h - prepares a database for an agent, with the plugin that its URL names.
+ *
+ * The plugin has the SQL.  This module makes and stores the passwords, and writes
+ * the section for txagent.cfg.
+ */
+#ifndef PLUGIN_SETUP_H
+#define PLUGIN_SETUP_H
+
+#include <stdio.h>
+
+#include <txcoord/txc_rm.h>
+
+#include "core/common/message.h"
+
+typedef struct setup_options {
+    txc_rm_setup_t database; /* without its callbacks */
+    const char *plugins;     /* directories, separated by ':' */
+    const char *rm;          /* the name of the section; NULL: the name of the plugin */
+    const char *passwords;   /* the directory of the password files; NULL: new passwords go to `notes` */
+    FILE *out;               /* gets the section for txagent.cfg, or the SQL of a dry run */
+    FILE *notes;             /* gets what the administrator should know or do */
+} setup_options_t;
+
+/* Returns TXC_OK, and in *n_tasks how many things the administrator must still do.  Otherwise sets error:
+ * TXC_EINVAL or TXC_ECONFIG (the options), TXC_EVERSION, TXC_EIO, or a code of txc_rm_setup_fn. */
+int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error);
+
+#endif

@@ -1,0 +1,34 @@
+/*
+ * ctl_setup.c - txctl setup URL.
+ */
+#include "config.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "txctl/ctl.h"
+
+ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
+{
+    (void) n;
+    setup_options_t setup = options->setup;
+    setup.database.url = words[0];
+    setup.rm = options->rm;
+    setup.out = stdout;
+    setup.notes = stderr;
+
+    errinfo_t error;
+    uint32_t n_tasks;
+    int rc = setup_run (&setup, &n_tasks, &error);
+    char *password =
+        rc == TXC_EPERM && isatty (STDIN_FILENO) ? getpass ("The administrator's password: ") : NULL;
+    if (password) {
+        setup.database.password = password;
+        rc = setup_run (&setup, &n_tasks, &error);
+        explicit_bzero (password, strlen (password));
+    }
+    if (rc == TXC_OK)
+        return n_tasks > 0 ? CTL_FOUND : CTL_OK;
+    fprintf (stderr, "txctl: %s\n", error.text);
+    return rc == TXC_ERM ? CTL_REFUSED : CTL_USAGE;
+}
