@@ -341,26 +341,30 @@ static void s_privilege_row (void *arg, char **values, const unsigned long *size
     s_change (self, "GRANT %s TO %s", values[0], self->runner.sql);
 }
 
-/* A privilege on the whole database (*) would include the tables of the markers.  So each table is granted by
- * name, and such privileges are revoked.  REVOKE fails if the account has no privilege there at all, and
- * REVOKE ALL needs more privileges than the administrator of a managed service has. */
+/* A privilege on the whole database (*) would include the tables of the markers.  REVOKE ALL needs more
+ * privileges than the administrator of a managed service has.  In MariaDB, REVOKE fails if the account has no
+ * privilege there at all, so the GRANT comes first. */
+static void s_limit_database (s_setup_t *self)
+{
+    bool mariadb = self->conn->mariadb;
+    bool has_history =
+        mariadb && s_ask (self, "SELECT COUNT(*) > 0 FROM information_schema.SCHEMA_PRIVILEGES"
+                                " WHERE PRIVILEGE_TYPE = 'DELETE HISTORY' AND TABLE_SCHEMA = DATABASE()");
+    s_change (self, "GRANT CREATE TEMPORARY TABLES ON * TO %s", self->runner.sql);
+    s_change (
+        self,
+        "REVOKE %sSELECT, INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, LOCK TABLES,\n"
+        "    EXECUTE, CREATE VIEW, SHOW VIEW, CREATE ROUTINE, ALTER ROUTINE, EVENT, TRIGGER%s ON * FROM %s",
+        mariadb ? "" : "IF EXISTS ", has_history ? ", DELETE HISTORY" : "", self->runner.sql);
+}
+
 static void s_grant_runner (s_setup_t *self)
 {
     const char *runner = self->runner.sql;
     if (!self->request->no_grants && !s_failed (self))
         my_query (self->conn, s_privileges, s_privilege_row, self, self->error);
     s_change (self, "GRANT EXECUTE ON PROCEDURE txcoord_agent_mark TO %s", runner);
-    s_change (self, "GRANT CREATE TEMPORARY TABLES ON * TO %s", runner);
-    s_change (self,
-              "REVOKE SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, LOCK TABLES, "
-              "EXECUTE,\n"
-              "    CREATE VIEW, SHOW VIEW, CREATE ROUTINE, ALTER ROUTINE, EVENT, TRIGGER%s ON * FROM %s",
-              self->conn->mariadb &&
-                      s_ask (self, "SELECT COUNT(*) > 0 FROM information_schema.SCHEMA_PRIVILEGES"
-                                   " WHERE PRIVILEGE_TYPE = 'DELETE HISTORY' AND TABLE_SCHEMA = DATABASE()")
-                  ? ", DELETE HISTORY"
-                  : "",
-              runner);
+    s_limit_database (self);
     if (self->conn->mariadb)
         return;
     /* With this privilege the agent sees whether a branch has left user variables in its session. */
