@@ -2,8 +2,8 @@
  * secret.h - reads files with passwords, tokens and secret keys, by one rule.
  *
  * Such a file is a regular file, or a symbolic link to one, and is not empty.
- * Only its owner and its group may be able to read or change it.  Who they are
- * is the administrator's choice: a mounted secret belongs to root, and to a
+ * Only its owner and its group may be able to read or change it.  The
+ * administrator chooses both: a mounted secret belongs to root, and to a
  * group of the process.
  */
 #ifndef SECRET_SECRET_H
