@@ -61,6 +61,18 @@ static bool s_is_url (const char *url)
            strlen (url) <= URL_MAX && !strpbrk (url, "?#@ ");
 }
 
+/* libcurl would ignore these keys with http://, and a key file without its certificate. */
+static txc_rm_status_t s_check_tls (const char *url, txc_rm_config_fn *config, void *arg,
+                                    txc_rm_error_t *error)
+{
+    if ((config (arg, "ssl_ca") || config (arg, "ssl_cert")) && strncmp (url, "https://", 8) != 0)
+        return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                          "ssl_ca and ssl_cert ask for TLS, but url begins with http://: write https://");
+    if (config (arg, "ssl_key") && !config (arg, "ssl_cert"))
+        return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "ssl_key needs ssl_cert: set both, or neither");
+    return TXC_RM_OK;
+}
+
 static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm_p,
                                txc_rm_error_t *error)
 {
@@ -74,6 +86,8 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
                           "url must be http://HOST/PATH or https://HOST/PATH, without a user or a query");
     if (*end || timeout_ms < 100 || timeout_ms > 600000)
         return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "timeout_ms must be 100 to 600000");
+    if (s_check_tls (url, config, arg, error) != TXC_RM_OK)
+        return TXC_RM_ERROR;
     pthread_once (&once, s_init);
     txc_rm_t *rm = *rm_p = mem_alloc (sizeof *rm);
     *rm = (txc_rm_t){.url = mem_strdup (url),

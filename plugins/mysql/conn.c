@@ -177,17 +177,8 @@ static void s_options (const txc_rm_t *rm, MYSQL *my)
         mysql_options (my, MYSQL_READ_DEFAULT_FILE, rm->default_file);
     if (rm->default_file || rm->default_group)
         mysql_options (my, MYSQL_READ_DEFAULT_GROUP, rm->default_group ? rm->default_group : "client");
-    if (rm->ssl_ca || rm->ssl_cert) {
+    if (rm->ssl_ca || rm->ssl_cert)
         mysql_ssl_set (my, rm->ssl_key, rm->ssl_cert, rm->ssl_ca, NULL, NULL);
-#ifdef MARIADB_PACKAGE_VERSION
-        my_bool_t enforce = 1, verify = rm->ssl_verify;
-        mysql_options (my, MYSQL_OPT_SSL_ENFORCE, &enforce);
-        mysql_options (my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
-#else
-        unsigned int mode = rm->ssl_verify ? SSL_MODE_VERIFY_IDENTITY : SSL_MODE_REQUIRED;
-        mysql_options (my, MYSQL_OPT_SSL_MODE, &mode);
-#endif
-    }
     mysql_set_local_infile_handler (my, s_infile_init, s_infile_read, s_infile_end, s_infile_error, NULL);
 }
 
@@ -307,15 +298,18 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *er
         return NULL;
     }
     s_options (rm, my);
-    MYSQL *good = mysql_real_connect (my, rm->host, user, password_file ? password : rm->password,
-                                      rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
+    my_tls_t tls = rm->tls;
+    why = my_tls_demand (&tls, my, rm->default_file, rm->default_group);
+    bool good = !why && mysql_real_connect (my, rm->host, user, password_file ? password : rm->password,
+                                            rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
     explicit_bzero (password, sizeof password);
-    if (!good) {
+    if (good)
+        why = my_tls_check (&tls, my);
+    if (why)
+        my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", why);
+    else if (!good)
         s_explain_no_connection (rm, my, account, error);
-        mysql_close (my);
-        return NULL;
-    }
-    if (!s_unlearn (rm, my, error)) {
+    if (why || !good || !s_unlearn (rm, my, error)) {
         mysql_close (my);
         return NULL;
     }

@@ -294,7 +294,7 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
         rc = s_read_replication (conn, &replication, error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, conn->rm->ssl_verify,
+    findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, conn->rm->tls.verify,
                   "set ssl_ca and ssl_verify = 1");
     s_examine_replication (&replication, &findings);
     return TXC_RM_OK;

@@ -23,7 +23,8 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
 	plugins/mysql/url.c \
-	plugins/shared/my_sql.c plugins/shared/my_sql.h
+	plugins/shared/my_sql.c plugins/shared/my_sql.h \
+	plugins/shared/my_tls.c plugins/shared/my_tls.h
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS)
 plugins_mysql_txc_rm_mysql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS)

@@ -37,6 +37,7 @@
 #include "base/buffer.h"
 #include "shared/findings.h"
 #include "shared/my_sql.h"
+#include "shared/my_tls.h"
 #include <txcoord/txc_rm.h>
 
 /* MariaDB's client sends a statement while the answers to earlier ones are still to come; MySQL's own does
@@ -106,7 +107,7 @@ struct txc_rm {
     char *kill_procedure; /* ends the session of another account; NULL: there is none */
     char *default_file, *default_group;
     char *ssl_ca, *ssl_cert, *ssl_key;
-    bool ssl_verify;
+    my_tls_t tls;
     bool markers;
     uint32_t port;
     uint32_t connect_timeout_ms, read_timeout_ms, fence_timeout_ms, takeover_ms;

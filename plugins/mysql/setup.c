@@ -81,7 +81,8 @@ static const char *const s_tables[] = {
 #define S_IS_NOT_SERVED "IS_USED_LOCK(CONCAT('txcoord.', agent, '.', CRC32(DATABASE()))) IS NULL"
 #define S_KEY "database_id BIGINT, agent BIGINT,\n    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT"
 
-/* A replica would stop when the agent deletes a marker that the replica never got. */
+/* A replica would stop when the agent deletes a marker that the replica never got.  Only MariaDB has
+ * skip_replication, and runs the comment with it. */
 #define S_MARK(proof)                                                                                        \
     "MODIFIES SQL DATA SQL SECURITY DEFINER\n"                                                               \
     "BEGIN\n"                                                                                                \
@@ -89,9 +90,9 @@ static const char *const s_tables[] = {
     "    IF " S_IS_NOT_SERVED " THEN\n"                                                                      \
     "        CALL txcoord_check (database_id, agent);\n"                                                     \
     "    END IF;\n"                                                                                          \
-    "    IF @@log_bin AND NOT @@sql_log_bin THEN\n"                                                          \
+    "    IF @@log_bin AND (NOT @@sql_log_bin /*M! OR @@skip_replication */) THEN\n"                                                          \
     "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31003,\n"                                             \
-    "            MESSAGE_TEXT = 'txcoord: a branch must not run with sql_log_bin = 0';\n"                    \
+    "            MESSAGE_TEXT = 'txcoord: a branch must not run with sql_log_bin = 0 or skip_replication = 1';\n"                    \
     "    END IF;\n"                                                                                          \
     "    INSERT INTO txcoord_branch VALUES (rm_id, session_id, number, token_id, letter,\n"                  \
     "        IF(one_phase, 'one-phase', 'committed'), CONNECTION_ID(), this_run, " proof ");\n"              \

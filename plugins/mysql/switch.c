@@ -67,17 +67,29 @@ static bool s_number (txc_rm_config_fn *config, void *arg, const char *key, uint
 
 static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
-    uint32_t verify = rm->ssl_ca != NULL, markers = 1;
+    uint32_t markers = 1;
     bool good = s_number (config, arg, "port", 1, 65535, &rm->port, error) &&
-                s_number (config, arg, "ssl_verify", 0, 1, &verify, error) &&
                 s_number (config, arg, "markers", 0, 1, &markers, error) &&
                 s_number (config, arg, "connect_timeout_ms", 100, 600000, &rm->connect_timeout_ms, error) &&
                 s_number (config, arg, "read_timeout_ms", 1000, 86400000, &rm->read_timeout_ms, error) &&
                 s_number (config, arg, "fence_timeout_ms", 100, 600000, &rm->fence_timeout_ms, error) &&
                 s_number (config, arg, "takeover_ms", 3000, 86400000, &rm->takeover_ms, error) &&
                 s_number (config, arg, "statement_cache", 1, 10000, &rm->statement_cache, error);
-    rm->ssl_verify = verify != 0;
     rm->markers = markers != 0;
+    return good;
+}
+
+/* Each of these keys requires TLS, even ssl_verify = 0. */
+static bool s_read_tls (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
+{
+    rm->tls.required = rm->ssl_ca || rm->ssl_cert || config (arg, "ssl_verify");
+    if (rm->ssl_key && !rm->ssl_cert) {
+        my_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "ssl_key needs ssl_cert: set both, or neither");
+        return false;
+    }
+    uint32_t verify = rm->ssl_ca != NULL;
+    bool good = s_number (config, arg, "ssl_verify", 0, 1, &verify, error);
+    rm->tls.verify = verify != 0;
     return good;
 }
 
@@ -166,7 +178,8 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     rm->fence_timeout_ms = 5000;
     rm->takeover_ms = 8000;
     rm->statement_cache = 64;
-    bool good = s_numbers (rm, config, arg, error) && s_name_recovery_user (rm, error);
+    bool good = s_numbers (rm, config, arg, error) && s_read_tls (rm, config, arg, error) &&
+                s_name_recovery_user (rm, error);
     if (good && rm->host && rm->socket) {
         my_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "host and socket are both set: remove one of the two");
         good = false;

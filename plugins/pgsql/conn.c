@@ -202,8 +202,11 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->wire = -1;
     conn->cache = pg_cache_new (rm->statement_cache);
     PQsetNoticeReceiver (pg, s_notice, conn);
+    const char *weak = pg_tls_check (pg);
     txc_rm_status_t status;
-    if (PQstatus (pg) != CONNECTION_OK || !PQenterPipelineMode (pg))
+    if (weak)
+        status = pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", weak);
+    else if (PQstatus (pg) != CONNECTION_OK || !PQenterPipelineMode (pg))
         status = s_fail_connect (conn, error);
     else
         status = s_greet (conn, error);

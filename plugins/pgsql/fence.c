@@ -14,27 +14,32 @@ enum { S_SQL_SIZE = 768, S_PAUSE_MAX_MS = 64 };
 
 /* --- ending sessions --------------------------------------------------------------- */
 
+/* A commit of our own waits until the standby has everything before it. */
+txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    conn->warned = false;
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (
+        conn, "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE (PG_SQL_SYNC_NOW),
+        0, NULL, &result, error);
+    PQclear (result);
+    if (status == TXC_RM_OK && conn->warned)
+        return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the wait for the synchronous standby was cancelled");
+    return status;
+}
+
 /* A session that was ended while it waited for a synchronous standby has prepared, or committed, on this
- * server only, and a failover would lose that.  A commit of our own waits until the standby has everything
- * before it. */
-static txc_rm_status_t s_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error)
+ * server only, and a failover would lose that. */
+static txc_rm_status_t s_await_ended (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     txc_rm_t *rm = conn->rm;
     uint32_t ended = atomic_load (&rm->sessions_ended);
     if (ended == atomic_load (&rm->sessions_awaited))
         return TXC_RM_OK;
-    conn->warned = false;
-    PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, "SELECT pg_logical_emit_message(true, 'txcoord', 'fence')",
-                                            0, NULL, &result, error);
-    PQclear (result);
-    if (status != TXC_RM_OK)
-        return status;
-    if (conn->warned)
-        return pg_fail (error, TXC_RM_RETRY, TXC_ERM,
-                        "the synchronous standby may lack changes of an ended session");
-    atomic_store (&rm->sessions_awaited, ended);
-    return TXC_RM_OK;
+    txc_rm_status_t status = pg_await_standby (conn, error);
+    if (status == TXC_RM_OK)
+        atomic_store (&rm->sessions_awaited, ended);
+    return status;
 }
 
 /* pg_terminate_backend can wait by itself, but for one session after the other, and 100 ms at least. */
@@ -57,7 +62,7 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
         if (status != TXC_RM_OK)
             return status;
         if (pid == 0)
-            return s_await_standby (conn, error);
+            return s_await_ended (conn, error);
         atomic_fetch_add (&conn->rm->sessions_ended, 1);
         if (pg_now_ms() >= until_ms)
             return pg_fail (error, TXC_RM_RETRY, TXC_ERM,
@@ -86,6 +91,8 @@ txc_rm_status_t pg_fence_others (txc_rm_conn_t *conn, txc_rm_error_t *error)
 txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error)
 {
     MAGIC_CHECK (dead, PG_CONN_MAGIC);
+    if (dead->unconfirmed) /* an administrator or a crash may have ended the session already */
+        atomic_fetch_add (&conn->rm->sessions_ended, 1);
     const char *params[] = {dead->pid, dead->started_us};
     return pg_end_sessions (conn, PG_IS_SESSION, 2, params, error);
 }

@@ -88,11 +88,12 @@ static txc_rm_status_t s_end (txc_rm_conn_t *conn, bool commit, txc_rm_status_t 
 
 /* --- settle ----------------------------------------------------------------------------- */
 
-static txc_rm_status_t s_look (txc_rm_conn_t *conn, const txc_rm_key_t *key, txc_rm_error_t *error)
+static txc_rm_status_t s_look (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool *one_phase,
+                               txc_rm_error_t *error)
 {
     static const s_command_t commands[] = {
         {"INSERT INTO txcoord.branch VALUES ($1, $2, $3, $4, $5, 'refused') ON CONFLICT DO NOTHING", 5},
-        {"SELECT state IN ('committed', 'one-phase') FROM txcoord.branch"
+        {"SELECT state IN ('committed', 'one-phase'), state = 'one-phase' FROM txcoord.branch"
          " WHERE (rm, session, n, token) = ($1, $2, $3, $4)",
          4},
         {NULL, 0}};
@@ -110,6 +111,7 @@ static txc_rm_status_t s_look (txc_rm_conn_t *conn, const txc_rm_key_t *key, txc
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "a sweep has just deleted the marker");
     else if (!pg_is_true (result, 0))
         status = pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch has not committed");
+    *one_phase = pg_is_true (result, 1);
     PQclear (result);
     return status;
 }
@@ -119,10 +121,14 @@ txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
+    bool one_phase = false;
     status = s_begin (conn, TXC_RM_RETRY, error);
     if (status == TXC_RM_OK)
-        status = s_look (conn, key, error);
-    return s_end (conn, refuse && status == TXC_RM_ABSENT, status, error);
+        status = s_look (conn, key, &one_phase, error);
+    status = s_end (conn, refuse && status == TXC_RM_ABSENT, status, error);
+    /* The answer of this commit was lost, so its session may not have waited for the standby.  Unlike a
+     * prepared branch, it could not be repeated after a failover. */
+    return status == TXC_RM_OK && one_phase ? pg_await_standby (conn, error) : status;
 }
 
 /* --- the list --------------------------------------------------------------------------- */

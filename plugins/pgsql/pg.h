@@ -36,6 +36,7 @@
 #include "base/bounds.h"
 #include "shared/findings.h"
 #include "shared/pg_sql.h"
+#include "shared/pg_tls.h"
 #include <txcoord/txc_rm.h>
 
 #define PG_RM_MAGIC   0x74786331u
@@ -82,7 +83,8 @@ struct txc_rm {
      * tenant.  No connection prepares these texts any more. */
     _Atomic uint64_t changing[PG_CHANGING_MAX / 64];
 
-    /* How often sessions were ended, and this count when a synchronous standby last had all their changes. */
+    /* How often a session may have ended with changes that a synchronous standby lacks, and this count when
+     * the standby last had all changes. */
     _Atomic uint32_t sessions_ended, sessions_awaited;
 
     char *hosts[PG_HOST_LISTS];  /* NULL: unknown, or not set */
@@ -102,7 +104,7 @@ typedef enum pg_own {
     PG_ASK,     /* true if the branch has written; fails if the open transaction is not the branch */
     PG_MARK,    /* the same, and tests the agent's lock and inserts the marker */
     PG_NO_MARK, /* the same without the marker */
-    PG_DURABLE, /* makes the commit wait for the disk */
+    PG_DURABLE, /* makes the branch's end wait for the disk and for synchronous standbys */
     PG_RESET,   /* resets all settings */
     PG_CLEAN,   /* see session.c */
     PG_CLEAN_DOUBTFUL,
@@ -147,7 +149,8 @@ struct txc_rm_conn {
     bool doomed; /* a result was cut off: may only be rolled back */
     char gid[PG_GID_SIZE];
     txc_rm_key_t key;
-    bool writes; /* the branch has written, or has begun with a statement that writes */
+    bool unconfirmed; /* COMMIT was sent, and has not ended with the confirmation of the standbys */
+    bool writes;      /* the branch has written, or has begun with a statement that writes */
 
     uint32_t branch; /* a number for it */
     bool doubtful;   /* a text of it is not known to be harmless */
@@ -408,6 +411,8 @@ txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
 
 /* --- fence.c -------------------------------------------------------- */
 
+/* Waits until the synchronous standbys have all that this server has written: OK, RETRY, LOST. */
+txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Ends the sessions of pg_stat_activity for which `where` holds, and waits until they are gone: OK, RETRY,
  * LOST.  With OK, error.text names one of them, or is empty if there was none. */
 txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,

@@ -25,9 +25,9 @@ void pg_send_ask (txc_rm_conn_t *conn)
 }
 
 /* Sends the commands that come before PREPARE TRANSACTION or COMMIT.  Deferred triggers run first, so that no
- * code of the application runs after the marker.  The application's settings go last, so that the branch
- * waits for the disk and for standbys as the work role does.  Unless one_phase, the marker is inserted in any
- * case. */
+ * code of the application runs after the marker.  The application's settings go last.  The role's settings
+ * then count, which a client can have changed too, so PG_DURABLE follows.  Unless one_phase, the marker is
+ * inserted in any case. */
 static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
 {
     enum { LOCK = 2, KEY, ONE_PHASE = KEY + PG_KEY_PARAMS, PARAMS };
@@ -42,9 +42,10 @@ static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
     else
         pg_send_own (conn, PG_NO_MARK, LOCK + 1, params);
     pg_send_own (conn, PG_RESET, 0, NULL);
+    pg_send_own (conn, PG_DURABLE, 0, NULL);
 }
 
-enum { S_MARKER_COMMANDS = 3 };
+enum { S_MARKER_COMMANDS = 4 };
 
 /* --- the vote ------------------------------------------------------------ */
 
@@ -220,15 +221,22 @@ static txc_rm_status_t s_precheck (txc_rm_conn_t *conn, txc_rm_error_t *error)
 }
 
 /* Marks and commits the branch, in one phase or as the last resource.  If the wait for a synchronous standby
- * is given up, the branch has committed all the same. */
+ * is given up, the branch has committed on this server only.  That counts as a lost answer: the agent reads
+ * the marker after pg_fence, which waits for the standby. */
 static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool one_phase, txc_rm_error_t *error)
 {
     s_send_marker (conn, one_phase);
-    pg_send_own (conn, PG_DURABLE, 0, NULL);
     pg_send_sql (conn, "COMMIT", 0, NULL);
     pg_send_clean (conn, true);
     pg_send_sync (conn);
-    return s_read_end (conn, S_MARKER_COMMANDS + 2, "COMMIT", error);
+    txc_rm_status_t status = s_read_end (conn, S_MARKER_COMMANDS + 1, "COMMIT", error);
+    if (status == TXC_RM_OK && conn->warned) {
+        conn->lost = true;
+        status = pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
+                          "the synchronous standby did not confirm the commit, which a failover could lose");
+    }
+    conn->unconfirmed = status == TXC_RM_LOST;
+    return status;
 }
 
 txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)

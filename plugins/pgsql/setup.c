@@ -280,6 +280,16 @@ static const char *s_login (s_setup_t *self, txc_rm_account_t account, const cha
                            : self->request->login (self->request->arg, account, name, is_new, self->error);
 }
 
+/* remote_apply is stronger than on.  So a role keeps it, or takes it from the administrator's session. */
+static bool s_has_remote_apply (s_setup_t *self, const char *name)
+{
+    return s_ask (
+        self,
+        "SELECT current_setting('synchronous_commit') = 'remote_apply' OR EXISTS (SELECT FROM pg_roles"
+        " WHERE rolname = $1::text AND 'synchronous_commit=remote_apply' = ANY (rolconfig))",
+        name);
+}
+
 /* The agent needs the settings, whatever the defaults of the server are.  A committed branch must be on disk,
  * and an open branch may wait for its next statement. */
 static void s_make_role (s_setup_t *self, txc_rm_account_t account, const s_role_t *role)
@@ -290,7 +300,8 @@ static void s_make_role (s_setup_t *self, txc_rm_account_t account, const s_role
     const char *password = s_login (self, account, role->name, is_new);
     if (password && is_new)
         s_set_password (self, role, password);
-    s_change (self, "ALTER ROLE %s SET synchronous_commit = on", role->sql);
+    s_change (self, "ALTER ROLE %s SET synchronous_commit = %s", role->sql,
+              s_has_remote_apply (self, role->name) ? "remote_apply" : "on");
     s_change (self, "ALTER ROLE %s SET default_transaction_read_only = off", role->sql);
     s_change (self, "ALTER ROLE %s SET idle_in_transaction_session_timeout = 0", role->sql);
 }
@@ -451,9 +462,15 @@ static void s_connect (s_setup_t *self)
         return;
     const char *keywords[] = {"dbname", "password", "client_encoding", "fallback_application_name", NULL};
     const char *values[] = {self->request->url, self->request->password, "UTF8", "txctl setup", NULL};
-    self->pg = PQconnectdbParams (keywords, values, 1);
+    const char *weak = pg_tls_check_conninfo (self->request->url);
+    if (!weak) {
+        self->pg = PQconnectdbParams (keywords, values, 1);
+        weak = pg_tls_check (self->pg);
+    }
     const char *why = PQerrorMessage (self->pg);
-    if (PQstatus (self->pg) != CONNECTION_OK)
+    if (weak)
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "cannot connect: %s", weak);
+    else if (PQstatus (self->pg) != CONNECTION_OK)
         pg_fail (self->error, TXC_RM_ERROR, PQconnectionNeedsPassword (self->pg) ? TXC_EPERM : TXC_ERMFAIL,
                  "cannot connect: %.*s", (int) strcspn (why, "\n"), why);
 }

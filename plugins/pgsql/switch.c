@@ -52,6 +52,7 @@ static bool s_check_conninfo (const char *conninfo, txc_rm_error_t *error)
     }
     char *problem = NULL;
     PQconninfoOption *options = PQconninfoParse (conninfo, &problem);
+    const char *weak = pg_tls_check_conninfo (conninfo);
     bool password = false;
     for (const PQconninfoOption *at = options; at && at->keyword; at++)
         password |= strcmp (at->keyword, "password") == 0 && at->val != NULL;
@@ -62,7 +63,9 @@ static bool s_check_conninfo (const char *conninfo, txc_rm_error_t *error)
     else if (password)
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                  "conninfo must not contain a password: use password_file, or libpq's passfile or service");
-    bool ok = options && !password;
+    else if (weak)
+        pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%s", weak);
+    bool ok = options && !password && !weak;
     PQfreemem (problem);
     PQconninfoFree (options);
     return ok;

@@ -27,7 +27,7 @@ enum {
 enum {
     MY_NOT_SERVED = 31001,     /* the agent's lock is not held for this database on this server */
     MY_OTHER_DATABASE = 31002, /* the same, and the database has another identity */
-    MY_NOT_LOGGED = 31003,     /* the session has sql_log_bin = 0 */
+    MY_NOT_LOGGED = 31003,     /* the session has sql_log_bin = 0, or skip_replication = 1 */
     MY_NO_MARKER = 31004       /* the open transaction did not insert the marker */
 };
 

@@ -101,7 +101,8 @@ void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t
         s_become (branch->owner, become);
     pg_sql_add (self, PG_SQL_RUN_DEFERRED);
     pg_sql_add (self, PG_SQL_LOGIN_ROLE);
-    pg_sql_add (self, "SELECT " PG_SQL_GUARDED ("%s", "%s") "%s", is_branch, mark, become);
+    pg_sql_add (self, "SELECT " PG_SQL_GUARDED ("%s", "%s") ", " PG_SQL_DURABLE (PG_SQL_SYNC_RESTORED) "%s",
+                is_branch, mark, become);
 }
 
 void pg_sql_prepare (pg_sql_t *self, const char *gid)

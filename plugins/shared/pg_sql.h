@@ -63,6 +63,21 @@
 /* Only the role that has logged in needs the privilege to mark, whatever role the application has set. */
 #define PG_SQL_LOGIN_ROLE "SET LOCAL ROLE NONE"
 
+#define PG_SQL_SYNC_NOW "pg_catalog.current_setting('synchronous_commit')"
+
+/* Restores the default of synchronous_commit for this transaction, and is that value.  remote_apply stays. */
+#define PG_SQL_SYNC_RESTORED                                                                                 \
+    "CASE WHEN " PG_SQL_SYNC_NOW " OPERATOR(pg_catalog.=) 'remote_apply' THEN 'remote_apply'"                \
+    " ELSE pg_catalog.set_config('synchronous_commit', NULL, true) END"
+
+/* Two columns that make the transaction's end wait for the disk and for synchronous standbys.  sync is one of
+ * the two expressions above.  A cancelled wait shows only in a warning, so the server must send warnings. */
+#define PG_SQL_DURABLE(sync)                                                                                 \
+    "CASE WHEN " sync " OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')"                                   \
+    " THEN pg_catalog.set_config('synchronous_commit', 'on', true) END,"                                     \
+    " CASE WHEN pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=)"                    \
+    " ANY ('{error,fatal,panic}') THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+
 /* A format, for the gid. */
 #define PG_SQL_PREPARE "PREPARE TRANSACTION '%s'"
 
@@ -131,7 +146,8 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation,
 void pg_sql_begin_and_ask (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms,
                            const char *columns);
 
-/* Marks the branch.  The first value of the last statement is true if the branch has written. */
+/* Marks the branch, and makes its end durable.  The first value of the last statement is true if the branch
+ * has written. */
 void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker);
 
 void pg_sql_prepare (pg_sql_t *self, const char *gid);

@@ -33,7 +33,8 @@ pkginclude_HEADERS += src/include/txcoord/txc_xopen_pg.h
 pkgconfig_DATA += src/libtxcoord-tx/libtxcoord-tx-pg.pc
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-pg.la
 endif
-src_libtxcoord_tx_libtxcoord_tx_pg_la_SOURCES = src/libtxcoord-tx/pg.c
+src_libtxcoord_tx_libtxcoord_tx_pg_la_SOURCES = src/libtxcoord-tx/pg.c plugins/shared/pg_tls.c plugins/shared/pg_tls.h
+src_libtxcoord_tx_libtxcoord_tx_pg_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 src_libtxcoord_tx_libtxcoord_tx_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_pg_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-pg.la $(LIBPQ_LIBS)
 src_libtxcoord_tx_libtxcoord_tx_pg_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
@@ -45,7 +46,8 @@ pkginclude_HEADERS += src/include/txcoord/txc_xopen_mysql.h
 pkgconfig_DATA += src/libtxcoord-tx/libtxcoord-tx-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-mysql.la
 endif
-src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c
+src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c \
+	plugins/shared/my_tls.c plugins/shared/my_tls.h
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-mysql.la \

@@ -12,6 +12,7 @@
 #include <txcoord/txc_xopen_mysql.h>
 
 #include "secret/secret.h"
+#include "shared/my_tls.h"
 
 enum { PASSWORD_MAX = 256 };
 
@@ -76,9 +77,19 @@ static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: password_file %.100s: %s", rm->name, rm->password_file, why);
         return false;
     }
-    bool good = mysql_real_connect (mysql, rm->host, rm->user, rm->password_file ? password : NULL,
-                                    rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS) != NULL;
+    my_tls_t tls = {0};
+    why = my_tls_demand (&tls, mysql, rm->default_file, rm->default_group);
+    bool good = !why && mysql_real_connect (mysql, rm->host, rm->user, rm->password_file ? password : NULL,
+                                            rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
     explicit_bzero (password, sizeof password);
+    if (good)
+        why = my_tls_check (&tls, mysql);
+    if (why) { /* the program keeps the handle, and must not be able to use this session */
+        snprintf (error, TXC_TX_ERROR_SIZE, "%s: %s", rm->name, why);
+        mysql_close (mysql);
+        mysql_init (mysql);
+        return false;
+    }
     self->connected = good && s_settle (mysql, rm);
     if (!self->connected)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: %.200s", rm->name, mysql_error (mysql));

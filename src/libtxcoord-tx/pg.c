@@ -10,6 +10,8 @@
 #include <txcoord/txc_pg.h>
 #include <txcoord/txc_xopen_pg.h>
 
+#include "shared/pg_tls.h"
+
 /* libpq's messages end with a line feed, and may have several lines. */
 static void s_say (char *error, const char *rm, const char *text)
 {
@@ -23,8 +25,9 @@ static void s_say (char *error, const char *rm, const char *text)
 static int s_settle (PGconn *conn, const txc_xopen_rm_t *rm, char *error)
 {
     static const char *const levels[] = {NULL, "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"};
-    if (PQstatus (conn) != CONNECTION_OK) {
-        s_say (error, rm->name, PQerrorMessage (conn));
+    const char *why = PQstatus (conn) == CONNECTION_OK ? pg_tls_check (conn) : PQerrorMessage (conn);
+    if (why) {
+        s_say (error, rm->name, why);
         return TXC_ERMFAIL;
     }
     if (rm->isolation == TXC_ISOLATION_DEFAULT)
@@ -42,6 +45,11 @@ static int s_settle (PGconn *conn, const txc_xopen_rm_t *rm, char *error)
 
 static void *s_open (const txc_xopen_rm_t *rm, char *error)
 {
+    const char *why = pg_tls_check_conninfo (rm->conninfo);
+    if (why) {
+        s_say (error, rm->name, why);
+        return NULL;
+    }
     char seconds[16];
     snprintf (seconds, sizeof seconds, "%u", (rm->connect_timeout_ms + 999) / 1000);
     /* What conninfo says of the same stands above it. */

@@ -474,10 +474,14 @@ static void s_marked_and_prepared (enlisted_t *self, const txc_sql_reply_t *repl
 static void s_committed (enlisted_t *self, const txc_sql_reply_t *reply)
 {
     self->found |= reply->n_values > 0;
-    if (s_has_tag (reply, "COMMIT"))
-        script_end (self, WORK_OK);
-    else
+    if (!s_has_tag (reply, "COMMIT"))
         s_refuse (self, reply);
+    else if (reply->warned) { /* the agent reads the marker, and waits for the standby before it answers */
+        script_blame (self, TXC_ERMFAIL, NULL,
+                      "the synchronous standby did not confirm the commit, which a failover could lose");
+        script_end (self, WORK_LOST);
+    } else
+        script_end (self, WORK_OK);
 }
 
 /* --- finishing a prepared branch ----------------------------------------------------------------- */

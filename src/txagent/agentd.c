@@ -187,6 +187,7 @@ static agent_rm_t s_describe (const served_t *served)
                      .sessions = plugin->sessions != NULL,
                      .detaches = plugin->detaches,
                      .last_resource = served->target.last_resource,
+                     .prepares_late = !served->early_prepare,
                      .service = plugin->is_service,
                      .waits_ms = plugin->sessions ? plugin->sessions->lock_waits_ms : 0,
                      .max_branches = served->max_branches};

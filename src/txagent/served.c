@@ -48,6 +48,7 @@ const config_key_t agent_keys[] = {
     {"rm/?/max_branches", KEY_INT, 0, NULL, 1, 100000, NULL},
     {"rm/?/markers", KEY_BOOL, 0, "1", 0, 0, "branches insert commit markers, if the plugin has them"},
     {"rm/?/last_resource", KEY_BOOL, 0, "0", 0, 0, "takes part without preparing, as the last resource"},
+    {"rm/?/early_prepare", KEY_BOOL, 0, "1", 0, 0, "a branch is prepared together with its last statement"},
     {"rm/?/lock_timeout", KEY_DURATION, 0, "10s", 0, 3600000, NULL},
     {"rm/?/accept", KEY_NAME, KEY_REPEATABLE | KEY_RELOADABLE, NULL, 0, 0, "the name of a check of txctl doctor"},
     {"rm/?/statement_size", KEY_SIZE, 0, "1M", KILO, STATEMENT_MAX + KILO, NULL},
@@ -238,6 +239,7 @@ static void s_limits (served_t *self, const section_t *section)
     target->service_connections = (uint32_t) s_int (section, "service_connections");
     bool given = s_is_given (section, "max_branches");
     self->max_branches = given ? (uint32_t) s_int (section, "max_branches") : target->connections;
+    self->early_prepare = s_int (section, "early_prepare") != 0;
     target->lock_timeout_ms = (uint32_t) s_int (section, "lock_timeout");
     target->statement_size = (size_t) s_int (section, "statement_size");
     target->result_size = (size_t) s_int (section, "result_size");
@@ -253,6 +255,10 @@ static int s_read_markers (target_t *target, const section_t *section, errinfo_t
         return error_set (error, TXC_ECONFIG,
                           "rm/%s/markers: the plugin '%s' has no commit markers; remove the key", section->rm,
                           plugin->name);
+    if (plugin->is_service && !s_int (section, "early_prepare"))
+        return error_set (error, TXC_ECONFIG,
+                          "rm/%s/early_prepare: the call of a service is its prepare; remove the key",
+                          section->rm);
     if (target->last_resource && !plugin->can_be_last)
         return error_set (error, TXC_ECONFIG,
                           "rm/%s/last_resource: the plugin '%s' cannot be a last resource", section->rm,

@@ -1,7 +1,7 @@
 # Databases that fail over or do not answer, folders that are put back from copies, and the manual's procedures for all
 # of that.
 copies_suites = tests/integration/copies tests/integration/procedures tests/integration/failover \
-	tests/integration/other_copies tests/integration/silent_databases
+	tests/integration/other_copies tests/integration/silent_databases tests/integration/early_prepare
 if HAVE_PGSQL
 if HAVE_MYSQL
 PLAIN_TESTS += $(copies_suites)

@@ -218,6 +218,22 @@ static void read_only_branch_is_not_prepared_without_a_marker (void **state)
     mysql_close (my);
 }
 
+/* A replica can be told to filter such transactions out. */
+static void branch_that_skips_replication_is_refused (void **state)
+{
+    (void) state;
+    fx_needs_mariadb();
+    s_app_t app;
+    s_name (&app, fx_admin_connection());
+    assert_int_equal (fx_try (app.my, "SET skip_replication = 1"), 0);
+    if (atoi (fx_value ("SELECT @@log_bin"))) {
+        s_expect_no_begin (&app, TXC_EINVAL);
+        assert_says (app.enlisted.done.error, "skip_replication");
+    } else
+        assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
+    mysql_close (app.my);
+}
+
 /* A replica would get the sweep's DELETE, but not the row. */
 static void branch_that_escapes_the_binary_log_is_refused (void **state)
 {
@@ -485,6 +501,7 @@ int my_enlisted_tests (void)
         cmocka_unit_test_setup (application_cannot_change_markers, fx_fresh),
         cmocka_unit_test_setup (read_only_branch_is_not_prepared_without_a_marker, fx_fresh),
         cmocka_unit_test_setup (branch_that_escapes_the_binary_log_is_refused, fx_fresh),
+        cmocka_unit_test_setup (branch_that_skips_replication_is_refused, fx_fresh),
         cmocka_unit_test_setup (branch_that_its_application_ended_is_not_retryable, fx_fresh),
         cmocka_unit_test_setup (session_is_listed_only_while_it_has_its_branch, fx_fresh),
         cmocka_unit_test_setup (session_with_another_transaction_is_not_ended, fx_fresh),

@@ -616,6 +616,94 @@ static void test_a_session_is_not_ended_in_the_middle_of_its_prepare_or_commit (
     }
 }
 
+/* The application lowers its settings in the session, and again in a deferred trigger. */
+static void s_debit_carelessly (app_t *app)
+{
+    s_sql (app, DEBIT);
+    s_sql (app, "INSERT INTO careless VALUES (1)");
+    s_sql (app, "SET synchronous_commit = off");
+    s_sql (app, "SET client_min_messages = error");
+}
+
+static void *s_settle (void *arg)
+{
+    static txc_rm_status_t status;
+    status = settle (arg, false);
+    return &status;
+}
+
+/* The agent does not report the commit of this branch while its standby lacks it. */
+static void s_assert_unconfirmed (branch_t *id)
+{
+    pthread_t thread;
+    void *status;
+    assert_int_equal (pthread_create (&thread, NULL, s_settle, id), 0);
+    cancel_wait_for_standby();
+    assert_int_equal (pthread_join (thread, &status), 0);
+    assert_status (*(txc_rm_status_t *) status, TXC_RM_RETRY);
+}
+
+static void test_no_setting_of_an_application_spares_its_branch_the_standby (void **state)
+{
+    (void) state;
+    admin ("CREATE TABLE careless (k int)", "GRANT ALL ON careless TO shop",
+           "CREATE FUNCTION hurry() RETURNS trigger LANGUAGE plpgsql"
+           " AS 'BEGIN SET LOCAL synchronous_commit = local; RETURN NULL; END'",
+           "CREATE CONSTRAINT TRIGGER hurry AFTER INSERT ON careless INITIALLY DEFERRED FOR EACH ROW"
+           " EXECUTE FUNCTION hurry()",
+           NULL);
+    for (int i = 0; i < 2 * WAYS; i++) {
+        bool prepares = i % 2 == 0;
+        app_t app;
+        pthread_t thread;
+        s_begin_for (&app, i / 2);
+        s_debit_carelessly (&app);
+        await_standby (true);
+        app.enlisted.op = prepares ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE;
+        assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
+        cancel_wait_for_standby();
+        assert_int_equal (pthread_join (thread, NULL), 0);
+        assert_int_equal (app.enlisted.done.status, prepares ? WORK_ROLLED_BACK : WORK_LOST);
+        assert_int_equal (prepared(), 0);
+        if (!prepares)
+            s_assert_unconfirmed (&app.id);
+        await_standby (false);
+        assert_status (settle (&app.id, false), prepares ? TXC_RM_ABSENT : TXC_RM_OK);
+        assert_string_equal (s_sql (&app, "SHOW synchronous_commit"), "off");
+        PQfinish (app.pg);
+    }
+    admin ("DROP TABLE careless", "DROP FUNCTION hurry", NULL);
+}
+
+/* txgate gives the same statements to programs. */
+static void test_the_statements_that_mark_raise_synchronous_commit_and_never_lower_it (void **state)
+{
+    (void) state;
+    static const struct {
+        const char *of_role, *of_branch, *wanted;
+    } cases[] = {{"off", "DEFAULT", "on"},
+                 {"on", "local", "on"},
+                 {"remote_write", "DEFAULT", "on"},
+                 {"off", "remote_apply", "remote_apply"},
+                 {"remote_apply", "off", "remote_apply"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char role[128];
+        snprintf (role, sizeof role, "shop options=--synchronous_commit=%s", cases[i].of_role);
+        app_t app;
+        s_connect_to (&app, role, "bank", false);
+        pg_sql_branch_t branch = {.gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK, .markers = i % 2};
+        pg_sql_t begin = {0}, mark = {0};
+        pg_sql_begin (&begin, &branch, TXC_ISOLATION_DEFAULT, 60000);
+        pg_sql_add (&begin, "SET LOCAL synchronous_commit = %s", cases[i].of_branch);
+        pg_sql_mark (&mark, &branch, PG_SQL_ALWAYS);
+        for (int k = 0; k < begin.n + mark.n; k++)
+            s_sql (&app, k < begin.n ? begin.statements[k] : mark.statements[k - begin.n]);
+        assert_string_equal (s_sql (&app, "SHOW synchronous_commit"), cases[i].wanted);
+        s_sql (&app, "ROLLBACK");
+        PQfinish (app.pg);
+    }
+}
+
 /* It can be a part of a deadlock across databases, which only the end of a session resolves. */
 static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock (void **state)
 {
@@ -659,6 +747,8 @@ const struct CMUnitTest pgsql_enlisted_tests[] = {
     TEST (test_the_agent_finds_and_ends_the_session_of_an_open_branch),
     TEST (test_a_session_with_another_transaction_is_not_taken_for_the_branch),
     TEST (test_a_session_is_not_ended_in_the_middle_of_its_prepare_or_commit),
+    TEST (test_no_setting_of_an_application_spares_its_branch_the_standby),
+    TEST (test_the_statements_that_mark_raise_synchronous_commit_and_never_lower_it),
     TEST (test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock),
 };
 const size_t pgsql_enlisted_count = sizeof pgsql_enlisted_tests / sizeof pgsql_enlisted_tests[0];

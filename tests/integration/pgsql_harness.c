@@ -136,6 +136,12 @@ void await_standby (bool wait)
     admin ("CHECKPOINT", NULL);
 }
 
+void cancel_wait_for_standby (void)
+{
+    admin_wait ("SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'",
+                "1");
+}
+
 void serve (bool held)
 {
     static PGconn *holder;

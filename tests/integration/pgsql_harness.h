@@ -73,6 +73,8 @@ const char *markers (void);
 void install (const char *database, const char *user, const char *arguments);
 /* Makes commits wait for a synchronous standby that never comes, or no longer. */
 void await_standby (bool wait);
+/* Waits until one session waits for that standby, and cancels this wait. */
+void cancel_wait_for_standby (void);
 /* Makes a session of the recovery role hold AGENT_LOCK, as that of a running agent does; or ends that
  * session. */
 void serve (bool held);

@@ -350,6 +350,58 @@ static void test_a_cancelled_wait_for_the_synchronous_standby_is_a_no (void **st
     assert_balance ("1000");
 }
 
+/* A client can change the settings of the role that runs its statements. */
+static void test_no_setting_of_the_work_role_spares_a_branch_the_standby (void **state)
+{
+    (void) state;
+    admin ("ALTER ROLE txagent SET synchronous_commit = local",
+           "ALTER ROLE txagent SET client_min_messages = error", NULL);
+    await_standby (true);
+    s_vote_without_its_standby (false);
+    s_vote_without_its_standby (true);
+    await_standby (false);
+    admin ("ALTER ROLE txagent SET synchronous_commit = on", "ALTER ROLE txagent RESET client_min_messages",
+           NULL);
+}
+
+static void *s_cancel_wait (void *arg)
+{
+    cancel_wait_for_standby();
+    return arg;
+}
+
+/* The commit cannot be undone.  The agent learns of it only after its fence, which waits for the standby. */
+static void test_a_commit_that_its_standby_has_not_confirmed_is_not_reported (void **state)
+{
+    (void) state;
+    for (int is_last = 0; is_last < 2; is_last++) {
+        configure ((config_t[]){{"last_resource", is_last ? "1" : "0"}, {NULL, NULL}});
+        branch_t b;
+        pthread_t thread;
+        begin (&b);
+        assert_status (run (&b, DEBIT), TXC_RM_OK);
+        await_standby (true);
+        assert_int_equal (pthread_create (&thread, NULL, s_cancel_wait, NULL), 0);
+        txc_rm_status_t answer = is_last ? vote (&b) : end (&b, TXC_RM_END_ONE_PHASE);
+        assert_int_equal (pthread_join (thread, NULL), 0);
+        assert_status (answer, TXC_RM_LOST);
+        /* The fence must also wait if it finds no session to end. */
+        admin ("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'txagent'",
+               NULL);
+        txc_rm_conn_t *conn = recovering();
+        assert_int_equal (pthread_create (&thread, NULL, s_cancel_wait, NULL), 0);
+        answer = plugin->connection->fence (conn, b.conn, &b.error);
+        assert_int_equal (pthread_join (thread, NULL), 0);
+        assert_status (answer, TXC_RM_RETRY);
+        await_standby (false);
+        assert_status (plugin->connection->fence (conn, b.conn, &b.error), TXC_RM_OK);
+        assert_status (settle (&b, false), TXC_RM_OK);
+        plugin->connection->disconnect (&conn);
+        done (&b);
+    }
+    assert_balance ("990");
+}
+
 /* Its commit is the decision, so it must be forced, even if the role's setting has changed since the check.
  */
 static void test_the_commit_of_a_last_resource_is_on_disk (void **state)
@@ -390,6 +442,8 @@ const struct CMUnitTest pgsql_vote_tests[] = {
     TEST (test_a_serializable_reader_that_has_voted_is_never_the_one_to_fail),
     TEST (test_a_failed_branch_does_not_commit_in_one_phase),
     TEST (test_a_cancelled_wait_for_the_synchronous_standby_is_a_no),
+    TEST (test_no_setting_of_the_work_role_spares_a_branch_the_standby),
+    TEST (test_a_commit_that_its_standby_has_not_confirmed_is_not_reported),
     TEST (test_the_commit_of_a_last_resource_is_on_disk),
 };
 const size_t pgsql_vote_count = sizeof pgsql_vote_tests / sizeof pgsql_vote_tests[0];

@@ -210,11 +210,12 @@ class _Psycopg2(_Psycopg):
                 if sql == "COMMIT" and self._status() == self._module.extensions.TRANSACTION_STATUS_INTRANS:
                     self._tpc_commit()  # says COMMIT, and is over for the driver, too
                     self._begun = False
-                    return Reply(tag=sql)
-                cursor.execute(sql)
-                row = cursor.fetchone() if cursor.description else None
+                    tag, row = sql, None
+                else:
+                    cursor.execute(sql)
+                    tag, row = cursor.statusmessage or "", cursor.fetchone() if cursor.description else None
                 warned = any(notice.startswith("WARNING") for notice in notices)
-                return Reply(tag=cursor.statusmessage or "", values=tuple(row or ()), warned=warned)
+                return Reply(tag=tag, values=tuple(row or ()), warned=warned)
         except self._module.Error as error:
             if self._connection.closed == 1:  # 2: lost
                 return CLOSED

@@ -575,8 +575,8 @@ static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
 
     /* A member of a three-phase commit needs the leader's request, which names the other members.  A last
      * resource must wait for all other votes. */
-    bool may_vote_early =
-        branch->id.gtrid.mode != MODE_3PC && !context->config.rms[branch->id.rm].last_resource;
+    const agent_rm_t *rm = &context->config.rms[branch->id.rm];
+    bool may_vote_early = branch->id.gtrid.mode != MODE_3PC && !rm->last_resource && !rm->prepares_late;
     int rc = statements_add (&branch->statements, exec, exec->exec.last && may_vote_early,
                              context->config.max_queued);
     if (rc == TXC_EOVERLOAD) {

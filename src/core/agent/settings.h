@@ -13,6 +13,7 @@ typedef struct agent_rm {
     bool sessions; /* the plugin can list open branches and waits for locks, and end sessions */
     bool detaches; /* a prepared branch belongs to no connection (PostgreSQL), so it is unpinned at once */
     bool last_resource;    /* cannot prepare, so its commit is its vote.  This needs markers */
+    bool prepares_late;    /* a branch is prepared at its commit, never with its last statement */
     bool service;          /* its branches are calls: try, confirm, cancel */
     uint32_t waits_ms;     /* for how long the server caches its list of waits for locks */
     uint32_t max_branches; /* [100] */

@@ -1,0 +1,112 @@
+#include "config.h"
+
+#include "my_tls.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+/* --- the option file ----------------------------------------------------------------------------- */
+
+static bool s_begins (const char *text, const char *prefix)
+{
+    return strncasecmp (text, prefix, strlen (prefix)) == 0;
+}
+
+static bool s_is_read (const char *name, const char *group)
+{
+    return strcasecmp (name, "client") == 0 || strcasecmp (name, "client-server") == 0 ||
+           strcasecmp (name, "client-mariadb") == 0 || (group && strcasecmp (name, group) == 0);
+}
+
+static bool s_is_off (const char *value)
+{
+    return strcmp (value, "0") == 0 || strcasecmp (value, "off") == 0 || strcasecmp (value, "false") == 0 ||
+           strcasecmp (value, "disabled") == 0;
+}
+
+/* The beginning of the name decides, so that a misspelt option counts, and MySQL's ssl-mode too. */
+static void s_note_option (my_tls_t *self, const char *line)
+{
+    char name[64] = "", value[64] = "";
+    if (sscanf (line, " %63[^= \t\r\n]%*[= \t\"']%63[^ \t\r\n\"'#]", name, value) < 1)
+        return;
+    const char *option = s_begins (name, "loose") && name[5] ? name + 6 : name;
+    if ((!s_begins (option, "ssl") && !s_begins (option, "tls")) || s_is_off (value))
+        return;
+    self->required = true;
+    self->verify |= s_begins (value, "verify_") || strcasestr (option, "verify") != NULL;
+}
+
+static bool s_read_file (my_tls_t *self, const char *path, const char *group)
+{
+    FILE *file = fopen (path, "re");
+    if (!file)
+        return false;
+    bool is_read = false;
+    for (char line[4096], name[128]; fgets (line, sizeof line, file);) {
+        if (sscanf (line, " [ %127[^] \t]", name) == 1)
+            is_read = s_is_read (name, group);
+        else if (is_read)
+            s_note_option (self, line);
+    }
+    bool good = !ferror (file);
+    fclose (file);
+    return good;
+}
+
+/* --- the two client libraries -------------------------------------------------------------------- */
+
+#ifdef MARIADB_PACKAGE_VERSION
+static void s_require (MYSQL *my, bool verify)
+{
+    my_bool enforce = 1, verifies = verify;
+    mysql_options (my, MYSQL_OPT_SSL_ENFORCE, &enforce);
+    mysql_options (my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verifies);
+}
+
+static bool s_verifies (MYSQL *my)
+{
+    my_bool verifies = 0;
+    mysql_get_option (my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verifies);
+    return verifies != 0;
+}
+#else
+static void s_require (MYSQL *my, bool verify)
+{
+    unsigned int mode = verify ? SSL_MODE_VERIFY_IDENTITY : SSL_MODE_REQUIRED;
+    mysql_options (my, MYSQL_OPT_SSL_MODE, &mode);
+}
+
+static bool s_verifies (MYSQL *my)
+{
+    unsigned int mode = 0;
+    mysql_get_option (my, MYSQL_OPT_SSL_MODE, &mode);
+    return mode >= SSL_MODE_VERIFY_CA;
+}
+#endif
+
+const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *file, const char *group)
+{
+    if (file && !s_read_file (self, file, group))
+        return "default_file cannot be read, so its options for TLS would be ignored: correct its name or "
+               "its "
+               "permissions";
+    if (self->required)
+        s_require (my, self->verify);
+    return NULL;
+}
+
+const char *my_tls_check (const my_tls_t *self, MYSQL *my)
+{
+    bool required = self->required || my->options.ssl_ca || my->options.ssl_capath || my->options.ssl_cert ||
+                    my->options.ssl_key || my->options.ssl_cipher;
+    if (required && !mysql_get_ssl_cipher (my))
+        return "an option asks for TLS, but the connection has none: turn TLS on in the server, or remove "
+               "all "
+               "ssl options, also from the option file";
+    if (self->verify && !s_verifies (my))
+        return "an option file turns off the verification of the server's TLS certificate: remove that "
+               "option";
+    return NULL;
+}
