@@ -475,6 +475,19 @@ static void test_the_scripts_can_be_run_again_and_give_the_agent_little (void **
     done (&b);
 }
 
+static void test_the_setup_does_not_lower_remote_apply (void **state)
+{
+    (void) state;
+    static const char roles[] = "SELECT string_agg(rolname, ' ') FROM pg_roles"
+                                " WHERE 'synchronous_commit=remote_apply' = ANY (rolconfig)";
+    admin ("ALTER ROLE txagent SET synchronous_commit = remote_apply", NULL);
+    install ("bank", "postgres", "");
+    assert_string_equal (admin_value (roles), "txagent");
+    admin ("ALTER ROLE txagent SET synchronous_commit = local", NULL);
+    install ("bank", "postgres", "");
+    assert_string_equal (admin_value (roles), "");
+}
+
 const struct CMUnitTest pgsql_setup_tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, fresh_bank, nothing_left)
     TEST (test_a_wrong_configuration_is_refused_with_its_key),
@@ -487,6 +500,7 @@ const struct CMUnitTest pgsql_setup_tests[] = {
     TEST (test_the_check_spares_the_agents_of_other_databases_and_resource_managers),
     TEST (test_each_database_has_an_identity_that_the_script_keeps),
     TEST (test_nothing_needs_a_superuser),
+    TEST (test_the_setup_does_not_lower_remote_apply),
     TEST (test_the_view_and_the_plugin_tell_who_waits_behind_a_branch),
     TEST (test_the_scripts_can_be_run_again_and_give_the_agent_little),
 };
