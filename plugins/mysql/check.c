@@ -145,7 +145,7 @@ static txc_rm_status_t s_check_recover (const s_checking_t *checking)
     if (rc == MY_XA_RMERR)
         return s_refuse (checking,
                          "an account of the agent may not list prepared branches (XA_RECOVER_ADMIN): run "
-                         "txctl setup in the database");
+                         "txctl setup");
     return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_OK;
 }
 

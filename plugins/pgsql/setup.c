@@ -376,16 +376,27 @@ static void s_grant_schemas (s_setup_t *self)
     PQclear (grants);
 }
 
+/* A later run, for example with --app, must not undo what the administrator has revoked since the first one.
+ */
+static bool s_wants_schemas (s_setup_t *self)
+{
+    static const char has_mark[] = "SELECT EXISTS (SELECT FROM pg_proc p, aclexplode(proacl) a, pg_roles r"
+                                   " WHERE p.oid = to_regproc('txcoord.mark') AND r.oid = a.grantee"
+                                   " AND rolname = $1::text)";
+    return !self->request->no_grants &&
+           (self->request->schemas || !s_ask (self, has_mark, self->runner.name));
+}
+
 static void s_grant (s_setup_t *self)
 {
+    if (s_wants_schemas (self))
+        s_grant_schemas (self);
     s_change (self, "GRANT SELECT, INSERT, UPDATE, DELETE ON txcoord.branch, txcoord.swept TO %s",
               self->recovery.sql);
     s_grant_statistics (self);
     s_let_prepare (self, &self->runner);
     if (self->app.name)
         s_let_prepare (self, &self->app);
-    if (!self->request->no_grants)
-        s_grant_schemas (self);
 }
 
 /* --- what the administrator is told ----------------------------------------------------------- */
