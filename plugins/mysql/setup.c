@@ -261,7 +261,7 @@ static bool s_exists (s_setup_t *self, const s_account_t *account)
     return false;
 }
 
-/* MariaDB writes CREATE USER into its binary log as it is, so it gets a hash.  But a server that validates
+/* MariaDB writes CREATE USER into its binary log unchanged, so we send a hash.  But a server that validates
  * passwords refuses hashes.  MySQL hides the password in its logs. */
 static void s_create_account (s_setup_t *self, const s_account_t *account, const char *password)
 {

@@ -265,7 +265,7 @@ static void s_set_password (s_setup_t *self, const s_role_t *role, const char *p
         return;
     }
     char *hash = PQencryptPasswordConn (self->pg, password, role->name, "scram-sha-256");
-    if (hash) /* it has only the characters of Base64, '$' and ':' */
+    if (hash) /* the hash has only the characters of Base64, '$' and ':' */
         s_change (self, "ALTER ROLE %s PASSWORD '%s'", role->sql, hash);
     else
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "libpq cannot hash a password: %.150s",
