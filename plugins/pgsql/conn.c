@@ -58,7 +58,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
     /* A machine that is silent for 5 s counts as gone, because a failover takes hardly longer.  Its kernel
      * answers the probes however busy the server is. */
     const char *const options[][2] = {
-        {"connect_timeout", pg_has_several_hosts (rm) ? "3" : "10"}, /* for each host */
+        {"connect_timeout", pg_searches_hosts (rm, first_host) ? "2" : "10"}, /* for each host */
         {"keepalives_idle", "2"},
         {"keepalives_interval", "1"},
         {"keepalives_count", "3"},

@@ -37,9 +37,9 @@ static const char *s_names (const txc_rm_t *rm)
     return rm->hosts[PG_HOST] ? rm->hosts[PG_HOST] : rm->hosts[PG_HOSTADDR];
 }
 
-bool pg_has_several_hosts (const txc_rm_t *rm)
+bool pg_searches_hosts (const txc_rm_t *rm, uint32_t first_host)
 {
-    return s_from (s_names (rm), 1) != NULL;
+    return first_host == PG_ANY_HOST && s_from (s_names (rm), 1) != NULL;
 }
 
 uint32_t pg_host_of (const txc_rm_t *rm, const PGconn *pg)
@@ -71,6 +71,6 @@ void pg_lead_to_host (txc_rm_conn_t *conn)
 void pg_stop_leading (txc_rm_conn_t *conn)
 {
     if (conn->leads)
-        atomic_store (&conn->rm->first_host, 0);
+        atomic_store (&conn->rm->first_host, PG_ANY_HOST);
     conn->leads = false;
 }

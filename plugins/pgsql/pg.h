@@ -58,6 +58,8 @@ enum {
 /* The keywords of libpq that can have a list, with one item for each host. */
 enum { PG_HOST, PG_HOSTADDR, PG_PORT, PG_HOST_LISTS };
 
+#define PG_ANY_HOST UINT32_MAX /* instead of the position of a host: the primary is not known */
+
 typedef struct pg_cache pg_cache_t;
 typedef struct pg_entry pg_entry_t;
 
@@ -88,7 +90,7 @@ struct txc_rm {
     _Atomic uint32_t sessions_ended, sessions_awaited;
 
     char *hosts[PG_HOST_LISTS];  /* NULL: unknown, or not set */
-    _Atomic uint32_t first_host; /* the position of the host that new connections try first */
+    _Atomic uint32_t first_host; /* the position of the host that new connections try first, or PG_ANY_HOST */
 
     /* Another agent that holds the lock.  Only `check` uses these. */
     char holder_heard[PG_HEARD_SIZE]; /* when the server last heard that agent, by the server's clock */
@@ -186,7 +188,8 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
 
 /* --- hosts.c -------------------------------------------------------- */
 
-bool pg_has_several_hosts (const txc_rm_t *rm);
+/* True if a connection must search several hosts for the primary. */
+bool pg_searches_hosts (const txc_rm_t *rm, uint32_t first_host);
 /* Returns the position in conninfo of the host that an open connection has reached. */
 uint32_t pg_host_of (const txc_rm_t *rm, const PGconn *pg);
 /* Returns a copy of one of rm->hosts that begins with the item `first`, or NULL if nothing would change. */

@@ -157,7 +157,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
                                txc_rm_error_t *error)
 {
     *rm_p = NULL;
-    txc_rm_t rm = {.magic = PG_RM_MAGIC};
+    txc_rm_t rm = {.magic = PG_RM_MAGIC, .first_host = PG_ANY_HOST};
     if (!PQisthreadsafe())
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "this libpq is not thread-safe");
     if (!s_check_conninfo (config (arg, "conninfo"), error) ||

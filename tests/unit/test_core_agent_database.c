@@ -171,6 +171,18 @@ static void an_order_waits_for_a_running_scan (void **state)
     assert_int_equal (rig_expect (rig, MSG_SWEEP_REQUEST)->sweep_request.cursor.slot, 9);
 }
 
+static void no_long_pause_follows_an_attempt_that_has_waited_for_a_time_out (void **state)
+{
+    rig_t *rig = *state;
+    rig_start (rig);
+    for (int i = 0; i < 3; i++) {
+        rig_pass (rig, 2000);
+        rig_answer (rig, WORK_RECOVER, WORK_LOST);
+        rig_pass (rig, 50);
+        assert_non_null (rig_work (rig, WORK_RECOVER));
+    }
+}
+
 static void a_damaged_list_is_dropped (void **state)
 {
     rig_t *rig = *state;
@@ -418,6 +430,7 @@ int main (void)
         TEST (another_cluster_is_followed_only_after_a_silence),
         TEST (a_repeated_order_is_not_swept_again),
         TEST (an_order_waits_for_a_running_scan),
+        TEST (no_long_pause_follows_an_attempt_that_has_waited_for_a_time_out),
         TEST (a_damaged_list_is_dropped),
         TEST (the_markers_are_read_after_the_cursor_has_the_new_epoch),
         TEST (an_incomplete_list_of_commits_is_not_sent),

@@ -181,6 +181,21 @@ static void a_prepare_whose_answer_was_lost_never_votes_yes (void **state)
     assert_null (rig_work (rig, WORK_ROLLBACK)); /* Only the leader decides about a prepared branch. */
 }
 
+/* Its application has long been told of the failure, and may wait for the rows of this branch. */
+static void a_lost_prepare_that_shows_up_after_an_outage_is_asked_about_at_once (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    branch_id_t id = rig_active (rig, MODE_2PC);
+    rig_deliver (rig, rig_about (rig, MSG_PREPARE, &id));
+    rig_answer (rig, WORK_PREPARE, WORK_LOST);
+    rig_pass (rig, 6000);
+    rig_drop_messages (rig);
+    rig_done (rig, (work_done_t){.op = WORK_SETTLE, .status = WORK_PREPARED, .marked = true});
+    rig_pass (rig, 1);
+    rig_expect (rig, MSG_INQUIRY);
+}
+
 static void a_vote_answers_in_the_epoch_of_its_request (void **state)
 {
     rig_t *rig = *state;
@@ -507,6 +522,7 @@ int main (void)
         TEST (a_failed_statement_is_a_final_no),
         TEST (a_commit_that_names_another_count_is_refused),
         TEST (a_prepare_whose_answer_was_lost_never_votes_yes),
+        TEST (a_lost_prepare_that_shows_up_after_an_outage_is_asked_about_at_once),
         TEST (a_vote_answers_in_the_epoch_of_its_request),
         TEST (a_read_only_branch_stays_open_until_the_decision),
         TEST (a_read_only_branch_that_was_released_takes_its_vote_back),

@@ -423,7 +423,12 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error)
         self->scan_due_ms = context->now_ms + STANDBY_POLL_MS;
         return DATABASE_TAKEN;
     }
-    self->scan_due_ms = context_again_ms (context, self->trouble_ms, ATTACH_LEAST_MS, ATTACH_MOST_MS);
+
+    /* The time of the attempt counts as a part of the pause, because it may have waited for a vanished host.
+     */
+    uint64_t again_ms = context_again_ms (context, self->trouble_ms, ATTACH_LEAST_MS, ATTACH_MOST_MS);
+    self->scan_due_ms =
+        later_ms (again_ms - (context->now_ms - self->scan_began_ms), context->now_ms + ATTACH_LEAST_MS);
     return DATABASE_DETACHED;
 }
 

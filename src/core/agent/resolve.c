@@ -571,12 +571,16 @@ static void s_is_held (resolve_t *self, branch_t *branch, const work_done_t *don
 
 static void s_settled (resolve_t *self, branch_t *branch, const work_done_t *done)
 {
+    /* The branch has outlived a lost connection, and may have held its locks during a whole failover. */
+    bool has_waited = branch->lock != done->lock && !branch->request && !s_is_decided (branch);
     switch (done->status) {
     case WORK_PREPARED:
         branch->marked |= done->marked;
         branch->lock = done->lock;
         branch->seen_ms = self->context->now_ms;
         s_move (self, branch, PREPARED);
+        if (has_waited)
+            heap_set (&self->timers, &branch->timer, self->context->now_ms);
         s_advance (self, branch);
         break;
     case WORK_HELD:
