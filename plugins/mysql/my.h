@@ -15,8 +15,12 @@
  *     markers.c  settles branches by their markers, lists and sweeps markers
  *     proof.c    tells the markers of the agent's branches from forged ones
  *     sessions.c the sessions of applications, and lock waits
- *     check.c    what would lose data later; the database's identity
+ *     ending.c   ends the session of another account
+ *     check.c    checks the server and the accounts, and identifies the database
+ *     examine.c  reports the settings that can lose data
  *     lock.c     the locks that let only one agent serve a database
+ *     setup.c    creates the accounts, the grants and the markers' tables
+ *     url.c      parses the URL of txctl setup
  *
  * A branch runs with autocommit off.  XA START travels in front of the first
  * statement without waiting for its answer; should it fail, the statement has

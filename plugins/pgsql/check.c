@@ -174,7 +174,7 @@ txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
                           void *arg, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    pg_lead_to_host (conn);
+    pg_prefer_host (conn);
     txc_rm_status_t status = s_check_rights (conn, NULL, error);
     if (status == TXC_RM_OK)
         status = pg_lock (conn, instance, lock, warn, arg, error);

@@ -229,7 +229,7 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
         return;
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     MAGIC_CLEAR (conn, PG_CONN_MAGIC);
-    pg_stop_leading (conn);
+    pg_forget_host (conn);
     PQfinish (conn->pg);
     if (conn->wire >= 0)
         close (conn->wire);

@@ -62,15 +62,15 @@ char *pg_rotate_hosts (const char *list, uint32_t first)
     return rotated;
 }
 
-void pg_lead_to_host (txc_rm_conn_t *conn)
+void pg_prefer_host (txc_rm_conn_t *conn)
 {
-    conn->leads = true;
+    conn->set_first_host = true;
     atomic_store (&conn->rm->first_host, conn->host);
 }
 
-void pg_stop_leading (txc_rm_conn_t *conn)
+void pg_forget_host (txc_rm_conn_t *conn)
 {
-    if (conn->leads)
+    if (conn->set_first_host)
         atomic_store (&conn->rm->first_host, PG_ANY_HOST);
-    conn->leads = false;
+    conn->set_first_host = false;
 }

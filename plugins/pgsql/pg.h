@@ -3,6 +3,7 @@
  *
  *     switch.c   the table of functions, and the configuration
  *     conn.c     connect and disconnect
+ *     hosts.c    the order in which the hosts of a conninfo are tried
  *     aside.c    cancel and cut off a session, over another connection
  *     pipe.c     commands in libpq's pipeline, and their errors
  *     sql.c      the screen: refuses SQL that would end a branch by mistake
@@ -18,6 +19,7 @@
  *     lock.c     the agent's locks
  *     fence.c    find and end sessions
  *     waits.c    sessions that wait for locks
+ *     setup.c    creates the roles, the grants and the markers' tables
  *
  * A connection stays in libpq's pipeline mode.  A branch's first statement is
  * sent together with BEGIN, and its last one together with the marker and
@@ -137,12 +139,12 @@ struct txc_rm_conn {
     /* The session at the server.  Its start tells it from a later session with the same pid. */
     char pid[PG_NUMBER_SIZE], started_us[PG_NUMBER_SIZE];
     char user[PG_USER_SIZE];
-    bool lost;       /* the connection is unusable */
-    bool pooled;     /* a pooler between the agent and the server changes the sessions */
-    uint64_t lock;   /* the agent's lock, once `ping` or `check` has succeeded; else 0 */
-    bool holds_lock; /* this session holds the agent's lock */
-    uint32_t host;   /* the position of its host in conninfo */
-    bool leads;      /* rm->first_host is its host */
+    bool lost;           /* the connection is unusable */
+    bool pooled;         /* a pooler between the agent and the server changes the sessions */
+    uint64_t lock;       /* the agent's lock, once `ping` or `check` has succeeded; else 0 */
+    bool holds_lock;     /* this session holds the agent's lock */
+    uint32_t host;       /* the position of its host in conninfo */
+    bool set_first_host; /* pg_prefer_host has made its host rm->first_host */
 
     /* the branch */
     pg_phase_t phase;
@@ -194,9 +196,10 @@ bool pg_searches_hosts (const txc_rm_t *rm, uint32_t first_host);
 uint32_t pg_host_of (const txc_rm_t *rm, const PGconn *pg);
 /* Returns a copy of one of rm->hosts that begins with the item `first`, or NULL if nothing would change. */
 char *pg_rotate_hosts (const char *list, uint32_t first);
-/* New connections try the host of this one first, until it is lost or closed. */
-void pg_lead_to_host (txc_rm_conn_t *conn);
-void pg_stop_leading (txc_rm_conn_t *conn);
+/* Makes new connections try the host of this one first. */
+void pg_prefer_host (txc_rm_conn_t *conn);
+/* Undoes pg_prefer_host, if that was called for this connection, which is now lost or closed. */
+void pg_forget_host (txc_rm_conn_t *conn);
 
 /* --- aside.c -------------------------------------------------------- */
 

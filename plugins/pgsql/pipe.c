@@ -392,7 +392,7 @@ txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     conn->lost = true;
     pg_let_go (conn);
-    pg_stop_leading (conn);
+    pg_forget_host (conn);
     const char *text = PQerrorMessage (conn->pg);
     int length = (int) strcspn (text, "\n");
     return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to PostgreSQL was lost%s%.*s",

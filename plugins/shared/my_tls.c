@@ -13,6 +13,7 @@ static bool s_begins (const char *text, const char *prefix)
     return strncasecmp (text, prefix, strlen (prefix)) == 0;
 }
 
+/* True if the client library reads the options of the group with this name. */
 static bool s_is_read (const char *name, const char *group)
 {
     return strcasecmp (name, "client") == 0 || strcasecmp (name, "client-server") == 0 ||
@@ -89,9 +90,8 @@ static bool s_verifies (MYSQL *my)
 const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *file, const char *group)
 {
     if (file && !s_read_file (self, file, group))
-        return "default_file cannot be read, so its options for TLS would be ignored: correct its name or "
-               "its "
-               "permissions";
+        return "default_file cannot be read, so its options for TLS would be ignored: "
+               "correct its name or its permissions";
     if (self->required)
         s_require (my, self->verify);
     return NULL;
@@ -102,9 +102,8 @@ const char *my_tls_check (const my_tls_t *self, MYSQL *my)
     bool required = self->required || my->options.ssl_ca || my->options.ssl_capath || my->options.ssl_cert ||
                     my->options.ssl_key || my->options.ssl_cipher;
     if (required && !mysql_get_ssl_cipher (my))
-        return "an option asks for TLS, but the connection has none: turn TLS on in the server, or remove "
-               "all "
-               "ssl options, also from the option file";
+        return "an option asks for TLS, but the connection has none: "
+               "turn TLS on in the server, or remove all ssl options, also from the option file";
     if (self->verify && !s_verifies (my))
         return "an option file turns off the verification of the server's TLS certificate: remove that "
                "option";

@@ -19,7 +19,7 @@ enum {
     LOOKUP_MS = 1000,              /* between two lookups */
     TURN_MS = 500,                 /* before the next address is tried; doubles, for slow handshakes */
     TURN_MAX_MS = 8000,
-    LOOK_MS = 100,          /* the longest time between two looks without a connection */
+    LOOK_MS = 100,          /* the longest time between two calls of host_look without a connection */
     LOOK_CONNECTED_MS = 250 /* and with one */
 };
 
@@ -31,7 +31,8 @@ typedef struct addresses {
 
 /* --- lookups ---------------------------------------------------------------- */
 
-/* A host and a thread share a lookup.  The first to leave it sets `is_left`, and the second one frees it. */
+/* A host and a thread share a lookup.  The first to leave it sets `is_left`, and the second one frees it.  So
+ * a host that finds `is_left` set knows that the thread has stored its result. */
 typedef struct lookup {
     atomic_bool is_left;
     endpoint_t endpoint;

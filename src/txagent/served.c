@@ -245,7 +245,8 @@ static void s_limits (served_t *self, const section_t *section)
     target->result_size = (size_t) s_int (section, "result_size");
 }
 
-static int s_read_markers (target_t *target, const section_t *section, errinfo_t *error)
+/* Reads markers and last_resource.  Refuses these and early_prepare if the plugin cannot obey them. */
+static int s_read_commit_keys (target_t *target, const section_t *section, errinfo_t *error)
 {
     const txc_rm_switch_t *plugin = target->plugin;
     bool wants_markers = s_int (section, "markers") != 0;
@@ -296,7 +297,7 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
     if (rc == TXC_OK)
         rc = s_check_keys (&section, self->module.plugin, error);
     if (rc == TXC_OK)
-        rc = s_read_markers (&self->target, &section, error);
+        rc = s_read_commit_keys (&self->target, &section, error);
     if (rc == TXC_OK) {
         txc_rm_error_t rm_error = {0};
         txc_rm_status_t status =

@@ -19,10 +19,10 @@ enum { CLOCK_MS = 2000 }; /* by how much a clock may differ from that of txctl *
 typedef struct s_doctor {
     const ctl_options_t *options;
     cluster_t cluster;
-    json_t *status; /* of the leader; if none leads, of any replica */
-    json_t
-        *daemons; /* the status of each replica and agent that has answered, by "replica 1" or "agent pg" */
-    json_t *checks, *failovers;
+    json_t *status;  /* of the leader; if none leads, of any replica */
+    json_t *daemons; /* the status of each daemon that has answered, by "replica 1" or "agent pg" */
+    json_t *checks;
+    json_t *failovers; /* the sentence that says what a failover can lose, by resource manager */
 } s_doctor_t;
 
 /* --- the list --------------------------------------------------------------------- */
@@ -62,7 +62,7 @@ static void s_add (s_doctor_t *self, const char *subject, const char *check, con
                          "consequence", consequence, "remedy", remedy));
 }
 
-/* Says that the check has passed, unless the list has it already. */
+/* Says that the check has passed, unless the list has a result of it for any subject. */
 static void s_pass (s_doctor_t *self, const char *subject, const char *check, const char *text)
 {
     size_t index;
@@ -93,7 +93,8 @@ static void s_check_clock (s_doctor_t *self, const char *who, const json_t *answ
            "times in logs and ages of transactions are wrong", "run NTP on all machines");
 }
 
-/* Asks each daemon of the list for its status.  kind: "replica" or "agent", the member with its name. */
+/* Asks each daemon of the list for its status.  kind: "replica" or "agent", the JSON key of a daemon's name.
+ * consequence: of a daemon that does not answer. */
 static void s_ask_daemons (s_doctor_t *self, const json_t *list, const char *kind, const char *consequence)
 {
     json_t *request = json_pack ("{s:s}", "command", "status"), *answer;
@@ -236,7 +237,7 @@ static const json_t *s_at_agent (const s_doctor_t *self, const json_t *rm)
     return cluster_find_rm (json_object_get (self->daemons, who), tool_admin_text (rm, "rm"));
 }
 
-static void s_check_service (s_doctor_t *self, const json_t *rm)
+static void s_check_served (s_doctor_t *self, const json_t *rm)
 {
     const char *name = tool_admin_text (rm, "rm"), *state = tool_admin_text (rm, "state");
     if (strcmp (state, "up") == 0)
@@ -289,7 +290,7 @@ static void s_check_database (s_doctor_t *self, const json_t *rm, const json_t *
     const char *error = !examined                               ? "its agent has not examined it"
                         : tool_admin_bool (examined, "looking") ? "the examination takes too long"
                                                                 : tool_admin_text (examined, "error");
-    s_check_service (self, rm);
+    s_check_served (self, rm);
     if (*error && tool_admin_bool (rm, "up"))
         s_add (self, name, "examination", "failed", json_string (error), "its checks are missing or old",
                "run txctl doctor again, with a longer --timeout");
