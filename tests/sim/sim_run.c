@@ -325,14 +325,18 @@ static bool s_lacks_majority (const sim_t *sim, const sim_tx_t *tx)
 }
 
 /* True if no member can end this branch.  A copy of the database has brought it back, or a standby lacks the
- * member's journal, or the group has logged the abort and released the member. */
+ * member's journal, or the group has released the member, or no vote has reached a journal. */
 static bool s_has_no_member (const sim_t *sim, const sim_branch_t *branch)
 {
     if (branch->tx->gtrid.mode != MODE_3PC)
         return false;
-    if (s_lacks_majority (sim, branch->tx))
+    const sim_tx_t *tx = branch->tx;
+    bool has_any = false, is_released = tx->logged == SIM_OUTCOME_ABORT || tx->logged_end;
+    SIM_EACH_BRANCH (other, tx)
+        has_any |= other->member_durable;
+    if (!has_any || is_released || s_lacks_majority (sim, tx))
         return true;
-    return branch->reappeared || sim_check_is_away (sim, branch) || branch->tx->logged == SIM_OUTCOME_ABORT;
+    return branch->reappeared || sim_check_is_away (sim, branch);
 }
 
 static const sim_branch_t *s_abandoned (const sim_t *sim)

@@ -931,6 +931,35 @@ static void an_operator_is_not_promised_an_abort_that_only_members_can_decide (v
     assert_int_equal (w.records[REC_ABORT], 0);
 }
 
+/* The members abort, and one of them reports a commit by hand before the leader has recorded the abort. */
+static void an_early_report_of_a_member_is_awaited_again (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_NO, HEUR_COMMITTED);
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_NO;
+    s_send (AGENT, decided);
+    assert_null (s_sent (MSG_OUTCOME));
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_NO, HEUR_COMMITTED);
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_MIXED);
+}
+
+static void an_operator_cannot_abort_in_a_log_that_is_known_to_be_old (void **state)
+{
+    (void) state;
+    unsigned copy = w.log_size;
+    gtrid_t gtrid = s_commit (1);
+    s_sweep (A);
+    s_restore_log (copy);
+    s_hello();
+    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_ELOGLOSS);
+    assert_int_equal (w.records[REC_ABORT], 0);
+}
+
 static void a_database_without_markers_accepts_by_its_cursor (void **state)
 {
     (void) state;
@@ -1209,6 +1238,8 @@ int main (void)
         TEST (a_log_learns_the_commit_of_members_before_it_is_accepted),
         TEST (an_operator_cannot_explain_the_marker_of_a_member),
         TEST (a_log_that_no_database_has_checked_learns_no_abort),
+        TEST (an_early_report_of_a_member_is_awaited_again),
+        TEST (an_operator_cannot_abort_in_a_log_that_is_known_to_be_old),
         TEST (a_leader_that_has_forgotten_its_precommit_does_not_abort_alone),
         TEST (an_operator_is_not_promised_an_abort_that_only_members_can_decide),
         TEST (a_database_without_markers_accepts_by_its_cursor),

@@ -875,8 +875,9 @@ void replica_vote (replica_t *self, const msg_t *message)
     const protocol_t *protocol = protocol_of (&gtx->gtrid);
     if (protocol->members_decide && message->vote.vote == VOTE_YES &&
         epoch_compare (message->vote.cast, self->epoch) != 0) {
-        replica_terminate (self,
-                           gtx); /* the branch voted for an earlier leader, which may have sent PreCommit */
+        /* The branch is prepared, but it has voted for an earlier leader, which may have sent PreCommit. */
+        branch->ref.vote = VOTE_YES;
+        replica_terminate (self, gtx);
         return;
     }
     branch->vote = message->vote.vote;
@@ -924,6 +925,11 @@ void replica_phase2_done (replica_t *self, const msg_t *message)
         return; /* after End a sweep may have deleted the marker, so a missing marker means nothing */
     gtx_branch_t *branch = &gtx->branches[place];
     branch->ref.marked |= message->phase2_done.marked;
+
+    /* A member can report before this leader knows the decision.  Its marker shows that it had voted yes, so
+     * the answer to the application must wait until it reports again. */
+    if (protocol_of (&gtx->gtrid)->members_decide && message->phase2_done.marked)
+        branch->ref.vote = VOTE_YES;
     replica_acknowledged (self, gtx, branch, message);
 }
 

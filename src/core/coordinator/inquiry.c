@@ -417,6 +417,16 @@ static bool s_resolve_unexplained (replica_t *self, const event_t *event)
     return is_found;
 }
 
+/* True if a database's cursor proves that the log is an older copy, which may lack this transaction's commit.
+ */
+static bool s_may_lack_commit (const replica_t *self, const gtrid_t *gtrid)
+{
+    for (uint32_t i = 0; i < self->n_databases; i++)
+        if (self->databases[i].check == CHECK_FAILED_CURSOR)
+            return !replica_knows_all_of (self, gtrid);
+    return false;
+}
+
 void replica_resolve (replica_t *self, const event_t *event)
 {
     ASSERT (event->type == EVENT_RESOLVE);
@@ -437,6 +447,9 @@ void replica_resolve (replica_t *self, const event_t *event)
     } else if (registry_recall (&self->registry, &event->gtrid, &decision) || (gtx && !gtx_is_open (gtx)))
         s_resolved (self, event, TXC_EPROTO,
                     "nothing is in doubt: the outcome is on record or being recorded");
+    else if (s_may_lack_commit (self, &event->gtrid))
+        s_resolved (self, event, TXC_ELOGLOSS,
+                    "the log is an older copy, and may lack this transaction's commit: see txctl status");
     else if (!gtx && !commit && s_resolve_unexplained (self, event))
         s_resolved (self, event, TXC_OK,
                     "the branch that was committed by hand is being recorded as heuristic");
