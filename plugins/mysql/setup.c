@@ -18,7 +18,8 @@
 
 #include "my.h"
 
-enum { S_NAME_SIZE = 272, S_QUOTED_SIZE = 2 * S_NAME_SIZE + 2, S_NO_SUCH_GRANT = 1141 };
+enum { S_NAME_SIZE = 272, S_QUOTED_SIZE = 2 * S_NAME_SIZE + 2 };
+enum { S_DATABASE_DENIED = 1044, S_NO_SUCH_GRANT = 1141, S_PRIVILEGE_DENIED = 1227 };
 
 typedef struct s_account {
     char user[S_NAME_SIZE], host[S_NAME_SIZE];
@@ -342,15 +343,27 @@ static void s_privilege_row (void *arg, char **values, const unsigned long *size
     s_change (self, "GRANT %s TO %s", values[0], self->runner.sql);
 }
 
+/* The administrator of a managed service lacks DELETE HISTORY, and may not revoke it even from an account
+ * that does not have it. */
+static bool s_has_delete_history (s_setup_t *self, const s_account_t *account)
+{
+    char grantee[2 * S_NAME_SIZE + 8], escaped[2 * sizeof grantee], sql[sizeof escaped + 200];
+    snprintf (grantee, sizeof grantee, "'%s'@'%s'", account->user, account->host);
+    mysql_real_escape_string (self->conn->my, escaped, grantee, (unsigned long) strlen (grantee));
+    snprintf (sql, sizeof sql,
+              "SELECT COUNT(*) > 0 FROM information_schema.SCHEMA_PRIVILEGES"
+              " WHERE PRIVILEGE_TYPE = 'DELETE HISTORY' AND TABLE_SCHEMA = DATABASE() AND GRANTEE = '%s'",
+              escaped);
+    return s_ask (self, sql);
+}
+
 /* A privilege on the whole database (*) would include the tables of the markers.  REVOKE ALL needs more
  * privileges than the administrator of a managed service has.  In MariaDB, REVOKE fails if the account has no
  * privilege there at all, so the GRANT comes first. */
 static void s_limit_database (s_setup_t *self)
 {
     bool mariadb = self->conn->mariadb;
-    bool has_history =
-        mariadb && s_ask (self, "SELECT COUNT(*) > 0 FROM information_schema.SCHEMA_PRIVILEGES"
-                                " WHERE PRIVILEGE_TYPE = 'DELETE HISTORY' AND TABLE_SCHEMA = DATABASE()");
+    bool has_history = mariadb && s_has_delete_history (self, &self->runner);
     s_change (self, "GRANT CREATE TEMPORARY TABLES ON * TO %s", self->runner.sql);
     s_change (
         self,
@@ -528,6 +541,18 @@ static void s_begin (s_setup_t *self)
         s_say (self, TXC_RM_SAY_SQL, "SET NAMES utf8mb4;\n%s;\nUSE %s", mode, database);
 }
 
+static void s_explain_denial (s_setup_t *self)
+{
+    txc_rm_error_t *error = self->error;
+    if (error->native != S_DATABASE_DENIED && error->native != MY_TABLE_DENIED &&
+        error->native != S_PRIVILEGE_DENIED)
+        return;
+    char said[sizeof error->text];
+    copy_text (said, sizeof said, error->text);
+    snprintf (error->text, sizeof error->text,
+              "%.180s: use an administrator with the privileges that txctl(8) lists", said);
+}
+
 static void s_run (s_setup_t *self)
 {
     const txc_rm_setup_t *request = self->request;
@@ -544,6 +569,7 @@ static void s_run (s_setup_t *self)
     if (request->app || request->account || request->kill_procedure)
         s_grant_ending (self);
     s_tell_restart (self);
+    s_explain_denial (self);
 }
 
 /* `open` would try to derive the name of the recovery account from that of the administrator. */

@@ -92,6 +92,14 @@ bool my_url_parse (my_url_t *self, const char *url, txc_rm_error_t *error)
                      "the URL has a wrong escape in its %s: write %% as %%25", s_keys[i]);
             return false;
         }
+    /* The client library would use its default socket, which can belong to another server. */
+    const char *host = my_url_value (self, "host");
+    if (my_url_value (self, "port") && !my_url_value (self, "socket") &&
+        (!host || strcmp (host, "localhost") == 0)) {
+        my_fail (error, TXC_RM_ERROR, TXC_EINVAL,
+                 "localhost means a Unix socket, which has no port: write 127.0.0.1, or leave the port out");
+        return false;
+    }
     if (my_url_value (self, "database"))
         return true;
     my_fail (error, TXC_RM_ERROR, TXC_EINVAL,

@@ -437,6 +437,21 @@ static void s_add_option (buffer_t *conninfo, const char *keyword, const char *v
     }
 }
 
+/* True if the options name several hosts, and do not say which of them is wanted. */
+static bool s_lists_any_server (const PQconninfoOption *options)
+{
+    bool several = false, chooses = false;
+    for (const PQconninfoOption *at = options; at && at->keyword; at++) {
+        if (!at->val || !*at->val)
+            continue;
+        if (strcmp (at->keyword, "host") == 0 || strcmp (at->keyword, "hostaddr") == 0)
+            several |= strchr (at->val, ',') != NULL;
+        if (strcmp (at->keyword, "target_session_attrs") == 0)
+            chooses = strcmp (at->val, "any") != 0;
+    }
+    return several && !chooses;
+}
+
 /* The agent reaches and verifies the server as the administrator did, but has its own credentials. */
 static void s_tell_conninfo (const s_setup_t *self)
 {
@@ -458,6 +473,9 @@ static void s_tell_conninfo (const s_setup_t *self)
             if (strcmp (at->keyword, shared[i]) == 0 && at->val && *at->val &&
                 !(at->compiled && strcmp (at->val, at->compiled) == 0))
                 s_add_option (&conninfo, at->keyword, at->val);
+    /* Without this option, the agent would stay with a standby that comes first in the list. */
+    if (s_lists_any_server (options))
+        s_add_option (&conninfo, "target_session_attrs", "read-write");
     PQconninfoFree (options);
     s_add_option (&conninfo, "user", self->request->work);
     buffer_add (&conninfo, "", 1);

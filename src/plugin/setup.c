@@ -88,8 +88,12 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
         return strerror (errno);
     if (access (login->file, F_OK) == 0)
         return is_new ? secret_read_line (login->file, self->password, sizeof self->password) : NULL;
+    if (errno != ENOENT)
+        return strerror (errno);
     if (!is_new) {
-        fprintf (options->notes, "The account %s exists, and keeps its password. There is no file %s.\n",
+        fprintf (options->notes,
+                 "The account %s exists, and keeps its password. There is no file %s: write the password "
+                 "into it, or set a new one with ALTER USER first.\n",
                  login->user, login->file);
         login->file[0] = '\0';
         return NULL;
