@@ -112,7 +112,7 @@ static int s_examine_settings (txc_rm_conn_t *conn, const findings_t *findings, 
 
 typedef struct s_replication {
     /* Semi-synchronous replication. */
-    bool is_enabled, is_active, is_after_sync, waits_without_replica;
+    bool is_enabled, is_active, is_after_sync, waits_without_replica, has_clients;
     unsigned long long timeout_ms;
     /* Group Replication. */
     bool is_eventual; /* a new primary serves before it has applied its backlog */
@@ -137,6 +137,8 @@ static void s_read_variable (void *arg, char **values, const unsigned long *size
         self->is_enabled = is_on;
     else if (s_ends_with (name, "_status"))
         self->is_active = is_on;
+    else if (s_ends_with (name, "_clients"))
+        self->has_clients = strcmp (value, "0") != 0;
     else if (s_ends_with (name, "_wait_point"))
         self->is_after_sync = strcmp (value, "AFTER_SYNC") == 0;
     else if (strstr (name, "_wait_no_"))
@@ -210,13 +212,27 @@ static void s_examine_group (const s_replication_t *self, const findings_t *find
 
 static void s_examine_semi_sync (const s_replication_t *self, const findings_t *findings)
 {
-    if (self->is_active)
+    /* The status stays ON without a replica, until a commit has waited for the whole time-out. */
+    if (self->is_active && !self->has_clients)
+        findings_add (
+            findings,
+            &(txc_rm_finding_t){
+                .check = "replication",
+                .result = TXC_RM_WARNING,
+                .text = "semi-synchronous replication is on, but no such replica is connected",
+                .consequence = "every prepare and commit waits until one connects, if the binary log is on",
+                .remedy = "start a replica with rpl_semi_sync_slave_enabled = ON (in MySQL: "
+                          "rpl_semi_sync_replica_enabled)",
+                .failover = "No semi-synchronous replica is connected, and a failover to any other replica "
+                            "can lose prepared and committed branches."});
+    else if (self->is_active)
         findings_add (
             findings,
             &(txc_rm_finding_t){.check = "replication",
                                 .text = "commits wait for a semi-synchronous replica",
                                 .failover = "A failover loses nothing, if the semi-synchronous replica that "
-                                            "has received most applies its relay log and is then promoted."});
+                                            "has received most applies its relay log and is then promoted, "
+                                            "and if no filter of the replication leaves this database out."});
     char text[128];
     if (self->waits_without_replica)
         snprintf (text, sizeof text, "the primary waits only %llu ms for a replica", self->timeout_ms);

@@ -18,22 +18,30 @@ enum {
     S_SQL_ASCII,
     S_VERSION,
     S_NAMES_STANDBYS,
+    S_REQUIRED,
     S_STANDBYS,
-    S_SYNCHRONOUS,
+    S_HIDDEN,
+    S_CONFIRMING,
+    S_CONFIRMING_OTHERS,
     S_SLOTS
 };
 
-/* Logical decoding and backups also have senders, but no server that could be promoted.  Without
- * pg_read_all_stats, sync_state is NULL. */
+/* Logical decoding and backups also have senders, but no server that could be promoted.  They confirm commits
+ * like standbys if synchronous_standby_names matches them, as "*" does.  Without pg_read_all_stats,
+ * sync_state is NULL. */
 static const char s_settings[] =
     "SELECT current_setting('max_prepared_transactions'), NOT current_setting('fsync')::bool,"
     " NOT current_setting('full_page_writes')::bool, NOT current_setting('autovacuum')::bool,"
     " current_setting('server_encoding') = 'SQL_ASCII', current_setting('server_version'),"
-    " current_setting('synchronous_standby_names') <> '', count(*),"
-    " count(*) FILTER (WHERE coalesce(sync_state, 'sync') IN ('sync', 'quorum')),"
+    " current_setting('synchronous_standby_names') <> '',"
+    " coalesce(substring(current_setting('synchronous_standby_names') FROM '([0-9]+) *[(]'), '1'),"
+    " count(*) FILTER (WHERE is_standby), count(*) FILTER (WHERE sync_state IS NULL),"
+    " count(*) FILTER (WHERE sync_state <> 'async'),"
+    " count(*) FILTER (WHERE sync_state <> 'async' AND NOT is_standby),"
     " (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active)"
-    " FROM pg_stat_replication WHERE application_name NOT IN ('pg_basebackup', 'pg_receivewal') AND NOT"
-    " EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')";
+    " FROM (SELECT sync_state, application_name !~ '^(pg_basebackup|pg_receivewal|barman_.*)$' AND NOT"
+    " EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"
+    " AS is_standby FROM pg_stat_replication) senders";
 
 static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const findings_t *findings)
 {
@@ -99,7 +107,23 @@ static void s_examine_tls (const txc_rm_conn_t *conn, const findings_t *findings
 static txc_rm_finding_t s_replication (const PGresult *settings)
 {
     bool names_standbys = pg_is_true (settings, S_NAMES_STANDBYS);
-    if (names_standbys && pg_get_int8 (settings, 0, S_SYNCHRONOUS) > 0)
+    uint64_t required = pg_get_int8 (settings, 0, S_REQUIRED);
+    uint64_t confirming = pg_get_int8 (settings, 0, S_CONFIRMING);
+    if (names_standbys && pg_get_int8 (settings, 0, S_HIDDEN) > 0)
+        return (txc_rm_finding_t){
+            .result = TXC_RM_WARNING,
+            .text = "the recovery role may not see which standbys are synchronous",
+            .consequence = "a wrong synchronous_standby_names is not noticed",
+            .remedy = "GRANT pg_read_all_stats (or pg_monitor) TO the agent's recovery role",
+            .failover = "It is not known whether a standby is synchronous, and so what a failover can lose."};
+    if (names_standbys && pg_get_int8 (settings, 0, S_CONFIRMING_OTHERS) >= required)
+        return (txc_rm_finding_t){
+            .result = TXC_RM_WARNING,
+            .text = "a backup or a logical subscriber can confirm commits, but is no standby",
+            .consequence = "commits need not wait for a standby, so after a failover " FINDINGS_TORN,
+            .remedy = "name only the standbys in synchronous_standby_names, and do not use *",
+            .failover = FINDINGS_LOSES_LATEST};
+    if (names_standbys && confirming >= required)
         return (txc_rm_finding_t){
             .text = "commits wait for a synchronous standby",
             .failover = "A failover to the synchronous standby that has received most loses nothing; a "
@@ -107,11 +131,14 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
     if (names_standbys)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
-            .text = "synchronous_standby_names is set, but no such standby is connected",
+            .text = confirming > 0
+                        ? "synchronous_standby_names is set, but too few such standbys are connected"
+                        : "synchronous_standby_names is set, but no such standby is connected",
             .consequence = "every prepare and commit waits until one connects",
             .remedy = "start the standby, or correct synchronous_standby_names",
-            .failover = "No synchronous standby is connected, and a failover to any other standby can lose "
-                        "prepared and committed branches."};
+            .failover =
+                "A synchronous standby is missing, and a failover to a standby that is not synchronous "
+                "can lose prepared and committed branches."};
     if (pg_get_int8 (settings, 0, S_STANDBYS) + pg_get_int8 (settings, 0, S_SLOTS) > 0)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,

@@ -181,8 +181,12 @@ static PGresult *s_query (s_setup_t *self, const char *sql, int n, const char *c
     if (pg_ok (result))
         return result;
     const char *text = PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY);
+    const char *detail = PQresultErrorField (result, PG_DIAG_MESSAGE_DETAIL);
     if (!text) /* the connection may have been lost during COMMIT */
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERMFAIL, "the connection was lost: run the command again");
+    else if (detail &&
+             pg_has_state (result, "42501")) /* from version 16, the detail names the missing right */
+        pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%.80s; nothing was changed. %.150s", text, detail);
     else
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%.150s; nothing was changed%s", text,
                  pg_has_state (result, "42501") ? ": use a role that has CREATEROLE and owns the database"
