@@ -26,12 +26,14 @@ bool my_is_procedure_name (const char *name)
     return procedure > 0 && procedure <= 64 && name[schema + 1 + procedure] == '\0';
 }
 
+/* Only the privileges before "ON *.*" count, because the name of a database or an account can be SUPER too.
+ */
 bool my_grant_allows_kill (const char *grant)
 {
-    static const char *const enough[] = {"ALL PRIVILEGES ON *.*", "CONNECTION ADMIN", "CONNECTION_ADMIN",
-                                         "SUPER"};
-    for (size_t i = 0; i < sizeof enough / sizeof *enough; i++)
-        if (strstr (grant, enough[i]))
+    static const char *const enough[] = {"ALL PRIVILEGES", "CONNECTION ADMIN", "CONNECTION_ADMIN", "SUPER"};
+    const char *end = strstr (grant, " ON *.* TO ");
+    for (size_t i = 0; end && i < sizeof enough / sizeof *enough; i++)
+        if (memmem (grant, (size_t) (end - grant), enough[i], strlen (enough[i])))
             return true;
     return false;
 }

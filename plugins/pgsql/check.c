@@ -199,7 +199,9 @@ static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t
                                 .text = PQgetvalue (result, 0, 0),
                                 .consequence = "a crash or a failover empties them, and txctl lost "
                                                "does not list this",
-                                .remedy = "ALTER TABLE ... SET LOGGED, if transactions write there"});
+                                .remedy = "ALTER TABLE ... SET LOGGED, if transactions write there",
+                                .failover = "A failover empties the unlogged tables; the check replication "
+                                            "says whether it can also lose the latest branches."});
     PQclear (result);
     return status;
 }

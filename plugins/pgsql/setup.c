@@ -42,6 +42,23 @@ typedef struct s_setup {
 /* clang-format off */
 static const char *const s_objects[] = {
     "CREATE SCHEMA IF NOT EXISTS txcoord",
+
+    /* The owner of a table can attach code to it, which the statements below and the function mark would run
+     * as the administrator.  So every owner must have the administrator's privileges already. */
+    "DO $$\n"
+    "DECLARE\n"
+    "    stranger regrole := min(owner) FROM (\n"
+    "        SELECT nspowner FROM pg_namespace WHERE nspname = 'txcoord'\n"
+    "        UNION SELECT relowner FROM pg_class WHERE relnamespace = 'txcoord'::regnamespace\n"
+    "        UNION SELECT proowner FROM pg_proc WHERE pronamespace = 'txcoord'::regnamespace) owners (owner)\n"
+    "        WHERE NOT pg_has_role(owner, current_user, 'MEMBER');\n"
+    "BEGIN\n"
+    "    IF stranger IS NOT NULL THEN\n"
+    "        RAISE 'role % owns the schema txcoord or a part of it, and could take your privileges: '\n"
+    "              'run txctl setup as that role', stranger;\n"
+    "    END IF;\n"
+    "END\n"
+    "$$",
     "GRANT USAGE ON SCHEMA txcoord TO PUBLIC",
 
     /* A random number identifies the database.  Its replicas and backups have the same number. */

@@ -128,7 +128,8 @@ class Postgres:
         administrator of a managed service, who is no superuser.  account: the role of a key, to set up instead of agent."""
         if managed:
             self.psql("-c", "CREATE ROLE administrator LOGIN CREATEROLE", "-c", f"ALTER DATABASE {database} OWNER TO administrator")
-        set_up(self.url("administrator" if managed else "postgres", database), "--no-grants", work=agent, app=app, account=account)
+        former = self.psql("-c", "SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'txcoord'", database=database)
+        set_up(self.url(former or ("administrator" if managed else "postgres"), database), "--no-grants", work=agent, app=app, account=account)
 
     def url(self, user="postgres", database="bank"):
         return f"postgres://{user}@/{database}?host={urllib.parse.quote(self.folder)}"
