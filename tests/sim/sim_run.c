@@ -520,6 +520,17 @@ static void s_repair (sim_t *sim)
     }
 }
 
+static uint32_t s_count_losses (const sim_t *sim)
+{
+    uint32_t count = 0;
+    SIM_EACH_TX (tx, sim)
+        SIM_EACH_BRANCH (branch, tx) {
+            sim_marker_t marker = branch->rows[branch->rm->primary->index].marker;
+            count += marker == SIM_MARKER_LOST || marker == SIM_MARKER_UNSURE;
+        }
+    return count;
+}
+
 static void s_come_to_rest (sim_t *sim)
 {
     sim_faults_heal (sim);
@@ -531,11 +542,13 @@ static void s_come_to_rest (sim_t *sim)
     sim_client_start (sim, sim->clients[sim->n_clients]);
     if (!s_await (sim, s_is_audited))
         return;
-    do {
+    uint32_t losses;
+    do { /* A look need not show a loss that a sweep finds during it. */
         if (!s_await (sim, s_is_at_rest))
             return;
+        losses = s_count_losses (sim);
         s_look (sim);
-    } while (!s_is_at_rest (sim));
+    } while (!s_is_at_rest (sim) || losses != s_count_losses (sim));
     if (!sim->violation)
         sim_check_end (sim);
     s_repair (sim);
