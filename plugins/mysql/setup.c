@@ -31,8 +31,12 @@ typedef struct s_setup {
     my_url_t url;
     txc_rm_conn_t *conn;
     s_account_t work, recovery, app;
-    s_account_t runner;    /* the work account, or the account of a key */
-    txc_rm_error_t *error; /* its code is TXC_OK until a step fails */
+    s_account_t runner;         /* the work account, or the account of a key */
+    s_account_t definer;        /* the locked account as which the procedures run */
+    bool may_name_definer;      /* the administrator may create a procedure for another account */
+    bool has_definer;           /* the locked account exists, from this run or an earlier one */
+    bool runs_as_administrator; /* at least one procedure has the administrator as its definer */
+    txc_rm_error_t *error;      /* its code is TXC_OK until a step fails */
 } s_setup_t;
 
 /* --- the objects ---------------------------------------------------------------------------- */
@@ -99,7 +103,7 @@ static const char *const s_tables[] = {
     "        IF(one_phase, 'one-phase', 'committed'), CONNECTION_ID(), this_run, " proof ");\n"              \
     "END"
 
-/* The procedures run with the privileges of the administrator.  shared/my_sql.h has their error numbers. */
+/* s_make_definer grants what the procedures need.  shared/my_sql.h has their error numbers. */
 static const char *const s_procedures[] = {
     /* Fails unless the agent with this lock serves this database on this server. */
     "txcoord_check (database_id BIGINT, agent BIGINT)\n"
@@ -136,6 +140,12 @@ static const char *const s_procedures[] = {
     "    END IF;\n"
     "END",
 };
+
+/* Lists the accounts that can replace an object which the procedures use. */
+static const char s_replacers[] =
+    "SELECT DISTINCT GRANTEE, TABLE_SCHEMA FROM information_schema.SCHEMA_PRIVILEGES"
+    " WHERE DATABASE() LIKE TABLE_SCHEMA AND PRIVILEGE_TYPE IN ('CREATE ROUTINE', 'CREATE VIEW')"
+    " AND REPLACE(GRANTEE, '''', '') <> CURRENT_USER()";
 
 /* Lists the privileges for the application's tables, sequences, views and routines. */
 static const char s_privileges[] =
@@ -320,19 +330,162 @@ static void s_make_accounts (s_setup_t *self)
 
 /* --- objects and grants ----------------------------------------------------------------------- */
 
-/* MySQL can replace a procedure only by dropping it, with its grants.  MariaDB has RANDOM_BYTES from 10.10.
- */
-static void s_make_objects (s_setup_t *self)
+/* A statement on a view can run the code of the view's creator with the administrator's privileges. */
+static void s_refuse_views (s_setup_t *self)
 {
-    bool mariadb = self->conn->mariadb;
+    if (s_ask (self, "SELECT COUNT(*) > 0 FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()"
+                     " AND TABLE_TYPE = 'VIEW' AND TABLE_NAME IN ('txcoord_branch', 'txcoord_swept', "
+                     "'txcoord_database')"))
+        my_fail (self->error, TXC_RM_ERROR, TXC_ERM,
+                 "txcoord_branch, txcoord_swept or txcoord_database is a view: find out who has created it, "
+                 "and drop it");
+}
+
+/* MariaDB has RANDOM_BYTES from 10.10. */
+static void s_make_tables (s_setup_t *self)
+{
     s_change (self, "SET @secret = %s",
-              mariadb ? "SHA2(CONCAT(/*M!101000 HEX(RANDOM_BYTES(32)), */ UUID(), RAND()), 256)"
-                      : "HEX(RANDOM_BYTES(16))");
+              self->conn->mariadb ? "SHA2(CONCAT(/*M!101000 HEX(RANDOM_BYTES(32)), */ UUID(), RAND()), 256)"
+                                  : "HEX(RANDOM_BYTES(16))");
     for (size_t i = 0; i < sizeof s_tables / sizeof *s_tables; i++)
         s_change (self, "%s", s_tables[i]);
-    for (size_t i = 0; i < sizeof s_procedures / sizeof *s_procedures; i++)
-        s_change (self, "CREATE %s %s", mariadb ? "OR REPLACE PROCEDURE" : "PROCEDURE IF NOT EXISTS",
-                  s_procedures[i]);
+}
+
+static void s_definer_row (void *arg, char **values, const unsigned long *sizes)
+{
+    static const char *const enough[] = {"ALL PRIVILEGES", "SUPER", "SET USER", "SET_USER_ID",
+                                         "SET_ANY_DEFINER"};
+    const char *end = values[0] ? strstr (values[0], " ON *.* TO ") : NULL;
+    (void) sizes;
+    for (size_t i = 0; end && i < sizeof enough / sizeof *enough; i++)
+        *(bool *) arg |=
+            memmem (values[0], (size_t) (end - values[0]), enough[i], strlen (enough[i])) != NULL;
+}
+
+/* An account that may create routines or views in the database can replace an object that the procedures use,
+ * and so run its own code as their definer.  So each database has a definer with no other privileges.
+ * The account is locked, and has a password only because a server that validates passwords demands one. */
+static void s_make_definer (s_setup_t *self)
+{
+    char name[32] = "", password[32] = "";
+    if (!s_failed (self) &&
+        my_value (self->conn, "SELECT CONCAT('txcoord_', LEFT(SHA2(DATABASE(), 256), 16))", name, sizeof name,
+                  self->error) == 0)
+        my_query (self->conn, "SHOW GRANTS", s_definer_row, &self->may_name_definer, self->error);
+    s_name_account (&self->definer, name, "localhost");
+    bool exists = s_exists (self, &self->definer);
+    self->has_definer = exists || self->may_name_definer;
+    if (!self->has_definer)
+        return;
+    const char *definer = self->definer.sql;
+    if (!self->request->dry_run && !s_failed (self))
+        my_value (self->conn,
+                  "SELECT CONCAT('aZ-9', LEFT(TO_BASE64(UNHEX(SHA2(CONCAT(UUID(), RAND()), 256))), 24))",
+                  password, sizeof password, self->error);
+    if (!exists)
+        s_change (self, "CREATE USER %s IDENTIFIED BY '%s' ACCOUNT LOCK", definer, password);
+    s_change (self, "GRANT SELECT, INSERT, UPDATE ON txcoord_branch TO %s", definer);
+    s_change (self, "GRANT SELECT ON txcoord_database TO %s", definer);
+}
+
+/* The server does not keep a procedure's text unchanged, so the procedure's comment has this checksum. */
+static unsigned s_checksum (const char *text)
+{
+    uint32_t sum = 0;
+    for (; *text; text++)
+        sum = (uint32_t) (sum * UINT64_C (65599) + (unsigned char) *text);
+    return sum;
+}
+
+/* True if the procedure has this text and this definer, which is an expression. */
+static bool s_is_current (s_setup_t *self, const char *name, const char *text, const char *definer)
+{
+    char sql[S_NAME_SIZE + 400];
+    snprintf (sql, sizeof sql,
+              "SELECT COUNT(*) FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = DATABASE()"
+              " AND ROUTINE_TYPE = 'PROCEDURE' AND ROUTINE_NAME = '%s' AND ROUTINE_COMMENT = 'txcoord %08x'"
+              " AND SECURITY_TYPE = 'DEFINER' AND DEFINER = %s",
+              name, s_checksum (text), definer);
+    return s_ask (self, sql);
+}
+
+static void s_caller_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    fprintf (arg, "%s%s", ftell (arg) > 0 ? ", " : "", values[0]);
+}
+
+/* MySQL can replace a procedure only by dropping it, with its grants.  Returns the accounts that could call
+ * it, as a list that the caller frees. */
+static char *s_drop_procedure (s_setup_t *self, const char *name)
+{
+    char *callers;
+    size_t size;
+    FILE *list = open_memstream (&callers, &size);
+    ASSERT (list);
+    if (!s_failed (self))
+        my_queryf (self->conn, s_caller_row, list, self->error,
+                   "SELECT CONCAT('`', REPLACE(User, '`', '``'), '`@`', REPLACE(Host, '`', '``'), '`')"
+                   " FROM mysql.procs_priv WHERE Db = DATABASE() AND Routine_name = '%s'"
+                   " AND Routine_type = 'PROCEDURE' AND FIND_IN_SET('Execute', Proc_priv)",
+                   name);
+    fclose (list);
+    s_change (self, "DROP PROCEDURE IF EXISTS %s", name);
+    return callers;
+}
+
+static void s_replace_procedure (s_setup_t *self, const char *name, const char *text)
+{
+    bool mariadb = self->conn->mariadb;
+    char *callers = mariadb ? NULL : s_drop_procedure (self, name);
+    const char *body = strstr (text, "\nBEGIN\n");
+    s_change (self, "CREATE %sDEFINER = %s PROCEDURE %.*s COMMENT 'txcoord %08x'%s",
+              mariadb ? "OR REPLACE " : "", self->may_name_definer ? self->definer.sql : "CURRENT_USER",
+              (int) (body - text), text, s_checksum (text), body);
+    if (callers && *callers)
+        s_change (self, "GRANT EXECUTE ON PROCEDURE %s TO %s", name, callers);
+    free (callers);
+}
+
+/* A current procedure stays, because an agent may be calling it. */
+static void s_make_procedures (s_setup_t *self)
+{
+    char locked[S_NAME_SIZE + 16];
+    snprintf (locked, sizeof locked, "'%s@localhost'", self->definer.user);
+    for (size_t i = 0; i < sizeof s_procedures / sizeof *s_procedures; i++) {
+        const char *text = s_procedures[i];
+        char name[32];
+        snprintf (name, sizeof name, "%.*s", (int) strcspn (text, " "), text);
+        bool is_current = self->has_definer && s_is_current (self, name, text, locked);
+        if (!is_current && !self->may_name_definer) {
+            self->runs_as_administrator = true;
+            is_current = s_is_current (self, name, text, "CURRENT_USER()");
+        }
+        if (!is_current)
+            s_replace_procedure (self, name, text);
+        if (self->has_definer)
+            s_change (self, "GRANT EXECUTE ON PROCEDURE %s TO %s", name, self->definer.sql);
+    }
+}
+
+static void s_replacer_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    s_say (arg, TXC_RM_SAY_TASK,
+           "%s can take the administrator's privileges through the procedures of the markers. Run: REVOKE "
+           "CREATE ROUTINE, CREATE VIEW ON `%s`.* FROM %s",
+           values[0], values[1], values[0]);
+}
+
+static void s_tell_definer (s_setup_t *self)
+{
+    if (!self->runs_as_administrator || s_failed (self))
+        return;
+    s_say (self, TXC_RM_SAY_NOTE,
+           "The procedures of the markers run as this administrator, because it lacks %s. Any account that "
+           "may create routines or views in this database can take its privileges.",
+           self->conn->mariadb ? "SET USER" : "SET_ANY_DEFINER (or SET_USER_ID)");
+    my_query (self->conn, s_replacers, s_replacer_row, self, self->error);
 }
 
 /* my_query has read all rows before it calls this function. */
@@ -557,8 +710,11 @@ static void s_run (s_setup_t *self)
 {
     const txc_rm_setup_t *request = self->request;
     s_begin (self);
+    s_refuse_views (self);
     s_make_accounts (self);
-    s_make_objects (self);
+    s_make_tables (self);
+    s_make_definer (self);
+    s_make_procedures (self);
     s_grant_runner (self);
     s_grant_recovery (self);
     s_tell_settings (self);
@@ -568,6 +724,7 @@ static void s_run (s_setup_t *self)
     }
     if (request->app || request->account || request->kill_procedure)
         s_grant_ending (self);
+    s_tell_definer (self);
     s_tell_restart (self);
     s_explain_denial (self);
 }
