@@ -117,6 +117,29 @@ static json_t *s_findings (const agentd_t *self, const served_t *rm, txc_rm_resu
     return list;
 }
 
+/* Adds a note for each name in `accept` that no finding has, because the name may be misspelt. */
+static void s_note_unused_accepts (const agentd_t *self, const served_t *rm, json_t *findings)
+{
+    char path[RM_NAME_MAX + 16];
+    snprintf (path, sizeof path, "rm/%s/accept", rm->target.name);
+    const char *name;
+    for (size_t i = 0; (name = config_nth (self->config, path, i)); i++) {
+        bool is_used = false;
+        for (size_t j = 0; j < json_array_size (findings); j++)
+            is_used |=
+                strcmp (name, json_string_value (json_object_get (json_array_get (findings, j), "check"))) ==
+                0;
+        char text[160];
+        snprintf (text, sizeof text,
+                  "accept in txagent.cfg has no effect: the agent reports no check named %.80s", name);
+        if (!is_used)
+            json_array_append_new (findings,
+                                   json_pack ("{s:s, s:s, s:o, s:s, s:s}", "check", "accept", "result",
+                                              "note", "text", s_any_text (text), "consequence", "", "remedy",
+                                              "correct the name, or remove the line"));
+    }
+}
+
 /* Answers with the findings about the databases that this agent serves.  If they are older than within_ms,
  * the databases are examined again, and "looking" tells the caller to repeat the request. */
 static json_t *s_examine (agentd_t *self, const request_t *request)
@@ -134,6 +157,7 @@ static json_t *s_examine (agentd_t *self, const request_t *request)
                       (seen.began_ms == 0 || clock_ms() - seen.began_ms > within_ms);
         const char *failover = "";
         json_t *findings = s_findings (self, rm, TXC_RM_FINE, &failover);
+        s_note_unused_accepts (self, rm, findings);
         json_array_append_new (rms, json_pack ("{s:s, s:b, s:o, s:o, s:o}", "rm", rm->target.name, "looking",
                                                is_old, "error", s_any_text (seen.error), "findings", findings,
                                                "failover", s_any_text (failover)));

@@ -374,6 +374,25 @@ static long long s_count (const s_doctor_t *self, const char *result)
     return count;
 }
 
+/* Adds a note for each name in --accept that no check has, because the name may be misspelt. */
+static void s_note_unused_accepts (s_doctor_t *self)
+{
+    for (const char *list = self->options->accept; list && *list;) {
+        size_t size = strcspn (list, ",");
+        bool is_used = size == 0;
+        for (size_t i = 0; i < json_array_size (self->checks); i++) {
+            const char *check = tool_admin_text (json_array_get (self->checks, i), "check");
+            is_used |= strlen (check) == size && strncmp (check, list, size) == 0;
+        }
+        json_t *text = is_used ? NULL
+                               : json_sprintf ("--accept has no effect: this run has no check named %.*s",
+                                               (int) size, list);
+        if (text) /* jansson refuses a name that is not UTF-8 */
+            s_add (self, "txctl", "accept", "note", text, "", "correct the name, or leave it out");
+        list += size + (list[size] == ',');
+    }
+}
+
 static void s_print (const s_doctor_t *self)
 {
     static const char *const details[] = {"consequence", "remedy"};
@@ -411,6 +430,7 @@ ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)
         s_check_prepared (&self);
         s_check_databases (&self);
     }
+    s_note_unused_accepts (&self);
     bool is_healthy = s_count (&self, "failed") + s_count (&self, "warning") == 0;
     json_t *report = json_pack ("{s:b, s:o, s:o}", "healthy", is_healthy, "checks", self.checks, "failover",
                                 self.failovers);
