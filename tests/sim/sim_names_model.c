@@ -203,15 +203,6 @@ static int s_check (const step_t *step, const sim_moment_t *now)
     return code;
 }
 
-/* True if the leader's deletion of this version applies.  A Loss uses up versions in a way that the model
- * does not follow, so afterwards it is enough that the node's session has ended. */
-static bool s_is_reaped (const step_t *step, const sim_node_t *node, uint64_t version)
-{
-    if (node->version == version)
-        return true;
-    return step->sim->reflog->lost && node->session && s_user (step->model, node->session, true)->lapsed;
-}
-
 /* session 0: the leader's own deletions, each with its own condition. */
 static int s_change (const step_t *step, uint64_t session)
 {
@@ -227,7 +218,7 @@ static int s_change (const step_t *step, uint64_t session)
         if (item.kind == NAME_BREAK)
             s_break (step, item.name);
         if (!name_item_changes_node (&item) || (item.kind == NAME_DELETE && !next.nodes[i].value) ||
-            (!session && !s_is_reaped (step, &next.nodes[i], item.number)))
+            (!session && next.nodes[i].version != item.number))
             continue;
         created += item.kind != NAME_DELETE && !now->nodes[i].value;
         ephemeral |= item.kind == NAME_EPHEMERAL;
@@ -308,6 +299,8 @@ void sim_names_model_add (sim_names_model_t *self, sim_t *sim, uint64_t slot, co
         s_change (&step, 0);
     else if (record->type == REC_LAPSE || record->type == REC_SESSION_CLOSE)
         s_lapse (&step);
+    else if (record->type == REC_LOSS)
+        s_next (&step); /* the version below which watches must begin again */
 }
 
 int sim_names_model_commit (sim_names_model_t *self, sim_t *sim, uint64_t slot, const rec_t *record,
