@@ -960,6 +960,25 @@ static void an_operator_cannot_abort_in_a_log_that_is_known_to_be_old (void **st
     assert_int_equal (w.records[REC_ABORT], 0);
 }
 
+/* No sweep will ever check the other branches of this commit, so operators must see it. */
+static void a_commit_of_members_that_the_log_cannot_learn_is_shown (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_commit (2);
+    s_sweep (A);
+    s_sweep (B);
+    s_forget();
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    marker_t marker = marker_of (&gtrid, 10, MARKER_MEMBER);
+    const msg_t *sweep = s_request (A, &marker, 1);
+    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
+}
+
 static void a_database_without_markers_accepts_by_its_cursor (void **state)
 {
     (void) state;
@@ -1238,6 +1257,7 @@ int main (void)
         TEST (a_log_learns_the_commit_of_members_before_it_is_accepted),
         TEST (an_operator_cannot_explain_the_marker_of_a_member),
         TEST (a_log_that_no_database_has_checked_learns_no_abort),
+        TEST (a_commit_of_members_that_the_log_cannot_learn_is_shown),
         TEST (an_early_report_of_a_member_is_awaited_again),
         TEST (an_operator_cannot_abort_in_a_log_that_is_known_to_be_old),
         TEST (a_leader_that_has_forgotten_its_precommit_does_not_abort_alone),

@@ -462,7 +462,8 @@ marker_verdict_t replica_verdict (const replica_t *self, const gtrid_t *gtrid, c
 marker_verdict_t replica_verdict_presumed (const replica_t *self, const gtrid_t *gtrid);
 /* Judges an unexplained marker of the kind MEMBER.  The members may have committed without the log, or the
  * log may have lost their Commit.  Either way, no low-water mark may count as sure before the log has
- * the outcome, because such a mark would roll back a branch that is still prepared. */
+ * the outcome, because such a mark would roll back a branch that is still prepared.  If the log can no longer
+ * learn the commit, operators must see the marker, because no sweep checks the other branches. */
 marker_verdict_t replica_verdict_of_member (const replica_t *self, const gtrid_t *gtrid);
 
 #endif

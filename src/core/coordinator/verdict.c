@@ -86,5 +86,5 @@ marker_verdict_t replica_verdict_of_member (const replica_t *self, const gtrid_t
     if (registry_session_state (log, gtrid->session) == SESSION_NEVER)
         return VERDICT_UNEXPLAINED;
     bool can_learn = registry_session (log, gtrid->session) && !registry_is_forgotten (log, gtrid);
-    return can_learn ? VERDICT_UNLEARNED : VERDICT_WAIT;
+    return can_learn ? VERDICT_UNLEARNED : VERDICT_UNLOGGED;
 }
