@@ -163,8 +163,6 @@ static bool s_branch (sim_t *sim, sim_branch_t *branch)
     }
     if (s_row (branch)->marker == SIM_MARKER_REFUSED)
         sim_waive (sim, NULL, SIM_WAIVER_REFUSED_STAYS);
-    if (s_row (branch)->marker == SIM_MARKER_COMMITTED && !branch->unlogged)
-        sim_waive (sim, branch->tx, SIM_WAIVER_MEMBER_KEPT); /* sim_run.c has waited for every other marker */
     if (!branch->wrote || s_has_work (branch) == s_should_be_committed (branch))
         return true;
     if (s_has_work (branch))

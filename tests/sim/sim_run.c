@@ -171,19 +171,6 @@ static const sim_rm_t *s_unserved (const sim_t *sim)
     return NULL;
 }
 
-/* True if the log can no longer learn this three-phase commit.  Its members then keep it, since another
- * member may still ask, and their agents do not report its markers. */
-static bool s_is_kept (const sim_t *sim, const sim_branch_t *branch)
-{
-    const sim_tx_t *tx = branch->tx;
-    if (tx->gtrid.mode != MODE_3PC)
-        return false;
-    if (sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER)
-        return true;
-    bool is_swept = tx->logged == SIM_OUTCOME_COMMIT && !branch->rm->went_back;
-    return !is_swept && sim_reflog_has_forgotten (sim->reflog) && sim_reflog_forgotten (sim->reflog, sim, tx);
-}
-
 /* True if the sweep has to delete this branch's marker, or to notice that it is missing. */
 static bool s_is_due (const sim_t *sim, const sim_branch_t *branch)
 {
@@ -191,7 +178,7 @@ static bool s_is_due (const sim_t *sim, const sim_branch_t *branch)
     sim_marker_t marker = branch->rows[server->index].marker;
     if (marker == SIM_MARKER_ONE_PHASE)
         return true;
-    if (marker == SIM_MARKER_COMMITTED && !branch->unlogged && !s_is_kept (sim, branch))
+    if (marker == SIM_MARKER_COMMITTED && !branch->unlogged)
         return true;
     bool is_in_this_log = epoch_compare (server->cursor.epoch, sim->reflog->barrier) == 0;
     return branch->marked && (!is_in_this_log || server->cursor.slot < branch->tx->ended_slot);
@@ -215,8 +202,6 @@ static const sim_rm_t *s_unrepaired (const sim_t *sim)
         SIM_EACH_RM_BRANCH (branch, rm) {
             sim_marker_t marker = branch->rows[rm->primary->index].marker;
             has_waiting |= branch->foreign && branch->tx->gtrid.cluster == sim->cluster;
-            if (marker == SIM_MARKER_COMMITTED && s_is_kept (sim, branch))
-                continue;
             has_marker |=
                 marker != SIM_MARKER_NONE && marker != SIM_MARKER_REPAIRED && marker != SIM_MARKER_REFUSED;
         }

@@ -26,7 +26,6 @@
     X (MEMBER_UNDECIDED, "a three-phase commit stays pending: it has lost its majority, or its records")       \
     X (MEMBER_BLOCKED, "with the group gone, a branch waits because no member answers for it")                 \
     X (MEMBER_STALE, "a member that missed the end of a commit rolled it back on another copy")                \
-    X (MEMBER_KEPT, "members keep a commit and its markers, because the log can no longer learn it")           \
     X (UNSEEN_SESSION, "a stopped application holds a branch whose session no agent can find")                 \
     X (REFUSED_STAYS, "a marker 'refused' stays in its table")                                                 \
     X (NAMES_RESTORED, "seeds whose nodes and locks were not checked after the log was restored")              \
