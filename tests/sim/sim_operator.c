@@ -162,7 +162,7 @@ static void s_accept_log (sim_t *sim)
 }
 
 /* True if a standby has found this branch of a three-phase commit, and the log will never get an outcome.
- * Either no member has voted yes, or the members have aborted after the group's horizon. */
+ * Either no member has voted yes, or the members have decided after the group's horizon. */
 static bool s_is_orphan (const sim_t *sim, const sim_branch_t *branch, const sim_agent_t *agent)
 {
     const sim_tx_t *tx = branch->tx;
@@ -170,7 +170,8 @@ static bool s_is_orphan (const sim_t *sim, const sim_branch_t *branch, const sim
         return false;
     if (tx->logged != SIM_OUTCOME_NONE)
         return tx->logged == SIM_OUTCOME_ABORT && sim_reflog_forgotten (sim->reflog, sim, tx);
-    if (sim_check_is_rolled_back (sim, tx) && sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session))
+    bool is_decided = sim_check_is_rolled_back (sim, tx) || sim_check_decided (tx) == VOTE_YES;
+    if (is_decided && sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session))
         return true;
     SIM_EACH_BRANCH (other, tx)
         if (other->member_durable)
