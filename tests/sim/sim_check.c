@@ -679,7 +679,9 @@ static void s_owner_votes (sim_t *sim, const msg_t *message, const branch_ref_t 
                            sim_branch_name (branch));
         if (refs[i].vote == VOTE_READ_ONLY && branch->wrote)
             sim_violation (sim, "read-only-wrote", "read-only for %s, which wrote", sim_branch_name (branch));
-        branch->awaited |= refs[i].vote == VOTE_YES;
+
+        /* The answer to an earlier ROLLBACK, which lacked this yes, may already be on its way. */
+        branch->awaited |= refs[i].vote == VOTE_YES && !branch->tx->rollback_asked;
         branch->voted_read_only |= refs[i].vote == VOTE_READ_ONLY;
         branch->tx->final_no |= refs[i].vote == VOTE_NO;
     }
@@ -704,6 +706,7 @@ void sim_check_from_client (sim_t *sim, const msg_t *message)
         break;
     case MSG_ROLLBACK:
         s_owner_votes (sim, message, message->rollback.branches, message->rollback.n_branches);
+        tx->rollback_asked = true;
         break;
     case MSG_OWNER_DONE:
         s_phase2_done (sim, message);

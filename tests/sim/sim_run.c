@@ -144,7 +144,9 @@ static const sim_branch_t *s_unfinished (const sim_t *sim)
  * on even if no branch is prepared any more. */
 static bool s_is_unlearned (const sim_t *sim, const sim_tx_t *tx)
 {
-    return tx->logged == SIM_OUTCOME_NONE && sim_check_decided (tx) == VOTE_YES && !sim->restored &&
+    if (sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER)
+        return false;
+    return tx->logged == SIM_OUTCOME_NONE && sim_check_decided (tx) == VOTE_YES &&
            !sim_check_has_lost_members (sim, tx) && !sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
 }
 

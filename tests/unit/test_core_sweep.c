@@ -874,7 +874,7 @@ static void an_operator_cannot_explain_the_marker_of_a_member (void **state)
 }
 
 /* The log may be an older copy.  Members that have ended a commit then refuse a member that was away. */
-static void a_log_that_no_database_has_checked_learns_no_abort (void **state)
+static void an_unchecked_log_learns_no_abort_from_members (void **state)
 {
     (void) state;
     const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
@@ -889,7 +889,17 @@ static void a_log_that_no_database_has_checked_learns_no_abort (void **state)
     s_send (AGENT, decided);
     assert_int_equal (w.records[REC_ABORT], 0);
 
-    s_accept (A); /* One is enough, because three-phase commit must go on without a lost agent. */
+    s_accept (A);
+    s_send (AGENT, decided);
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    msg_t refusal = s_about (MSG_MEMBER_STATE, A, gtrid);
+    refusal.member.final = true;
+    refusal.member.vote = VOTE_NO;
+    s_send (AGENT, refusal);
+    s_send (AGENT, decided);
+    assert_int_equal (w.records[REC_ABORT], 0);
+
+    s_accept (B);
     s_send (AGENT, decided);
     assert_int_equal (w.records[REC_ABORT], 1);
 }
@@ -977,6 +987,29 @@ static void a_commit_of_members_that_the_log_cannot_learn_is_shown (void **state
     const msg_t *sweep = s_request (A, &marker, 1);
     assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
     assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
+}
+
+/* The library asks for the abort at its time-out, and its prepare is answered after the Abort is recorded. */
+static void a_yes_after_the_abort_is_awaited (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    branch_ref_t branches[RMS] = {s_yes (true), {.owned = true}};
+    for (int rm = 0; rm < RMS; rm++) {
+        copy_text (branches[rm].rm, sizeof branches[rm].rm, s_rms[rm]);
+        branches[rm].token = 10 + (uint64_t) rm;
+    }
+    msg_t rollback = {.type = MSG_ROLLBACK, .gtrid = gtrid};
+    rollback.rollback.branches = branches;
+    rollback.rollback.n_branches = RMS;
+    s_send (CLIENT, rollback);
+    assert_int_equal (w.records[REC_ABORT], 1);
+    branches[B].vote = VOTE_YES;
+    s_send (CLIENT, rollback);
+    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_NO, HEUR_NONE);
+    assert_null (s_sent (MSG_OUTCOME));
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_NO, HEUR_COMMITTED);
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_MIXED);
 }
 
 static void a_database_without_markers_accepts_by_its_cursor (void **state)
@@ -1256,7 +1289,8 @@ int main (void)
         TEST (a_member_without_a_vote_waits_for_an_accepted_leader),
         TEST (a_log_learns_the_commit_of_members_before_it_is_accepted),
         TEST (an_operator_cannot_explain_the_marker_of_a_member),
-        TEST (a_log_that_no_database_has_checked_learns_no_abort),
+        TEST (an_unchecked_log_learns_no_abort_from_members),
+        TEST (a_yes_after_the_abort_is_awaited),
         TEST (a_commit_of_members_that_the_log_cannot_learn_is_shown),
         TEST (an_early_report_of_a_member_is_awaited_again),
         TEST (an_operator_cannot_abort_in_a_log_that_is_known_to_be_old),

@@ -335,7 +335,7 @@ void replica_rollback (replica_t *self, const msg_t *message)
             replica_answer (self, message->route, &gtx->gtrid, gtx->answer, gtx->error);
         else
             gtx->route = message->route;
-        if (gtx->state == GTX_ABORT_LOGGING)
+        if (gtx->state == GTX_ABORT_LOGGING || gtx->state == GTX_ABORTING)
             s_note_prepared (gtx, message);
         replica_take_owners (gtx, message->rollback.branches, message->rollback.n_branches);
         if (gtx_is_owned (gtx))

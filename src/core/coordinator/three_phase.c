@@ -148,22 +148,16 @@ static void s_give_up (replica_t *self, gtx_t *gtx)
 
 /* --- the group as a terminator ------------------------------------------------------------------ */
 
-/* True if this log may be an older copy that lacks records of the transaction.  The group trusts the log once
- * a database has accepted it, and none rejects it.  It cannot wait for all of them, because the members must
- * be able to decide without a lost agent. */
+/* True if an operator or a database says that this log is an older copy, and the transaction began
+ * before the copy was restored. */
 static bool s_may_lack_answers (const replica_t *self, const gtrid_t *gtrid)
 {
     if (registry_is_lost (&self->registry, gtrid))
         return true;
-    if (replica_knows_all_of (self, gtrid))
-        return false;
-    bool is_accepted = false;
-    for (uint32_t i = 0; i < self->n_databases; i++) {
+    for (uint32_t i = 0; i < self->n_databases; i++)
         if (database_is_rejected (&self->databases[i]))
-            return true;
-        is_accepted |= self->databases[i].check == CHECK_PASSED;
-    }
-    return !is_accepted;
+            return !replica_knows_all_of (self, gtrid);
+    return false;
 }
 
 static void s_again (const replica_t *self, gtx_t *gtx)
@@ -324,12 +318,25 @@ static void s_pre_decide (replica_t *self, const msg_t *message)
     reply->member.vote = message->member.vote;
 }
 
+/* True if the leader may record a member's final state.  A member that has ended a commit refuses like one
+ * that has never voted.  So an abort counts only in a log that cannot lack this commit, as in two-phase
+ * commit. */
+static bool s_believes (replica_t *self, const gtx_t *gtx, const msg_t *message)
+{
+    if (message->member.vote == VOTE_YES || replica_may_abort (self, gtx))
+        return true;
+    replica_drop (self, message, "the transaction's databases have not all accepted the log yet");
+    return false;
+}
+
 static void s_answered (replica_t *self, gtx_t *gtx, const msg_t *message)
 {
     int place = gtx_find (gtx, message->rm, message->token);
     if (place < 0)
         return;
     if (message->member.final && message->type == MSG_MEMBER_STATE) {
+        if (!s_believes (self, gtx, message))
+            return;
         if (message->member.vote == VOTE_NO)
             gtx->branches[place].vote = VOTE_NO;
         s_learn (self, gtx, message->member.vote);
@@ -389,7 +396,7 @@ static void s_reported (replica_t *self, const msg_t *message, gtx_t *gtx, const
     } else if (gtx) {
         if (gtx_is_open (gtx) && gtx_find (gtx, message->rm, message->token) < 0)
             replica_drop (self, message, "its sender is no member of the transaction");
-        else if (gtx_is_open (gtx))
+        else if (gtx_is_open (gtx) && s_believes (self, gtx, message))
             s_learn (self, gtx, message->member.vote);
     } else if (s_abstains (self, &message->gtrid) &&
                registry_is_forgotten (&self->registry, &message->gtrid)) {
@@ -399,6 +406,10 @@ static void s_reported (replica_t *self, const msg_t *message, gtx_t *gtx, const
     } else if (session && message->member.n_branches > 0 &&
                self->transactions.count < self->config.max_transactions) {
         gtx = gtx_new (&message->gtrid, message->member.n_branches, message->member.branches, self->now_ms);
+        if (!s_believes (self, gtx, message)) {
+            gtx_destroy (&gtx);
+            return;
+        }
         replica_transaction_add (self, session, gtx);
         s_learn (self, gtx, message->member.vote);
     }
