@@ -312,16 +312,14 @@ static bool s_lacks_majority (const sim_t *sim, const sim_tx_t *tx)
 }
 
 /* True if no member can end this branch.  A copy of the database has brought it back, or a standby lacks the
- * member's journal, or the group has released the member, or no vote has reached a journal. */
+ * member's journal, or the group has released the member, or its vote has not reached the journal. */
 static bool s_has_no_member (const sim_t *sim, const sim_branch_t *branch)
 {
     if (branch->tx->gtrid.mode != MODE_3PC)
         return false;
     const sim_tx_t *tx = branch->tx;
-    bool has_any = false, is_released = tx->logged == SIM_OUTCOME_ABORT || tx->logged_end;
-    SIM_EACH_BRANCH (other, tx)
-        has_any |= other->member_durable;
-    if (!has_any || is_released || s_lacks_majority (sim, tx))
+    bool is_released = tx->logged == SIM_OUTCOME_ABORT || tx->logged_end;
+    if (!branch->member_durable || is_released || s_lacks_majority (sim, tx))
         return true;
     return branch->reappeared || sim_check_is_away (sim, branch);
 }

@@ -113,7 +113,6 @@ static void a_branch_that_is_asked_before_its_vote_never_votes (void **state)
     assert_null (rig_take (rig, MSG_VOTE));
     const msg_t *answer = rig_expect (rig, MSG_MEMBER_STATE);
     assert_true (answer->member.final && answer->member.vote == VOTE_NO);
-    rig_decide (rig, &id, false);
     rig_take_work (rig, WORK_ROLLBACK);
 
     rig_serve (rig);
@@ -122,8 +121,8 @@ static void a_branch_that_is_asked_before_its_vote_never_votes (void **state)
     rig_take_work (rig, WORK_ROLLBACK);
 }
 
-/* The terminator's order to roll back is lost, and the group is gone. */
-static void a_refusal_ends_a_prepared_branch_if_no_leader_answers (void **state)
+/* This holds even if no leader answers, because the branch may belong to a commit that has ended. */
+static void a_refusal_ends_only_a_running_branch (void **state)
 {
     rig_t *rig = *state;
     branch_id_t id = rig_active (rig, MODE_3PC);
@@ -135,7 +134,7 @@ static void a_refusal_ends_a_prepared_branch_if_no_leader_answers (void **state)
     assert_null (rig_work (rig, WORK_ROLLBACK));
     rig_pass (rig, 6000);
     rig_find (rig, &id);
-    rig_take_work (rig, WORK_ROLLBACK);
+    assert_null (rig_work (rig, WORK_ROLLBACK));
 }
 
 /* The member has committed and is forgotten.  Then its database fails over, and has the branch prepared. */
@@ -364,7 +363,7 @@ int main (void)
         TEST (no_branch_begins_before_the_journal_has_its_number),
         TEST (promises_are_durable_before_they_are_told_and_survive_a_restart),
         TEST (a_branch_that_is_asked_before_its_vote_never_votes),
-        TEST (a_refusal_ends_a_prepared_branch_if_no_leader_answers),
+        TEST (a_refusal_ends_only_a_running_branch),
         TEST (a_late_question_does_not_roll_back_a_commit),
         TEST (a_pre_committed_member_is_never_refused),
         TEST (an_agent_never_answers_for_another_journal),

@@ -255,6 +255,12 @@ static void s_inquire (agent_t *self, const note_t *note)
         resolve_disown (self->resolve, &note->id);
 }
 
+static void s_refused (agent_t *self, const note_t *note)
+{
+    if (!open_decide (self->open, &note->id, note->request) && resolve_is_own (self->resolve, &note->id))
+        resolve_decide (self->resolve, &note->id, note->request, 0);
+}
+
 static void s_pass_notes (agent_t *self)
 {
     for (list_t *link; (link = list_take_first (&self->context.notes)) != NULL;) {
@@ -262,7 +268,7 @@ static void s_pass_notes (agent_t *self)
         if (note->kind == NOTE_REQUEST)
             s_branch_request (self, &note->id, note->request);
         else if (note->kind == NOTE_REFUSAL)
-            open_decide (self->open, &note->id, note->request);
+            s_refused (self, note);
         else if (note->kind == NOTE_VOTE)
             s_vote (self, note);
         else if (note->kind == NOTE_HANDOVER)

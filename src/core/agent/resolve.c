@@ -1056,6 +1056,12 @@ bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id)
     return branch && s_is_in_doubt (branch);
 }
 
+bool resolve_is_own (const resolve_t *self, const branch_id_t *id)
+{
+    const branch_t *branch = s_find (self, id);
+    return branch && branch->connection != CONNECTION_FOREIGN;
+}
+
 uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender)
 {
     uint32_t count = 0;

@@ -103,6 +103,9 @@ void resolve_checkpoint (resolve_t *self);
 /* True if the branch is prepared, and no decision is known here. */
 bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id);
 
+/* True if this incarnation has run the branch, and has not seen it end. */
+bool resolve_is_own (const resolve_t *self, const branch_id_t *id);
+
 /* Returns how many branches of this key's owner (msg_t.sender) count against the resource manager's limit. */
 uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender);
 

@@ -375,17 +375,16 @@ static void s_pre_decide (three_phase_t *self, agent_member_t *member, const msg
     member->write.route = s_route_back (request);
 }
 
-/* True if the member has refused, and a leader can tell what becomes of its prepared branch.
+/* Ends a branch that was found prepared, unless its member has only refused.  Then a leader must
+ * answer.
  *
  * The refusal may be the answer to a late question, about a commit that has ended and was forgotten.  A
  * restored database can have that branch prepared again.  A terminator that aborts only repeats the refusal.
  */
-static bool s_awaits_leader (const three_phase_t *self, const agent_member_t *member)
+static void s_end_prepared (three_phase_t *self, const agent_member_t *member)
 {
-    const context_t *context = self->context;
-    bool is_our_leader = context->cluster == member->id.gtrid.cluster;
-    uint64_t heard_ms = later_ms (is_our_leader ? context->welcomed_ms : 0, context->started_ms);
-    return member->refused && context->now_ms < heard_ms + context->config.terminate_ms;
+    if (!member->refused)
+        member_end_branch (&self->members, member);
 }
 
 /* An agent that abstains has no member, but its branch still follows the outcome. */
@@ -393,8 +392,8 @@ static void s_decided (three_phase_t *self, const branch_id_t *id, const msg_t *
 {
     bool commit = message->member.vote == VOTE_YES;
     agent_member_t *member = members_find (&self->members, id);
-    if (member && s_take_outcome (self, member, commit, message) && !s_awaits_leader (self, member))
-        member_end_branch (&self->members, member);
+    if (member && s_take_outcome (self, member, commit, message))
+        s_end_prepared (self, member);
     else if (!member && is_in_doubt)
         context_note (self->context, NOTE_REQUEST, id,
                       &(msg_t){.type = commit ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK});
@@ -493,8 +492,8 @@ void three_phase_tick (three_phase_t *self)
 void three_phase_found (three_phase_t *self, const branch_id_t *id)
 {
     const agent_member_t *member = members_find (&self->members, id);
-    if (member && member->final && !s_awaits_leader (self, member))
-        member_end_branch (&self->members, member);
+    if (member && member->final)
+        s_end_prepared (self, member);
 }
 
 bool three_phase_is_member (const three_phase_t *self, const branch_id_t *id)
