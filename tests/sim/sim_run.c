@@ -300,14 +300,14 @@ static bool s_is_waiting (const sim_branch_t *branch)
     return !branch->foreign && !needs_group && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
 }
 
-/* True if too few members are left for a majority, after the group is gone and a journal was lost. */
+/* True if too few members are left for a majority, without the group and the members that are away. */
 static bool s_lacks_majority (const sim_t *sim, const sim_tx_t *tx)
 {
-    if (!sim->journal_gone || tx->n_members == 0)
+    if (tx->n_members == 0)
         return false;
     uint32_t gone = 1;
     SIM_EACH_BRANCH (branch, tx)
-        gone += branch->holder && branch->holder->index == sim->loser;
+        gone += sim_check_is_away (sim, branch);
     return 2 * gone >= tx->n_members;
 }
 
