@@ -45,7 +45,7 @@ static void s_options (MYSQL *mysql, const txc_xopen_rm_t *rm)
         mysql_options (mysql, MYSQL_READ_DEFAULT_GROUP, rm->default_group ? rm->default_group : "client");
 }
 
-/* What each new session is to be. */
+/* Applies the settings that every new session needs. */
 static bool s_settle (MYSQL *mysql, const txc_xopen_rm_t *rm)
 {
     static const char *const levels[] = {NULL, "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"};

@@ -52,7 +52,7 @@ static void *s_open (const txc_xopen_rm_t *rm, char *error)
     }
     char seconds[16];
     snprintf (seconds, sizeof seconds, "%u", (rm->connect_timeout_ms + 999) / 1000);
-    /* What conninfo says of the same stands above it. */
+    /* A connect_timeout in conninfo overrides this default, because libpq reads conninfo later. */
     const char *keys[] = {"connect_timeout", "dbname", NULL}, *values[] = {seconds, rm->conninfo, NULL};
     PGconn *conn = PQconnectdbParams (keys, values, 1);
     if (!conn)
