@@ -1,5 +1,5 @@
 # contrib: what is beside the product.
-EXTRA_DIST += contrib/check contrib/demo contrib/demo.py contrib/packages contrib/release contrib/sbom
+EXTRA_DIST += contrib/bundle contrib/check contrib/demo contrib/demo.py contrib/packages contrib/release contrib/sbom
 EXTRA_DIST += contrib/container contrib/debian
 # For the metrics of txgate.
 monitoringdir = $(docdir)/monitoring

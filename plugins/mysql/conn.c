@@ -3,8 +3,10 @@
  */
 #include "config.h"
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
@@ -163,6 +165,23 @@ static void s_let_wait (MYSQL *my, uint32_t timeout_ms)
 }
 #endif
 
+/* The driver loads methods of authentication from files, such as caching_sha2_password, MySQL's default.  The
+ * release's tarball has its own driver, and brings these files in the directory "mariadb" beside this plugin.
+ */
+static void s_use_bundled_authentication (MYSQL *my)
+{
+    static const char in_this_plugin = 0;
+    Dl_info plugin;
+    const char *slash = dladdr (&in_this_plugin, &plugin) ? strrchr (plugin.dli_fname, '/') : NULL;
+    if (!slash)
+        return;
+    char directory[PATH_MAX];
+    snprintf (directory, sizeof directory, "%.*s/mariadb", (int) (slash - plugin.dli_fname),
+              plugin.dli_fname);
+    if (access (directory, X_OK) == 0)
+        mysql_options (my, MYSQL_PLUGIN_DIR, directory);
+}
+
 static void s_options (const txc_rm_t *rm, MYSQL *my)
 {
     unsigned int connect_s = (rm->connect_timeout_ms + 999) / 1000,
@@ -173,6 +192,7 @@ static void s_options (const txc_rm_t *rm, MYSQL *my)
     mysql_options (my, MYSQL_OPT_WRITE_TIMEOUT, &read_s);
     mysql_options (my, MYSQL_OPT_LOCAL_INFILE, &off);
     mysql_options (my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
+    s_use_bundled_authentication (my);
     if (rm->default_file)
         mysql_options (my, MYSQL_READ_DEFAULT_FILE, rm->default_file);
     if (rm->default_file || rm->default_group)

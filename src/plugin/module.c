@@ -3,6 +3,8 @@
 #include "plugin/module.h"
 
 #include <dlfcn.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +27,18 @@ static char *s_find (const char *folders, const char *name)
     }
     free (path);
     return NULL;
+}
+
+/* Writes the default directories.  The first one lies beside the program, so that an unpacked release finds
+ * its own plugins wherever it is. */
+static void s_default_directories (char *directories, size_t size)
+{
+    char program[PATH_MAX] = "";
+    bool known = readlink ("/proc/self/exe", program, sizeof program - 1) > 0;
+    if (known)
+        snprintf (directories, size, "%s/../lib/txcoord/plugins:%s", dirname (program), PLUGIN_DIR);
+    else
+        copy_text (directories, size, PLUGIN_DIR);
 }
 
 static bool s_has_connection (const txc_rm_connection_t *c)
@@ -71,6 +85,11 @@ static int s_check (const txc_rm_switch_t *plugin, const char *path, const char 
 
 int module_load (module_t *self, const char *folders, const char *name, errinfo_t *error)
 {
+    char defaults[2 * PATH_MAX];
+    if (!folders) {
+        s_default_directories (defaults, sizeof defaults);
+        folders = defaults;
+    }
     char *path = s_find (folders, name);
     if (!path)
         return error_set (error, TXC_ECONFIG, "there is no plugin '%.31s' (txc_rm_%.31s.so) in %.120s", name,

@@ -14,7 +14,8 @@ typedef struct module {
 } module_t;
 
 /* Loads txc_rm_NAME.so from the first of the directories (separated by ':') that has it, and checks its
- * version. No other place is searched.  TXC_OK, or TXC_ECONFIG or TXC_EVERSION with error set. */
+ * version.  NULL means ../lib/txcoord/plugins from the program's directory, and then the directory that was
+ * configured for the build.  TXC_OK, or TXC_ECONFIG or TXC_EVERSION with error set. */
 int module_load (module_t *self, const char *folders, const char *name, errinfo_t *error);
 void module_unload (module_t *self);
 

@@ -15,7 +15,7 @@
 
 typedef struct setup_options {
     txc_rm_setup_t database; /* without its callbacks */
-    const char *plugins;     /* directories, separated by ':' */
+    const char *plugins;     /* directories, separated by ':'; NULL for the default */
     const char *rm;          /* the name of the section; NULL: the name of the plugin */
     const char *passwords;   /* the directory of the password files; NULL: new passwords go to `notes` */
     FILE *out;               /* gets the section for txagent.cfg, or the SQL of a dry run */

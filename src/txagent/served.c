@@ -28,7 +28,7 @@ const config_key_t agent_keys[] = {
     {"agent/insecure", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"agent/socket_mode", KEY_CHOICE, 0, "0660", 0, 0, "0600|0660|0666"},
     {"agent/socket_group", KEY_STRING, 0, NULL, 0, 0, NULL},
-    {"agent/plugins", KEY_STRING, 0, PLUGIN_DIR, 0, 0, "folders, separated by ':'"},
+    {"agent/plugins", KEY_STRING, 0, NULL, 0, 0, "folders, separated by ':'"},
     {"agent/strict", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, 3600000, NULL},
     {"agent/branch_timeout", KEY_DURATION, 0, "60s", 100, 86400000, NULL},

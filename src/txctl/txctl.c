@@ -394,7 +394,7 @@ int main (int argc, char **argv)
                              .older_ms = OLDER_MS,
                              .wait_ms = TXC_FOREVER,
                              .expected = TXC_ANY_VERSION,
-                             .setup = {.database.work = "txagent", .plugins = PLUGIN_DIR}};
+                             .setup = {.database.work = "txagent"}};
     const char *endpoints = NULL;
     char **words = argv + 1; /* they take the places of the arguments that were read */
     int option, n = 0;

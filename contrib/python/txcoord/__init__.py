@@ -10,7 +10,8 @@
 The end of the inner block commits; an exception that leaves it rolls back.  What does not end as "committed" is raised:
 RolledBack, Mixed, Hazard, OutcomeUnknown.
 
-The library is found as the system's loader finds libtxcoord.so.0, or where TXCOORD_LIBRARY says.
+The wheel of a release contains the library. Without it, the system's libtxcoord.so.0 is used. TXCOORD_LIBRARY can name
+another file.
 """
 from .client import Client, is_retryable, run
 from .codes import Code, CommitReturn, Isolation, LockState, Mode

@@ -129,11 +129,13 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
 
 
 def _load() -> ctypes.CDLL:
-    name = os.environ.get("TXCOORD_LIBRARY", SONAME)
+    in_wheel = os.path.join(os.path.dirname(__file__), "lib", SONAME)
+    name = os.environ.get("TXCOORD_LIBRARY") or (in_wheel if os.path.exists(in_wheel) else SONAME)
     try:
         library = ctypes.CDLL(name)
     except OSError as failure:
-        raise ImportError(f"cannot load {name}: {failure}; install libtxcoord, or let TXCOORD_LIBRARY name the file") from failure
+        raise ImportError(f"cannot load {name}: {failure}; install the wheel of a release, which contains this library, "
+                          "or install libtxcoord, or let TXCOORD_LIBRARY name the file") from failure
     for function, (result, arguments) in _FUNCTIONS.items():
         try:
             entry = getattr(library, function)
