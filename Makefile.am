@@ -15,7 +15,9 @@ noinst_LTLIBRARIES =
 plugin_LTLIBRARIES =
 noinst_PROGRAMS =
 check_PROGRAMS =
+check_LTLIBRARIES =
 check_SCRIPTS =
+dist_check_SCRIPTS =
 dist_man_MANS =
 nodist_man_MANS =
 TESTS =
@@ -24,6 +26,8 @@ TESTS =
 PLAIN_TESTS =
 # A test that hangs is ended, with a report of where it hung.
 LOG_COMPILER = bash $(top_srcdir)/tests/lib/bounded
+TEST_EXTENSIONS = .py
+PY_LOG_COMPILER = $(LOG_COMPILER) $(top_srcdir)/tests/system/run
 pkgincludedir = $(includedir)/txcoord
 pkginclude_HEADERS =
 include_HEADERS =
@@ -48,11 +52,14 @@ include src/txctl/local.mk
 include src/txgate/local.mk
 include src/txsql/local.mk
 include plugins/local.mk
+include tests/lib/local.mk
 include tests/unit/local.mk
 include tests/sim/local.mk
 include tests/model/local.mk
 include tests/fuzz/local.mk
-include tests/integration/local.mk
+include tests/bank/local.mk
+include tests/plugins/local.mk
+include tests/system/local.mk
 include tests/bench/local.mk
 include tests/install/local.mk
 include sql/local.mk

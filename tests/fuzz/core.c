@@ -11,7 +11,7 @@
 #include "core/common/markers.h"
 #include "core/paxos/paxos.h"
 #include "wire/frame.h"
-#include "../unit/core_world.h"
+#include "../unit/core/core_world.h"
 #include "sample.h"
 
 static world_t s_world;

@@ -6,7 +6,7 @@
 
 #include "wire/frame.h"
 #include "../unit/test.h"
-#include "../unit/wire_sample.h"
+#include "../unit/wire/wire_sample.h"
 
 int LLVMFuzzerTestOneInput (const uint8_t *bytes, size_t size);
 size_t LLVMFuzzerMutate (uint8_t *bytes, size_t size, size_t max);

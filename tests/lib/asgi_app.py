@@ -1,4 +1,4 @@
-"""A FastAPI application for tests/integration/python_servers."""
+"""A FastAPI application for tests/system/python/test_python_servers.py."""
 import contextlib
 import os
 

@@ -30,8 +30,8 @@ class Bank:
         return self.cluster.path(f"history.{run}")
 
     def _arguments(self, *arguments):
-        program = os.path.join(self.cluster.build, "tests/integration/bank_load")
-        real = os.path.join(self.cluster.build, "tests/integration/.libs/bank_load")
+        program = os.path.join(self.cluster.build, "tests/bank/bank_load")
+        real = os.path.join(self.cluster.build, "tests/bank/.libs/bank_load")
         return [*self.cluster.outside(), real if os.path.exists(real) else program, self.cluster.endpoint,
                 self._path(self.runs), *arguments]
 

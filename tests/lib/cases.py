@@ -1,9 +1,12 @@
 """Runs the cases of a test program one after the other and tells which failed."""
-import sys
+import os
 import time
 
-sys.path.insert(0, __file__.rsplit("/", 1)[0])
-from cluster import Failure  # noqa: E402
+from cluster import Failure
+
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
+# A Python program that a test starts finds the same modules as the test with this PYTHONPATH.
+PYTHONPATH = f"{TOP}/tests/lib:{TOP}/contrib/python"
 
 
 def check(what, condition, seen=""):

@@ -4,6 +4,7 @@ Everything lives in one temporary folder and on unix sockets in it, or in networ
 port, no file of the system's own configuration is used.  Processes are ended by pid.  As root the databases run as
 their own users.
 """
+import glob
 import json
 import os
 import shutil
@@ -22,6 +23,9 @@ __all__ = ["Cluster", "Failure", "Process", "poll"]
 
 class Cluster:
     """The whole of it.  Use as a context manager."""
+
+    entered = []  # the clusters that are running
+    last_logs = []  # logs() of the last cluster that an exception has ended; its directory is gone
 
     def __init__(self, build=None, source=None, agents=("pg", "my"), settings=None, keep=False, replicas=1, network=None):
         """replicas: how many coordinators; network: the namespaces they run in (network.py), if not in the test's own."""
@@ -48,10 +52,15 @@ class Cluster:
         self.endpoint = self.group.endpoints()  # of the coordinator, for applications and agents
 
     def __enter__(self):
-        signal.signal(signal.SIGTERM, lambda *unused: sys.exit(143))  # so that nothing is left behind then, either
+        if not callable(signal.getsignal(signal.SIGTERM)):  # Under pytest, conftest.py has set a handler.
+            signal.signal(signal.SIGTERM, lambda *unused: sys.exit(143))  # so that nothing is left behind then, either
+        Cluster.entered.append(self)
         return self
 
-    def __exit__(self, *unused):
+    def __exit__(self, error=None, *unused):
+        Cluster.entered = [cluster for cluster in Cluster.entered if cluster is not self]
+        if error:
+            Cluster.last_logs = self.logs()
         for process in [*self.others, *self.processes.values()]:
             process.kill()
         if self.disks:
@@ -260,6 +269,11 @@ rm
 
         poll(ready, seconds, "the cluster is ready")
         self.restarted.clear()
+
+    def logs(self):
+        """The path and the last lines of each log file."""
+        paths = sorted(path for path in glob.glob(self.path("*.log")) if os.path.isfile(path))
+        return [(path, self.tail(os.path.basename(path).removesuffix(".log"))) for path in paths]
 
     def tail(self, name, lines=15):
         with open(self.path(f"{name}.log"), encoding="utf-8", errors="replace") as file:

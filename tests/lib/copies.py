@@ -122,8 +122,8 @@ class Template:
         self.cluster.mariadb.stop()
         return self
 
-    def __exit__(self, *unused):
-        self.cluster.__exit__()
+    def __exit__(self, *error):
+        self.cluster.__exit__(*error)
 
     def give(self, cluster, options=()):
         """Makes the databases of another cluster, not started.  options: more of them for MariaDB."""

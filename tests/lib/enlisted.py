@@ -1,5 +1,5 @@
-"""The bank on applications' own connections, while the application or a server dies or stops: for tests/integration/enlist and
-enlist_crash, whose load enlists them, tests/integration/tx_connections, whose load is a program of tx.h, and others that run
+"""The bank on applications' own connections, while the application or a server dies or stops: for tests/system/enlist/enlist and
+enlist_crash, whose load enlists them, tests/system/xopen/test_tx_connections.py, whose load is a program of tx.h, and others that run
 such a load beside that of bank_load."""
 import os
 import signal
@@ -53,7 +53,7 @@ class EnlistBank(Bank):
 
     def start_program(self, threads):
         """A run of it; its process."""
-        where = os.path.join(self.cluster.build, "tests/integration")
+        where = os.path.join(self.cluster.build, "tests/bank")
         real = os.path.join(where, ".libs", self.program)
         arguments, told = self.arguments(threads)
         environment = self.cluster.environment() | {"BANK_ENLIST_CRASH": self.crash, "BANK_ENLIST_VICTIMS": self.victims,

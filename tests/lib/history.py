@@ -1,6 +1,6 @@
 """What the bank's clients called and were told, and whether all of it can be true.
 
-A history is what bank_load writes (tests/integration/bank_history.h), in any number of files:
+A history is what bank_load writes (tests/bank/bank_history.h), in any number of files:
 
     THREAD NS begin GTRID KIND FROM TO AMOUNT
     THREAD NS call OPERATION GTRID DETAIL

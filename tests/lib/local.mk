@@ -3,7 +3,7 @@ noinst_LTLIBRARIES += tests/lib/libfakedisk.la
 tests_lib_libfakedisk_la_SOURCES = tests/lib/fake_disk.c tests/lib/fake_disk.h
 
 # Preloaded into daemons under test.  (A path, wherever it leads, makes libtool build what can be loaded.)
-check_LTLIBRARIES = tests/lib/txc_bad_disk.la tests/lib/txc_scripted_xa.la tests/lib/txc_file_xa.la
+check_LTLIBRARIES += tests/lib/txc_bad_disk.la tests/lib/txc_scripted_xa.la tests/lib/txc_file_xa.la
 tests_lib_txc_bad_disk_la_SOURCES = tests/lib/bad_disk.c
 tests_lib_txc_bad_disk_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath /nowhere
 
@@ -26,3 +26,12 @@ tests_lib_txc_scripted_xa_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -sha
 # A resource manager with an XA switch that keeps what it is given.
 tests_lib_txc_file_xa_la_SOURCES = tests/lib/file_xa.c tests/lib/file_xa.h
 tests_lib_txc_file_xa_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath /nowhere
+
+if HAVE_CMOCKA
+noinst_LTLIBRARIES += tests/lib/libfakepeer.la
+endif
+EXTRA_DIST += tests/lib/cluster.sh tests/lib/group.sh tests/lib/name_server.py tests/lib/copies.py tests/lib/fates.py \
+	tests/lib/replicated.py tests/lib/enlisted.py tests/lib/mariadb.sh tests/lib/cases.py tests/lib/shop.py \
+	tests/lib/postgres.sh tests/lib/asgi_app.py tests/lib/wsgi_app.py tests/lib/curve.py tests/lib/history.py
+
+tests_lib_libfakepeer_la_SOURCES = tests/lib/fake_peer.c tests/lib/fake_peer.h

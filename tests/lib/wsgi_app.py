@@ -1,4 +1,4 @@
-"""A WSGI application for tests/integration/python_servers.  It uses its client at import, which a server may do before it forks."""
+"""A WSGI application for tests/system/python/test_python_servers.py.  It uses its client at import, which a server may do before it forks."""
 import os
 import time
 import urllib.parse

@@ -1,10 +1,10 @@
-# tests/unit: cmocka programs, a makefile for each room.
+# Unit tests: cmocka programs, in a directory for each directory of src.  The scripts here check the whole tree.
 # The programs that start threads; contrib/check runs these under ThreadSanitizer too.
 TSAN_TESTS =
 EXTRA_DIST += tests/unit/tsan.supp
 
 # For contrib/check.
-.PHONY: print-tsan-tests print-plain-tests print-unit-tests print-unit-programs print-integration-programs
+.PHONY: print-tsan-tests print-plain-tests print-unit-tests print-unit-programs print-system-programs
 print-tsan-tests:
 	@echo $(TSAN_TESTS)
 print-plain-tests:
@@ -13,18 +13,27 @@ print-unit-tests:
 	@echo $(filter tests/unit/%,$(TESTS))
 print-unit-programs:
 	@echo $(filter tests/unit/%,$(check_PROGRAMS))
-print-integration-programs:
-	@echo $(filter tests/integration/%,$(check_PROGRAMS))
+print-system-programs:
+	@echo $(filter tests/bank/% tests/plugins/% tests/system/%,$(check_PROGRAMS))
 
-include tests/unit/base.mk
-include tests/unit/purity.mk
-include tests/unit/wire.mk
-include tests/unit/agent.mk
-include tests/unit/log.mk
-include tests/unit/client.mk
-include tests/unit/core.mk
-include tests/unit/daemons.mk
-include tests/unit/mysql.mk
-include tests/unit/history.mk
-include tests/unit/tx.mk
-include tests/unit/xa.mk
+if HARDENED
+PLAIN_TESTS += tests/unit/test_hardening
+endif
+dist_check_SCRIPTS += tests/unit/test_documentation
+TESTS += tests/unit/test_documentation tests/unit/test_purity
+EXTRA_DIST += tests/unit/test_purity tests/unit/test_hardening
+
+include tests/unit/base/local.mk
+include tests/unit/core/local.mk
+include tests/unit/daemon/local.mk
+include tests/unit/lib/local.mk
+include tests/unit/libtxcoord/local.mk
+include tests/unit/libtxcoord-tx/local.mk
+include tests/unit/log/local.mk
+include tests/unit/net/local.mk
+include tests/unit/plugins/local.mk
+include tests/unit/tools/local.mk
+include tests/unit/txagent/local.mk
+include tests/unit/txcoord/local.mk
+include tests/unit/txsql/local.mk
+include tests/unit/wire/local.mk

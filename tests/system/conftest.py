@@ -1,0 +1,49 @@
+"""What all system tests share.  Run them with tests/system/run, from the build directory or with --build=DIRECTORY.
+
+A module starts its daemons and databases in a fixture, with Cluster of tests/lib/cluster.py:
+transactions/test_one_phase.py shares one cluster, and transactions/test_early_prepare.py has one for each test.
+Each module is listed in the local.mk of its directory, and no two modules have the same name.
+"""
+import os
+import signal
+import sys
+
+import pytest
+
+from cluster import Cluster
+
+sys.dont_write_bytecode = True
+os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
+
+
+def pytest_addoption(parser):
+    parser.addoption("--build", default=os.environ.get("TXC_BUILD", "."), help="the build directory")
+
+
+def pytest_configure():
+    # pytest tears its fixtures down after a KeyboardInterrupt, so no daemon or database stays behind.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+
+def pytest_collection(session):
+    """Enters the build directory before the modules are imported, because importing txcoord loads its library."""
+    os.chdir(session.config.getoption("build"))
+    if not os.path.exists("src/txcoord/txcoord"):
+        raise pytest.UsageError(f"{os.getcwd()} has no build of txcoord: run the tests there, or give --build=DIRECTORY")
+    os.environ["TXC_BUILD"] = os.getcwd()
+    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+
+
+def pytest_ignore_collect(collection_path):
+    """An executable module still has a main() of its own."""
+    return (collection_path.is_file() and os.access(collection_path, os.X_OK)) or None
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    """Adds the last lines of each daemon's log to the report of a failure."""
+    report = (yield).get_result()
+    if report.failed:
+        logs = Cluster.last_logs + [log for cluster in Cluster.entered for log in cluster.logs()]
+        report.sections += [(f"the end of {name}", text) for name, text in logs]
+    Cluster.last_logs = []

@@ -1,0 +1,22 @@
+# Applications, agents, coordinators and databases are killed under load.
+if HAVE_PGSQL
+if HAVE_MYSQL
+check_PROGRAMS += tests/system/crashes/hold_rows
+TESTS += tests/system/crashes/test_leases.py
+endif
+endif
+check_PROGRAMS += tests/system/crashes/client_stress
+TESTS += tests/system/crashes/client_crash
+PLAIN_TESTS += tests/system/crashes/test_going_on.py
+EXTRA_DIST += tests/system/crashes/crash_matrix tests/system/crashes/run tests/system/crashes/client_crash \
+	tests/system/crashes/test_going_on.py tests/system/crashes/test_leases.py
+
+tests_system_crashes_client_stress_SOURCES = tests/system/crashes/client_stress.c
+tests_system_crashes_client_stress_LDADD = src/libtxcoord/libtxcoord.la
+
+tests_system_crashes_hold_rows_SOURCES = tests/system/crashes/hold_rows.c tests/bank/bank_crash.c \
+	tests/bank/bank_crash.h
+tests_system_crashes_hold_rows_CPPFLAGS = $(tests_bank_bank_tx_CPPFLAGS)
+tests_system_crashes_hold_rows_LDADD = src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la \
+	$(tests_bank_bank_tx_LDADD)
+tests_system_crashes_hold_rows_LDFLAGS = $(tests_bank_bank_tx_LDFLAGS)

@@ -1,0 +1,195 @@
+#!/usr/bin/python3
+"""An application that runs for long: a database is lost behind one of its commits, agents move, others take over.
+
+usage: tests/system/crashes/test_going_on.py [PATTERN]      from the build folder
+TXC_TRANSACTIONS says how many the application has behind the commit that waits [200,000], TXC_WRITES of how many one
+writes something [1,000].
+"""
+import multiprocessing
+import os
+import re
+import signal
+import sys
+import threading
+import time
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
+os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+import txcoord  # noqa: E402
+from cases import check, run  # noqa: E402
+from cluster import Cluster, Failure, poll  # noqa: E402
+from txcoord import Code  # noqa: E402
+
+TRANSACTIONS = int(os.environ.get("TXC_TRANSACTIONS", "200000"))
+WRITES = int(os.environ.get("TXC_WRITES", "1000"))
+
+
+def transfer(client, timeout=20):
+    with client.begin(timeout=timeout) as tx:
+        tx.execute("mem_a", "add k -1")
+        tx.execute("mem_b", "add k 1")
+
+
+def begin(client):
+    """A transaction; where the window is full for the moment, a little later."""
+    end = time.monotonic() + 10
+    while True:
+        try:
+            return client.begin()
+        except txcoord.Error as error:
+            if error.code != Code.EOVERLOAD or time.monotonic() > end:
+                raise Failure(f"nothing can be begun any more: {error}") from error
+            time.sleep(0.002)
+
+
+def restart(cluster, *kinds, options=()):
+    for kind in kinds:
+        cluster.processes[f"agent_{kind}"].kill()
+    for kind in kinds:
+        cluster.start_agent(kind, *options)
+
+
+# --- cases
+
+
+def a_commit_that_waits_for_ever_stops_nobody(cluster, client):
+    restart(cluster, "mem_b", options=("--stop-at", "work.before.COMMIT"))
+    cluster.wait_ready()
+    told = []
+    tx = client.begin(timeout=60)
+    tx.execute("mem_a", "add k -1")
+    tx.execute("mem_b", "add k 1")
+
+    def commit():
+        try:
+            told.append(tx.commit(wait=5))
+        except txcoord.Error as error:
+            told.append(error.code)
+
+    waits = threading.Thread(target=commit)
+    waits.start()
+    began = time.monotonic()
+    for i in range(TRANSACTIONS):
+        other = begin(client)
+        if i % WRITES == 0:
+            other.execute("mem_a", "add other 1")
+        other.commit()
+    print(f"  {TRANSACTIONS:,} transactions behind a commit that waits, {TRANSACTIONS // WRITES:,} of them writing: "
+          f"{TRANSACTIONS / (time.monotonic() - began):,.0f} a second", flush=True)
+    with txcoord.Client(cluster.endpoint) as another:
+        check("what another process is told", another.outcome(tx.gtrid) == Code.OK)
+    waits.join()
+    check("its caller has waited in vain", told == [Code.UNKNOWN], told)
+    check("and is told the decision", client.outcome(tx.gtrid) == Code.OK)
+    cluster.processes["agent_mem_b"].signal(signal.SIGCONT)
+    poll(lambda: "add k" not in cluster.txctl("list")[1] and cluster.txctl("in-doubt", "--older", "0")[0] == 0, 20, "nothing is in doubt")
+    check("it is committed there, too", cluster.txsql("@mem_b get k")[1].count("1") > 0)
+
+
+def an_application_dies_before_its_commit(cluster, client):
+    """Another process learns what became of its transaction."""
+    pipe, theirs = multiprocessing.Pipe()
+
+    def begin_and_wait():
+        tx = txcoord.Client(cluster.endpoint).begin(timeout=60, recorded=True)
+        tx.execute("mem_a", "add k -1")
+        theirs.send(tx.gtrid)
+        signal.pause()
+
+    application = multiprocessing.Process(target=begin_and_wait)
+    application.start()
+    try:
+        gtrid = pipe.recv()
+        check("while it lives", client.outcome(gtrid, timeout=0.1) == Code.PENDING)
+    finally:
+        application.kill()
+        application.join()
+    check("once its lease is over", client.outcome(gtrid, timeout=20) == Code.ROLLED_BACK)
+
+
+def quickly(client, what):
+    """The next transactions succeed without a restart of the application."""
+    began = time.monotonic()
+    while True:
+        try:
+            transfer(client)
+            break
+        except txcoord.Error as error:
+            check(what, error.retryable and time.monotonic() - began < 10, error)
+    took = time.monotonic() - began
+    print(f"  {what}: {took:.1f} s", flush=True)
+    return took
+
+
+def move(cluster, *kinds):
+    """The coordinator accepts an agent at another endpoint when the old one has been silent for a few seconds."""
+    restart(cluster, *kinds)
+    wanted = {(kind, cluster.agent_endpoint(kind), True) for kind in kinds}
+    poll(lambda: wanted <= {(rm["rm"], rm["endpoint"], rm["up"]) for rm in cluster.group.status(1).get("rms", [])}, 60,
+         "the coordinator has the new endpoints")
+
+
+def an_agent_moves(cluster, client):
+    transfer(client)
+    cluster.places["mem_a"] = "elsewhere"
+    move(cluster, "mem_a")
+    check("at once", quickly(client, "an agent has another endpoint") < 3)
+
+
+def an_agent_moves_below_an_open_transaction(cluster, client):
+    with client.begin(timeout=30) as tx:
+        tx.execute("mem_a", "add k 0")
+        cluster.places["mem_a"] = "third"
+        move(cluster, "mem_a")
+        began = time.monotonic()
+        try:
+            tx.execute("mem_a", "add k 0")
+            raise Failure("a statement of a branch that is gone was executed")
+        except txcoord.Error as error:
+            check("it may be tried again", error.retryable, error)
+        check("it is told soon", time.monotonic() - began < 5, time.monotonic() - began)
+        tx.rollback()
+
+
+def two_agents_change_places(cluster, client):
+    transfer(client)
+    cluster.places["mem_a"], cluster.places["mem_b"] = cluster.places["mem_b"], cluster.places["mem_a"]
+    move(cluster, "mem_a", "mem_b")
+    check("at once", quickly(client, "two agents have changed places") < 3)
+
+
+def another_agent_takes_over(cluster, client):
+    transfer(client)
+    cluster.processes.pop("agent_mem_a").kill()
+    cluster.sections["spare"] = "    mem_a\n        plugin = mem\n        connections = 8\n"
+    cluster.start_agent("spare")
+    with open(cluster.path("agent_spare.log"), encoding="utf-8") as log:
+        poll(lambda: "is the name of another database" in log.read(), 20, "its data is not that of the first")
+    said = cluster.txctl("status")[1]
+    check("txctl says so", re.search("agent_spare.*mem_a is the name of another", said), said)
+    poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_mem_a")[0] == 0, 20, "the first one is forgotten")
+    poll(lambda: '"agent_spare"' in cluster.txctl("--json", "status")[1], 20, "the spare agent serves")
+    check("at once", quickly(client, "another agent serves it") < 3)
+
+
+CASES = (a_commit_that_waits_for_ever_stops_nobody, an_application_dies_before_its_commit, an_agent_moves,
+         an_agent_moves_below_an_open_transaction, two_agents_change_places, another_agent_takes_over)
+
+
+def main():
+    with Cluster(agents=("mem_a", "mem_b")) as cluster:
+        cluster.places = {"mem_a": "a", "mem_b": "b"}
+        cluster.agent_endpoint = lambda kind: f"ipc://{cluster.path(cluster.places.get(kind, kind))}.sock"
+        try:
+            cluster.start_daemons()
+            with txcoord.Client(cluster.endpoint) as client:
+                return run(CASES, cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+        except Failure as failure:
+            print(f"going_on: {failure}", file=sys.stderr)
+            return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,7 @@
+# These tests run the commands and programs that the documentation prints.
+if HAVE_PGSQL
+if HAVE_MYSQL
+PLAIN_TESTS += tests/system/documentation/test_procedures.py tests/system/documentation/test_readme.py
+endif
+endif
+EXTRA_DIST += tests/system/documentation/test_procedures.py tests/system/documentation/test_readme.py

@@ -1,0 +1,327 @@
+#!/usr/bin/python3
+"""The procedures of doc/operations.md for failover, backup and restore: an administrator who follows them to the letter loses
+nothing that they do not name.  The commands are taken from the document.
+
+usage: tests/system/documentation/test_procedures.py [PATTERN]   from the build folder
+
+A small systemctl starts and stops the processes of the test.  Needs root.
+"""
+import json
+import os
+import re
+import select
+import subprocess
+import sys
+import threading
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
+os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+from cases import check, run  # noqa: E402
+from cluster import Cluster, Failure, poll  # noqa: E402
+from copies import LEASE, Case, Template, lead_to_mariadb, parts_of, play, start  # noqa: E402
+from fates import judge, prepared, worst_of_each  # noqa: E402
+from transfer import balances, transferred  # noqa: E402
+
+MANUAL = os.path.join(TOP, "doc", "operations.md")
+SECONDS = 60  # that a procedure may take
+FOUND = 3  # exit status of "txctl lost": there is something
+
+
+def read_manual():
+    """name -> its commands"""
+    with open(MANUAL, encoding="utf-8") as file:
+        found = re.findall(r"^<!-- procedure: (\S+) -->\n\n((?:    .*\n)+)", file.read(), re.MULTILINE)
+    return {name: re.sub("^    ", "", commands, flags=re.MULTILINE) for name, commands in found}
+
+
+class Machine:
+    """The services of a cluster as systemctl knows them, and a shell that finds them where the manual's variables say."""
+
+    def __init__(self, cluster, agent, move):
+        """agent: whose is the service txagent; move: moves the address of MariaDB to its replica."""
+        self.cluster, self.agent, self.move = cluster, agent, move
+        self.parts = parts_of(cluster)
+        self.services = {"postgresql": "postgres", "mariadb": "mariadb", "txcoord": "replica_1", "txagent": f"agent_{agent}"}
+        asked, answered = cluster.path("asked"), cluster.path("answered")
+        os.mkfifo(asked)
+        os.mkfifo(answered)
+        os.mkdir(cluster.path("bin"))
+        os.mkdir(cluster.path("backup"))
+        self._program("systemctl", f'echo "$*" >{asked}; read -r status <{answered}; exit "$status"')
+        self._program("txctl", f'exec {cluster.program("txctl")} "$@"')
+        threading.Thread(target=self._serve, daemon=True).start()
+
+    def _program(self, name, text):
+        os.chmod(self.cluster.write(f"bin/{name}", f"#!/bin/sh\n{text}\n"), 0o755)
+
+    def _serve(self):
+        while True:
+            with open(self.cluster.path("asked"), encoding="ascii") as file:
+                verb, *names = file.read().split()
+            try:
+                self._obey(verb, names)
+                status = 0
+            except Failure as failure:
+                print(failure, file=sys.stderr)
+                status = 1
+            with open(self.cluster.path("answered"), "w", encoding="ascii") as file:
+                file.write(f"{status}\n")
+
+    def _obey(self, verb, names):
+        if verb == "move":
+            self.move()
+        for name in names:
+            part = self.parts[self.services[name]]
+            if verb == "stop":
+                part.owner().stop()
+            else:
+                part.start()
+                self._await(name)
+
+    def _await(self, name):
+        """A service has started when it serves."""
+        if name == "txcoord":
+            poll(lambda: self.cluster.group.status(1), 30, "the coordinator answers")
+        elif name == "txagent":
+            poll(lambda: self.cluster.ask_agent(self.agent, "status"), 30, "the agent answers")
+
+    def variables(self):
+        cluster = self.cluster
+        return {"PGDATA": cluster.postgres.data, "MYDATA": cluster.mariadb.data, "LOG": cluster.group.log(1),
+                "BACKUP": cluster.path("backup"), "STANDBY": cluster.path("pg2"),
+                "REPLICA": f"--socket={cluster.path('my2/sock')}", "TXCOORD": cluster.endpoint,
+                "PGHOST": cluster.postgres.folder, "PGUSER": "postgres", "PGDATABASE": "bank",
+                "MYSQL_UNIX_PORT": cluster.mariadb.socket,
+                "PATH": f"{cluster.path('bin')}:{cluster.postgres.bin}:{os.environ['PATH']}"}
+
+    def follow(self, name):
+        """Does what the manual says."""
+        commands = "move_address () { systemctl move; }\n" + read_manual()[name]
+        environment = self.cluster.environment() | self.variables()
+        try:
+            done = subprocess.run(["bash", "-euxo", "pipefail", "-c", commands], env=environment, stdin=subprocess.DEVNULL,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=SECONDS, check=False)
+        except subprocess.TimeoutExpired as expired:
+            raise Failure(f"{name} does not end: {expired.stdout.decode()[-2000:]}") from None
+        check(f"{name} can be followed", done.returncode in (0, FOUND), done.stdout[-2000:])
+        return done.stdout
+
+
+# --- what goes wrong, and what the administrator does --------------------------------------------------------------------
+
+
+class Procedure(Case):
+    """Payments before, between and behind the steps of a procedure."""
+
+    fates = ("committed", "rolled back", "then committed", "then rolled back", "later")
+    agents = ("pg", "my")
+    backup = restore = None  # names of procedures
+    title = None  # of the case, if it is not the name of its procedure
+    agent = "pg"
+    machine = None
+    said = ""  # by the commands
+
+    def follow(self, name):
+        self.machine = self.machine or Machine(self.cluster, self.agent, self.move)
+        self.said = self.machine.follow(name)
+        return self.said
+
+    def take(self):
+        if self.backup:
+            self.follow(self.backup)
+
+    def put_back(self):
+        self.follow(self.restore)
+
+    def move(self):
+        raise Failure("no address moves here")
+
+
+class PostgresqlFailover(Procedure):
+    """A planned one: the primary sends all that it has before it stops, so that nothing may be lost."""
+    restore = "postgresql-failover"
+    standby = None
+
+    def start_databases(self):
+        super().start_databases()
+        self.standby = self.cluster.postgres.replica(self.cluster.path("pg2"))
+        self.cluster.others.append(self.standby)
+
+    def put_back(self):
+        super().put_back()
+        self.cluster.postgres = self.standby
+
+
+class MariadbFailover(Procedure):
+    restore = "mariadb-failover"
+    agent = "my"
+    loses = ("later",)
+    replica = None
+
+    def start_databases(self):
+        super().start_databases()
+        self.replica = self.cluster.mariadb.replica(self.cluster.path("my2"))
+        self.cluster.others.append(self.replica)
+
+    def take(self):
+        self.cluster.mariadb.await_replica(self.replica)
+        self.replica.hold()
+
+    def move(self):
+        self.cluster.mariadb = self.replica
+        lead_to_mariadb(self.cluster)
+
+
+class MariadbSemiSynchronousFailover(MariadbFailover):
+    """The replica has acknowledged all transactions after the copy, and has applied none of them.  Nothing may be lost."""
+    title = "mariadb-failover, semi-synchronous"
+    loses = ()
+
+    def start_databases(self):
+        """Both servers get the options that the manual prints."""
+        self.cluster.mariadb.options += [f"--{line.partition('#')[0].replace(' ', '')}"
+                                         for line in read_manual()["mariadb-semi-synchronous"].splitlines()[1:]]
+        self.cluster.mariadb.options.append("--rpl-semi-sync-master-enabled=0")  # until there is a replica
+        super().start_databases()
+        poll(lambda: self.status("clients") == 1, 60, "the replica has connected")
+        self.cluster.mariadb.sql("SET GLOBAL rpl_semi_sync_master_enabled = 1")
+
+    def status(self, name):
+        return int(self.cluster.mariadb.rows(f"SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_{name}'")[0][1])
+
+    def take(self):
+        self.prepare_waits()
+        self.replica.sql("STOP SLAVE SQL_THREAD")
+
+    def prepare_waits(self):
+        """With the default wait point, XA PREPARE returns although no replica has the branch."""
+        primary = self.cluster.mariadb
+        primary.await_replica(self.replica)
+        self.replica.sql("STOP SLAVE IO_THREAD")
+        sql = "XA START 'x'; UPDATE acct SET bal = bal + 1 WHERE id = 9; XA END 'x'; XA PREPARE 'x'"
+        with subprocess.Popen(primary.client(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+            def is_held():
+                """The statement waits for the replica, or behind another one that does."""
+                check("XA PREPARE has not returned", not select.select([session.stdout], [], [], 0)[0])
+                return self.status("wait_sessions") > 0 and "XA PREPARE 'x'" in primary.sql("SHOW PROCESSLIST")
+
+            try:
+                print(f"{sql}; SELECT 'prepared'; XA ROLLBACK 'x';", file=session.stdin, flush=True)
+                poll(is_held, 60, "XA PREPARE waits for the replica")
+            finally:
+                self.replica.sql("START SLAVE IO_THREAD")
+            check("XA PREPARE returns when the replica is back", session.communicate()[0] == "prepared\n")
+
+    def put_back(self):
+        self.cluster.mariadb.kill()
+        super().put_back()
+
+
+class PostgresqlRestore(Procedure):
+    backup, restore = "postgresql-backup", "postgresql-restore"
+    loses = ("later",)
+
+
+class MariadbRestore(Procedure):
+    backup, restore = "mariadb-backup", "mariadb-restore"
+    agent = "my"
+    loses = ("later",)
+
+
+class LogRestore(Procedure):
+    """The coordinator dies with a decision on record that nobody else has heard; then its log is an old one."""
+    backup, restore = "log-backup", "log-restore"
+
+    def take(self):
+        """The backup has a commit without its end.  Its markers are swept later, so it will be "perhaps lost"."""
+        self.pay_and_die()
+        super().take()
+        poll(lambda: balances(self.cluster) == transferred((1000, 1000)), 30, "both have committed")
+
+    def put_back(self):
+        cluster = self.cluster
+        before = balances(cluster)
+        poll(lambda: cluster.postgres.markers("committed") + cluster.mariadb.markers("committed") == 0, 30, "the sweep")
+        self.pay_and_die()
+        check("both branches are prepared", [len(found) for found in prepared(cluster)] == [1, 1])
+        self.follow("log-restore")
+        poll(lambda: "rejects the coordinator's log" in cluster.txctl("in-doubt")[1], 30, "a database rejects the log")
+        self.follow("log-accept")
+        cluster.wait_ready()
+        check("accepting the log rolls nothing back", [len(found) for found in prepared(cluster)] == [1, 1])
+        self.decide()
+        poll(lambda: balances(cluster) == transferred(before), 30, "both have committed")
+        poll(lambda: not json.loads(cluster.txctl("--json", "list")[1])["transactions"], 30, "every transaction has ended")
+        self.follow("log-accepted")
+        for rm in ("bank_pg", "bank_my"):
+            code, out, err = cluster.txctl("--timeout", "30000", "lost", rm)
+            check(f"nothing is listed for {rm} any more", code == 0, out + err)
+
+    def pay_and_die(self):
+        self.cluster.processes["txcoord"].stop()
+        self.cluster.start_coordinator("--crash-at", "send.before.PHASE2_COMMIT")
+        self.cluster.wait_ready()
+        program = [self.cluster.program("txsql"), "-C", self.cluster.endpoint]
+        with subprocess.Popen(program, stdin=subprocess.PIPE, text=True, stdout=subprocess.DEVNULL,
+                              env=self.cluster.environment()) as shell:
+            shell.stdin.write("\\begin 60000\n@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;\n"
+                              "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;\n\\commit\n")
+            shell.stdin.close()
+            poll(lambda: not self.cluster.processes["txcoord"].running(), 30, "the coordinator dies")
+            shell.kill()
+
+    def decide(self):
+        """Nobody has committed, and the application may have been told so: commit all."""
+        cluster = self.cluster
+        for kind in self.agents:
+            for branch in poll(lambda kind=kind: cluster.ask_agent(kind, "branches").get("branches"), 30, "its branches"):
+                code, out, err = cluster.txctl("--agent", cluster.agent_endpoint(kind), "--yes", "--rm", branch["rm"],
+                                               "--token", branch["token"], "resolve", branch["gtrid"], "commit")
+                check("it is resolved", code == 0, out + err)
+
+
+class MachineRestore(Procedure):
+    backup, restore = "machine-backup", "machine-restore"
+    agents = ("both",)
+    agent = "both"
+    all_went_back = True
+
+
+CASES = (PostgresqlFailover, MariadbFailover, MariadbSemiSynchronousFailover, PostgresqlRestore, MariadbRestore, LogRestore,
+         MachineRestore)
+
+
+def check_procedure(kind, template):
+    settings = {"scan": "10s", "lease": f"{LEASE}s", "connections": 12, "agent": "    branch_timeout = 20s\n    drain_timeout = 1s"}
+    with Cluster(settings=settings, agents=kind.agents) as cluster:
+        case = kind(cluster)
+        start(cluster, case, template)
+        payments = play(cluster, case, "old")
+        verdicts = judge(cluster, payments, case)
+        faults = [found.seen for found in worst_of_each(verdicts).values() if found.text.isupper()]
+        check("nothing is torn or waits unseen", not faults, "\n".join(faults))
+        poll(lambda: cluster.txctl("in-doubt")[0] == 0, 30, "nothing is in doubt")  # the agents have just been started anew
+        with_money = cluster.txsql("\\begin", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 2;",
+                                   "@bank_my UPDATE acct SET bal = bal + 1 WHERE id = 2;", "\\commit")
+        check("transfers run", with_money[0] == 0, with_money)
+
+
+def main():
+    if os.geteuid() != 0:
+        print("SKIP: not without root: procedures")
+        return 0
+    pattern = sys.argv[1] if len(sys.argv) > 1 else None
+    with Template() as template:
+        cases = []
+        for kind in CASES:
+            def case(kind=kind):
+                check_procedure(kind, template)
+            case.__name__ = kind.title or kind.restore
+            cases.append(case)
+        return run(cases, pattern=pattern)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,24 @@
+# Enlisted connections, on real databases.
+if HAVE_PGSQL
+if HAVE_MYSQL
+check_PROGRAMS += tests/system/enlist/enlist_calls tests/system/enlist/enlist_misuse tests/system/enlist/enlist_lost
+TESTS += tests/system/enlist/enlist tests/system/enlist/test_pooler.py
+endif
+endif
+EXTRA_DIST += tests/system/enlist/enlist tests/system/enlist/test_pooler.py tests/system/enlist/enlist_crash
+
+tests_system_enlist_enlist_calls_SOURCES = tests/system/enlist/enlist_calls.c tests/system/enlist/enlist_driver.c \
+	tests/system/enlist/enlist_driver.h tests/system/enlist/enlist_fixture.c tests/system/enlist/enlist_fixture.h
+tests_system_enlist_enlist_calls_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir) $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
+tests_system_enlist_enlist_calls_LDADD = src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la \
+	src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS) $(MYSQL_LIBS)
+
+tests_system_enlist_enlist_misuse_SOURCES = tests/system/enlist/enlist_misuse.c tests/system/enlist/enlist_driver.c \
+	tests/system/enlist/enlist_driver.h tests/system/enlist/enlist_fixture.c tests/system/enlist/enlist_fixture.h
+tests_system_enlist_enlist_misuse_CPPFLAGS = $(tests_system_enlist_enlist_calls_CPPFLAGS)
+tests_system_enlist_enlist_misuse_LDADD = $(tests_system_enlist_enlist_calls_LDADD)
+
+tests_system_enlist_enlist_lost_SOURCES = tests/system/enlist/enlist_lost.c tests/system/enlist/enlist_driver.c \
+	tests/system/enlist/enlist_driver.h tests/system/enlist/enlist_fixture.c tests/system/enlist/enlist_fixture.h
+tests_system_enlist_enlist_lost_CPPFLAGS = $(tests_system_enlist_enlist_calls_CPPFLAGS)
+tests_system_enlist_enlist_lost_LDADD = $(tests_system_enlist_enlist_calls_LDADD)

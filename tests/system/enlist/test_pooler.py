@@ -1,0 +1,117 @@
+#!/usr/bin/python3
+"""Enlisted connections through pgbouncer, which gives each transaction a server's session for its time only.
+
+usage: tests/system/enlist/test_pooler.py [PATTERN]      from the build folder
+
+The bank's load, with several times as many connections as the pooler has sessions, while the application dies or stops.
+Then everything must be clean without an operator, and no session may have kept anything of a transaction.
+"""
+import contextlib
+import os
+import random
+import sys
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path[:0] = [os.path.join(TOP, "tests", "lib")]
+import psycopg2  # noqa: E402
+from bank import ACCOUNTS, BALANCE  # noqa: E402
+from cases import check, run  # noqa: E402
+from cluster import Cluster, poll  # noqa: E402
+from databases import free_port  # noqa: E402
+from enlisted import EnlistBank, accounts, crash  # noqa: E402
+from processes import Process, as_user  # noqa: E402
+
+THREADS, SESSIONS = 12, 3
+
+
+class Pooler:
+    """pgbouncer in front of the bank's PostgreSQL."""
+
+    def __init__(self, cluster, mode):
+        self.port = free_port()
+        postgres = cluster.postgres
+        users = cluster.write("users.txt", '"app" ""\n"member" ""\n')
+        path = cluster.write(f"pgbouncer-{mode}.ini", f"""[databases]
+bank = host={postgres.folder}
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = {self.port}
+unix_socket_dir =
+auth_type = trust
+auth_file = {users}
+pool_mode = {mode}
+default_pool_size = {SESSIONS if mode == "transaction" else 3 * THREADS}
+ignore_startup_parameters = extra_float_digits
+""")
+        self.process = Process(["pgbouncer", path], cluster.path(f"pgbouncer-{mode}.log"), **as_user("postgres"))
+        poll(lambda: "process up" in cluster.tail(f"pgbouncer-{mode}"), 20, "pgbouncer listens")
+
+    def conninfo(self, user):
+        return f"host=127.0.0.1 port={self.port} dbname=bank user={user}"
+
+
+class PooledBank(EnlistBank):
+    """Its connections to PostgreSQL lead through a pooler."""
+
+    pooler = None
+
+    def arguments(self, threads):
+        arguments, told = super().arguments(threads)
+        theirs = self.cluster.postgres.conninfo(self.role)
+        return [self.pooler.conninfo(self.role) if one == theirs else one for one in arguments], told
+
+
+def transfers(bank, pooler, role="app"):
+    bank.pooler, bank.role = pooler, role
+    bank.start_load()
+    bank.await_progress(300)
+    bank.stop_load()
+    bank.check()
+
+
+def shared_sessions(bank, pooler, _own):
+    transfers(bank, pooler)
+
+
+def sessions_of_their_own(bank, _pooler, own):
+    transfers(bank, own)
+
+
+def no_session_keeps_the_name_or_role_of_a_branch(bank, pooler, _own):
+    transfers(bank, pooler, "member")
+    with contextlib.ExitStack() as stack:
+        cursors = [stack.enter_context(contextlib.closing(psycopg2.connect(pooler.conninfo("member")))).cursor()
+                   for _ in range(SESSIONS)]
+        for cursor in cursors:  # each in a transaction, which keeps its session
+            cursor.execute("SELECT current_setting('role'), starts_with(current_setting('application_name'), 'txc:')")
+        found = {cursor.fetchone() for cursor in cursors}
+    check("roles and names", found == {("none", False)}, found)
+
+
+def the_application_dies_or_stops(bank, pooler, _own):
+    bank.pooler, bank.role = pooler, "app"
+    for cell in ("kill sent PREPARE TRANSACTION", "kill after XA PREPARE", "stop before PREPARE TRANSACTION"):
+        crash(bank, cell, random.Random(1))
+        bank.check()
+
+
+CASES = [shared_sessions, sessions_of_their_own, no_session_keeps_the_name_or_role_of_a_branch,
+         the_application_dies_or_stops]
+
+
+def main():
+    with Cluster(settings={"lease": "3s"}) as cluster:
+        cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
+        accounts(cluster)
+        cluster.start_daemons()
+        poolers = [Pooler(cluster, mode) for mode in ("transaction", "session")]
+        try:
+            return run(CASES, PooledBank(cluster, THREADS), *poolers, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+        finally:
+            for pooler in poolers:
+                pooler.process.kill()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,312 @@
+#!/usr/bin/python3
+"""Standby agents that take over, and databases that fail over, under the load of the bank.
+
+usage: tests/system/failover/test_takeover.py [--rounds N] [--seed N] [--keep] [PATTERN]   from the build folder
+
+Two agents without a disk offer both databases, with the default settings.  Each case has an installation of its own.  The
+outages are printed, but only checked against a generous limit, because the machine may be busy.
+"""
+import argparse
+import os
+import random
+import shutil
+import signal
+import sys
+import time
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
+os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+from bank import ACCOUNTS, BALANCE  # noqa: E402
+from cases import check, run  # noqa: E402
+from cluster import Cluster, Failure, poll  # noqa: E402
+from copies import Template  # noqa: E402
+from enlisted import bank_for  # noqa: E402
+from fates import lost  # noqa: E402
+from history import BANKS, WRITES  # noqa: E402
+
+AGENTS = ("a", "b")
+BLOCKADE = 60  # seconds without a commit
+THREADS = 4
+DEFAULTS = {"heartbeat": "1s", "inquiry": "2s", "scan": "10s", "journal": False, "connections": 12}
+
+
+class Site:
+    """An installation whose databases are behind addresses that can move to another server."""
+
+    def __init__(self, cluster, template, load):
+        self.cluster = cluster
+        self.copies = 0
+        template.give(cluster, ["--log-bin", "--server-id=1"])
+        cluster.postgres.start()
+        cluster.mariadb.start()
+        self.move_addresses()
+        self.bank = bank_for(cluster, THREADS, load=load)
+        rms = cluster.agent_config("both").split("\nrm\n")[1]
+        rms = rms.replace(cluster.postgres.folder, cluster.path("to_pg")).replace(cluster.mariadb.folder, cluster.path("to_my"))
+        cluster.sections |= dict.fromkeys(AGENTS, rms)
+        cluster.start_daemons()
+        self.bank.start_load()
+        self.goes_on()
+
+    def move_addresses(self):
+        for name, server in (("to_pg", self.cluster.postgres), ("to_my", self.cluster.mariadb)):
+            os.symlink(server.folder, self.cluster.path("link"))
+            os.replace(self.cluster.path("link"), self.cluster.path(name))
+
+    def goes_on(self):
+        """Waits for more transfers than can have been under way.  Returns how long that took."""
+        return self.bank.await_progress(THREADS + 1, BLOCKADE)
+
+    # --- agents
+
+    def server_of(self, rm):
+        """The agent that the leader has chosen."""
+        return poll(lambda: self.cluster.rms().get(rm, {}).get("agent"), BLOCKADE, f"an agent serves {rm}").removeprefix("agent_")
+
+    def agent(self, kind):
+        return self.cluster.processes[f"agent_{kind}"]
+
+    def await_standbys(self):
+        def all_have_one():
+            rms = self.cluster.rms()
+            return all(rms.get(rm, {}).get("standby") for rm in BANKS)
+        poll(all_have_one, BLOCKADE, "each database has a standby agent")
+
+    def outage(self, kind, number):
+        """Sends a signal to an agent.  Returns the time until the other one serves both databases, and transfers commit."""
+        self.await_standbys()
+        began = time.monotonic()
+        self.agent(kind).signal(number)
+        poll(lambda: all(self.server_of(rm) != kind for rm in BANKS), BLOCKADE, "the other agent takes over")
+        self.goes_on()
+        return time.monotonic() - began
+
+    # --- databases
+
+    def _folder(self, prefix):
+        self.copies += 1
+        return self.cluster.path(f"{prefix}{self.copies}")
+
+    def _replace(self, name, server):
+        old = getattr(self.cluster, name)
+        setattr(self.cluster, name, server)
+        self.move_addresses()
+        shutil.rmtree(old.folder)
+
+    def fail_over_postgres(self, lossless, with_agent=False):
+        primary = self.cluster.postgres
+        standby = primary.replica(self._folder("pg"), synchronous=lossless)
+        try:
+            primary.await_replicas()
+            if not lossless:
+                primary.hold_replicas()
+                self.bank.await_progress(50, BLOCKADE)
+            if with_agent:
+                self.agent(self.server_of("bank_pg")).kill()
+            primary.kill()
+            standby.promote()
+        finally:
+            primary.kill()
+            self._replace("postgres", standby)
+
+    def fail_over_mariadb(self, lossless, with_agent=False):
+        primary = self.cluster.mariadb
+        replica = primary.replica(self._folder("my"))
+        try:
+            self.goes_on()
+            if lossless:
+                primary.sql("SET GLOBAL read_only = 1")
+            primary.await_replica(replica)
+            if not lossless:
+                replica.hold()
+                self.bank.await_progress(50, BLOCKADE)
+            if with_agent:
+                self.agent(self.server_of("bank_my")).kill()
+            primary.kill()
+            replica.promote()
+        finally:
+            primary.kill()
+            self._replace("mariadb", replica)
+
+    # --- verdicts
+
+    def is_whole(self):
+        """Nothing is torn or called lost, and all that applications were told is true."""
+        self.bank.stop_load()
+        self.bank.check()
+        for rm in BANKS:
+            code, out, err = self.cluster.txctl("--timeout", "30000", "lost", rm)
+            check(f"nothing is called lost in {rm}", code == 0, out + err)
+
+    def lists_exactly_what_is_torn(self, rm):
+        """Returns the transfers that this database has lost."""
+        self.goes_on()
+        self.bank.stop_load()
+        poll(lambda: self.bank.prepared() == 0, BLOCKADE, "nothing is prepared any more")
+        violations = self.bank.violations()
+        torn = {one.gtrid for one in violations if one.kind == "torn"}
+        check("the failover has lost commits", len(torn) >= 40, len(torn))
+        others = [str(one) for one in violations if one.gtrid not in torn]
+        check("all answers about the other transfers are true", not others, "\n".join(others[:5]))
+        poll(lambda: lost(self.cluster, rm) >= torn, BLOCKADE, f"txctl lost lists all {len(torn)} torn transfers")
+        # The load also has transactions that write in PostgreSQL, but into no ledger.  Nothing shows if they are lost.
+        unseen = {gtrid for gtrid, one in self.bank.history.transactions.items() if one.kind == WRITES and rm == "bank_pg"}
+        listed = {name: lost(self.cluster, name) - unseen for name in BANKS}
+        check("it lists no others", listed == {name: torn if name == rm else set() for name in BANKS},
+              (listed[BANKS[0]] | listed[BANKS[1]]) - torn)
+        print(f"    {len(torn)} transfers are torn, and listed", flush=True)
+        return torn
+
+
+# --- cases
+
+
+def a_standby_takes_over_from_a_killed_agent(site, _options):
+    for _ in range(2):
+        kind = site.server_of("bank_pg")
+        print(f"    outage after kill -9: {site.outage(kind, signal.SIGKILL):.1f} s", flush=True)
+        site.cluster.start_agent(kind)
+    site.is_whole()
+
+
+def a_standby_takes_over_from_a_frozen_agent(site, _options):
+    kind = site.server_of("bank_pg")
+    print(f"    outage after SIGSTOP: {site.outage(kind, signal.SIGSTOP):.1f} s", flush=True)
+    site.agent(kind).signal(signal.SIGCONT)
+    site.await_standbys()
+    site.goes_on()
+    site.is_whole()
+
+
+def two_agents_that_each_have_one_database_commit_together(site, _options):
+    """While the first agent sleeps, only MariaDB is restarted, so that the second one gets the lock there."""
+    def each_has_one():
+        first = site.server_of("bank_pg")
+        if site.server_of("bank_my") != first:
+            return True
+        site.agent(first).signal(signal.SIGSTOP)
+        site.cluster.mariadb.kill()
+        site.cluster.mariadb.start()
+        poll(lambda: site.server_of("bank_my") != first, BLOCKADE, "the other agent serves MariaDB")
+        site.agent(first).signal(signal.SIGCONT)
+        site.goes_on()
+        return False  # on a busy machine, the other agent may have taken both
+
+    poll(each_has_one, 3 * BLOCKADE, "each agent serves one database")
+    site.goes_on()
+    site.is_whole()
+
+
+def lost_commits_are_listed_if_the_agent_dies_with_postgresql(site, _options):
+    site.fail_over_postgres(lossless=False, with_agent=True)
+    site.lists_exactly_what_is_torn("bank_pg")
+
+
+def lost_commits_are_listed_once_if_the_agent_dies_with_mariadb(site, _options):
+    site.fail_over_mariadb(lossless=False, with_agent=True)
+    site.lists_exactly_what_is_torn("bank_my")
+    code, out, err = site.cluster.txctl("--yes", "--timeout", "30000", "lost", "bank_my", "repaired")
+    check("the list is deleted", code == 0, out + err)
+    site.bank.start_load()
+    site.fail_over_mariadb(lossless=True)
+    site.goes_on()
+    code, out, err = site.cluster.txctl("--timeout", "30000", "lost", "bank_my")
+    check("the next failover does not bring it back", code == 0, out + err)
+
+
+def lossless_failovers_list_nothing(site, _options):
+    for fail_over in (site.fail_over_mariadb, site.fail_over_postgres, site.fail_over_mariadb):
+        fail_over(lossless=True)
+        site.goes_on()
+    site.is_whole()
+
+
+def faults_of(site, rng):
+    """name -> a function that causes the fault, and repairs what it has stopped"""
+    cluster = site.cluster
+
+    def restart(kinds, end):
+        for kind in kinds:
+            end(site.agent(kind))
+        for kind in rng.sample(kinds, len(kinds)):
+            cluster.start_agent(kind)
+
+    def replace(number):
+        kind = site.server_of(rng.choice(BANKS))
+        site.outage(kind, number)
+        if number == signal.SIGSTOP:
+            site.agent(kind).signal(signal.SIGCONT)
+        else:
+            cluster.start_agent(kind)
+
+    def crash(server):
+        server.kill()
+        server.start()
+
+    def fail_over_with_agent(fail_over):
+        fail_over(lossless=True, with_agent=True)
+        for kind in AGENTS:
+            if not site.agent(kind).running():
+                cluster.start_agent(kind)
+
+    return {"an agent is killed and started": lambda: restart([rng.choice(AGENTS)], lambda agent: agent.kill()),
+            "an agent is stopped and started": lambda: restart([rng.choice(AGENTS)], lambda agent: agent.stop()),
+            "both agents are killed and started": lambda: restart(list(AGENTS), lambda agent: agent.kill()),
+            "a killed agent is replaced": lambda: replace(signal.SIGKILL),
+            "a frozen agent is replaced, and wakes up": lambda: replace(signal.SIGSTOP),
+            "the coordinator is killed and started": cluster.start_coordinator,
+            "PostgreSQL crashes": lambda: crash(cluster.postgres),
+            "MariaDB crashes": lambda: crash(cluster.mariadb),
+            "PostgreSQL fails over": lambda: site.fail_over_postgres(lossless=True),
+            "MariaDB fails over": lambda: site.fail_over_mariadb(lossless=True),
+            "PostgreSQL fails over with its agent": lambda: fail_over_with_agent(site.fail_over_postgres),
+            "MariaDB fails over with its agent": lambda: fail_over_with_agent(site.fail_over_mariadb)}
+
+
+def restarts_and_failovers_in_random_order_block_nothing(site, options):
+    rng = random.Random(options.seed)
+    faults = faults_of(site, rng)
+    names, longest = [], (0, "")
+    for number in range(1, options.rounds + 1):
+        names = names or rng.sample(sorted(faults), len(faults))  # each fault once, before any is repeated
+        name = names.pop()
+        try:
+            faults[name]()
+            longest = max(longest, (site.goes_on(), name))
+        except Failure as failure:
+            raise Failure(f"seed {options.seed}, round {number}, {name}: {failure}") from None
+    print(f"    seed {options.seed}, {options.rounds} rounds; longest wait afterwards: {longest[0]:.1f} s, {longest[1]}", flush=True)
+    site.is_whole()
+
+
+# Enlisting applications know only the first address of each database, so the cases with failovers have none.
+CASES = {a_standby_takes_over_from_a_killed_agent: "mixed", a_standby_takes_over_from_a_frozen_agent: "mixed",
+         two_agents_that_each_have_one_database_commit_together: "mixed",
+         lost_commits_are_listed_if_the_agent_dies_with_postgresql: "executed",
+         lost_commits_are_listed_once_if_the_agent_dies_with_mariadb: "executed", lossless_failovers_list_nothing: "executed",
+         restarts_and_failovers_in_random_order_block_nothing: "executed"}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--rounds", type=int, default=12, help="of restarts and failovers")
+    parser.add_argument("--seed", type=int, default=random.randrange(1 << 30), help="of their order")
+    parser.add_argument("--keep", action="store_true", help="the folders of the clusters")
+    parser.add_argument("pattern", nargs="?", help="only cases with it in their names")
+    options = parser.parse_args()
+
+    def installed(case, template):
+        def play():
+            with Cluster(settings=DEFAULTS, agents=AGENTS, keep=options.keep) as cluster:
+                case(Site(cluster, template, CASES[case]), options)
+        play.__name__ = case.__name__
+        return play
+
+    with Template(ACCOUNTS, BALANCE) as template:
+        return run([installed(case, template) for case in CASES], pattern=options.pattern)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

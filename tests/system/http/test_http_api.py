@@ -1,0 +1,742 @@
+#!/usr/bin/python3
+"""Transactions over HTTP.  Each answer is checked against openapi.json.
+
+usage: tests/system/http/test_http_api.py [PATTERN]   from the build folder
+"""
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import os
+import re
+import resource
+import signal
+import socket
+import ssl
+import subprocess
+import sys
+
+import jsonschema
+import psycopg2
+import pymysql
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+from cases import balances, check, raised, run  # noqa: E402
+from cluster import poll  # noqa: E402
+from databases import MYSQLD, free_port  # noqa: E402
+from shop import TOP, Answer, Gate, Proxy, Shop, read, send  # noqa: E402
+
+MAX_TRANSACTIONS = 8
+OPENAPI = json.loads(read(TOP, "src/txgate/openapi.json"))
+threads = concurrent.futures.ThreadPoolExecutor(32)
+
+
+def json_schema(schema):
+    """OpenAPI 3.0 says "nullable" where JSON Schema has the type "null"."""
+    if isinstance(schema, list):
+        return [json_schema(one) for one in schema]
+    if not isinstance(schema, dict):
+        return schema
+    plain = {key: json_schema(value) for key, value in schema.items()}
+    return {"anyOf": [plain, {"type": "null"}]} if schema.get("nullable") else plain
+
+
+def conforms(value, schema):
+    errors = list(jsonschema.Draft4Validator(json_schema(schema | {"components": OPENAPI["components"]})).iter_errors(value))
+    check(f"{value} is as openapi.json says", not errors, errors[:1])
+
+
+def request(gate, method, path, body=None, **headers):
+    headers = {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"} | {
+        name.replace("_", "-"): value for name, value in headers.items()}
+    answer = send(gate.port, method, path, body, headers)
+    if answer.status >= 400:
+        check("a problem", answer.headers["Content-Type"] == "application/problem+json" and answer.body["status"] == answer.status)
+        conforms(answer.body, {"$ref": "#/components/schemas/Problem"})
+        return answer
+    operation, = (item[method.lower()] for pattern, item in OPENAPI["paths"].items()
+                  if re.fullmatch(re.sub(r"{\w+}", "[^/]+", pattern), path))
+    if body is not None:
+        conforms(body, operation["requestBody"]["content"]["application/json"]["schema"])
+    for kind, content in operation["responses"][str(answer.status)].get("content", {}).items():
+        check("its type", answer.headers["Content-Type"] == kind)
+        conforms(answer.body, content["schema"])
+    return answer
+
+
+def ok(answer):
+    check("it succeeds", answer.status < 300, answer.body)
+    return answer.body
+
+
+def refused(answer, status, retry="no", **more):
+    expected = {"status": status, "retry": retry} | more
+    check(f"refused with {expected}", answer.status == status and expected.items() <= answer.body.items(), answer.body)
+
+
+class Tx:
+    def __init__(self, gate, **options):
+        self.gate, self.n = gate, 0
+        begun = ok(request(gate, "POST", "/v1/transactions", options))
+        self.id, self.path = begun["id"], begun["url"].removeprefix(gate.url)
+
+    def put(self, body):
+        self.n += 1
+        return request(self.gate, "PUT", f"{self.path}/statements/{self.n}", body)
+
+    def sql(self, rm, sql, *params):
+        return self.put({"rm": rm, "sql": sql, "params": list(params)})
+
+    def transfer(self, account):
+        ok(self.sql("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = $1", account))
+        ok(self.sql("bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", account))
+        return self
+
+    def commit(self, **body):
+        return request(self.gate, "POST", f"{self.path}/commit", body)
+
+    def rollback(self):
+        return request(self.gate, "DELETE", self.path)
+
+    def state(self):
+        """txgate says "unknown" if the coordinator needs more than a moment, as it may on a busy machine.  It says "pending"
+        until the coordinator has heard of each branch's end."""
+        def known():
+            state = ok(request(self.gate, "GET", self.path))["state"]
+            return state not in ("unknown", "pending") and state
+        return poll(known, 30, "txgate knows the state")
+
+
+@contextlib.contextmanager
+def moves(shop, account, amount):
+    before = balances(shop, account)
+    yield
+    poll(lambda: shop.prepared() == 0, 30, "nothing is in doubt")
+    check(f"{amount} moved", balances(shop, account) == (before[0] - amount, before[1] + amount), (before, balances(shop, account)))
+
+
+def waiting(shop):
+    return int(shop.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' OR wait_event = 'PgSleep'"))
+
+
+# --- statements and ends
+
+
+def the_description_is_valid_openapi(shop):
+    check("it is served without a key", send(shop.gate.port, "GET", "/v1/openapi.json").body == OPENAPI)
+    jsonschema.validate(OPENAPI, json.loads(read("/usr/share/openapi-specification/schemas/v3.0/schema.json")))
+
+
+def it_commits_and_rolls_back_in_each_mode(shop):
+    for mode in ("2pc", "3pc", "paxos"):
+        with moves(shop, 1, 5):
+            tx = Tx(shop.gate, mode=mode, name="transfer", isolation="serializable").transfer(1)
+            check("active", tx.state() == "active")
+            check("committed", ok(tx.commit(statements=2))["state"] == tx.state() == "committed")
+            refused(tx.rollback(), 409)
+            refused(tx.sql("bank_pg", "SELECT 1"), 409)
+            tx = Tx(shop.gate, mode=mode).transfer(1)
+            check("rolled back, twice", tx.rollback().status == tx.rollback().status == 204 and tx.state() == "rolled_back")
+            refused(tx.commit(), 409, state="rolled_back")
+    ok(Tx(shop.gate).commit())
+
+
+def values_are_exact(shop):
+    params = [2**63 - 1, {"decimal": "12345678901234567890.10"}, {"bytes": "00ff5c"}, "ü'\\", None, {"date": "2024-02-29"}]
+    expected = [str(2**63 - 1), "12345678901234567890.10", "00ff5c", "ü'\\", None, "2024-02-29"]
+    tx = Tx(shop.gate)
+    result = ok(tx.sql("bank_pg", "SELECT $1, $2, $3, $4::text, $5::text, $6, $7", *params, True))
+    check("PostgreSQL", result["rows"] == [expected + [True]], result)
+    check("types", [one["type"] for one in result["columns"]] == "integer decimal bytes text text date boolean".split(), result)
+    result = ok(tx.sql("bank_my", "SELECT ?, ?, ?, ?, ?, ?, ROUND(3.50 * ?, 2)", *params, {"decimal": "0.19"}))
+    check("MariaDB", result["rows"] == [expected + ["0.67"]], result)
+    ok(tx.commit())
+
+
+def begun_transfer(gate):
+    """The first half of a transfer."""
+    tx = Tx(gate)
+    ok(tx.sql("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1"))
+    return tx
+
+
+def a_refused_request_rolls_back(shop):
+    statement, second = {"rm": "bank_my", "sql": "SELECT ?", "params": [1]}, "/statements/2"
+    bodies = (b"{", b"[]", b"\xff", b'{"rm": "bank_pg", "rm": "bank_my", "sql": ""}', b"[" * 90000, {"rm": "bank_pg"},
+              statement | {"parms": []}, statement | {"sql": "SELECT 1\0"},
+              *(statement | {"params": [one]} for one in (5.1, 2**64, [], {}, {"money": "1"}, {"bytes": "0g"})))
+    wrong = [(404, method, path, statement, {}) for method, path in (
+        ("POST", second), ("PUT", "/statement/2"), ("PUT", "/statements/"), ("POST", "/statements"), ("PUT", ""),
+        ("POST", "/commit/"), ("POST", "/rollback"), ("DELETE", second))]
+    wrong += [(422, "PUT", f"/statements/{number}", statement, {}) for number in ("1", "3", "0", "-1", "x", "2/", "9" * 30)]
+    wrong += [(400, "PUT", second, body, {}) for body in bodies]
+    wrong += [(413, "PUT", second, body, {}) for body in (b" " * (5 << 20), b"[" + b"{}," * 100000 + b"{}]")]
+    wrong += [(404, "GET", second, None, {}),
+              (400, "GET", second, statement, {}),
+              (403, "PUT", second, statement | {"rm": "other"}, {}),
+              (415, "PUT", second, statement, {"Content_Type": "text/plain"}),
+              (403, "PUT", second, statement, {"Origin": "https://other.example"}),
+              (421, "PUT", second, statement, {"Host": "other.example"}),
+              (400, "PUT", second, statement, {"Transfer_Encoding": "gzip"}),
+              (400, "PUT", "/connections/bank_my", {"dialect": "oracle"}, {}),
+              (403, "PUT", "/connections/other", {"dialect": "mariadb"}, {}),
+              (400, "POST", "/commit", {"statement": 2}, {})]
+    with moves(shop, 1, 0):
+        for status, method, path, body, headers in wrong:
+            tx = begun_transfer(shop.gate)
+            answer, commit = request(shop.gate, method, tx.path + path, body, **headers), tx.commit()
+            check(f"no commit after {method} {path} {headers} has got {answer.body}", commit.status == 409, commit.body)
+            refused(answer, status, state="rolled_back")
+            refused(commit, 409, state="rolled_back")
+            check("the commit says why", answer.body["detail"][:100] in commit.body["detail"], commit.body)
+
+
+def a_refused_request_without_work_changes_nothing(shop):
+    with moves(shop, 1, 5):
+        tx = Tx(shop.gate).transfer(1)
+        refused(request(shop.gate, "GET", tx.path, Host="other.example"), 421)
+        for path in ("/v1/transactions/%ff", "/v1/"):
+            refused(request(shop.gate, "GET", path), 404)
+        for options in ({"timeout": 0}, {"mode": "4pc"}, {"isolation": "dirty"}, {"name": "x" * 100}, {"other": 1}):
+            refused(request(shop.gate, "POST", "/v1/transactions", options), 400)
+        ok(tx.commit())
+
+
+def a_request_that_is_not_repeated_stops_the_commit(shop):
+    """The body of the request never arrives.  "100 Continue" shows that txgate has read its headers."""
+    for path, body in (("/statements/2", {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}),
+                       ("/connections/bank_my", None)):
+        for repeats in (False, True) if body else (False,):
+            with moves(shop, 1, 5 * repeats), socket.create_connection(("127.0.0.1", shop.gate.port), 30) as peer:
+                tx = begun_transfer(shop.gate)
+                peer.sendall(f"PUT {tx.path}{path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {shop.gate.key}\r\n"
+                             "Content-Length: 99\r\nExpect: 100-continue\r\n\r\n".encode())
+                check("txgate waits for the body", b" 100 " in peer.recv(100))
+                if repeats:
+                    ok(request(shop.gate, "PUT", tx.path + path, body))
+                    ok(tx.commit())
+                else:
+                    refused(tx.commit(), 409, "transaction", state="rolled_back")
+
+
+def a_repeated_commit_tells_of_a_hold_that_has_lapsed(shop):
+    shop.proxy.hook = lambda verb, *_: Proxy.LOST if verb == "confirm" else None
+    tx = Tx(shop.gate).transfer(4)
+    ok(tx.put({"rm": "payment", "call": "refund", "body": {"card": 1, "amount": "1.00"}}))
+    check("pending", "payment" in ok(tx.commit())["pending"])
+    shop.payment.sql("UPDATE txcoord_service SET state = 'cancelled' WHERE state = 'tried'")
+    shop.proxy.reset()
+    poll(lambda: tx.state() == "mixed", 30, "it is mixed")
+    # txgate repeats its first answer, with the service pending, if the coordinator needs more than a moment.
+    refused(poll(lambda: (answer := tx.commit()).status != 200 and answer, 30, "the commit tells it"), 500, state="mixed")
+
+
+def an_error_says_what_the_database_said_and_rolls_back(shop):
+    with moves(shop, 1, 0):
+        tx = Tx(shop.gate).transfer(1)
+        refused(tx.sql("bank_my", "INSERT INTO acct VALUES (2, 0)"), 409, state="rolled_back", rm="bank_my", sqlstate="23000", number=1062)
+        refused(tx.commit(), 409, state="rolled_back", number=1062)
+        refused(Tx(shop.gate).sql("bank_pg", "DO $$BEGIN RAISE SQLSTATE '40001'; END$$"), 409, "transaction", sqlstate="40001")
+        refused(Tx(shop.gate).sql("bank_pg", "SELECT generate_series(1, 100000)"), 409, code="TXC_ELIMIT")
+        refused(Tx(shop.gate).transfer(1).commit(statements=3), 409, "transaction", state="rolled_back")
+
+
+def a_repeated_request_has_its_effect_once(shop):
+    with moves(shop, 1, 5):
+        tx = Tx(shop.gate)
+        for number, body in enumerate(({"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"},
+                                       {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}), 1):
+            answers = list(threads.map(lambda _: request(shop.gate, "PUT", f"{tx.path}/statements/{number}", body), range(6)))
+            check("each is answered, or told to ask again", {(one.status, one.body.get("retry")) for one in answers} -
+                  {(504, "request")} == {(200, None)}, answers)
+        check("committed, twice", ok(tx.commit()) == ok(tx.commit()))
+
+
+def a_rollback_cancels_a_statement(shop):
+    tx = Tx(shop.gate)
+    sleeping = threads.submit(tx.sql, "bank_pg", "SELECT pg_sleep(100)")
+    poll(lambda: waiting(shop), 30, "it runs")
+    ok(tx.rollback())
+    check("it has failed", sleeping.result().body["state"] == "rolled_back")
+
+
+def silence_rolls_back_but_a_long_statement_does_not(shop):
+    with moves(shop, 1, 5), moves(shop, 2, 0):
+        silent, long = Tx(shop.gate).transfer(2), Tx(shop.gate).transfer(1)
+        ok(long.sql("bank_pg", "SELECT pg_sleep(11)"))
+        ok(long.commit())
+        shop.postgres.psql("-c", "SET lock_timeout = '20s'; UPDATE acct SET bal = bal WHERE id = 2")
+        refused(silent.sql("bank_pg", "SELECT 1"), 409, "transaction")
+        refused(silent.commit(), 409, "transaction", state="rolled_back")
+
+
+def asking_does_not_prolong_the_time_out(shop):
+    tx = Tx(shop.gate, timeout=1)
+    poll(lambda: tx.state() == "rolled_back", 30, "it is rolled back")
+    refused(tx.commit(), 409, "transaction")
+
+
+def a_slow_rollback_does_not_delay_that_of_others(shop):
+    """The service answers no cancel.  One after the other, each of these rollbacks would take five seconds."""
+    gate = Gate(shop, name="sweeps", keys=shop.gate).start()
+    shop.proxy.hook = lambda verb, *_: Proxy.LOST if verb == "cancel" else None
+    with moves(shop, 2, 0):
+        for _ in range(12):
+            slow = Tx(gate)
+            enlist(slow, "bank_my", "mariadb")
+            ok(slow.put({"rm": "payment", "call": "refund", "body": {"card": 1, "amount": "1.00"}}))
+        Tx(gate, timeout=300).transfer(2)
+        shop.postgres.psql("-c", "SET lock_timeout = '40s'; UPDATE acct SET bal = bal WHERE id = 2")
+    shop.proxy.reset()
+    check("it stops", shop.processes["sweeps"].stop(60) == 0)
+
+
+def an_outcome_that_is_not_known_is_asked_for_again(shop):
+    with moves(shop, 1, 5):
+        tx = Tx(shop.gate).transfer(1)
+        shop.group.process(1).signal(signal.SIGSTOP)
+        try:
+            refused(tx.commit(), 504, "request")
+            refused(tx.rollback(), 409)
+        finally:
+            shop.group.process(1).signal(signal.SIGCONT)
+        if poll(lambda: (status := tx.commit().status) != 504 and status, 60, "it ends") != 200:  # the session's lease was over
+            refused(tx.commit(), 409, "transaction", state="rolled_back")
+            shop.wait_ready()
+            ok(Tx(shop.gate).transfer(1).commit())
+
+
+def any_txgate_knows_how_it_ended(shop):
+    """Also a transaction with one database, whose commit would otherwise leave no record."""
+    first = Gate(shop, name="first", keys=shop.gate).start()
+    with moves(shop, 1, 5), moves(shop, 2, 0):
+        both, one, open_ = Tx(first).transfer(1), Tx(first), Tx(first).transfer(2)
+        ok(one.sql("bank_pg", "UPDATE acct SET bal = bal + 1 WHERE id = 3"))
+        ok(both.commit()), ok(one.commit())
+        refused(request(shop.gate, "PUT", f"{open_.path}/statements/3", {"rm": "bank_pg", "sql": "SELECT 1"}), 504, "request")
+        first.kill()
+        both.gate = one.gate = open_.gate = shop.gate
+        check("committed", ok(both.commit())["state"] == ok(one.commit())["state"] == one.state() == "committed")
+        poll(lambda: open_.commit().status != 504, 30, "the session of the dead txgate ends")
+        refused(open_.commit(), 409, "transaction", state="rolled_back")
+
+
+def a_commit_without_writes_is_known_as_committed(shop):
+    """The txgate that has committed them is gone, so the answers come from the coordinator's log."""
+    gate, committed = Gate(shop, name="brief", keys=shop.gate).start(), []
+    for mode in ("2pc", "3pc", "paxos"):
+        for rms in ((), ("bank_pg",), ("bank_pg", "bank_my")):
+            committed.append(Tx(gate, mode=mode))
+            for rm in rms:
+                ok(committed[-1].sql(rm, "SELECT 1"))
+            ok(committed[-1].commit())
+    check("it stops", shop.processes["brief"].stop() == 0)
+    for tx in committed:
+        tx.gate = shop.gate
+    states = [tx.state() for tx in committed]
+    check("all are committed", set(states) == {"committed"}, states)
+
+
+def overload_refuses_only_begin(shop):
+    """Seven transactions wait for the first one's row, and 600 connections are idle."""
+    with moves(shop, 1, 5 * MAX_TRANSACTIONS), contextlib.ExitStack() as idle:
+        holder = Tx(shop.gate).transfer(1)
+        others = [threads.submit(lambda: ok(Tx(shop.gate).transfer(1).commit())) for _ in range(MAX_TRANSACTIONS - 1)]
+        poll(lambda: waiting(shop) == len(others), 30, "all wait")
+        for _ in range(600):
+            idle.enter_context(socket.create_connection(("127.0.0.1", shop.gate.port)))
+        answer = request(shop.gate, "POST", "/v1/transactions", {})
+        refused(answer, 503, "request", code="TXC_EOVERLOAD")
+        check("it says when, and closes", (answer.headers["Retry-After"], answer.headers["Connection"]) == ("1", "close"))
+        ok(holder.sql("bank_my", "SELECT 1"))
+        ok(holder.commit())
+        for one in others:
+            one.result()
+    check("counted", b'txgate_requests_total{status="503"} 1\n' in send(shop.gate.port, "GET", "/metrics").body)
+
+
+def slow_programs_do_not_get_past_the_limit(shop):
+    """A transaction without work gives its place up, since the answer to begin may be lost."""
+    def begin():
+        answer = request(shop.gate, "POST", "/v1/transactions", {})
+        return answer.status == 201 and f"/v1/transactions/{answer.body['id']}"
+
+    paths = [poll(begin, 30, "there is room") for _ in range(2 * MAX_TRANSACTIONS)]
+    answers = [request(shop.gate, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "SELECT 1"}) for path in paths]
+    check("no more than the limit work", [one.status for one in answers].count(200) <= MAX_TRANSACTIONS)
+    for path in paths:
+        ok(request(shop.gate, "DELETE", path))
+
+
+def peers_without_a_key_stop_nobody(shop):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    for text in (b"GET / HTTP/1.1\r\nX: ", b"GET /api/transactions/1 HTTP/1.1\r\nHost: localhost\r\n\r\n"):
+        with moves(shop, 1, 5), contextlib.ExitStack() as peers:
+            for _ in range(1200 if text.endswith(b" ") else 500):
+                with contextlib.suppress(ConnectionError):
+                    peers.enter_context(socket.create_connection(("127.0.0.1", shop.gate.port))).sendall(text)
+            ok(Tx(shop.gate).transfer(1).commit())
+
+
+def a_service_s_json_stays_as_it_is(shop):
+    def hook(verb, branch, answer):
+        return Answer(status, {"branch": branch} | body, None) if verb == "try" and not answer else None
+
+    shop.proxy.hook = hook
+    for result in ([19.99, "\0"], [1700000000.123456, 2**63 - 1]):
+        tx, status, body = Tx(shop.gate), 200, {"state": "tried", "result": result}
+        check("the result", ok(tx.put({"rm": "payment", "call": "any"})) == {"result": result})
+        ok(tx.rollback())
+    status, body = 409, {"state": "cancelled", "reason": "x" + "ü" * 300}
+    check("a long reason", "üü" in Tx(shop.gate).put({"rm": "payment", "call": "any"}).body["detail"])
+    shop.proxy.reset()
+
+
+def the_header_traceparent_reaches_a_service(shop):
+    trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+    for header, passed_on in ((trace, trace), ("not valid", None)):
+        path = "/v1/transactions/" + ok(request(shop.gate, "POST", "/v1/transactions", {}, traceparent=header))["id"]
+        call = {"rm": "payment", "call": "charge", "body": {"card": 1, "amount": "1.00"}}
+        traces = shop.proxy.traces[ok(request(shop.gate, "PUT", f"{path}/statements/1", call))["result"]["receipt"]]
+        ok(request(shop.gate, "DELETE", path))
+        check(f"the service gets {passed_on}", set(traces) == {passed_on}, traces)
+
+
+# --- who may ask
+
+
+def a_request_needs_a_key_json_and_no_foreign_page(shop):
+    def begin(**headers):
+        return request(shop.gate, "POST", "/v1/transactions", {}, **headers)
+
+    monitor = shop.gate.new_key("monitor", "prometheus")
+    public = read(shop.gate.keyring).split()[0]
+    for wrong in (None, "Bearer ", "Bearer " + "0" * 40, "Bearer " + '"' * 40, f"Bearer {monitor}", f"Bearer {public}"):
+        refused(begin(Authorization=wrong, Cookie=f"key={shop.gate.key}"), 401)
+    for origin in ("https://evil.example", "null", shop.gate.url + "0"):
+        refused(begin(Origin=origin), 403)
+    for host in ("evil.example", "127.0.0.1.evil.example", "localhost.evil.example:80"):
+        refused(begin(Host=host), 421)
+    for kind in (None, "text/plain", "application/x-www-form-urlencoded", "application/jsonp"):
+        refused(begin(Content_Type=kind), 415)
+    answer = request(shop.gate, "OPTIONS", "/v1/transactions", Origin="https://evil.example", Authorization=None)
+    check("no other origin is allowed", answer.status == 403 and "Access-Control-Allow-Origin" not in answer.headers)
+    begun = ok(begin(Host="gate.example", Origin="http://gate.example", Content_Type="application/json; charset=utf-8"))
+    check("the name of --host", begun["url"].startswith("http://gate.example/v1/"), begun)
+    ok(request(shop.gate, "DELETE", f"/v1/transactions/{begun['id']}"))
+
+
+def a_transaction_answers_only_to_its_key(shop):
+    before = read(shop.gate.keyring)
+    other = Gate(shop, keys=shop.gate)
+    other.port, other.url, other.key = shop.gate.port, shop.gate.url, shop.gate.new_key("client", "other", "--rm", "bank_my")
+    with moves(shop, 1, 5):
+        tx = Tx(shop.gate).transfer(1)
+        for method, path, body in (("GET", "", None), ("DELETE", "", None), ("POST", "/commit", {}),
+                                   ("PUT", "/statements/3", {"rm": "bank_my", "sql": "SELECT 1"}),
+                                   ("PUT", "/connections/bank_my", {"dialect": "mariadb"})):
+            refused(request(other, method, tx.path + path, body), 403)
+        for key in (f"Bearer {other.key}", "Bearer " + "0" * 40, None):  # their mistakes must not roll it back
+            for method, path, body in (("PUT", "/statements/3", b"{"), ("POST", "/nothing", {}), ("GET", "/commit", {})):
+                answer = request(shop.gate, method, tx.path + path, body, Authorization=key)
+                check("refused, without a state", answer.status >= 400 and "state" not in answer.body, answer.body)
+        ok(tx.commit())
+    own = Tx(other)
+    refused(own.sql("bank_pg", "SELECT 1"), 403)
+    refused(request(other, "PUT", f"{own.path}/connections/bank_pg", {"dialect": "postgresql"}), 403)
+    shop.write("txgate.keyring", before)
+    refused(own.commit(), 401)
+
+
+def the_log_has_no_keys_and_no_values(shop):
+    refused(Tx(shop.gate).sql("bank_pg", "SELECT $1::int", "4111-1111"), 409)
+    shown = read(shop.path("txgate.log")) + send(shop.gate.port, "GET", "/metrics").body.decode()
+    check("nothing secret", shop.gate.key not in shown and "4111-1111" not in shown and "SELECT" not in shown)
+
+
+def new_certificate(shop, name):
+    """The files of a certificate and of its key."""
+    certificate, key = shop.path(f"{name}.crt"), shop.path(f"{name}.pem")
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=gate",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key], check=True, capture_output=True)
+    return certificate, key
+
+
+def sighup_reloads_certificate_and_keys(shop):
+    certificate, key = new_certificate(shop, "served")
+    keyring = read(shop.gate.keyring)
+    gate = Gate(shop, "--tls-cert", certificate, "--tls-key", key, name="reloads", keys=shop.gate)
+    gate.keyring = shop.write("reloads.keyring", keyring)
+    gate.start()
+
+    def connect():
+        """The handshake succeeds only if txgate presents the certificate `trusted`."""
+        connection = http.client.HTTPSConnection("127.0.0.1", gate.port, timeout=60,
+                                                 context=ssl.create_default_context(cadata=trusted))
+        connection.connect()
+        return connection
+
+    def ask(connection, method, path, body, secret=gate.key):
+        connection.request(method, path, json.dumps(body), {"Authorization": f"Bearer {secret}", "Content-Type": "application/json"})
+        answer = connection.getresponse()
+        return Answer(answer.status, json.loads(answer.read()), None)
+
+    def reload(*texts):
+        before = len(read(shop.path("reloads.log")))
+        shop.processes["reloads"].signal(signal.SIGHUP)
+        poll(lambda: all(text in read(shop.path("reloads.log"))[before:] for text in texts), 30, f"txgate logs {texts}")
+
+    trusted = read(certificate)
+    with moves(shop, 1, 5):
+        first = connect()
+        path = "/v1/transactions/" + ok(ask(first, "POST", "/v1/transactions", {}))["id"]
+        ok(ask(first, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"}))
+        trusted = read(new_certificate(shop, "served")[0])
+        newcomer = gate.new_key("client", "newcomer")
+        reload("read the keyring", "read the certificate")
+        ok(ask(first, "PUT", f"{path}/statements/2", {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}))
+        ok(ask(connect(), "POST", f"{path}/commit", {}))
+    shop.write("reloads.keyring", keyring + "nonsense\n")
+    for wrong in (read(new_certificate(shop, "foreign")[0]), "nonsense", ""):
+        shop.write("served.crt", wrong)
+        reload("the keys stay as they were", "the certificate stays as it was")
+        ok(ask(connect(), "POST", "/v1/transactions", {}, newcomer))  # the first one opens a session
+    shop.write("reloads.keyring", keyring)
+    reload("read the keyring")
+    refused(ask(connect(), "POST", "/v1/transactions", {}, newcomer), 401)
+    check("it stops", shop.processes["reloads"].stop() == 0, shop.tail("reloads"))
+
+
+def it_serves_https(shop):
+    certificate, key = new_certificate(shop, "gate")
+    os.chmod(key, 0o444)
+    code, _, said = shop.tool("txgate", "--listen", f"127.0.0.1:{free_port()}", "--keyring", shop.gate.keyring,
+                              "--tls-cert", certificate, "--tls-key", key)
+    check("a key that every user can read is refused", code != 0 and "chmod o-rw" in said, said)
+    os.chmod(key, 0o440)
+    gate = Gate(shop, "--tls-cert", certificate, "--tls-key", key, name="tls", keys=shop.gate).start()
+    with moves(shop, 1, 5):
+        done = shop.run("sh", os.path.join(TOP, "doc/examples/http/transfer.sh"), CURL_CA_BUNDLE=certificate,
+                        TXGATE=gate.url.replace("http", "https"))
+        check("committed", done[0] == 0, done)
+    check("it stops", shop.processes["tls"].stop() == 0, shop.tail("tls"))
+
+
+# --- the program's own connections
+
+
+def connect_pg(shop, user="app", database="bank"):
+    connection = psycopg2.connect(shop.postgres.conninfo(user, database))
+    connection.autocommit = True
+    return connection
+
+
+def execute(connection, *statements):
+    for sql in statements:
+        connection.cursor().execute(sql)
+
+
+class Own(contextlib.ExitStack):
+    """A transfer on the program's connections, up to its last statement."""
+
+    def __init__(self, shop, gate=None, account=1, dialect="mariadb", **options):
+        super().__init__()
+        self.tx = Tx(gate or shop.gate, **options)
+        self.pg, self.my = connect_pg(shop), pymysql.connect(unix_socket=shop.mariadb.socket, user="app", database="bank", autocommit=True)
+        self.callback(self.pg.close)
+        self.callback(lambda: self.my.open and self.my.close())
+        self.sql = {self.pg: enlist(self.tx, "bank_pg", "postgresql"), self.my: enlist(self.tx, "bank_my", dialect)}
+        self.run("begin")
+        execute(self.pg, f"UPDATE acct SET bal = bal - 5 WHERE id = {account}")
+        execute(self.my, f"UPDATE acct SET bal = bal + 5 WHERE id = {account}")
+
+    def run(self, part):
+        for connection, sql in self.sql.items():
+            execute(connection, *sql[part])
+        return self
+
+
+def enlist(tx, rm, dialect):
+    return ok(request(tx.gate, "PUT", f"{tx.path}/connections/{rm}", {"dialect": dialect}))
+
+
+def own_connections_commit_beside_a_service(shop):
+    for isolation in ("default", "serializable"):
+        with moves(shop, 1, 5), Own(shop, isolation=isolation) as own:
+            check("the same SQL again", enlist(own.tx, "bank_my", "mariadb") == own.sql[own.my])
+            ok(own.tx.put({"rm": "payment", "call": "charge", "body": {"card": 1, "amount": "1.00"}}))
+            rest = ok(own.run("prepare").tx.commit())["run"]
+            check("only MariaDB's is handed out", list(rest) == ["bank_my"], rest)
+            execute(own.my, *rest["bank_my"])
+            poll(lambda: not ask_list(shop), 30, "it has ended")
+            check("committed", own.tx.state() == "committed")
+            execute(own.my, "SELECT 1")
+    poll(lambda: shop.payment.card(1) == ("998.00", "0.00"), 30, "the card is charged twice, and nothing is held")
+
+
+def value(connection, sql):
+    cursor = connection.cursor()
+    cursor.execute(sql)
+    return cursor.fetchone()[0]
+
+
+def a_program_reads_its_own_writes(shop):
+    """The requests skip the checks of request(), which would give the agent time."""
+    headers = {"Authorization": f"Bearer {shop.gate.key}", "Content-Type": "application/json"}
+    select, missed = "SELECT bal FROM acct WHERE id = 5", 0
+    for _ in range(30):
+        with Own(shop, account=5) as own:
+            written = value(own.pg, select), value(own.my, select)
+            own.run("prepare")
+            answer = ok(send(shop.gate.port, "POST", f"{own.tx.path}/commit", {}, headers))
+            in_postgresql = value(own.pg, select)
+            execute(own.my, *answer["run"]["bank_my"])
+            missed += (in_postgresql, value(own.my, select)) != written
+    check("no read misses the transfer", missed == 0, f"{missed} of 30 do")
+    check("only the program's own part is pending", answer["pending"] == ["bank_my"], answer)
+
+
+def the_agent_commits_a_branch_of_mysql(shop):
+    """MySQL detaches a prepared branch from its session.  MariaDB does the same only when the session ends."""
+    with moves(shop, 5, 5), Own(shop, account=5, dialect="mysql") as own:
+        written = value(own.my, "SELECT bal FROM acct WHERE id = 5")
+        own.run("prepare")
+        if not MYSQLD:
+            own.my.close()
+            own.my.connect()
+        answer = ok(own.tx.commit())
+        check("the change is visible", value(own.my, "SELECT bal FROM acct WHERE id = 5") == written)
+        check("nothing is left to do", (answer["run"], answer["pending"]) == ({}, []), answer)
+
+
+def committed_is_not_said_before_a_database_shows_it(shop):
+    """PostgreSQL shows a commit only when its synchronous standby has confirmed it, and there is no such standby."""
+    def set_standby(name):
+        shop.postgres.psql("-c", f"ALTER SYSTEM SET synchronous_standby_names = '{name}'", "-c", "SELECT pg_reload_conf()")
+
+    def commit_blocks():
+        """A commit whose wait for the standby is canceled gets a warning."""
+        with contextlib.closing(connect_pg(shop)) as probe:
+            update = threads.submit(execute, probe, "UPDATE acct SET bal = bal WHERE id = 7")
+            waits = f"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = {probe.get_backend_pid()} AND wait_event = 'SyncRep'"
+            poll(lambda: update.done() or shop.postgres.psql("-c", waits), 30, "the probe ends or waits")
+            update.result()
+            return probe.notices
+
+    with moves(shop, 6, 5), Own(shop, account=6) as own:
+        own.run("prepare")
+        set_standby("nobody")
+        try:
+            poll(commit_blocks, 30, "commits wait for the standby")
+            answer = own.tx.commit()
+            refused(answer, 504, "request", state="pending")
+            check("it names the database", "bank_pg does not show" in answer.body["detail"], answer.body)
+            check("the decision is told if that is enough", "bank_pg" in ok(own.tx.commit(wait=False))["pending"])
+        finally:
+            set_standby("")
+
+
+def ask_list(shop):
+    return [line for line in shop.txctl("list")[1].splitlines() if "txc-" in line]
+
+
+def own_connections_roll_back(shop):
+    with moves(shop, 1, 0):
+        with Own(shop) as own:
+            ok(own.run("rollback").tx.rollback())
+        with Own(shop) as own:
+            own.run("prepare").my.close()
+            ok(own.tx.rollback())
+
+
+def the_program_s_word_is_not_taken(shop):
+    for forgotten in ("pg", "my"):
+        with moves(shop, 1, 0), Own(shop) as own:
+            prepared = own.my if forgotten == "pg" else own.pg
+            execute(prepared, *own.sql[prepared]["prepare"])
+            answer = own.tx.commit()
+            check("rolled back", answer.status == 409 and answer.body["state"] == "rolled_back", answer.body)
+
+
+def prepare_fails_where_the_agent_could_not_end_the_branch(shop):
+    for user, database, between, why in (("app", "bank", ["COMMIT", "BEGIN"], "not the transaction"),
+                                         ("app", "postgres", [], "does not serve"), ("stranger", "bank", [], "--app stranger")):
+        tx = Tx(shop.gate)
+        sql = enlist(tx, "bank_pg", "postgresql")
+        with contextlib.closing(connect_pg(shop, user, database)) as connection:
+            execute(connection, *sql["begin"], *between)
+            error = raised(psycopg2.Error, execute, connection, *sql["prepare"])
+            check(why, why in str(error), error)
+        ok(tx.rollback())
+    tx = Tx(shop.gate)
+    sql = enlist(tx, "bank_pg", "mariadb")
+    with pymysql.connect(unix_socket=shop.mariadb.socket, user="app", database="bank") as connection:
+        error = raised(pymysql.Error, execute, connection, *sql["begin"])
+        check("MariaDB", "not the database" in str(error), error)
+    ok(tx.rollback())
+    check("nothing is prepared", shop.prepared() == 0)
+
+
+def the_agent_commits_for_a_program_that_dies_or_stops(shop):
+    for dies in (True, False):
+        with Own(shop) as own, moves(shop, 1, 5):
+            ok(own.run("prepare").tx.commit())
+            if dies:
+                own.my.close()
+        poll(lambda: not ask_list(shop), 30, "it has ended")
+
+
+def txgate_is_killed_with_prepared_branches(shop):
+    """The program keeps its connections open, and does nothing more."""
+    gate = Gate(shop, name="doomed", keys=shop.gate).start()
+    with Own(shop, gate, 1) as undecided, Own(shop, gate, 2) as decided, moves(shop, 1, 0), moves(shop, 2, 5):
+        undecided.run("prepare")
+        ok(decided.run("prepare").tx.commit())
+        gate.kill()
+    undecided.tx.gate = decided.tx.gate = shop.gate
+    check("another txgate tells both ends", (undecided.tx.state(), decided.tx.state()) == ("rolled_back", "committed"))
+
+
+def a_prepare_after_the_end_is_rolled_back(shop):
+    with Own(shop) as own, moves(shop, 1, 0):
+        ok(own.tx.rollback())
+        for connection, sql in own.sql.items():
+            with contextlib.suppress(psycopg2.Error, pymysql.Error):  # the agent may have ended the session
+                execute(connection, *sql["prepare"])
+
+
+def it_stops_while_a_statement_runs(shop):
+    with moves(shop, 1, 0):
+        sleeping = threads.submit(Tx(shop.gate).transfer(1).sql, "bank_pg", "SELECT pg_sleep(100)")
+        poll(lambda: waiting(shop), 30, "it runs")
+        check("it stops", shop.processes["txgate"].stop() == 0, shop.tail("txgate"))
+        sleeping.exception()
+
+
+CASES = [the_description_is_valid_openapi, it_commits_and_rolls_back_in_each_mode, values_are_exact,
+         a_refused_request_rolls_back, a_refused_request_without_work_changes_nothing,
+         a_request_that_is_not_repeated_stops_the_commit, a_commit_without_writes_is_known_as_committed,
+         a_repeated_commit_tells_of_a_hold_that_has_lapsed, an_error_says_what_the_database_said_and_rolls_back,
+         a_repeated_request_has_its_effect_once, a_rollback_cancels_a_statement, silence_rolls_back_but_a_long_statement_does_not,
+         any_txgate_knows_how_it_ended, overload_refuses_only_begin, asking_does_not_prolong_the_time_out,
+         a_slow_rollback_does_not_delay_that_of_others, slow_programs_do_not_get_past_the_limit, peers_without_a_key_stop_nobody,
+         a_service_s_json_stays_as_it_is, a_request_needs_a_key_json_and_no_foreign_page,
+         the_header_traceparent_reaches_a_service, a_transaction_answers_only_to_its_key, the_log_has_no_keys_and_no_values,
+         it_serves_https, sighup_reloads_certificate_and_keys,
+         own_connections_commit_beside_a_service, a_program_reads_its_own_writes,
+         the_agent_commits_a_branch_of_mysql, committed_is_not_said_before_a_database_shows_it,
+         own_connections_roll_back, the_program_s_word_is_not_taken,
+         prepare_fails_where_the_agent_could_not_end_the_branch, the_agent_commits_for_a_program_that_dies_or_stops,
+         txgate_is_killed_with_prepared_branches, a_prepare_after_the_end_is_rolled_back,
+         an_outcome_that_is_not_known_is_asked_for_again, it_stops_while_a_statement_runs]
+
+
+def main():
+    with Shop() as shop:
+        shop.start("--max-transactions", str(MAX_TRANSACTIONS), "--host", "gate.example", "--local-console")
+        return run(CASES, shop, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,762 @@
+#!/usr/bin/python3
+"""The functions of txc_names.h on real processes: nodes, locks, watches, caches and guarded commits, while clients are
+stopped and leaders are killed.
+
+usage: tests/system/names/test_names.py [PATTERN]   from the build folder
+"""
+import collections
+import contextlib
+import functools
+import os
+import pathlib
+import re
+import select
+import signal
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+from bank import ACCOUNTS, BALANCE  # noqa: E402
+from cases import balances, check, run  # noqa: E402
+from cluster import Cluster, Failure, poll  # noqa: E402
+from enlisted import accounts, is_stopped  # noqa: E402
+from keys import Keyed  # noqa: E402
+
+ANY, NO_NODE, FOREVER = 2 ** 64 - 1, 0, 2 ** 32 - 1
+CACHED, EPHEMERAL, SHARED = 1, 2, 4
+HELD, UNCERTAIN, LOST = 0, 1, 2
+THREE_PHASE, PAXOS, DECISION_LOGGED = 1, 2, 1
+PATIENCE = 60  # seconds for an answer
+LEASE, MARGIN = 4, 3  # seconds, where leases end
+BANKS = ("bank_pg", "bank_my")
+BAD_NAMES = ("NULL", "", "no/slash", "/a b", "/a,b", "/ä", "/" + "n" * 127)
+
+Node = collections.namedtuple("Node", "name data size version ephemeral deleted")
+
+
+class Shell:
+    """A client: a process of names_shell."""
+
+    def __init__(self, cluster, crash="", timeout_ms=0, **variables):
+        program = os.path.join(cluster.build, "tests/system/names/names_shell")
+        real = os.path.join(os.path.dirname(program), ".libs/names_shell")
+        databases = [cluster.postgres.conninfo("app"), cluster.mariadb.socket] if cluster.postgres else []
+        self.child = subprocess.Popen(
+            [real if os.path.exists(real) else program, cluster.endpoint, str(timeout_ms), *databases], text=True,
+            encoding="utf-8", errors="replace", stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            env=cluster.environment() | {"BANK_ENLIST_CRASH": crash} | variables)
+        self.asked = self.code = self.error = self.text = None
+        cluster.others.append(self)
+
+    def send(self, *words):
+        self.asked = " ".join(map(str, words))[:200]
+        print(*words, sep="\t", file=self.child.stdin, flush=True)
+
+    def has_answer(self, seconds=0):
+        return bool(select.select([self.child.stdout], [], [], seconds)[0])
+
+    def answer(self, *expected):
+        """The values of the answer, whose result must be one of the expected: TXC_OK by default."""
+        line = self.child.stdout.readline() if self.has_answer(PATIENCE) else ""
+        check(f"{self.asked} is answered", line)
+        *values, self.code, self.error, self.text = line.rstrip("\n").split("\t")
+        check(f"{self.asked} returns {' or '.join(expected or ['TXC_OK'])}", self.code in (expected or ["TXC_OK"]),
+              f"{self.code}, {self.error}, {self.text}")
+        return [int(value) if value.isdigit() else node_of(value) for value in values]
+
+    def __call__(self, *words):
+        self.send(*words)
+        return self.answer()
+
+    def fails(self, code, *words, error=None):
+        self.send(*words)
+        self.answer(code)
+        check(f"the error of {self.asked} is {error or code}", self.error == (error or code) and self.text,
+              f"{self.error}, {self.text}")
+
+    def refused(self, error):
+        self.fails("TXC_ROLLED_BACK", "tx_commit", error=error)
+
+    def get(self, name, flags=0):
+        return self("get", name, flags)[1]
+
+    def put(self, name, data, expected=ANY, flags=0):
+        return self("put", name, data, expected, flags)[0]
+
+    def acquire(self, name, flags=0, wait_ms=FOREVER):
+        return self("acquire", name, flags, wait_ms)[0]
+
+    def cache(self, name):
+        """Its data.  The first read asks for a cache; the put is applied behind this request."""
+        self.get(name, CACHED)
+        self.put("/barrier", "")
+        return self.get(name, CACHED).data
+
+    def await_stop(self):
+        poll(lambda: is_stopped(self.child.pid), PATIENCE, f"the client stops in {self.asked}")
+
+    def stop(self):
+        self.child.send_signal(signal.SIGSTOP)
+        self.await_stop()
+
+    def wake(self):
+        self.child.send_signal(signal.SIGCONT)
+
+    def close(self):
+        """Its exit status tells what a sanitizer has found."""
+        self.child.stdin.close()
+        poll(lambda: self.child.poll() is not None, PATIENCE, "the client ends")
+        check("the client ends well", self.child.returncode == 0, self.child.returncode)
+
+    def kill(self):
+        self.child.kill()
+        self.child.wait()
+
+
+def node_of(text):
+    name, data, *numbers = text.split(",")
+    return Node(name, data, *map(int, numbers))
+
+
+def same(what, seen, expected):
+    check(what, seen == expected, f"{seen} instead of {expected}")
+
+
+def with_clients(count):
+    """Gives a case so many clients, and ends all clients afterwards."""
+    def decorate(case):
+        @functools.wraps(case)
+        def whole(cluster):
+            try:
+                case(cluster, *(Shell(cluster) for _ in range(count)))
+                for shell in cluster.others:
+                    shell.close()
+            finally:
+                while cluster.others:
+                    cluster.others.pop().kill()
+        return whole
+    return decorate
+
+
+def enqueue(cluster, shell, name, flags=0):
+    """Returns when its request has a place in the lock's queue."""
+    def requests():
+        return cluster.txctl("--json", "lock", "list")[1].count(f'"{name}"')
+
+    before = requests()
+    shell.send("acquire", name, flags, FOREVER)
+    poll(lambda: requests() > before, PATIENCE, "the request is in the queue")
+
+
+@contextlib.contextmanager
+def stopped(process):
+    process.signal(signal.SIGSTOP)
+    try:
+        poll(lambda: is_stopped(process.pid), PATIENCE, "the process stops")
+        yield
+    finally:
+        process.signal(signal.SIGCONT)
+
+
+# --- each function: no lease ends here ---------------------------------------------------------------------------------
+
+
+@with_clients(2)
+def nodes(_, one, other):
+    one.fails("TXC_ENONODE", "get", "/n")
+    one.fails("TXC_ENONODE", "delete", "/n", ANY)
+    first = one.put("/n", "first", NO_NODE)
+    same("another client reads it", other.get("/n"), Node("/n", "first", 5, first, 0, 0))
+    other.fails("TXC_ECONFLICT", "put", "/n", "again", NO_NODE)
+    second = other.put("/n", "", first)
+    one.fails("TXC_ECONFLICT", "put", "/n", "late", first)
+    one.fails("TXC_ECONFLICT", "delete", "/n", first)
+    same("refusals change nothing", one.get("/n"), Node("/n", "", 0, second, 0, 0))
+    one("delete", "/n", second)
+    other.fails("TXC_ENONODE", "get", "/n")
+    check("versions rise, also over a deletion", first < second < one.put("/n", "anew", NO_NODE))
+    name = "/" + "n" * 126
+    one.put(name, "d" * 4096)
+    same("the largest node", other.get(name)[:2], (name, "d" * 4096))
+
+
+@with_clients(1)
+def lists(_, one):
+    for name in ("/l/b", "/l/gone", "/l/a", "/l", "/l/c/d"):
+        one.put(name, "x")
+    one("delete", "/l/gone", ANY)
+    same("sorted by name", [node.name for node in one("list", "/l/")[1:]], ["/l/a", "/l/b", "/l/c/d"])
+    same("no node", one("list", "/l/z")[1:], [])
+
+
+@with_clients(1)
+def wrong_arguments(_, one):
+    for name in BAD_NAMES:
+        for command in ("get", "put", "delete", "list", "watch", "acquire"):
+            one.fails("TXC_EINVAL", command, name, 1)
+    for words in (("get", "/w", SHARED), ("put", "/w", "x", ANY, CACHED), ("put", "/w", "NULL", ANY),
+                  ("acquire", "/w", EPHEMERAL), ("get_nowhere", "/w"), ("list_nowhere", "/w"), ("acquire_nowhere", "/w")):
+        one.fails("TXC_EINVAL", *words)
+    one.fails("TXC_ELIMIT", "put", "/w", "d" * 4097, ANY)
+    one.fails("TXC_ENONODE", "get", "/w")
+    same("no lock", (one("state"), one("await", HELD, FOREVER), one("release")), ([LOST], [LOST], []))
+    one("destroy")
+    for command in ("get", "put", "delete", "list", "watch", "acquire"):
+        one.fails("TXC_EINVAL", command, "/w", 0)
+    for command in ("tx_guard", "tx_check", "tx_put", "tx_delete"):
+        one.send(command, "/w", 1)
+        one.answer("TXC_EINVAL")
+
+
+@with_clients(2)
+def watches(_, one, watcher):
+    one.put("/w/old", "x")
+    position, old = watcher("watch", "/w/", 0, FOREVER)
+    same("position 0 lists", old.name, "/w/old")
+    one.put("/elsewhere", "x")
+    for wait_ms in (0, 50):
+        position, *changed = watcher("watch", "/w/", position, wait_ms)
+        same("nothing has changed", changed, [])
+    watcher.send("watch", "/w/", position, FOREVER)
+    version = one.put("/w/b", "new")
+    position, *changed = watcher.answer()
+    same("the change", changed, [Node("/w/b", "new", 3, version, 0, 0)])
+    for name, data in (("/w/a", "replaced"), ("/w/b", "newer"), ("/w/a", "latest")):
+        one.put(name, data)
+    one("delete", "/w/old", ANY)
+    position, *changed = watcher("watch", "/w/", position, FOREVER)
+    same("the latest states, by version", [(node.name, node.data, node.deleted) for node in changed],
+         [("/w/b", "newer", 0), ("/w/a", "latest", 0), ("/w/old", "", 1)])
+    watcher.fails("TXC_FORGOTTEN", "watch", "/w/", position + 2 ** 50, 0)
+
+
+@with_clients(2)
+def exclusive_locks(_, one, other):
+    first = one.acquire("/x", wait_ms=0)
+    same("held", (one("state"), one("await", HELD, 20), one("await", UNCERTAIN, FOREVER)), ([HELD],) * 3)
+    for shell, flags, wait_ms in ((other, 0, 0), (other, SHARED, 0), (other, 0, 50), (one, 0, 0)):
+        shell.fails("TXC_ELOCKED", "acquire", "/x", flags, wait_ms)
+    one("release")
+    check("a caller that gave up has left no request, and sequencers rise", other.acquire("/x") > first)
+
+
+@with_clients(6)
+def waiters_in_order(cluster, holder, first, reader, other_reader, last, late):
+    holder.acquire("/queue", SHARED)
+    late.acquire("/queue", SHARED, 0)
+    late("release")
+    for shell, flags in ((first, 0), (reader, SHARED), (other_reader, SHARED), (last, 0)):
+        enqueue(cluster, shell, "/queue", flags)
+    late.fails("TXC_ELOCKED", "acquire", "/queue", SHARED, 0)
+    waiting, sequencers = [first, reader, other_reader, last], []
+    for releases, granted in ((holder, 1), (first, 2), (reader, 0), (other_reader, 1)):
+        check("the others wait", not any(shell.has_answer() for shell in waiting))
+        releases("release")
+        for _ in range(granted):
+            sequencers += waiting.pop(0).answer()
+    same("sequencers rise", sequencers, sorted(set(sequencers)))
+
+
+@with_clients(2)
+def destroyed_client(_, one, other):
+    """Its lease is far longer than the test waits."""
+    one.acquire("/d")
+    one.put("/d/ephemeral", "x", flags=EPHEMERAL)
+    one.put("/d/kept", "x", flags=EPHEMERAL)
+    one.put("/d/kept", "x")
+    one.cache("/d/kept")
+    position, *found = other("list", "/d/")
+    same("which is ephemeral", [node.ephemeral for node in found], [1, 0])
+    one("destroy")
+    same("its lock", (one("state"), one("await", HELD, FOREVER)), ([LOST], [LOST]))
+    one.fails("TXC_ELOST", "release")
+    other.acquire("/d")
+    same("deleted", [(node.name, node.deleted) for node in other("watch", "/d/", position, FOREVER)[1:]],
+         [("/d/ephemeral", 1)])
+    other.put("/d/kept", "no cache is waited for")
+
+
+@with_clients(2)
+def forked_child(_, one, other):
+    if re.search("__[at]san_init", pathlib.Path(one.child.args[0]).read_text("latin-1")):
+        print("    not with a sanitizer: the child may find its allocator locked")
+        return
+    one.acquire("/f")
+    one.put("/f", "old")
+    one.cache("/f")
+    one("tx_begin")
+    one("fork")
+    same("the child does not hold the lock", (one("state"), one("await", HELD, FOREVER)), ([LOST], [LOST]))
+    one.fails("TXC_EFORKED", "tx_guard", "/f", 1)
+    one("release")
+    one.fails("TXC_ELOCKED", "acquire", "/f", 0, 0)
+    other.put("/f", "new")
+    same("the child does not use its parent's cache", one.get("/f", CACHED).data, "new")
+    one("destroy")
+    same("the child's status", one("exit"), [0])
+    same("the parent", (one("state"), one.get("/f", CACHED).data), ([HELD], "new"))
+    one("release")
+
+
+@with_clients(2)
+def caches(cluster, one, reader):
+    for data in ("first", "second"):
+        one.put("/c", data)
+        same("the change is read", reader.cache("/c"), data)
+        with stopped(cluster.processes["txcoord"]):
+            same("the cache answers", reader.get("/c", CACHED).data, data)
+    one("tx_begin")
+    one("tx_delete", "/c", ANY)
+    one("tx_commit")
+    reader.fails("TXC_ENONODE", "get", "/c", CACHED)
+    with stopped(cluster.processes["txcoord"]):
+        reader.fails("TXC_ENONODE", "get", "/c", CACHED)
+    reader.put("/c", "own")
+    same("its own change", reader.get("/c", CACHED).data, "own")
+
+
+@with_clients(3)
+def change_waits_for_a_cache(_, one, reader, other):
+    one.put("/p", "old")
+    reader.cache("/p")
+    reader.stop()
+    one.send("put", "/p", "new", ANY)
+    for _ in range(10):
+        other.put("/p/other", "other nodes do not wait")
+        same("the node has not changed", other.get("/p", CACHED).data, "old")
+    reader.wake()
+    one.answer()
+    same("both read", [shell.get("/p", CACHED).data for shell in (reader, other)], ["new", "new"])
+
+
+@with_clients(1)
+def no_leader_answers(cluster, other):
+    one = Shell(cluster, timeout_ms=200)
+    one("state")
+    with stopped(cluster.processes["txcoord"]):
+        for words in (("get", "/t"), ("list", "/t"), ("watch", "/t", 1, 0), ("acquire", "/t", 0, 0), ("acquire", "/t", 0, 9)):
+            one.fails("TXC_ETIMEDOUT", *words)
+        one.fails("TXC_UNKNOWN", "put", "/t", "x", ANY)
+    other.acquire("/t")  # the requests that were given up leave no lock behind
+
+
+@with_clients(2)
+def nodes_in_transactions(_, one, other):
+    old = one.put("/t/old", "x")
+
+    def begin(expected):
+        one("tx_begin")
+        one("tx_put", "/t/a", "a", NO_NODE)
+        one("tx_put", "/t/b", "b", ANY, EPHEMERAL)
+        one("tx_delete", "/t/never", ANY)
+        one("tx_check", "/t/never", NO_NODE)
+        one("tx_delete", "/t/old", expected)
+
+    begin(old)
+    one("tx_rollback")
+    begin(old)
+    newer = other.put("/t/old", "y")
+    one.refused("TXC_ECONFLICT")
+    one("tx_begin")
+    one("tx_check", "/t/old", old)
+    one.refused("TXC_ECONFLICT")
+    same("nothing has changed", [node.name for node in other("list", "/t/")[1:]], ["/t/old"])
+    begin(newer)
+    one("tx_commit")
+    same("all has changed", [(node.name, node.ephemeral) for node in other("list", "/t/")[1:]], [("/t/a", 0), ("/t/b", 1)])
+    one.fails("TXC_EPROTO", "tx_put", "/t/late", "x", ANY)
+
+
+@with_clients(1)
+def quota(_, one):
+    one.put("/quota/0", "")
+    for number in range(1, 101):
+        one.send("put", f"/quota/{number}", "", ANY)
+        one.answer("TXC_OK", "TXC_ELIMIT")
+    one.fails("TXC_ELIMIT", "put", "/quota/more", "", ANY)
+    one("tx_begin")
+    one("tx_put", "/quota/more", "", ANY)
+    one.refused("TXC_ELIMIT")
+    one.put("/quota/0", "a node can still be replaced")
+    for node in one("list", "/quota/")[1:]:
+        one("delete", node.name, ANY)
+
+
+@with_clients(4)
+def restart_from_a_snapshot(cluster, one, holder, first, second):
+    def snapshots():
+        return cluster.group.status(1)["log"]["checkpoints"]
+
+    sequencer = holder.acquire("/survives")
+    holder.put("/s/ephemeral", "x", flags=EPHEMERAL)
+    for shell in (first, second):
+        enqueue(cluster, shell, "/survives")
+    position = one.put("/s/gone", "x")
+    one("delete", "/s/gone", ANY)
+    one.put("/s/kept", "x")
+    before, taken = one("watch", "/s/", position, 0)[1:], snapshots()
+    poll(lambda: [one.put("/filler", "d" * 4096) for _ in range(50)] and snapshots() > taken, PATIENCE, "a snapshot")
+    cluster.group.kill(1)
+    cluster.group.start(1)
+    same("the changes", one("watch", "/s/", position, 0)[1:], before)
+    one("tx_begin")
+    one("tx_guard", "/survives", sequencer)
+    one("tx_commit")
+    position = one("list", "/s/")[0]
+    holder("destroy")
+    check("the first waiter has it", first.answer()[0] > sequencer and not second.has_answer())
+    first("release")
+    second.answer()
+    same("deleted", [(node.name, node.deleted) for node in one("watch", "/s/", position, FOREVER)[1:]], [("/s/ephemeral", 1)])
+
+
+# --- guarded commits on real databases ---------------------------------------------------------------------------------
+
+
+def transfer(shell, account, command="tx_exec", banks=BANKS):
+    for bank in banks:
+        shell(command, bank, f"UPDATE acct SET bal = bal {'-' if bank == 'bank_pg' else '+'} 5 WHERE id = {account}")
+
+
+def read(shell, account):
+    """Without locks, so that it does not wait for a prepared branch."""
+    return tuple(shell("tx_exec", bank, f"SELECT bal FROM acct WHERE id = {account}")[0] for bank in BANKS)
+
+
+def await_nothing_prepared(cluster):
+    poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() == 0, PATIENCE, "nothing is prepared")
+
+
+def guarded(cluster, one, other, account, command, banks, commit_return):
+    """A commit under a lock of another process, and two whose conditions fail."""
+    name = f"/g/{account}"
+
+    def begin(expected):
+        one("tx_begin", 0, commit_return)
+        one("tx_guard", name, sequencer)
+        if command == "read":
+            read(one, account)
+        else:
+            transfer(one, account, command, banks)
+        if expected is not None:
+            one("tx_put", name, "x", expected)
+
+    sequencer = other.acquire(name)
+    begin(1)
+    one.refused("TXC_ECONFLICT")
+    begin(None)
+    one("tx_commit")
+    begin(None)
+    other("release")
+    other.acquire(name)
+    one.refused("TXC_ELOST")
+    other("tx_begin")
+    same(f"one transfer of {command} at {banks}", read(other, account),
+         (BALANCE - 5 * ("bank_pg" in banks), BALANCE + 5 * ("bank_my" in banks)))
+    other("tx_rollback")
+    other("release")
+    other.fails("TXC_ENONODE", "get", name)
+    await_nothing_prepared(cluster)
+
+
+@with_clients(2)
+def guards_with_any_branches(cluster, one, other):
+    shapes = [(command, banks) for command in ("tx_exec", "tx_exec_last", "tx_enlist")
+              for banks in (BANKS, BANKS[:1], BANKS[1:])] + [("read", ()), ("tx_exec", ())]
+    for commit_return in (0, DECISION_LOGGED):
+        for account, (command, banks) in enumerate(shapes, 100 + 50 * commit_return):
+            try:
+                guarded(cluster, one, other, account, command, banks, commit_return)
+            except Failure as failure:
+                raise Failure(f"{command} at {banks}, commit_return {commit_return}: {failure}") from None
+
+
+@with_clients(1)
+def a_refused_item_dooms_the_transaction(cluster, one):
+    sequencer = one.acquire("/doom")
+    for mode, code, *words in ([(0, "TXC_EINVAL", "tx_guard", name, sequencer) for name in BAD_NAMES] + [
+            (0, "TXC_EINVAL", "tx_check", "bad", 1), (0, "TXC_EINVAL", "tx_delete", "bad", ANY),
+            (0, "TXC_EINVAL", "tx_put", "/doom", "x", ANY, SHARED), (0, "TXC_ELIMIT", "tx_put", "/doom", "d" * 4097, ANY),
+            (THREE_PHASE, "TXC_EMODE", "tx_guard", "/doom", sequencer), (PAXOS, "TXC_EMODE", "tx_guard", "/doom", sequencer)]):
+        one("tx_begin", mode)
+        transfer(one, 1)
+        one.fails(code, *words)
+        one.refused(code)
+    for name, wrong in (("/doom", 0), ("/doom", sequencer + 1), ("/doom", ANY), ("/other", sequencer)):
+        one("tx_begin")
+        transfer(one, 1)
+        one("tx_guard", name, wrong)
+        one.refused("TXC_ELOST")
+    one("tx_begin")
+    one("tx_put", "/doom/1", "d" * 4096, ANY)
+    one.fails("TXC_ELIMIT", "tx_put", "/doom/2", "d" * 4096, ANY)
+    one.refused("TXC_ELIMIT")
+    same("nothing is committed", (balances(cluster), one("list", "/doom")[1:]), ((BALANCE, BALANCE), []))
+
+
+REFUSED, STANDS = ("TXC_ROLLED_BACK",), ("TXC_OK",)
+# How the holder works, where it stops (bank_crash.h; "": before it calls txc_tx_commit), and what its commit may return.
+STOPS = (("tx_exec", "", REFUSED),
+         ("tx_exec_last", "", REFUSED),
+         ("tx_exec_last", "before 1 send COMMIT", REFUSED),
+         ("tx_exec", "after 1 send COMMIT", REFUSED + STANDS),
+         ("tx_exec", "after 1 receive OUTCOME", STANDS),
+         ("tx_enlist", "", REFUSED),
+         ("tx_enlist", "after 1 PREPARE TRANSACTION", REFUSED),
+         ("tx_enlist", "after 1 XA PREPARE", REFUSED),
+         ("tx_enlist", "before 1 send COMMIT", REFUSED),
+         ("tx_enlist", "after 1 send COMMIT", REFUSED + STANDS),
+         ("tx_enlist", "after 1 receive DECISION", STANDS),
+         ("tx_enlist", "before 1 COMMIT PREPARED", STANDS),
+         ("tx_enlist", "before 1 XA COMMIT", STANDS))
+
+
+class Takeover:
+    """A holder that stops in a transfer of 5, and its successor, which transfers 100 by writing what it has computed."""
+
+    def __init__(self, cluster, account, command, point, outcomes):
+        self.cluster, self.account, self.outcomes = cluster, account, outcomes
+        self.name, self.what = f"/account/{account}", f"{command}, stopped {point or 'before the commit'}"
+        self.old, self.new = Shell(cluster, point and f"stop {point}"), Shell(cluster)
+        self.seen = None
+        self.sequencer = self.old.acquire(self.name)
+        self.new.send("acquire", self.name, 0, FOREVER)
+        self.old("tx_begin")
+        self.old("tx_guard", self.name, self.sequencer)
+        self.old("tx_put", self.name, "old", ANY)
+        transfer(self.old, account, command)
+        if not point:
+            self.old.stop()
+        self.old.send("tx_commit")
+        self.old.await_stop()
+
+    def succeed(self):
+        sequencer = self.new.answer()[0]
+        self.new("tx_begin")
+        self.new("tx_guard", self.name, sequencer)
+        pg, my = read(self.new, self.account)
+        self.seen = (pg, my, [node.data for node in self.new("list", self.name)[1:]])
+        for bank, balance in zip(BANKS, (pg - 100, my + 100)):
+            self.new("tx_exec", bank, f"UPDATE acct SET bal = {balance} WHERE id = {self.account}")
+        self.new("tx_commit")
+
+    def wake(self):
+        self.old.wake()
+        self.old.answer(*self.outcomes)
+        moved = 5 * (self.old.code == "TXC_OK")
+        same("the successor has read", self.seen, (BALANCE - moved, BALANCE + moved, ["old"] if moved else []))
+        check("the old holder does not say held", self.old("state") != [HELD])
+        same("it learns", self.old("await", UNCERTAIN, FOREVER), [LOST])
+        self.old("tx_begin")  # in a new session
+        self.old("tx_guard", self.name, self.sequencer)
+        transfer(self.old, self.account)
+        self.old.refused("TXC_ELOST")
+        self.old.fails("TXC_ELOST", "release")
+        same("the balances", balances(self.cluster, self.account), (BALANCE - moved - 100, BALANCE + moved + 100))
+
+
+@with_clients(0)
+def holder_stopped_in_mid_commit(cluster):
+    """All at once, so that their leases end together."""
+    takeovers = [Takeover(cluster, account, *stop) for account, stop in enumerate(STOPS, 10)]
+    for step in (Takeover.succeed, Takeover.wake):
+        for takeover in takeovers:
+            try:
+                step(takeover)
+            except Failure as failure:
+                raise Failure(f"{takeover.what}: {failure}") from None
+    await_nothing_prepared(cluster)
+
+
+@with_clients(2)
+def lock_waits_for_the_last_branch(cluster, holder, successor):
+    """The commit is decided, and the lock released, but an agent cannot commit its branch yet."""
+    sequencer = holder.acquire("/fence")
+    holder("tx_begin", 0, DECISION_LOGGED)
+    holder("tx_guard", "/fence", sequencer)
+    transfer(holder, 2, "tx_exec_last")
+    with stopped(cluster.processes["agent_my"]):
+        holder("tx_commit")
+        holder("release")
+        successor.fails("TXC_ELOCKED", "acquire", "/fence", 0, 0)
+    successor.acquire("/fence")
+    same("the balances", balances(cluster, 2), (BALANCE - 5, BALANCE + 5))
+
+
+@with_clients(1)
+def lock_outlasts_the_lease_of_a_decided_holder(cluster, successor):
+    """The agent stops with the holder: otherwise it would commit the enlisted branch before the lease ends."""
+    agent = cluster.processes["agent_my"]
+    holder = Shell(cluster, "stop before 1 XA COMMIT", BANK_ENLIST_VICTIMS=f"{agent.pid} 0")
+    sequencer = holder.acquire("/decided")
+    position = holder.put("/decided", "alive", flags=EPHEMERAL)
+    holder("tx_begin")
+    holder("tx_guard", "/decided", sequencer)
+    transfer(holder, 3, "tx_enlist")
+    try:
+        holder.send("tx_commit")
+        same("its session ends", successor("watch", "/decided", position, FOREVER)[1].deleted, 1)
+        successor.fails("TXC_ELOCKED", "acquire", "/decided", 0, 0)
+    finally:
+        agent.signal(signal.SIGCONT)
+    successor.acquire("/decided")
+    same("the balances", balances(cluster, 3), (BALANCE - 5, BALANCE + 5))
+    holder.wake()
+    holder.answer()
+
+
+@with_clients(2)
+def client_stopped_with_a_cache(cluster, reader, bystander):
+    """The put waits for one lease at most: soon afterwards it would give up."""
+    one = Shell(cluster, timeout_ms=1000 * (LEASE + MARGIN))
+    one.put("/setting", "old")
+    reader.put("/alive", "x", flags=EPHEMERAL)
+    for shell in (reader, bystander):
+        shell.cache("/setting")
+    position = bystander("get", "/alive", CACHED)[0]
+    reader.stop()
+    reader.send("get", "/setting", CACHED)  # it reads as soon as it wakes up
+    one.put("/setting", "new")
+    reader.wake()
+    same("both read", (reader.answer()[1].data, bystander.get("/setting", CACHED).data), ("new", "new"))
+    reader.stop()
+    same("its ephemeral node is deleted", one("watch", "/alive", position, FOREVER)[1].deleted, 1)
+    bystander.fails("TXC_ENONODE", "get", "/alive", CACHED)
+    reader.wake()
+
+
+@with_clients(1)
+def holder_without_a_leader(cluster, one):
+    one.acquire("/u")
+    with stopped(cluster.processes["txcoord"]):
+        same("the lease runs out", one("await", HELD, FOREVER), [UNCERTAIN])
+    check("the leader tells", one("await", UNCERTAIN, FOREVER) != [UNCERTAIN])
+
+
+@with_clients(1)
+def last_resource(cluster, one):
+    sequencer = one.acquire("/last")
+    for command in ("tx_exec", "tx_exec_last"):
+        for banks in (BANKS, BANKS[:1]):
+            one("tx_begin")
+            one("tx_guard", "/last", sequencer)
+            transfer(one, 1, command, banks)
+            one.refused("TXC_EMODE")
+    await_nothing_prepared(cluster)
+    same("nothing is committed", balances(cluster), (BALANCE, BALANCE))
+
+
+# --- three replicas ----------------------------------------------------------------------------------------------------
+
+
+@with_clients(6)
+def leader_killed(cluster, one, holder, first, second, watcher, reader):
+    sequencer = holder.acquire("/killed")
+    holder.put("/ephemeral", "x", flags=EPHEMERAL)
+    for shell in (first, second):
+        enqueue(cluster, shell, "/killed")
+    position = one.put("/killed", "start")
+    for data in ("once", "twice"):
+        reader.cache("/killed")
+        watcher.send("watch", "/killed", position, FOREVER)
+        leader = cluster.group.leader()
+        cluster.group.kill(leader)
+        one("tx_begin")
+        one("tx_guard", "/killed", sequencer)
+        one("tx_put", "/killed", data, position)
+        one("tx_commit")
+        same("the cache and the watch", (reader.get("/killed", CACHED).data, watcher.answer()[1].data), (data, data))
+        position = one.get("/killed").version
+        same("the holder", (holder("await", UNCERTAIN, FOREVER), one.get("/ephemeral").data), ([HELD], "x"))
+        cluster.group.start(leader)
+        cluster.group.await_caught_up(leader)
+    for releases, waiting in ((holder, [first, second]), (first, [second])):
+        check("the others wait", not any(shell.has_answer() for shell in waiting))
+        releases("release")
+        check("the sequencer is above all earlier numbers", waiting[0].answer()[0] > position)
+
+
+@with_clients(3)
+def leader_killed_while_a_client_is_stopped(cluster, one, sleeper, successor):
+    """The new leader does not know what the client caches, or how much is left of its lease."""
+    one.put("/z", "old")
+    sleeper.acquire("/z")
+    sleeper.cache("/z")
+    sleeper.stop()
+    cluster.group.kill(cluster.group.leader())
+    successor.send("acquire", "/z", 0, FOREVER)
+    one.put("/z", "new")
+    successor.answer()
+    sleeper.send("state")
+    sleeper.wake()
+    check("it does not say held", sleeper.answer() != [HELD])
+    same("it reads", sleeper.get("/z", CACHED).data, "new")
+
+
+# --- keys --------------------------------------------------------------------------------------------------------------
+
+
+@with_clients(0)
+def rights_and_quota_of_a_key(cluster):
+    keys = cluster.network
+    owner, shop = (Shell(cluster, TXCOORD_KEY=keys.key(name), TXCOORD_KEYRING=keys.keyring) for name in ("owner", "shop"))
+    sequencer = owner.acquire("/secret")
+    for name in ("/secret", "/settings/a"):
+        owner.put(name, "x")
+    same("it may read", shop.cache("/settings/a"), "x")
+    for words in (("get", "/secret"), ("get", "/secret", CACHED), ("list", "/s"), ("watch", "/s", sequencer, 0),
+                  ("put", "/settings/a", "y", ANY), ("delete", "/settings/a", ANY), ("acquire", "/settings/a", 0, 0)):
+        shop.fails("TXC_EPERM", *words)
+    for words in (("tx_put", "/settings/a", "y", ANY), ("tx_delete", "/secret", ANY), ("tx_check", "/secret", NO_NODE)):
+        shop("tx_begin")
+        shop(*words)
+        shop.refused("TXC_EPERM")
+    shop.put("/shop/a", "x")
+    shop.acquire("/shop/lock")
+    shop.fails("TXC_ELIMIT", "put", "/shop/b", "x", ANY)
+    shop.fails("TXC_ELIMIT", "acquire", "/shop/other", 0, 0)
+    shop("release")
+    shop.put("/shop/b", "x")
+
+
+def keyed():
+    keys = Keyed(1, {})
+    for name, rights in (("owner", "names=/"), ("shop", "names=/shop/,/barrier read=/settings/ quota=3")):
+        keys.lines[name] = f"{keys.new('client', name).strip()} {rights}\n"
+    keys.write()
+    return keys
+
+
+FUNCTIONS = (nodes, lists, wrong_arguments, watches, exclusive_locks, waiters_in_order, destroyed_client, forked_child, caches,
+             change_waits_for_a_cache, no_leader_answers, nodes_in_transactions, quota, restart_from_a_snapshot)
+COMMITS = (guards_with_any_branches, a_refused_item_dooms_the_transaction, holder_stopped_in_mid_commit,
+           lock_waits_for_the_last_branch, lock_outlasts_the_lease_of_a_decided_holder, client_stopped_with_a_cache,
+           holder_without_a_leader)
+# Cases, and the cluster that they share.
+PARTS = ((FUNCTIONS, {"agents": (), "settings": {"lease": "600s", "log": "    checkpoint_size = 1M",
+                                                 "txcoord": "names\n    max = 100"}}),
+         (COMMITS, {"settings": {"lease": f"{LEASE}s"}}),
+         ((last_resource,), {"settings": {"lease": "600s", "last_resource": True}}),
+         ((rights_and_quota_of_a_key,), {"agents": (), "network": keyed, "settings": {"lease": "600s"}}),
+         ((leader_killed,), {"agents": (), "replicas": 3, "settings": {"lease": "6s"}}),
+         ((leader_killed_while_a_client_is_stopped,), {"agents": (), "replicas": 3, "settings": {"lease": f"{LEASE}s"}}))
+
+
+def run_part(cases, network=None, **options):
+    with Cluster(network=network and network(), **options) as cluster:
+        if cluster.agents:
+            cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
+            accounts(cluster)
+        cluster.start_daemons()
+        return run(cases, cluster)
+
+
+def main():
+    pattern = sys.argv[1] if len(sys.argv) > 1 else ""
+    chosen = [([case for case in cases if pattern in case.__name__], options) for cases, options in PARTS]
+    return max(run_part(cases, **options) for cases, options in chosen if cases)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

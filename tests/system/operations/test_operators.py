@@ -1,0 +1,528 @@
+#!/usr/bin/env python3
+"""What operators do when a coordinator does not come back, or comes back with an old log: on real databases.
+
+usage: tests/system/operations/test_operators.py [PATTERN]   from the build folder
+"""
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+from cases import balances, check, run  # noqa: E402
+from cluster import Cluster, Failure, poll  # noqa: E402
+from transfer import Transfer  # noqa: E402
+
+KINDS = {"pg": "bank_pg", "my": "bank_my"}
+TRANSFER = ("\\begin 60000", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
+            "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", "\\commit")
+
+
+class Application:
+    """A transfer in a process of its own, which waits for its outcome."""
+
+    def __init__(self, cluster):
+        self.child = subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint, "-q"], text=True,
+                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                      env=cluster.environment())
+        self.child.stdin.write("\n".join(TRANSFER) + "\n")
+        self.child.stdin.close()
+
+    def outcome(self):
+        text = self.child.stdout.read()
+        return self.child.wait(120), text
+
+    def kill(self):
+        self.child.kill()
+        self.child.wait()
+        self.child.stdout.close()
+
+
+def prepared(cluster):
+    return cluster.postgres.prepared(), cluster.mariadb.prepared()
+
+
+def branch(cluster, kind):
+    """The one branch in doubt at an agent."""
+    def in_doubt():
+        return [one for one in cluster.ask_agent(kind, "branches").get("branches", []) if one["phase"] == "in-doubt"]
+
+    found = poll(in_doubt, 30, f"the agent of {kind} knows that its branch is prepared")
+    check(f"one branch is in doubt at {kind}", len(found) == 1, found)
+    return found[0]
+
+
+def await_no_branch(cluster, kind):
+    """An agent answers an operator's order at once, and ends the branch afterwards."""
+    poll(lambda: cluster.ask_agent(kind, "branches").get("branches") == [], 30, f"the agent of {kind} has ended its branch")
+
+
+def resolve(cluster, kind, one, verdict, *options):
+    code, out, err = cluster.txctl("--agent", cluster.agent_endpoint(kind), *options, "--rm", one["rm"],
+                                   "--token", one["token"], "resolve", one["gtrid"], verdict)
+    return code, out + err
+
+
+def leave_in_doubt(cluster, where="send.before.PHASE2_COMMIT"):
+    """The coordinator dies with its decision on record, before anybody heard of it; or elsewhere."""
+    cluster.processes["txcoord"].stop()
+    cluster.start_coordinator("--crash-at", where)
+    cluster.wait_ready()
+    application = Application(cluster)
+    poll(lambda: not cluster.processes["txcoord"].running(), 30, f"the coordinator dies at {where}")
+    check("both branches are prepared", prepared(cluster) == (1, 1), prepared(cluster))
+    return application
+
+
+def settled(cluster):
+    poll(lambda: prepared(cluster) == (0, 0), 30, "nothing is prepared any more")
+    poll(lambda: cluster.txctl("in-doubt", "--older", "0")[0] == 0, 30, "nothing is in doubt at the coordinator")
+
+
+def repair(cluster, rm):
+    """The list of lost commits also has those that an operator has rolled back by hand.  Later cases need it empty."""
+    poll(lambda: cluster.txctl("--yes", "lost", rm, "repaired")[0] == 0, 30, f"nothing is lost in {rm} any more")
+
+
+def what_resolve_refuses(cluster):
+    application = leave_in_doubt(cluster)
+    one = branch(cluster, "pg")
+    code, said = resolve(cluster, "pg", one, "commit")
+    check("nobody is asked without a terminal", code == 1 and "--yes" in said, said)
+    code, said = resolve(cluster, "pg", one, "maybe", "--yes")
+    check("a verdict is commit or rollback", code == 1 and "commit or rollback" in said, said)
+    code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", one["gtrid"], "commit")
+    check("the branch must be named", code == 1 and "--rm and --token" in said, said)
+    code, said = resolve(cluster, "pg", dict(one, token="1"), "commit", "--yes")
+    check("a branch that is not there", code == 2 and "no such branch" in said, said)
+    check("nothing happened", prepared(cluster) == (1, 1), prepared(cluster))
+    cluster.start_coordinator()
+    check("it commits as decided", application.outcome()[0] == 0)
+    settled(cluster)
+
+
+def heuristic_commit_as_decided(cluster):
+    before = balances(cluster)
+    application = leave_in_doubt(cluster)
+    one = branch(cluster, "my")
+    code, said = resolve(cluster, "my", one, "commit", "--yes")
+    check("resolve", code == 0, said)
+    poll(lambda: prepared(cluster) == (1, 0), 30, "the branch in MariaDB is committed")
+    await_no_branch(cluster, "my")
+    code, said = resolve(cluster, "my", one, "commit", "--yes")
+    check("it is in doubt no longer", code == 2 and "no such branch" in said, said)
+    cluster.start_coordinator()
+    check("as decided is no damage", application.outcome()[0] == 0)
+    settled(cluster)
+    check("moved once", balances(cluster) == (before[0] - 5, before[1] + 5), balances(cluster))
+
+
+def heuristic_rollback_against_the_decision(cluster):
+    before = balances(cluster)
+    application = leave_in_doubt(cluster)
+    one = branch(cluster, "pg")
+    code, said = resolve(cluster, "pg", one, "rollback", "--yes")
+    check("resolve", code == 0, said)
+    poll(lambda: prepared(cluster) == (0, 1), 30, "the branch in PostgreSQL is rolled back")
+    check("it is told in the agent's log", "by hand: rollback" in cluster.tail("agent_pg"), cluster.tail("agent_pg"))
+    cluster.processes["agent_pg"].kill()  # the database still shows that the branch has no marker
+    cluster.start_agent("pg")
+    cluster.start_coordinator()
+    code, said = application.outcome()
+    check("the application is told mixed", code == 4 and "mixed" in said, f"{code} {said}")
+    settled(cluster)
+    check("torn, and known to be", balances(cluster) == (before[0], before[1] + 5), balances(cluster))
+    code, said, _ = cluster.txctl("show", one["gtrid"])
+    check("show tells which branch", code == 0 and "outcome  mixed" in said and "XA_HEURRB" in said, said)
+    cluster.wait_ready()
+    poll(lambda: one["gtrid"] in cluster.txctl("lost", "bank_pg")[1], 30, "lost names the transaction")
+    repair(cluster, "bank_pg")
+
+
+def heuristic_commit_before_there_is_a_decision(cluster):
+    """Its leader hears of it only when the transaction was rolled back and everybody else has forgotten it."""
+    before = balances(cluster)
+    application = leave_in_doubt(cluster, "append.before.COMMIT")
+    application.kill()
+    one = branch(cluster, "pg")
+    code, said = resolve(cluster, "pg", one, "commit", "--yes")
+    check("resolve", code == 0, said)
+    poll(lambda: prepared(cluster) == (0, 1), 30, "the branch in PostgreSQL is committed")
+    cluster.processes["agent_pg"].kill()
+    cluster.start_coordinator()
+    cluster.group.leader()
+    code, _, said = cluster.txctl("--yes", "resolve", one["gtrid"], "rollback")
+    check("the transaction is rolled back", code == 0, said)
+    poll(lambda: prepared(cluster) == (0, 0), 30, "nothing is prepared any more")
+    code, said, _ = cluster.txctl("in-doubt")
+    check("who was not heard of may have more", code == 3 and "agent_pg has been silent" in said, f"{code} {said}")
+    cluster.start_agent("pg")
+    poll(lambda: "XA_HEURCOM" in cluster.txctl("show", one["gtrid"])[1], 60, "its coordinator records what was done")
+    check("torn, and known to be", balances(cluster) == (before[0] - 5, before[1]), balances(cluster))
+    code, said, _ = cluster.txctl("show", one["gtrid"])
+    check("show tells the outcome", code == 0 and "outcome  mixed" in said, said)
+    cluster.wait_ready()
+
+
+def awaited(cluster, transfer):
+    """The databases for which the coordinator waits."""
+    code, out, _ = cluster.txctl("--json", "show", transfer.gtrid)
+    return code == 0 and [one["rm"] for one in json.loads(out)["transactions"][0]["branches"] if one["waits"]]
+
+
+def a_resolution_holds_for_a_database_that_is_away(cluster):
+    """It is committed, and one database does not hear of it before an operator has answered for it."""
+    for verdict, told in (("commit", 0), ("rollback", 4)):
+        before = balances(cluster)
+        cluster.processes["agent_my"].stop()
+        cluster.start_agent("my", "--crash-at", "work.before.COMMIT")
+        cluster.wait_ready()
+        transfer = Transfer(cluster, "2pc")
+        poll(lambda: not cluster.processes["agent_my"].running(), 30, "the agent dies before it commits")
+        cluster.mariadb.stop()
+        poll(lambda: awaited(cluster, transfer) == ["bank_my"], 30, "PostgreSQL has acknowledged, so the answer is not for it")
+        if verdict == "rollback":
+            code, _, said = cluster.txctl("--yes", "resolve", transfer.gtrid, verdict)
+            check("not against the decision", code == 2 and "--anyway" in said, said)
+        code, _, said = cluster.txctl("--yes", "--anyway", "resolve", transfer.gtrid, verdict)
+        check("resolve", code == 0, said)
+        code, said = transfer.outcome()
+        check("the application is told", code == told, f"{code} {said}")
+        cluster.mariadb.start()
+        cluster.start_agent("my")
+        settled(cluster)
+        after = before[0] - 5, before[1] + (5 if verdict == "commit" else 0)
+        check(f"{verdict}, as it was told", balances(cluster) == after, balances(cluster))
+    repair(cluster, "bank_my")
+
+
+def commit_before_a_rollback(cluster, commit):
+    """A branch has voted yes and is committed by hand; then the other one cannot be prepared."""
+    before = balances(cluster)
+    cluster.processes["agent_my"].stop()
+    cluster.start_agent("my", "--stop-at", "work.before.PREPARE")
+    cluster.wait_ready()
+    application = Application(cluster)
+    poll(lambda: prepared(cluster) == (1, 0), 30, "the branch in PostgreSQL is prepared")
+    commit()
+    poll(lambda: prepared(cluster) == (0, 0), 30, "the branch in PostgreSQL is committed")
+    cluster.processes["agent_my"].kill()
+    cluster.start_agent("my")
+    code, said = application.outcome()
+    check("the application is told mixed, not rolled back", code == 4 and "mixed" in said, f"{code} {said}")
+    check("torn, and known to be", balances(cluster) == (before[0] - 5, before[1]), balances(cluster))
+    settled(cluster)
+    cluster.wait_ready()
+
+
+def a_rollback_tells_what_an_operator_did(cluster):
+    def commit():
+        code, said = resolve(cluster, "pg", branch(cluster, "pg"), "commit", "--yes")
+        check("resolve", code == 0, said)
+    commit_before_a_rollback(cluster, commit)
+
+
+def a_rollback_tells_what_was_committed_in_the_database_itself(cluster):
+    """Without txctl: only the branch's marker shows the commit."""
+    def commit():
+        branch(cluster, "pg")  # PostgreSQL calls a branch busy until its prepare has ended
+        gid = cluster.postgres.psql("-c", "SELECT gid FROM pg_prepared_xacts")
+        cluster.postgres.psql("-c", f"COMMIT PREPARED '{gid}'")
+    commit_before_a_rollback(cluster, commit)
+
+
+# --- branches that the coordinator knows nothing of -----------------------------------------------------------------------
+
+
+def by_hand(text, verdict):
+    """The commands that end branches, as txctl prints them."""
+    return [[*command.split(), verdict] for command in re.findall(r"txctl (--agent .* resolve \S+)", text)]
+
+
+def resolve_frees_an_open_transaction(cluster):
+    before = balances(cluster)
+    transfer = Transfer(cluster, "2pc", commit=False)
+    code, said, _ = cluster.txctl("--yes", "resolve", transfer.gtrid, "rollback")
+    commands = by_hand(said, "rollback")
+    check("who holds locks still is told", code == 0 and len(commands) == 2, said)
+    for command in commands:
+        code, said, err = cluster.txctl("--yes", *command)
+        check("a branch that has not voted", code == 0 and "is rolled back" in said, said + err)
+    for kind in KINDS:
+        await_no_branch(cluster, kind)
+    cluster.postgres.psql("-c", "SELECT id FROM acct WHERE id = 1 FOR UPDATE NOWAIT")
+    cluster.mariadb.sql("SELECT id FROM acct WHERE id = 1 FOR UPDATE NOWAIT")
+    transfer.commit()
+    check("it cannot commit any more", transfer.outcome()[0] != 0)
+    check("nothing moved", balances(cluster) == before, balances(cluster))
+    transfer = Transfer(cluster, "2pc", commit=False)
+    code, said, _ = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", transfer.gtrid, "rollback")
+    check("all its branches at one agent", code == 0 and "is rolled back" in said, said)
+    transfer.commit()
+    check("so the other one is rolled back, too", transfer.outcome()[0] != 0 and balances(cluster) == before)
+
+
+def in_doubt_names_what_only_an_agent_knows(cluster):
+    """A branch of this cluster, from a session that its log never opened: as after a restore of an older copy."""
+    cluster_id = cluster.ask_agent("pg", "status")["cluster"]
+    gtrid = f"txc-{cluster_id}.ffffffff.1p"
+    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c",
+                          "UPDATE acct SET bal = bal WHERE id = 2", "-c",
+                          f"PREPARE TRANSACTION '{gtrid}:bank_pg.00000000000000a1'")
+    poll(lambda: any(one["quarantined"] for one in cluster.ask_agent("pg", "branches")["branches"]), 30, "it waits")
+    check("in-doubt names the branch at once", gtrid in cluster.txctl("in-doubt")[1])
+    code, said, _ = cluster.txctl("in-doubt")
+    check("and what it waits for", code == 3 and "an operator" in said, f"{code} {said}")
+    listed = json.loads(cluster.txctl("--json", "in-doubt")[1])
+    check("as JSON, too", [one["gtrid"] for one in listed["branches"]] == [gtrid] and listed["silent"] == [], listed)
+    for command in by_hand(said, "rollback"):
+        check("the command ends it", cluster.txctl("--yes", *command)[0] == 0, command)
+    settled(cluster)
+
+
+def in_doubt_names_agents_that_do_not_answer(cluster):
+    cluster.processes["agent_my"].signal(signal.SIGSTOP)
+    code, said, _ = cluster.txctl("in-doubt")
+    cluster.processes["agent_my"].signal(signal.SIGCONT)
+    check("nobody says that nothing is in doubt", code == 3 and "agent_my does not answer" in said, f"{code} {said}")
+    check("and what to do is told", "txctl agent forget agent_my" in said, said)
+    settled(cluster)
+
+
+def in_doubt_tells_why_a_branch_cannot_end(cluster):
+    application = leave_in_doubt(cluster)
+    cluster.mariadb.sql("SET GLOBAL read_only = 1")
+    cluster.start_coordinator()
+    reason = "the resource manager, for .*the server is read-only: .*run SET GLOBAL read_only=0"
+    poll(lambda: re.search(reason, cluster.txctl("in-doubt")[1]), 30, "in-doubt gives the reason")
+    cluster.mariadb.sql("SET GLOBAL read_only = 0")
+    check("it commits", application.outcome()[0] == 0)
+    settled(cluster)
+    cluster.wait_ready()
+
+
+def in_doubt_names_databases_that_are_not_reached(cluster):
+    """A branch is prepared, and an agent that was started anew may not log in: it has never heard of it."""
+    application = leave_in_doubt(cluster, "append.before.COMMIT")
+    application.kill()
+    cluster.processes["agent_pg"].kill()
+    cluster.postgres.psql("-c", "ALTER ROLE txagent_recovery NOLOGIN")
+    cluster.start_agent("pg")
+    cluster.start_coordinator()
+    reason = "bank_pg is not served by agent_pg.*not permitted to log in"
+    poll(lambda: re.search(reason, cluster.txctl("in-doubt")[1]), 30, "in-doubt names the database and the reason")
+    check("its exit status says so, too", cluster.txctl("in-doubt")[0] == 3)
+    cluster.postgres.psql("-c", "ALTER ROLE txagent_recovery LOGIN")
+    code, _, said = cluster.txctl("--yes", "resolve", branch(cluster, "my")["gtrid"], "rollback")
+    check("resolve", code == 0, said)
+    settled(cluster)
+    cluster.wait_ready()
+
+
+def in_doubt_names_branches_of_another_cluster(cluster):
+    """Such branches remain if txcoord is installed anew while they are prepared."""
+    gtrid = "txc-00000000deadbeef.7.1p"
+    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", "UPDATE acct SET bal = bal WHERE id = 2",
+                          "-c", f"PREPARE TRANSACTION '{gtrid}:old_name.00000000000000a1'")
+    code, said, _ = cluster.txctl("in-doubt")
+    check("in-doubt names the branch at once", code == 3 and gtrid in said and "another cluster" in said, f"{code} {said}")
+    poll(lambda: "bank_pg has 1 prepared branches of another cluster" in cluster.txctl("status")[1], 30, "status tells it, too")
+    commands = by_hand(said, "rollback")
+    check("one command ends it", len(commands) == 1, said)
+    code, out, err = cluster.txctl("--yes", *commands[0])
+    check("the command succeeds", code == 0, out + err)
+    settled(cluster)
+
+
+def a_standby_agent_puts_nothing_in_doubt(cluster):
+    """A standby agent does not search the database.  This is no reason for an alarm, and neither is its death."""
+    cluster.sections["spare"] = cluster.agent_config("pg").split("\nrm\n")[1]
+    cluster.start_agent("spare")
+    poll(lambda: "bank_pg has the standby agent agent_spare" in cluster.txctl("status")[1], 30, "status names the standby")
+    code, said, _ = cluster.txctl("in-doubt")
+    check("nothing is in doubt", code == 0, said)
+    code, said, _ = cluster.txctl("lost", "bank_pg")
+    check("lost asks the agent that serves the database", code == 0, said)
+    code, said, _ = cluster.txctl("--agent", cluster.agent_endpoint("spare"), "lost", "bank_pg")
+    check("the standby does not claim that nothing is lost", code == 3 and "does not serve" in said, f"{code} {said}")
+    cluster.processes.pop("agent_spare").kill()
+    code, said, _ = cluster.txctl("in-doubt")
+    check("nothing is in doubt without the standby", code == 0, said)
+    poll(lambda: "agent_spare serves no database" in cluster.txctl("status")[1], 30, "status misses the standby")
+    poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_spare")[0] == 0, 30, "the standby is forgotten")
+
+
+# --- restores ------------------------------------------------------------------------------------------------------------
+
+
+def lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster):
+    server, backup = cluster.postgres, cluster.path("pg.backup")
+    server.stop()
+    subprocess.run(["cp", "-a", server.data, backup], check=True)
+    server.start()
+    poll(lambda: cluster.txctl("lost", "bank_pg")[0] == 0, 30, "the agent serves the database again")
+    transfer = Transfer(cluster, "2pc")
+    check("a transfer", transfer.outcome()[0] == 0)
+    server.stop()
+    shutil.rmtree(server.data)
+    os.rename(backup, server.data)
+    server.start()
+    poll(lambda: transfer.gtrid in cluster.txctl("lost", "bank_pg")[1], 30, "lost names the transfer")
+    code, said, _ = cluster.txctl("lost", "bank_pg")
+    check("and nothing else", code == 3 and "1 committed transaction is lost" in said and "may be" not in said, f"{code} {said}")
+    check("and has no doubt about it", "perhaps" not in said, said)
+    check("the other database lacks nothing", cluster.txctl("lost", "bank_my")[0] == 0)
+    code, _, said = cluster.txctl("lost", "bank_pg", "repaired")
+    check("repaired asks first", code == 1 and "--yes" in said, said)
+    check("and tells how many it would delete, since more can be lost meanwhile", "The list has 1 transactions now" in said, said)
+    code, said, err = cluster.txctl("--yes", "lost", "bank_pg", "repaired")
+    check("repaired empties the list", code == 0 and cluster.postgres.markers("lost") == 0, said + err)
+
+
+def rejects(cluster):
+    return all(rm["standing"] == "rejected" for rm in cluster.rms().values()) and len(cluster.rms()) == len(KINDS)
+
+
+def restore_an_old_log(cluster):
+    """A backup, more transactions, one of them decided and not told; then the backup comes back."""
+    log, backup = cluster.path("log"), cluster.path("backup")
+    cluster.processes["txcoord"].stop()
+    shutil.copytree(log, backup)
+    cluster.start_coordinator()
+    cluster.wait_ready()
+    check("a transfer", cluster.txsql(*TRANSFER)[0] == 0)
+    poll(lambda: cluster.postgres.markers("committed") + cluster.mariadb.markers("committed") == 0, 60, "the transfer is swept")
+    application = leave_in_doubt(cluster)
+    application.kill()
+    shutil.rmtree(log)
+    os.rename(backup, log)
+    cluster.start_coordinator()
+    poll(lambda: rejects(cluster), 60, "both databases reject the old log")
+
+
+def an_old_log_is_rejected_until_it_is_accepted(cluster):
+    before = balances(cluster)
+    restore_an_old_log(cluster)
+    code, _, said = cluster.txsql(*TRANSFER)
+    check("nothing new runs", code != 0 and "TXC_ELOGLOSS" in said, f"{code} {said}")
+    daemons = "txcoord", "agent_pg", "agent_my"
+    for name in daemons:  # the databases remember
+        cluster.processes[name].kill()
+    for name in daemons:
+        cluster.restart(name)
+    poll(lambda: rejects(cluster), 60, "both databases still reject it")
+    listed = json.loads(cluster.txctl("--json", "in-doubt", "--older", "3600")[1])
+    check("in-doubt names both branches at once", sorted(one["rm"] for one in listed["branches"]) == sorted(KINDS.values()), listed)
+    check("status says why", cluster.txctl("status")[1].count("| log rejected") == 2, cluster.txctl("status")[1])
+    poll(lambda: "accept-log" in cluster.tail("agent_pg"), 30, "the agent's log says what to do")
+    code, _, said = cluster.txctl("accept-log")
+    check("accept-log asks first", code == 1 and "--yes" in said, said)
+    check("what was decided is not undone", prepared(cluster) == (1, 1), prepared(cluster))
+    for kind in KINDS:  # the operator knows better than the old log
+        code, said = resolve(cluster, kind, branch(cluster, kind), "commit", "--yes")
+        check(f"resolve at {kind}", code == 0, said)
+    poll(lambda: prepared(cluster) == (0, 0), 30, "both are committed")
+    code, said, _ = cluster.txctl("in-doubt")
+    check("in-doubt tells that the log is still rejected", code == 3 and "txctl accept-log" in said, said)
+    code, _, said = cluster.txctl("--yes", "accept-log")
+    check("accept-log", code == 0, said)
+    cluster.wait_ready()
+    check("transfers run again", cluster.txsql(*TRANSFER)[0] == 0)
+    settled(cluster)
+    after = balances(cluster)
+    check("nothing is torn", before[0] - after[0] == after[1] - before[1] > 0, f"{before} {after}")
+
+
+# --- the agent under a service manager ---------------------------------------------------------------------------------
+
+
+class Manager:
+    """The socket of a service manager."""
+
+    def __init__(self, path):
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.socket.bind(path)
+        self.socket.settimeout(30)
+
+    def expect(self, text):
+        seen = []
+        end = time.monotonic() + 30  # other notices may go on for ever
+        while time.monotonic() < end:
+            try:
+                notice = self.socket.recv(4096).decode()
+            except TimeoutError:
+                break
+            if text in notice:
+                return notice
+            seen.append(notice)
+        raise Failure(f"no '{text}' but {seen}")
+
+
+def the_agent_tells_its_manager_and_reads_its_file_again(cluster):
+    cluster.processes["agent_pg"].stop()
+    manager = Manager(cluster.path("notify"))
+    cluster.extra_environment = {"NOTIFY_SOCKET": cluster.path("notify"), "WATCHDOG_USEC": "2000000"}
+    cluster.start_agent("pg")
+    agent = cluster.processes["agent_pg"]
+    manager.expect("READY=1")
+    manager.expect("STATUS=serving 1 of 1")
+    manager.expect("WATCHDOG=1")
+
+    good = cluster.agent_config("pg")
+    cluster.write("agent_pg.cfg", good + "report\n    level = debug\n")
+    agent.signal(signal.SIGHUP)
+    check("the time of the reload is told", "MONOTONIC_USEC=" in manager.expect("RELOADING=1"))
+    manager.expect("READY=1")
+    check("a key that can change", "report/level: new value active" in cluster.tail("agent_pg", 10000), cluster.tail("agent_pg"))
+
+    cluster.write("agent_pg.cfg", good.replace("lock_timeout = 5s", "lock_timeout = 6s"))
+    agent.signal(signal.SIGHUP)
+    manager.expect("RELOADING=1")
+    manager.expect("READY=1")
+    check("a key that cannot", "the new value needs a restart" in cluster.tail("agent_pg", 10000), cluster.tail("agent_pg"))
+
+    cluster.write("agent_pg.cfg", good + "nonsense\n    x = 1\n")
+    agent.signal(signal.SIGHUP)
+    manager.expect("RELOADING=1")
+    manager.expect("READY=1")
+    said = cluster.tail("agent_pg", 100)
+    check("a wrong file", "was not changed" in said and "nonsense" in said, said)
+    cluster.wait_ready()
+    check("it goes on", cluster.txsql(*TRANSFER)[0] == 0)
+    agent.child.send_signal(signal.SIGTERM)
+    manager.expect("STOPPING=1")
+    check("it ends", agent.child.wait(30) == 0)
+    cluster.extra_environment = {}
+    cluster.start_agent("pg")
+    cluster.wait_ready()
+
+
+CASES = (what_resolve_refuses, heuristic_commit_as_decided, heuristic_rollback_against_the_decision,
+         heuristic_commit_before_there_is_a_decision, a_rollback_tells_what_an_operator_did,
+         a_resolution_holds_for_a_database_that_is_away,
+         a_rollback_tells_what_was_committed_in_the_database_itself,
+         resolve_frees_an_open_transaction, in_doubt_names_what_only_an_agent_knows,
+         in_doubt_names_agents_that_do_not_answer, in_doubt_tells_why_a_branch_cannot_end,
+         in_doubt_names_databases_that_are_not_reached, in_doubt_names_branches_of_another_cluster,
+         a_standby_agent_puts_nothing_in_doubt, lost_names_what_a_restored_database_lacks_until_it_is_repaired,
+         an_old_log_is_rejected_until_it_is_accepted, the_agent_tells_its_manager_and_reads_its_file_again)
+
+
+def main():
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        try:
+            cluster.start_databases(rows=10)
+            cluster.start_daemons()
+            return run(CASES, cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+        except Failure as failure:
+            print(f"operators: {failure}", file=sys.stderr)
+            return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

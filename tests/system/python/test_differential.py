@@ -1,0 +1,168 @@
+#!/usr/bin/python3
+"""The same statements with the same values through txcoord and through the databases' own drivers: what they give, and which
+errors, must be the same.  (By Debian's Python, whose modules are Debian's.)
+
+usage: tests/system/python/test_differential.py [--statements N] [--seed N] [PATTERN]      from the build folder
+"""
+import argparse
+import datetime
+import decimal
+import os
+import random
+import sys
+import uuid
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
+os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+import psycopg2  # noqa: E402
+import pymysql  # noqa: E402
+import txcoord  # noqa: E402
+from cases import check, run  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+D = decimal.Decimal
+MOMENT = datetime.datetime(2026, 6, 30, 23, 30, 0, 250000)
+VALUES = {
+    "integer": [0, 1, -1, 7, 255, -32768, 32767, 2**31 - 1, 2**31, 2**53 + 1, 2**63 - 1, -2**63, 2**63, 2**64 - 1, 2**64],
+    "decimal": [D("0.19"), D("-0.5"), D("0.00"), D("1234567890123456.78"), D("9999999999999999999999.9999999999"), D("1E-10")],
+    "double": [0.0, 0.1, -2.5, 1e300, 1e-300, 123456789.125, 1e16],
+    "text": ["", "a", "it's", "back\\slash", "%s ? $1", "ä€🙂", "12", "1.5x", "NULL", "x" * 70, " padded ", "A"],
+    "bytes": [b"", b"a", b"\0\xff", b"\\x41", b"it's\\"],
+    "boolean": [True, False],
+    "date": [datetime.date(2026, 12, 31), datetime.date(1, 1, 1), datetime.date(9999, 12, 31)],
+    "datetime": [MOMENT, datetime.datetime(2000, 2, 29), datetime.datetime(9999, 12, 31, 23, 59, 59)],
+    "time": [datetime.time(0, 0), datetime.time(23, 59, 59, 999999)],
+}
+# column: its type in PostgreSQL and MariaDB, the kinds of value that programs give it, its value in the table's one row
+COLUMNS = {
+    "i2": ("int2", "SMALLINT", ("integer",), 12),
+    "i8": ("int8", "BIGINT", ("integer", "decimal"), 9007199254740993),
+    "n": ("numeric(30, 10)", "DECIMAL(30, 10)", ("integer", "decimal", "double"), D("1234567890123456.78")),
+    "d": ("float8", "DOUBLE", ("integer", "double"), 0.1),
+    "t": ("text", "VARCHAR(64)", ("text",), "it's"),
+    "b": ("bytea", "VARBINARY(64)", ("bytes",), b"\0\xff"),
+    "y": ("boolean", "BOOLEAN", ("boolean",), True),
+    "day": ("date", "DATE", ("date",), datetime.date(2026, 12, 31)),
+    "at": ("time", "TIME(6)", ("time",), datetime.time(23, 59, 59, 5)),
+    "stamp": ("timestamp", "DATETIME(6)", ("datetime", "date"), MOMENT),
+}
+# {0}: the column; %s: a value of its kinds
+COMMON = ("SELECT {0} = %s FROM kinds", "SELECT {0} < %s FROM kinds", "SELECT %s > {0} FROM kinds", "SELECT COALESCE({0}, %s) FROM kinds",
+          "SELECT CASE WHEN {0} <> %s THEN 1 ELSE 2 END FROM kinds", "SELECT {0} FROM kinds WHERE {0} BETWEEN %s AND %s",
+          "SELECT {0} FROM kinds WHERE {0} IN (%s, %s)", "UPDATE kinds SET {0} = %s", "INSERT INTO kinds ({0}) VALUES (%s)",
+          "INSERT INTO kinds ({0}) VALUES (%s) RETURNING {0}", "DELETE FROM kinds WHERE {0} = %s")
+NUMBERS = ("SELECT {0} + %s FROM kinds", "SELECT {0} - %s FROM kinds", "SELECT ROUND({0} * %s, 2) FROM kinds", "UPDATE kinds SET {0} = {0} + %s",
+           "SELECT %s / {0} FROM kinds", "SELECT MOD({0}, %s) FROM kinds")
+TEXTS = ("SELECT {0} LIKE %s FROM kinds", "SELECT CONCAT({0}, %s) FROM kinds", "SELECT REPLACE({0}, %s, %s) FROM kinds")
+
+# Where a parameter is not what the drivers write into the statement, and the manual says so: txc_param(3).
+KNOWN = {"bank_pg": {"SELECT CONCAT(t, %s) FROM kinds"},  # text of a type that cannot be inferred is to be given one
+         "bank_my": {f"SELECT COALESCE({name}, %s) FROM kinds" for name in ("day", "at", "stamp")}}  # a date, not its text
+
+
+def statement(draw):
+    """One, with its values."""
+    name = draw.choice(list(COLUMNS))
+    kinds = COLUMNS[name][2]
+    shapes = COMMON + (NUMBERS if name in ("i2", "i8", "n", "d") else TEXTS if name == "t" else ())
+    sql = draw.choice(shapes).format(name)
+    return sql, tuple(None if draw.random() < 0.08 else draw.choice(VALUES[draw.choice(kinds)]) for _ in range(sql.count("%s")))
+
+
+def plain(value):
+    """What both ways may give in clothes of their own."""
+    return bytes(value) if isinstance(value, memoryview) else value
+
+
+def directly(connection, sql, values):
+    """Rows, or the error's number; and the row that is left."""
+    with connection.cursor() as cursor:
+        try:
+            cursor.execute(sql, values)
+            rows = cursor.fetchall() if cursor.description else cursor.rowcount
+            cursor.execute("SELECT * FROM kinds ORDER BY i8, t")
+            return rows, cursor.fetchall()
+        except psycopg2.Error as error:
+            return error.pgcode, None
+        except pymysql.Error as error:
+            return error.args[0], None
+        finally:
+            connection.rollback()
+
+
+def through(client, rm, sql, values):
+    tx = client.begin()
+    try:
+        result = tx.execute(rm, sql, values)
+        return result.rows if result.columns else result.affected, tx.execute(rm, "SELECT * FROM kinds ORDER BY i8, t").rows
+    except txcoord.Error as error:
+        return error.sqlstate if rm == "bank_pg" else error.native, None
+    finally:
+        tx.rollback()
+        tx.close()
+
+
+def clean(answer):
+    return tuple([tuple(map(plain, row)) for row in part] if isinstance(part, (list, tuple)) else part for part in answer)
+
+
+def compare(options, client, connection, rm, marks):
+    draw, different = random.Random(options.seed), {}
+    for _ in range(options.statements):
+        sql, values = statement(draw)
+        if sql in KNOWN[rm]:
+            continue
+        ours = clean(through(client, rm, marks(sql), values))
+        theirs = clean(directly(connection, sql, values))
+        if repr(ours) != repr(theirs):
+            different.setdefault(sql, (values, ours, theirs))
+    for sql, (values, ours, theirs) in different.items():
+        print(f"    {sql} {values}\n        txcoord  {ours}\n        directly {theirs}"[:1200])
+    check(f"{options.statements} statements, seed {options.seed}: differences", not different, len(different))
+
+
+def numbered(sql):
+    parts = sql.split("%s")
+    return "".join(part + f"${i + 1}" for i, part in enumerate(parts[:-1])) + parts[-1]
+
+
+def prepare(cluster):
+    cluster.start_databases(rows=10)
+    rows = [COLUMNS[name][3] for name in COLUMNS]
+    for kind, connection in (("pg", psycopg2.connect(cluster.postgres.conninfo("postgres"))),
+                             ("my", pymysql.connect(unix_socket=cluster.mariadb.socket, user="root", database="bank"))):
+        with connection.cursor() as cursor:
+            types = ", ".join(f"{name} {column[kind == 'my']}" for name, column in COLUMNS.items())
+            cursor.execute(f"CREATE TABLE kinds ({types})")
+            cursor.execute("INSERT INTO kinds VALUES (" + ", ".join("%s" for _ in rows) + ")", rows)
+            if kind == "pg":
+                cursor.execute("GRANT ALL ON kinds TO PUBLIC")
+        connection.commit()
+        connection.close()
+    cluster.start_daemons()
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--statements", type=int, default=1500, help="for each database")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("pattern", nargs="?", default="")
+    options = parser.parse_args()
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        prepare(cluster)
+        client = txcoord.Client(cluster.endpoint)
+
+        def postgresql(cluster):
+            compare(options, client, psycopg2.connect(cluster.postgres.conninfo("txagent")), "bank_pg", numbered)
+
+        def mariadb(cluster):
+            my = pymysql.connect(unix_socket=cluster.mariadb.socket, user="txagent", database="bank")
+            compare(options, client, my, "bank_my", lambda sql: sql.replace("%s", "?"))
+
+        return run([postgresql, mariadb], cluster, pattern=options.pattern)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

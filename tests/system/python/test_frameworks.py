@@ -1,0 +1,1107 @@
+#!/usr/bin/python3
+"""Django and SQLAlchemy in global transactions, as their users write them.
+
+Debian's Python runs it with Debian's versions; frameworks_current runs it with the newest ones.
+
+usage: tests/system/python/test_frameworks.py [PATTERN]      from the build folder
+"""
+import asyncio
+import concurrent.futures
+import contextlib
+import contextvars
+import functools
+import importlib.util
+import logging
+import os
+import signal
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+PACKAGE = os.path.join(TOP, "contrib", "python")
+EXAMPLES = os.path.join(TOP, "doc", "examples")
+sys.path[:0] = [os.path.join(TOP, "tests", "lib"), PACKAGE, EXAMPLES]
+os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+import django  # noqa: E402
+import sqlalchemy  # noqa: E402
+import txcoord  # noqa: E402
+import txcoord.django  # noqa: E402
+import txcoord.sqlalchemy  # noqa: E402
+from cases import balances, check, raised, run  # noqa: E402
+from cluster import Cluster, Failure, poll  # noqa: E402
+from django.conf import settings  # noqa: E402
+from django.db import IntegrityError, connections, models, transaction  # noqa: E402
+from django.db.models import F  # noqa: E402
+from django.http import HttpResponse  # noqa: E402
+from django.test import Client as Browser  # noqa: E402
+from django.urls import path  # noqa: E402
+from sqlalchemy.ext.asyncio import create_async_engine  # noqa: E402
+from sqlalchemy.orm import Session, scoped_session, sessionmaker  # noqa: E402
+from transfer_sqlalchemy import Payee, Payer  # noqa: E402
+from txcoord import Code  # noqa: E402
+from txcoord.django import atomic  # noqa: E402
+from txcoord.sqlalchemy import begin  # noqa: E402
+
+ROWS, BALANCE = 31, 1000
+GLOBAL = {"default": "bank_pg", "other": "bank_my"}
+DEADLOCK = "DO $$BEGIN RAISE SQLSTATE '40P01'; END$$"
+LATE = "INSERT INTO late VALUES (1)"  # PostgreSQL refuses it only at the commit
+HAS_POOLS = django.VERSION >= (5, 1) and importlib.util.find_spec("psycopg_pool") is not None
+
+
+class Mine(Exception):
+    pass
+
+
+@contextlib.contextmanager
+def moves(cluster, account, amount):
+    before = balances(cluster, account)
+    yield
+    after = balances(cluster, account)
+    check(f"{amount} moved", after == (before[0] - amount, before[1] + amount), f"{before}, then {after}")
+
+
+def rolled_back(reason, function, *arguments):
+    error = raised(txcoord.RolledBack, function, *arguments)
+    check("the reason", reason in error.text and not error.retryable and error.gtrid, repr(error))
+
+
+def is_plain_psycopg2(connection):
+    """Its own rollback is refused by the driver, and txcoord does not notice the attempt."""
+    return type(connection).__module__ == "psycopg2.extensions"
+
+
+def in_a_thread(function, *arguments):
+    """The thread inherits the context, as with asyncio.to_thread."""
+    with concurrent.futures.ThreadPoolExecutor(1) as threads:
+        return threads.submit(contextvars.copy_context().run, function, *arguments).result()
+
+
+def an_example_runs(cluster, name, *arguments):
+    before = balances(cluster, 1)
+    done = subprocess.run([sys.executable, os.path.join(EXAMPLES, name), *arguments], text=True, capture_output=True, timeout=60,
+                          env=dict(os.environ, PYTHONPATH=PACKAGE), check=False)
+    check("status", done.returncode == 0 and done.stdout.endswith(": committed\n"), done.stdout + done.stderr)
+    check("moved", balances(cluster, 1) == (before[0] - 5, before[1] + 5), balances(cluster, 1))
+
+
+# --- Django
+
+
+def define_models():
+    """They need the settings."""
+    class Account(models.Model):
+        bal = models.BigIntegerField()
+
+        class Meta:
+            app_label, db_table = "bank", "acct"
+
+    class Name(models.Model):
+        name = models.CharField(max_length=30, unique=True)
+
+        class Meta:
+            app_label, db_table = "bank", "name"
+
+    globals().update(Account=Account, Name=Name)
+
+
+def move(account, amount=5):
+    Account.objects.using("default").filter(id=account).update(bal=F("bal") - amount)
+    Account.objects.using("other").filter(id=account).update(bal=F("bal") + amount)
+
+
+def is_as_before():
+    """Each connection is outside of any transaction, and works."""
+    for alias in GLOBAL:
+        connection = connections[alias]
+        seen = (connection.in_atomic_block, connection.get_autocommit(), connection.run_on_commit, connection.needs_rollback)
+        check(f"{alias} is as before", seen == (False, True, [], False), seen)
+        check(f"{alias} works", Account.objects.using(alias).count() == ROWS)
+
+
+def the_example_for_django_runs(cluster, _client):
+    an_example_runs(cluster, "transfer_django.py", cluster.postgres.folder, cluster.mariadb.socket, cluster.endpoint)
+
+
+def django_s_databases_commit_and_roll_back_together(cluster, client):
+    @atomic(client, GLOBAL)
+    def transfer(fails):
+        move(2)
+        if fails:
+            raise Mine
+
+    for _ in range(2):
+        transfer(False)
+        is_as_before()
+        raised(Mine, transfer, True)
+        is_as_before()
+    check("moved twice", balances(cluster, 2) == (BALANCE - 10, BALANCE + 10), balances(cluster, 2))
+
+
+def functions_of_on_commit_run_when_all_is_committed(cluster, client):
+    def note(alias):
+        seen.append((alias, balances(cluster, 3)))
+        with transaction.atomic("other"):  # whose rollback forgets no other function
+            transaction.set_rollback(True, "other")
+
+    def block(fails):
+        with atomic(client, GLOBAL):
+            for alias in GLOBAL:
+                transaction.on_commit(lambda alias=alias: note(alias), using=alias)
+            move(3)
+            if fails:
+                raise Mine
+
+    seen = []
+    raised(Mine, block, True)
+    check("not after a rollback", not seen, seen)
+    block(False)
+    check("both", seen == [(alias, (BALANCE - 5, BALANCE + 5)) for alias in GLOBAL], seen)
+    is_as_before()
+
+
+def blocks_of_django_s_own_are_savepoints(cluster, client):
+    def inner(block):
+        with block:
+            move(4, 100)
+            raise Mine
+
+    with atomic(client, GLOBAL) as gtrid:
+        move(4)
+        raised(Mine, inner, atomic(client, GLOBAL))
+        for alias in GLOBAL:
+            with transaction.atomic(alias):
+                check("an error is undone", raised(IntegrityError, Account.objects.using(alias).filter(id=4).update, bal=-1))
+                transaction.set_rollback(True, alias)
+        with atomic(client, {"other": "bank_my"}) as same:
+            check("the same transaction", same == gtrid)
+    check("moved", balances(cluster, 4) == (BALANCE - 5, BALANCE + 5), balances(cluster, 4))
+    with atomic(client, {"default": "bank_pg"}):
+        raised(transaction.TransactionManagementError, inner, atomic(client, GLOBAL))
+    is_as_before()
+
+
+def get_or_create_finds_what_another_has_created(cluster, client):
+    """It tries to insert, and goes on behind an error."""
+    class Late(models.QuerySet):
+        def get(self, *arguments, **more):
+            if not looked.pop():
+                raise self.model.DoesNotExist
+            return super().get(*arguments, **more)
+
+    for alias in GLOBAL:
+        Name.objects.using(alias).create(name="taken")
+        with atomic(client, GLOBAL):
+            move(5)
+            looked = [True, False]
+            _, created = Late(Name, using=alias).get_or_create(name="taken")
+            check("found", not created and not looked)
+    check("moved twice", balances(cluster, 5) == (BALANCE - 10, BALANCE + 10), balances(cluster, 5))
+
+
+def what_one_side_refuses_is_done_on_none(cluster, client):
+    def block(fails):
+        with atomic(client, GLOBAL):
+            transaction.on_commit(lambda: called.append(1))
+            move(6)
+            fails()
+
+    called = []
+
+    def execute(alias, sql):
+        with connections[alias].cursor() as cursor, contextlib.suppress(django.db.Error):
+            cursor.execute(sql)
+
+    def caught(alias):
+        with contextlib.suppress(IntegrityError):
+            Account.objects.using(alias).filter(id=6).update(bal=-1)
+
+    error = raised(txcoord.RolledBack, block, lambda: execute("default", LATE))
+    check("a late constraint", error.sqlstate == "23505" and not error.retryable, error)
+    is_as_before()
+    for alias in GLOBAL:
+        raised(txcoord.RolledBack, block, lambda alias=alias: execute(alias, "UPDATE acct SET bal = -1 WHERE id = 6"))
+        is_as_before()
+        raised(txcoord.RolledBack, block, connections[alias].close)
+        is_as_before()
+        for marks in (lambda alias=alias: caught(alias), lambda alias=alias: transaction.set_rollback(True, alias)):
+            rolled_back(f"marked the database '{alias}' for rollback", block, marks)
+            is_as_before()
+    check("nothing moved", balances(cluster, 6) == (BALANCE, BALANCE), balances(cluster, 6))
+    check("nor called", not called)
+
+
+def a_swallowed_end_of_django_rolls_back(cluster, client):
+    def block(end, alias):
+        with atomic(client, GLOBAL):
+            move(20)
+            with transaction.atomic(alias), contextlib.suppress(Exception):
+                end(alias)
+
+    with moves(cluster, 20, 0):
+        for alias in GLOBAL:
+            for end in (transaction.rollback, transaction.commit, lambda alias: transaction.set_autocommit(True, alias)):
+                rolled_back("the program called", block, end, alias)
+                is_as_before()
+            if not is_plain_psycopg2(connections[alias].connection):
+                rolled_back("the program called", block, lambda alias: connections[alias].connection.rollback(), alias)
+
+
+def an_inner_block_keeps_its_isolation_level(cluster, client):
+    def block(**options):
+        with atomic(client, GLOBAL, **options), contextlib.suppress(txcoord.Error):
+            txcoord.django.run(client, GLOBAL, lambda: move(20), isolation="repeatable read")
+
+    with moves(cluster, 20, 5):
+        rolled_back("stronger isolation level", block)
+        block(isolation=txcoord.Isolation.SERIALIZABLE)
+
+
+def an_inner_block_is_undone_in_all_of_its_databases(cluster, client):
+    def without_a_savepoint():
+        with atomic(client, GLOBAL):
+            with contextlib.suppress(Mine), atomic(client, GLOBAL, savepoint=False):
+                move(20)
+                raise Mine
+
+    def cannot_be_released():
+        with atomic(client, GLOBAL):
+            with contextlib.suppress(django.db.Error), atomic(client, GLOBAL):
+                move(20)
+                raised(django.db.Error, connections["default"].cursor().execute, "SELECT 1 / 0")
+
+    for alias in GLOBAL:
+        with moves(cluster, 20, 5), atomic(client, GLOBAL):
+            move(20)
+            with atomic(client, GLOBAL):
+                move(20, 100)
+                transaction.set_rollback(True, alias)
+    with moves(cluster, 20, 0):
+        rolled_back("only in some", cannot_be_released)
+        rolled_back("for rollback", without_a_savepoint)
+    is_as_before()
+
+
+def a_durable_block_is_the_outermost(cluster, client):
+    with moves(cluster, 20, 5), atomic(client, GLOBAL, durable=True):
+        move(20)
+        for inner in (transaction.atomic(durable=True), transaction.atomic("other", durable=True), atomic(client, GLOBAL, durable=True)):
+            check("why", "durable" in str(raised(RuntimeError, inner.__enter__)))
+    with transaction.atomic(durable=True):
+        check("it works afterwards", Account.objects.count() == ROWS)
+
+
+def a_robust_function_of_on_commit_stops_no_other(cluster, client):
+    def fails():
+        raise Mine
+
+    called = []
+    with moves(cluster, 20, 5), atomic(client, GLOBAL):
+        move(20)
+        transaction.on_commit(fails, robust=True)
+        transaction.on_commit(lambda: called.append(1), using="other")
+    check("called", called == [1])
+
+
+def a_connection_is_checked_before_it_is_enlisted(cluster, client):
+    is_as_before()
+    for alias in GLOBAL:
+        connections[alias].health_check_enabled = True  # as with CONN_HEALTH_CHECKS
+    django.db.close_old_connections()  # as between two requests
+    end_sessions(cluster)
+    with moves(cluster, 20, 5), atomic(client, GLOBAL):
+        move(20)
+
+
+def a_pool_of_django_lends_no_open_branch(cluster, client):
+    def transfer(then):
+        with atomic(client, {"pooled": "bank_pg", "other": "bank_my"}):
+            Account.objects.using("pooled").filter(id=20).update(bal=F("bal") - 5)
+            Account.objects.using("other").filter(id=20).update(bal=F("bal") + 5)
+            then()
+        connections["pooled"].close()
+
+    with moves(cluster, 20, 10):
+        transfer(lambda: None)
+        raised(txcoord.RolledBack, transfer, lambda: connections["pooled"].close())
+        transfer(lambda: None)
+    connections["pooled"].close_pool()
+
+
+def another_alias_of_a_named_database_is_refused(cluster, client):
+    """The aliases have other settings than the named ones.  The program swallows the refusal."""
+    def block(write, alias):
+        with atomic(client, GLOBAL):
+            move(21)
+            with contextlib.suppress(txcoord.Error):
+                write(alias)
+
+    def by_a_model(alias):
+        Account.objects.using(alias).filter(id=22).update(bal=0)
+
+    def by_a_router(alias):
+        django.db.router.routers.append(type("Router", (), {"db_for_write": lambda *_arguments, **_hints: alias})())
+        try:
+            Account(id=22, bal=0).save()
+        finally:
+            django.db.router.routers.pop()
+
+    def in_an_atomic_block(alias):
+        with transaction.atomic(alias):
+            by_a_model(alias)
+
+    def in_a_global_transaction(alias):
+        with atomic(client, {alias: twins[alias]}):
+            by_a_model(alias)
+
+    def by_a_copy(alias):
+        with contextlib.closing(connections[alias.replace("_twin", "")].copy()) as copy, copy.cursor() as cursor:
+            cursor.execute(sql)
+
+    sql, twins = "UPDATE acct SET bal = 0 WHERE id = 22", {"default_twin": "bank_pg", "other_twin": "bank_my"}
+    with moves(cluster, 21, 0), moves(cluster, 22, 0):
+        for alias, rm in twins.items():
+            for write in (by_a_model, by_a_router, in_an_atomic_block, in_a_global_transaction, by_a_copy):
+                rolled_back(f"leads to the database of '{rm}'", block, write, alias)
+            with connections[alias].cursor() as earlier:
+                rolled_back(f"'{alias}' leads to", block, lambda _alias: earlier.execute(sql), alias)
+                earlier.execute("SELECT 1")  # which works outside of the block
+    is_as_before()
+
+
+def other_databases_and_threads_are_not_refused(cluster, client):
+    def create(alias, name):
+        Name.objects.using(alias).create(name=name)
+        connections[alias].close()
+
+    def by_sqlalchemy(engine):
+        with engine.begin() as connection:
+            connection.execute(sqlalchemy.text("INSERT INTO name (name) VALUES ('by an engine')"))
+
+    standby = cluster.postgres.replica(cluster.path("standby"))
+    try:
+        connections["standby"].settings_dict["HOST"] = standby.folder
+        with moves(cluster, 21, 5), atomic(client, GLOBAL):
+            move(21)
+            check("a replica", Account.objects.using("standby").count() == ROWS)
+            for alias in GLOBAL:
+                create(f"{alias}_elsewhere", "by an alias")
+                in_a_thread(create, alias, "by a thread")
+            transaction.on_commit(lambda: create("default_twin", "afterwards"))
+    finally:
+        connections["standby"].close()
+        standby.stop()
+    with moves(cluster, 21, 5), global_session(cluster, client, 21):
+        for engine in engines(cluster):
+            by_sqlalchemy(sqlalchemy.create_engine(engine.url.set(database="elsewhere"), future=True))
+            in_a_thread(by_sqlalchemy, engine)
+        seen = "SELECT count(*) FROM name WHERE name LIKE 'by %'"
+        for database in ("bank", "elsewhere"):
+            counts = cluster.postgres.psql("-c", seen, database=database), cluster.mariadb.sql(seen, database=database)
+            check(f"committed in {database}", counts == ("2", "2"), counts)
+
+
+def django_runs_a_function_again(cluster, client):
+    def transfer():
+        move(23)
+        tries.append(1)
+        transaction.on_commit(lambda: committed.append(len(tries)))
+        if len(tries) == 1:
+            end_sessions(cluster)
+        if len(tries) == 2:
+            txcoord.django.run(client, GLOBAL, deadlock)  # which must not repeat a part of the transaction
+        return "done"
+
+    def deadlock():
+        deadlocks.append(1)
+        connections["default"].cursor().execute(DEADLOCK)
+
+    def fails_afterwards():
+        move(23)
+        transaction.on_commit(deadlock)
+
+    tries, committed, deadlocks = [], [], []
+    with moves(cluster, 23, 5):
+        check("its result", txcoord.django.run(client, GLOBAL, transfer) == "done")
+    check("the third try", (committed, deadlocks) == ([3], [1]), (committed, deadlocks))
+    raised(django.db.OperationalError, txcoord.django.run, client, GLOBAL, deadlock, tries=2)
+    check("two more", len(deadlocks) == 3, deadlocks)
+    with moves(cluster, 23, 5):
+        raised(django.db.OperationalError, txcoord.django.run, client, GLOBAL, fails_afterwards)
+
+
+def django_connects_anew(cluster, client):
+    def sessions(alias):
+        return connections[alias].connection.info.backend_pid if alias == "default" else connections[alias].connection.thread_id()
+
+    for alias in GLOBAL:
+        def block(alias=alias):
+            with atomic(client, GLOBAL):
+                move(7)
+
+        connections.close_all()
+        is_as_before()
+        for kind in (django.db.OperationalError, txcoord.Error):  # before and after the connection's first block
+            if alias == "default":
+                cluster.postgres.psql("-c", f"SELECT pg_terminate_backend({sessions(alias)}, 20000)")
+            else:
+                cluster.mariadb.sql(f"KILL {sessions(alias)}")
+            error = raised(kind, block)
+            check("worth another try", txcoord.is_retryable(error), error)
+            block()
+    check("moved four times", balances(cluster, 7) == (BALANCE - 20, BALANCE + 20), balances(cluster, 7))
+
+
+def end_sessions(cluster):
+    """Those of the application, at both databases."""
+    cluster.postgres.psql("-c", "SELECT pg_terminate_backend(pid, 20000) FROM pg_stat_activity WHERE usename = 'app'")
+    cluster.mariadb.end_sessions("USER = 'app'")
+
+
+def errors_of_django_tell_whether_to_try_again(cluster, client):
+    def lock(alias):
+        with transaction.atomic(alias):
+            list(Account.objects.using(alias).select_for_update(nowait=True).filter(id=13))
+
+    def block(function, alias):
+        with atomic(client, GLOBAL):
+            move(12)
+            function(alias)
+
+    def lose(_alias):
+        end_sessions(cluster)
+        move(12)
+
+    before = balances(cluster, 12)
+    for alias, rm in GLOBAL.items():
+        error = raised(IntegrityError, block, lambda alias: Name.objects.using(alias).bulk_create([Name(name="one"), Name(name="one")]), alias)
+        check("a duplicate key", not txcoord.is_retryable(error), repr(error))
+        error = raised(django.db.Error, block, lose, alias)
+        check("a lost connection", txcoord.is_retryable(error), repr(error))
+        with client.begin() as holder:
+            holder.execute(rm, "SELECT bal FROM acct WHERE id = 13 FOR UPDATE")
+            error = raised(django.db.Error, block, lock, alias)
+            check("a lock", txcoord.is_retryable(error), repr(error))
+            check("nothing moved", balances(cluster, 12) == before, balances(cluster, 12))
+            error = raised(django.db.Error, block, lambda alias: transaction.on_commit(lambda: lock(alias), using=alias), alias)
+            check("a lock, when all is committed", not txcoord.is_retryable(error), repr(error))
+        before = before[0] - 5, before[1] + 5
+        check("moved", balances(cluster, 12) == before, balances(cluster, 12))
+
+
+def an_unknown_outcome_leaves_working_connections(cluster, client):
+    def block():
+        with atomic(client, GLOBAL, timeout=6):  # A slow machine, too, must reach the commit in this time.
+            move(7)
+            coordinator.signal(signal.SIGSTOP)
+
+    before = balances(cluster, 7)
+    coordinator = cluster.processes["txcoord"]
+    try:
+        error = raised(txcoord.OutcomeUnknown, block)
+        is_as_before()
+    finally:
+        coordinator.signal(signal.SIGCONT)
+    poll(lambda: client.outcome(error.gtrid, timeout=1) in (Code.OK, Code.ROLLED_BACK), 30, "the outcome becomes known")
+    moved = 5 if client.outcome(error.gtrid) == Code.OK else 0
+    poll(lambda: balances(cluster, 7) == (before[0] - moved, before[1] + moved), 30, f"the balances agree: {moved} moved")
+
+
+def a_view(request):
+    with atomic(a_view.client, GLOBAL):
+        move(8)
+    return HttpResponse("moved")
+
+
+urlpatterns = [path("atomic", a_view), path("own", transaction.non_atomic_requests("default")(
+    transaction.non_atomic_requests("other")(lambda request: a_view(request))))]
+
+
+def a_view_of_atomic_requests_is_refused(cluster, client):
+    a_view.client = client
+    for alias in GLOBAL:
+        connections[alias].settings_dict["ATOMIC_REQUESTS"] = True
+    try:
+        error = raised(transaction.TransactionManagementError, Browser().get, "/atomic")
+        check("what to do", "non_atomic_requests" in str(error), error)
+        check("nothing moved", balances(cluster, 8) == (BALANCE, BALANCE), balances(cluster, 8))
+        check("a view that is not", Browser().get("/own").content == b"moved")
+        check("moved", balances(cluster, 8) == (BALANCE - 5, BALANCE + 5), balances(cluster, 8))
+    finally:
+        for alias in GLOBAL:
+            connections[alias].settings_dict["ATOMIC_REQUESTS"] = False
+
+
+# --- SQLAlchemy
+
+
+def engines(cluster):
+    if not hasattr(engines, "made"):
+        urls = postgresql_url(cluster), f"mysql+mysqldb://app@localhost/bank?unix_socket={cluster.mariadb.socket}"
+        engines.made = [sqlalchemy.create_engine(url, future=True) for url in urls]
+    return engines.made
+
+
+def postgresql_url(cluster):
+    driver = "psycopg2" if sqlalchemy.__version__.startswith("1.") else "psycopg"  # the default of each version
+    return f"postgresql+{driver}://app@/bank?host={cluster.postgres.folder}"
+
+
+def the_example_for_sqlalchemy_runs(cluster, _client):
+    my = f"mysql+pymysql://app@localhost/bank?unix_socket={cluster.mariadb.socket}"
+    an_example_runs(cluster, "transfer_sqlalchemy.py", postgresql_url(cluster), my, cluster.endpoint)
+
+
+@contextlib.contextmanager
+def global_session(cluster, client, account):
+    """A session in a global transaction, with something to flush; its accounts are new objects each time."""
+    pg, my = engines(cluster)
+    with Session(binds={Payer: pg, Payee: my}, future=True) as session:
+        with begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+            session.get(Payer, account).bal -= 5
+            session.get(Payee, account).bal += 5
+            yield session
+    check("every connection is back", [engine.pool.checkedout() for engine in (pg, my)] == [0, 0])
+
+
+def a_session_ends_in_all_databases_or_in_none(cluster, client):
+    def fails():
+        with global_session(cluster, client, 9):
+            raise Mine
+
+    def ends(how):
+        with global_session(cluster, client, 9) as session:
+            session.flush()
+            getattr(session, how)()
+
+    def goes_on():
+        with global_session(cluster, client, 9) as session:
+            session.commit()
+            session.get(Payer, 9).bal = 0
+
+    with global_session(cluster, client, 9):
+        pass
+    raised(Mine, fails)
+    for end in ("rollback", "close", "invalidate"):
+        rolled_back("rolled back or closed", ends, end)
+    check("moved once", balances(cluster, 9) == (BALANCE - 5, BALANCE + 5), balances(cluster, 9))
+    raised(sqlalchemy.exc.InvalidRequestError, goes_on)
+    check("moved twice", balances(cluster, 9) == (BALANCE - 10, BALANCE + 10), balances(cluster, 9))
+
+
+def engines_may_have_options(cluster, client):
+    class Mine(Exception):
+        pass
+
+    def block(*errors):
+        with Session(binds={Payer: pg, Payee: my}, future=True) as session, begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+            session.get(Payer, 15).bal -= 5
+            session.get(Payee, 15).bal += 5
+            session.flush()
+            for error in errors:
+                raise error
+
+    for level in ("AUTOCOMMIT", "SERIALIZABLE"):
+        pg, my = (engine.execution_options(isolation_level=level) for engine in engines(cluster))
+        before = balances(cluster, 15)
+        raised(Mine, block, Mine())
+        check("nothing moved", balances(cluster, 15) == before, balances(cluster, 15))
+        block()
+        check("moved", balances(cluster, 15) == (before[0] - 5, before[1] + 5), balances(cluster, 15))
+
+
+def change(connection, amount, account):
+    """connection: also a Session with one bind."""
+    connection.execute(sqlalchemy.text(f"UPDATE acct SET bal = bal + {amount} WHERE id = {account}"))
+
+
+def on(session, engine, sql):
+    return session.execute(sqlalchemy.text(sql), bind_arguments={"bind": engine})
+
+
+def copies_of_an_engine_use_the_enlisted_connection(cluster, client):
+    def block(options, routes, then):
+        copies = {Payer: pg.execution_options(**options), Payee: my.execution_options(**options)}
+        with Session(binds=None if routes else copies, future=True) as session:
+            if routes:
+                session.get_bind = lambda mapper=None, bind=None, **_more: bind or copies[mapper.class_]
+            with begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+                session.get(Payer, 24).bal -= 5
+                session.get(Payee, 24).bal += 5
+                with contextlib.suppress(Mine), session.begin_nested():
+                    session.get(Payer, 24).bal -= 100
+                    session.get(Payee, 24).bal += 100
+                    session.flush()
+                    raise Mine
+                then(session)
+
+    def is_serializable(session):
+        check("the copy's level", on(session, pg, "SHOW transaction_isolation").scalar() == "serializable")
+
+    pg, my = engines(cluster)
+    for options in ({"logging_token": "a copy"}, {"isolation_level": "AUTOCOMMIT"}):
+        for routes in (False, True):
+            with moves(cluster, 24, 5):
+                error = raised(txcoord.RolledBack, block, options, routes, lambda session: on(session, pg, LATE))
+                check("a late constraint", error.sqlstate == "23505", error)
+                block(options, routes, lambda session: None)
+    with moves(cluster, 24, 5):
+        block({"isolation_level": "SERIALIZABLE"}, False, is_serializable)
+        error = raised(txcoord.Error, block, {"isolation_level": "SERIALIZABLE"}, True, None)
+        check("too late for a level", "isolation level SERIALIZABLE" in error.text, error)
+    check("every connection is back", [engine.pool.checkedout() for engine in (pg, my)] == [0, 0])
+
+
+def the_options_of_a_copy_are_honoured_or_refused(cluster, client):
+    def count(session, **more):
+        return len(session.execute(sqlalchemy.select(table), **more).all())
+
+    def block(bind, use, **options):
+        with Session(binds={Payer: bind, table: bind, Payee: my}, future=True) as session:
+            with begin(client, session, {pg: "bank_pg", my: "bank_my"}, **options), contextlib.suppress(txcoord.Error):
+                session.get(Payer, 24).bal -= 5
+                session.get(Payee, 24).bal += 5
+                use(session)
+
+    def asks_for(options):
+        return lambda session: session.connection(bind_arguments={"bind": pg}, execution_options=options)
+
+    pg, my = engines(cluster)
+    table = sqlalchemy.Table("acct", sqlalchemy.MetaData(), sqlalchemy.Column("id", sqlalchemy.Integer), schema="tenant")
+    translation, serializable = {"schema_translate_map": {"tenant": "public"}}, {"isolation_level": "SERIALIZABLE"}
+    tenant, counts = pg.execution_options(**translation), []
+    with moves(cluster, 24, 15):
+        block(tenant, lambda session: counts.append(count(session)))
+        block(pg, lambda session: counts.append(count(session, execution_options=translation)))
+        block(pg, asks_for(serializable), isolation="serializable")
+    check("the schema is translated", counts == [ROWS, ROWS], counts)
+    with moves(cluster, 24, 0):
+        rolled_back("schema_translate_map", block, pg, lambda session: count(session, bind_arguments={"bind": tenant}))
+        rolled_back("schema_translate_map", block, tenant, lambda session: on(session, pg, "SELECT 1"))
+        rolled_back("schema_translate_map", block, pg, asks_for(translation))
+        rolled_back("level SERIALIZABLE", block, pg, asks_for(serializable))
+        rolled_back("level SERIALIZABLE", lambda: block(pg.execution_options(**serializable), count, isolation="repeatable read"))
+
+
+def further_connections_of_a_named_engine_are_refused(cluster, client):
+    """The program swallows the refusal."""
+    def by_begin(engine):
+        with engine.begin() as connection:
+            change(connection, 5, 27)
+
+    def by_a_copy(engine):
+        by_begin(engine.execution_options(isolation_level="AUTOCOMMIT"))
+
+    def by_a_session(engine):
+        with Session(engine, future=True) as session:
+            change(session, 5, 27)
+            session.commit()
+
+    def by_a_cursor(engine):
+        with contextlib.closing(engine.raw_connection()) as connection:
+            connection.cursor().execute("UPDATE acct SET bal = 0 WHERE id = 27")
+            connection.commit()
+
+    def block(write, argument):
+        with global_session(cluster, client, 25), contextlib.suppress(txcoord.Error):
+            write(argument)
+
+    with moves(cluster, 25, 0), moves(cluster, 27, 0):
+        for engine in engines(cluster):
+            for write in (by_begin, by_a_copy, by_a_session, by_a_cursor):
+                rolled_back("use the block's session or session.connection()", block, write, engine)
+            with engine.connect() as earlier:
+                rolled_back("another connection", block, lambda one: change(one, 5, 27), earlier)
+    with moves(cluster, 25, 6), global_session(cluster, client, 25) as session:
+        session.flush()
+        for engine, amount in zip(engines(cluster), (-1, 1)):
+            change(session.connection(bind_arguments={"bind": engine.execution_options(logging_token="a copy")}), amount, 25)
+
+
+def an_enlisted_connection_keeps_its_isolation_level(cluster, client):
+    """To change the level, psycopg2 would roll back, and then commit each statement by itself."""
+    def goes_on(connection):
+        with contextlib.suppress(Exception):
+            connection.execution_options(isolation_level="AUTOCOMMIT")
+        change(connection, 5, 27)
+
+    def by_hand():
+        with modern.connect() as connection, client.begin() as tx:
+            tx.enlist("bank_pg", connection)
+            goes_on(connection)
+
+    def in_a_block():
+        with Session(default, future=True) as session, begin(client, session, {default: "bank_pg"}):
+            goes_on(session.connection())
+
+    url = engines(cluster)[0].url.set(drivername="postgresql+psycopg2")
+    modern, default = sqlalchemy.create_engine(url, future=True), sqlalchemy.create_engine(url)  # they differ in SQLAlchemy 1.4
+    with moves(cluster, 27, 0):
+        for block in (by_hand, in_a_block):
+            rolled_back("isolation_level", block)
+    modern.dispose()
+    default.dispose()
+
+
+def another_engine_for_a_named_database_is_refused(cluster, client):
+    """The program swallows the refusal."""
+    def block(write, twin):
+        with global_session(cluster, client, 26) as session, contextlib.suppress(txcoord.Error):
+            write(twin, session)
+
+    def by_begin(twin, _session):
+        with twin.begin() as connection:
+            change(connection, 5, 27)
+
+    def by_a_cursor(twin, _session):
+        with contextlib.closing(twin.execution_options(isolation_level="AUTOCOMMIT").raw_connection()) as connection:
+            connection.cursor().execute(sql)
+            connection.commit()
+
+    def by_the_session(twin, session):
+        on(session, twin, sql)
+
+    def in_a_global_transaction(engine, _session):
+        with Session(engine, future=True) as session, begin(client, session, {engine: rm}):
+            change(session, 5, 27)
+
+    async def by_asyncio():
+        twin = create_async_engine(postgresql_url(cluster).replace("psycopg2", "asyncpg"))  # psycopg 3 has its own
+        try:
+            async with twin.begin() as connection:
+                await connection.execute(sqlalchemy.text(sql))
+        finally:
+            await twin.dispose()
+
+    sql = "UPDATE acct SET bal = 0 WHERE id = 27"
+    urls = (f"postgresql+psycopg2://app@/bank?host={cluster.postgres.folder}/.",
+            f"mysql+pymysql://app@localhost/bank?unix_socket={cluster.mariadb.socket}")
+    with moves(cluster, 26, 0), moves(cluster, 27, 0):
+        for engine, url, rm, alias in zip(engines(cluster), urls, GLOBAL.values(), GLOBAL):
+            reason = f"leads to the database of '{rm}'"
+            for twin in (sqlalchemy.create_engine(one, future=True) for one in (url, engine.url)):
+                for write in (by_begin, by_a_cursor, by_the_session, in_a_global_transaction):
+                    rolled_back(reason, block, write, twin)
+            rolled_back("begin_nested", block, in_a_global_transaction, engine)
+            rolled_back(reason, block, lambda *_: Account.objects.using(alias).filter(id=27).update(bal=0), None)
+        rolled_back("another connection", block, lambda *_: asyncio.run(by_asyncio()), None)
+
+
+def a_block_may_move_between_threads(cluster, client):
+    """FastAPI runs the beginning of a dependency, the endpoint and the end in threads and contexts of their own."""
+    def request(then):
+        with Session(binds={Payer: pg, Payee: my.execution_options(isolation_level="AUTOCOMMIT")}, future=True) as session:
+            block = begin(client, session, {pg: "bank_pg", my: "bank_my"})
+            in_a_thread(block.__enter__)
+            try:
+                session.get(Payer, 28).bal -= 5
+                session.get(Payee, 28).bal += 5
+                session.flush()
+                then(session)
+            finally:
+                in_a_thread(block.__exit__, None, None, None)
+
+    pg, my = engines(cluster)
+    twin = sqlalchemy.create_engine(my.url, future=True, isolation_level="AUTOCOMMIT")
+    with moves(cluster, 28, 5), moves(cluster, 27, 0):
+        request(lambda session: None)
+        with contextlib.suppress(txcoord.RolledBack, sqlalchemy.exc.PendingRollbackError):  # the session commits in any order
+            request(lambda session: raised(txcoord.Error, on, session, twin, "UPDATE acct SET bal = 0 WHERE id = 27"))
+
+
+def a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
+    def block(end, engine):
+        with global_session(cluster, client, 29) as session, contextlib.suppress(Exception):
+            end(session, engine)
+
+    def commit_one(session, engine):
+        session.flush()
+        session.get(Payer, 29).bal -= 1  # not flushed
+        session.connection(bind_arguments={"bind": engine}).commit()
+
+    def roll_the_driver_back(session, engine):
+        session.connection(bind_arguments={"bind": engine}).connection.rollback()
+
+    def fail_to_flush(session, _engine):
+        session.get(Payee, 29).bal = -1
+        session.flush()
+
+    def fail_to_commit(session, _engine):
+        on(session, engines(cluster)[0], LATE)
+        session.commit()
+
+    def go_on_after_a_rollback(session, engine):
+        session.rollback()
+        for _ in range(engine.pool.checkedin()):  # one of them is the connection that was enlisted
+            with contextlib.suppress(txcoord.Error), engine.begin() as connection:
+                change(connection, 5, 29)
+
+    def by_hand(engine, rm, end):
+        with engine.connect() as connection, client.begin() as tx:
+            tx.enlist(rm, connection)
+            connection.connection.cursor().execute("UPDATE acct SET bal = 0 WHERE id = 29")
+            with contextlib.suppress(Exception):
+                getattr(connection, end)()
+
+    with moves(cluster, 29, 0):
+        for engine, rm in zip(engines(cluster), GLOBAL.values()):
+            for end, reason in ((commit_one, "one connection"), (fail_to_flush, "flush"), (fail_to_commit, "duplicate"),
+                                (go_on_after_a_rollback, "rolled back")):
+                rolled_back(reason, block, end, engine)
+            if engine.driver != "psycopg2":  # whose plain connection cannot be watched
+                rolled_back("called rollback", block, roll_the_driver_back, engine)
+            for end in ("rollback", "commit", "close"):
+                for one in (engine, engine.execution_options(logging_token="a copy")):
+                    rolled_back(f"called {end}", by_hand, one, rm, end)
+
+
+def listeners_of_a_session_work_as_without_txcoord(cluster, client):
+    def set_tenant(_session, _transaction, connection):
+        if connection.dialect.name == "postgresql":
+            connection.exec_driver_sql("SET LOCAL app.tenant = 'seven'")
+
+    def read_balances(_session):
+        with pg.connect() as connection:
+            seen.append(connection.exec_driver_sql("SELECT bal FROM acct WHERE id = 30").scalar())
+
+    pg, my = engines(cluster)
+    factory, seen = sessionmaker(binds={Payer: pg, Payee: my}, future=True), []
+    for name, listener in (("after_begin", set_tenant), ("after_commit", read_balances), ("after_rollback", read_balances)):
+        sqlalchemy.event.listen(factory, name, listener)
+    session, before = scoped_session(factory), balances(cluster, 30)[0]
+    for fails in (True, False):
+        with contextlib.suppress(Mine), begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+            check("in the branch", on(session, pg, "SHOW app.tenant").scalar() == "seven")
+            payer = session.get(Payer, 30)
+            payer.bal -= 5
+            session.flush()
+            if fails:
+                raise Mine
+        check("expired", "bal" not in vars(payer), vars(payer))
+    session.remove()
+    check("what the listeners saw", seen == [before, before - 5], seen)
+
+
+def sqlalchemy_runs_a_function_again(cluster, client):
+    def transfer(session):
+        kept.append(session.get(Payer, 23))  # so that the session keeps the object, and its value must expire
+        kept[-1].bal -= 5
+        session.get(Payee, 23).bal += 5
+        session.flush()
+        if len(kept) == 1:
+            on(session, pg, DEADLOCK)
+        if len(kept) < 4:
+            end_sessions(cluster)
+        if len(kept) == 2:
+            session.commit()
+        return "done"
+
+    def fails_afterwards(session):
+        transfer(session)
+        session.commit()
+        with pg.connect() as connection:
+            connection.exec_driver_sql(DEADLOCK)
+
+    (pg, my), kept = engines(cluster), []
+    with Session(binds={Payer: pg, Payee: my}, future=True) as session:
+        with moves(cluster, 23, 5):
+            result = txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, transfer, tries=10)
+        check("the fourth call", (result, len(kept)) == ("done", 4), (result, len(kept)))
+        with moves(cluster, 23, 5):
+            raised(sqlalchemy.exc.OperationalError, txcoord.sqlalchemy.run, client, session, {pg: "bank_pg", my: "bank_my"},
+                   fails_afterwards)
+
+
+def a_lock_guards_both_frameworks(cluster, client):
+    def of_django(lock):
+        with atomic(client, GLOBAL, guard=lock):
+            move(19)
+
+    def of_an_inner_block(lock):
+        with atomic(client, GLOBAL):
+            of_django(lock)
+
+    def of_sqlalchemy(lock):
+        pg, my = engines(cluster)
+        with Session(binds={Payer: pg, Payee: my}) as session, begin(client, session, {pg: "bank_pg", my: "bank_my"}, guard=lock):
+            session.get(Payer, 19).bal -= 5
+            session.get(Payee, 19).bal += 5
+
+    for block in of_django, of_an_inner_block, of_sqlalchemy:
+        before = balances(cluster, 19)
+        with client.lock("/frameworks") as lock:
+            block(lock)
+        raised(txcoord.LockLost, block, lock)
+        check("moved once", balances(cluster, 19) == (before[0] - 5, before[1] + 5), balances(cluster, 19))
+
+
+def a_session_that_prepares_by_itself_is_refused(cluster, client):
+    pg, my = engines(cluster)
+    with Session(binds={Payer: pg, Payee: my}, future=True, twophase=True) as session:
+        error = raised(sqlalchemy.exc.InvalidRequestError, begin(client, session, {pg: "bank_pg", my: "bank_my"}).__enter__)
+        check("why", "twophase" in str(error), error)
+
+
+def what_a_session_undoes_is_no_failure(cluster, client):
+    with global_session(cluster, client, 10) as session:
+        session.flush()
+        for kind in (Payer, Payee):
+            with contextlib.suppress(sqlalchemy.exc.DBAPIError), session.begin_nested():
+                session.get(kind, 10).bal = -1
+                session.flush()
+                raise Failure("the balance is below 0")
+    check("moved", balances(cluster, 10) == (BALANCE - 5, BALANCE + 5), balances(cluster, 10))
+
+
+def a_session_tells_the_outcome(cluster, client):
+    """It rolls back behind an error, on connections that are lost."""
+    def block(rm, ask, end):
+        with global_session(cluster, client, 11) as session:
+            session.flush()
+            number = session.execute(sqlalchemy.text(ask), bind_arguments={"bind": engines(cluster)[rm]}).scalar()
+            end(number)
+
+    for case in ((0, "SELECT pg_backend_pid()", lambda pid: cluster.postgres.psql("-c", f"SELECT pg_terminate_backend({pid}, 20000)")),
+                 (1, "SELECT CONNECTION_ID()", lambda number: cluster.mariadb.sql(f"KILL {number}"))):
+        error = raised(txcoord.RolledBack, block, *case)
+        check("worth another try", error.retryable, error)
+        check("nothing moved", balances(cluster, 11) == (BALANCE, BALANCE), balances(cluster, 11))
+    with global_session(cluster, client, 11):
+        pass
+    check("moved", balances(cluster, 11) == (BALANCE - 5, BALANCE + 5), balances(cluster, 11))
+
+
+def errors_of_sqlalchemy_tell_whether_to_try_again(cluster, client):
+    def block(engine, sql, before=lambda session: None):
+        with global_session(cluster, client, 14) as session:
+            session.flush()
+            before(session)
+            session.execute(sqlalchemy.text(sql), bind_arguments={"bind": engine})
+
+    def commit_first(engine):
+        with global_session(cluster, client, 14) as session:
+            session.commit()
+            with engine.connect() as another:
+                another.execute(sqlalchemy.text(lock))
+
+    lock, before = "SELECT bal FROM acct WHERE id = 13 FOR UPDATE NOWAIT", balances(cluster, 14)
+    for engine, rm in zip(engines(cluster), GLOBAL.values()):
+        error = raised(sqlalchemy.exc.IntegrityError, block, engine, "UPDATE acct SET id = 1 WHERE id = 14")
+        check("a duplicate key", not txcoord.is_retryable(error), repr(error))
+        error = raised(sqlalchemy.exc.DBAPIError, block, engine, lock, lambda _: end_sessions(cluster))
+        check("a lost connection", txcoord.is_retryable(error), repr(error))
+        with client.begin() as holder:
+            holder.execute(rm, "SELECT bal FROM acct WHERE id = 13 FOR UPDATE")
+            error = raised(sqlalchemy.exc.DBAPIError, block, engine, lock)
+            check("a lock", txcoord.is_retryable(error), repr(error))
+            check("nothing moved", balances(cluster, 14) == before, balances(cluster, 14))
+            error = raised(sqlalchemy.exc.DBAPIError, commit_first, engine)
+            check("a lock, when all is committed", not txcoord.is_retryable(error), repr(error))
+        before = before[0] - 5, before[1] + 5
+        check("moved", balances(cluster, 14) == before, balances(cluster, 14))
+
+
+def a_lost_connection_does_not_hide_the_outcome(cluster, client):
+    """SQLAlchemy rolls back at the end of a connection's block.  If that raised an error, a loop would transfer once more."""
+    def block(inside, afterwards, timeout=30):
+        with engines(cluster)[0].connect() as pg, engines(cluster)[1].connect() as my:
+            session = my.connection.thread_id()
+            with client.begin(timeout=timeout) as tx:
+                for rm, connection, sign in (("bank_pg", pg, "-"), ("bank_my", my, "+")):
+                    tx.enlist(rm, connection)
+                    connection.execute(sqlalchemy.text(f"UPDATE acct SET bal = bal {sign} 5 WHERE id = 12"))
+                inside()
+            afterwards(session)
+
+    before, coordinator = balances(cluster, 12), cluster.processes["txcoord"]
+    block(lambda: None, lambda session: cluster.mariadb.sql(f"KILL {session}"))
+    check("moved", balances(cluster, 12) == (before[0] - 5, before[1] + 5), balances(cluster, 12))
+    try:
+        error = raised(txcoord.OutcomeUnknown, block, lambda: coordinator.signal(signal.SIGSTOP), None, 6)
+        with engines(cluster)[1].connect() as my:
+            check("the pool's next connection works", my.execute(sqlalchemy.text("SELECT count(*) FROM acct")).scalar())
+    finally:
+        coordinator.signal(signal.SIGCONT)
+    poll(lambda: client.outcome(error.gtrid, timeout=1) in (Code.OK, Code.ROLLED_BACK), 30, "the outcome becomes known")
+    moved = 10 if client.outcome(error.gtrid) == Code.OK else 5
+    poll(lambda: balances(cluster, 12) == (before[0] - moved, before[1] + moved), 30, f"the balances agree: {moved} moved")
+
+
+CASES = (the_example_for_django_runs, django_s_databases_commit_and_roll_back_together,
+         functions_of_on_commit_run_when_all_is_committed, blocks_of_django_s_own_are_savepoints,
+         get_or_create_finds_what_another_has_created, what_one_side_refuses_is_done_on_none, django_connects_anew,
+         errors_of_django_tell_whether_to_try_again, an_unknown_outcome_leaves_working_connections,
+         a_view_of_atomic_requests_is_refused, the_example_for_sqlalchemy_runs, a_session_ends_in_all_databases_or_in_none,
+         engines_may_have_options, a_lock_guards_both_frameworks, a_session_that_prepares_by_itself_is_refused,
+         what_a_session_undoes_is_no_failure, a_session_tells_the_outcome,
+         copies_of_an_engine_use_the_enlisted_connection, the_options_of_a_copy_are_honoured_or_refused,
+         further_connections_of_a_named_engine_are_refused, an_enlisted_connection_keeps_its_isolation_level,
+         an_inner_block_keeps_its_isolation_level, another_engine_for_a_named_database_is_refused,
+         a_block_may_move_between_threads, a_swallowed_end_of_sqlalchemy_rolls_back, listeners_of_a_session_work_as_without_txcoord,
+         a_swallowed_end_of_django_rolls_back, an_inner_block_is_undone_in_all_of_its_databases, a_durable_block_is_the_outermost,
+         another_alias_of_a_named_database_is_refused, other_databases_and_threads_are_not_refused, django_runs_a_function_again,
+         sqlalchemy_runs_a_function_again, a_lost_connection_does_not_hide_the_outcome, errors_of_sqlalchemy_tell_whether_to_try_again)
+if django.VERSION >= (4, 2):
+    CASES += (a_robust_function_of_on_commit_stops_no_other, a_connection_is_checked_before_it_is_enlisted)
+if HAS_POOLS:
+    CASES += (a_pool_of_django_lends_no_open_branch,)
+
+
+def anew(case):
+    """Some cases end all sessions.  So each begins without the connections of the others."""
+    @functools.wraps(case)
+    def runs(cluster, client):
+        connections.close_all()
+        for engine in engines(cluster):
+            engine.dispose()
+        case(cluster, client)
+
+    return runs
+
+
+def create_tables(cluster):
+    cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app;"
+                          "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
+                          "GRANT INSERT ON late TO app", "-c", "CREATE DATABASE elsewhere")
+    cluster.mariadb.sql("CREATE USER app@localhost; CREATE DATABASE elsewhere", database=None)
+    for database in ("bank", "elsewhere"):
+        cluster.postgres.psql("-c", "CREATE TABLE name (id serial PRIMARY KEY, name text UNIQUE); GRANT ALL ON name, name_id_seq TO app",
+                              database=database)
+        cluster.mariadb.sql("CREATE TABLE name (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(30) UNIQUE);"
+                            f"GRANT SELECT, INSERT, UPDATE ON {database}.* TO app@localhost", database=database)
+
+
+def aliases(cluster):
+    """Django's DATABASES.  A twin reaches the same database by another path."""
+    common = {"NAME": "bank", "USER": "app", "CONN_MAX_AGE": 600}
+    named = {"default": {"ENGINE": "django.db.backends.postgresql", "HOST": cluster.postgres.folder, **common},
+             "other": {"ENGINE": "django.db.backends.mysql", "HOST": cluster.mariadb.socket, **common}}
+    more = {"standby": dict(named["default"]), "pooled": dict(named["default"], CONN_MAX_AGE=0, OPTIONS={"pool": {"min_size": 1}})}
+    for alias, one in named.items():
+        more[f"{alias}_twin"] = dict(one, HOST="/." + one["HOST"])
+        more[f"{alias}_elsewhere"] = dict(one, NAME="elsewhere")
+    return {**named, **more}
+
+
+def main():
+    # Sessions outlive the coordinator's sleep in one of the cases.
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        try:
+            cluster.start_databases(rows=ROWS, balance=BALANCE)
+            create_tables(cluster)
+            cluster.allow_enlisting("app")
+            cluster.start_daemons()
+            settings.configure(ROOT_URLCONF=__name__, SECRET_KEY="none", LOGGING_CONFIG=None, DATABASES=aliases(cluster))
+            django.setup()
+            logging.disable(logging.ERROR)  # of views that fail
+            define_models()
+            with txcoord.Client(cluster.endpoint) as client:
+                return run(map(anew, CASES), cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+        except Failure as failure:
+            print(f"frameworks: {failure}", file=sys.stderr)
+            return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,392 @@
+#!/usr/bin/python3
+"""The Python package when something goes wrong around a program's own connections.  (By Debian's Python, whose modules are Debian's.)
+
+usage: tests/system/python/test_python_failures.py [PATTERN]      from the build folder
+"""
+import _thread
+import contextlib
+import os
+import signal
+import sys
+import threading
+from unittest import mock
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
+os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+import MySQLdb.connections  # noqa: E402
+import psycopg  # noqa: E402
+import psycopg2  # noqa: E402
+import pymysql  # noqa: E402
+import sqlalchemy  # noqa: E402
+import txcoord  # noqa: E402
+import txcoord.psycopg2  # noqa: E402
+from cases import balances, check, raised, run  # noqa: E402
+from cluster import Cluster, Failure  # noqa: E402
+from enlisted import accounts  # noqa: E402
+from txcoord import Code, uninterrupted  # noqa: E402
+from txcoord.enlist import Enlisted  # noqa: E402
+
+PACKAGE = os.path.dirname(txcoord.__file__)
+ROWS, BALANCE = 10, 1000000
+
+
+def psycopg2_connection(cluster, autocommit=False):
+    connection = psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)
+    connection.autocommit = autocommit
+    return connection
+
+
+def psycopg_connection(cluster, autocommit=False):
+    return psycopg.connect(cluster.postgres.conninfo("app"), autocommit=autocommit)
+
+
+def pymysql_connection(cluster, autocommit=False):
+    return pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank", autocommit=autocommit)
+
+
+def mysqldb_connection(cluster, autocommit=False):
+    return MySQLdb.connect(unix_socket=cluster.mariadb.socket, user="app", db="bank", autocommit=autocommit)
+
+
+PAIRS = ((psycopg2_connection, pymysql_connection), (psycopg_connection, mysqldb_connection))
+
+
+def change(connection, amount, account):
+    with contextlib.closing(connection.cursor()) as cursor:
+        cursor.execute("UPDATE acct SET bal = bal + %s WHERE id = %s", (amount, account))
+
+
+# --- signal handlers that raise
+
+
+class Interrupter:
+    """Sends this process a signal when the package begins or ends the n-th call of one of its functions, also where the library
+    calls it."""
+
+    def __init__(self, number, n):
+        self.number, self.left, self.is_over = number, n, False
+
+    def _trace(self, frame, event, _argument):
+        if self.is_over:
+            return None
+        if os.path.dirname(frame.f_code.co_filename) != PACKAGE or frame.f_code.co_name == "__del__":
+            return None  # Python drops an exception in __del__
+        if frame.f_code.co_filename == uninterrupted.__file__ and threading.get_ident() != threading.main_thread().ident:
+            return None  # a worker outlives the call
+        self.left -= event in ("call", "return")
+        if self.left == 0:
+            self.left = -1
+            sys.settrace(None)  # Python 3.11 may run a traced thread in a circle while a signal waits for the main thread
+            signal.pthread_kill(threading.main_thread().ident, self.number)
+        return self._trace
+
+    def _start_thread(self, function, arguments):
+        def traced():
+            if self.left > 0:
+                sys.settrace(self._trace)
+            function(*arguments)
+        return self._start(traced, ())
+
+    @contextlib.contextmanager
+    def at_work(self):
+        while uninterrupted._idle.get():  # the threads of later calls are to be traced from their start
+            uninterrupted._idle.get().pop().put(None)
+        self._start = _thread.start_new_thread
+        with mock.patch.object(_thread, "start_new_thread", self._start_thread):
+            sys.settrace(self._trace)
+            try:
+                yield
+            finally:
+                self.is_over = True
+                sys.settrace(None)
+
+
+class Late(Exception):
+    """What the handler of a program's time limit raises."""
+
+
+def late(*_):
+    raise Late
+
+
+def an_interrupt_at_any_step_is_raised_and_tears_nothing(cluster, client):
+    signal.signal(signal.SIGALRM, late)
+    kinds = (signal.SIGINT, KeyboardInterrupt), (signal.SIGALRM, Late)
+    for account, (connects, (number, kind)) in enumerate(zip(PAIRS, kinds), 1):
+        with contextlib.ExitStack() as stack:
+            pg, my, *others = [stack.enter_context(contextlib.closing(connect(cluster))) for connect in 2 * connects]
+            steps = interrupt_each_step(client, account, (pg, my), others, number, kind)
+        check("steps", steps > 100, steps)
+
+
+def interrupt_each_step(client, account, enlisted, others, number, kind):
+    """Returns how many steps there are.  others: connections that see what is committed."""
+    moved, n = balances_by(others, account), 0
+    while True:
+        n += 1
+        interrupter, interrupted, tx = Interrupter(number, n), False, client.begin(timeout=20)
+        try:
+            with interrupter.at_work(), tx:
+                for rm, connection, amount in zip(("bank_pg", "bank_my"), enlisted, (-1, 1)):
+                    tx.enlist(rm, connection)
+                    change(connection, amount, account)
+        except kind:
+            interrupted = True
+        if interrupter.left > 0:
+            return n
+        where = f"{type(enlisted[0]).__module__}, step {n}"
+        check(f"raised: {where}", interrupted)
+        tx.close()  # the interrupt may have come before the block had begun
+        if tx.outcome == Code.OK:
+            moved = moved[0] - 1, moved[1] + 1
+        for connection in enlisted:
+            change(connection, 1, account)  # in a transaction of its own, as before
+            connection.rollback()
+        seen = balances_by(others, account)
+        check(f"balances: {where}", seen == moved, f"{seen}, not {moved}")
+
+
+def a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
+    """Python drops what leaves a function that C has called."""
+    def dies(self, argument, sql, reply):
+        if verb in sql:
+            raise MemoryError
+        answer(self, argument, sql, reply)
+
+    def transfer():
+        with client.begin(timeout=20) as tx:
+            tx.enlist("bank_pg", pg)
+            tx.enlist("bank_my", my)
+            change(pg, -1, 3)
+            change(my, 1, 3)
+
+    answer = Enlisted._run
+    for verb, kind in ((b"XA START", txcoord.Error), (b"XA PREPARE", txcoord.RolledBack), (b"PREPARE TRANSACTION", txcoord.RolledBack)):
+        with contextlib.closing(psycopg2_connection(cluster)) as pg, contextlib.closing(pymysql_connection(cluster)) as my, \
+                mock.patch.object(Enlisted, "_run", dies), mock.patch.object(sys, "unraisablehook"):
+            error = raised(kind, transfer)
+            check("why", "lost" in str(error), error)
+        check(f"nothing moved: {verb}", balances(cluster, 3) == (BALANCE, BALANCE), balances(cluster, 3))
+
+
+def an_interrupted_function_is_not_run_again(cluster, client):
+    def transfer(tx):
+        calls.append(tx)
+        tx.enlist("bank_pg", pg)
+        change(pg, 0, 4)
+
+    signal.signal(signal.SIGALRM, late)
+    with contextlib.closing(psycopg2_connection(cluster)) as pg:
+        for number, kind in ((signal.SIGINT, KeyboardInterrupt), (signal.SIGALRM, Late)):
+            for n in range(5, 200, 5):
+                calls, interrupter = [], Interrupter(number, n)
+                with contextlib.suppress(kind), interrupter.at_work():
+                    txcoord.run(client, transfer, timeout=20)
+                    check(f"raised at step {n}", interrupter.left > 0)
+                check(f"no second time after step {n}", len(calls) <= 1, len(calls))
+
+
+# --- errors that a program catches
+
+
+def a_caught_error_is_not_worth_another_try(cluster, client):
+    """The function would meet it each time."""
+    def duplicates(tx):
+        calls.append(tx)
+        tx.enlist(rm, connection)
+        with contextlib.suppress(Exception), contextlib.closing(connection.cursor()) as cursor:
+            cursor.execute("INSERT INTO acct VALUES (1, 1)")
+
+    def reports(tx):
+        calls.append(tx)
+        tx.enlist(rm, connection)
+        tx.fail(rm)
+
+    for connects in PAIRS:
+        for rm, connect in zip(("bank_pg", "bank_my"), connects):
+            for function, says in ((duplicates, ("25P02", 0) if rm == "bank_pg" else ("", 1062)), (reports, ("", 0))):
+                calls = []
+                with contextlib.closing(connect(cluster)) as connection:
+                    error = raised(txcoord.RolledBack, txcoord.run, client, function, timeout=20)
+                check("once", len(calls) == 1 and not error.retryable, f"{rm}, {function.__name__}: {len(calls)} {error}")
+                check("why", (error.cause, error.sqlstate, error.native) == (Code.ERM, *says), repr(error))
+
+
+def the_database_s_words_are_told(cluster, client):
+    def block(connect):
+        with contextlib.closing(connect(cluster)) as connection, client.begin(timeout=20) as tx:
+            tx.enlist("bank_pg", connection)
+            connection.cursor().execute("INSERT INTO late VALUES (1)")
+
+    cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
+                                "GRANT INSERT ON late TO app")
+    for connect in (psycopg2_connection, psycopg_connection):
+        error = raised(txcoord.RolledBack, block, connect)
+        check("text", error.text == 'duplicate key value violates unique constraint "late_i_key"', repr(error))
+
+
+# --- sessions that end
+
+
+def is_closed(connection):
+    """As python.md says it."""
+    if isinstance(connection, MySQLdb.connections.Connection):
+        try:
+            connection.ping()
+        except MySQLdb.Error:
+            return True
+        return False
+    return not connection.open if isinstance(connection, pymysql.Connection) else bool(connection.closed)
+
+
+def a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluster, client):
+    """As when the database is started again.  A program connects anew if its driver says that the connection is closed."""
+    def restart_pg(_connection):
+        cluster.postgres.process.signal(signal.SIGQUIT)
+        cluster.postgres.process.child.wait(60)
+        cluster.postgres.start()
+        cluster.wait_ready()
+
+    def end_my(connection):
+        cluster.mariadb.sql(f"KILL {connection.thread_id()}")
+
+    def release(self, argument):
+        if not ended:
+            ended.append(connection)
+            end_session(connection)
+        give_back(self, argument)
+
+    def move(tx):
+        nonlocal connection
+        if is_closed(connection):
+            connection = connect(cluster)
+        tx.enlist(rm, connection)
+        change(connection, 1, 5)
+
+    give_back, moved = Enlisted._release, balances(cluster, 5)
+    for connect, rm, end_session in ((psycopg2_connection, "bank_pg", restart_pg), (psycopg_connection, "bank_pg", restart_pg),
+                                     (pymysql_connection, "bank_my", end_my), (mysqldb_connection, "bank_my", end_my)):
+        for autocommit in (False, True):
+            connection, ended = connect(cluster, autocommit=autocommit), []
+            with mock.patch.object(Enlisted, "_release", release):
+                txcoord.run(client, move, timeout=20)
+                check("ended", ended)
+                txcoord.run(client, move, timeout=20, tries=14)
+            connection.close()
+    check("moved", balances(cluster, 5) == (moved[0] + 8, moved[1] + 8), balances(cluster, 5))
+
+
+def an_idle_session_that_ended_is_worth_another_try(cluster, client):
+    def move(tx):
+        nonlocal connection
+        if is_closed(connection):
+            connection = connect(cluster)
+        tx.enlist(rm, connection)
+        change(connection, 1, 8)
+
+    moved = balances(cluster, 8)
+    for connect, rm in zip(PAIRS[0] + PAIRS[1], ("bank_pg", "bank_my") * 2):
+        for autocommit in (False, True):
+            connection = connect(cluster, autocommit=autocommit)
+            txcoord.run(client, move, timeout=20)
+            if rm == "bank_pg":
+                cluster.postgres.end_sessions("app")
+            else:
+                cluster.mariadb.sql(f"KILL {connection.thread_id()}")
+            txcoord.run(client, move, timeout=20)
+            connection.close()
+    check("moved", balances(cluster, 8) == (moved[0] + 8, moved[1] + 8), balances(cluster, 8))
+
+
+def a_function_rides_through_a_restart(cluster, client):
+    """It connects in vain first; then its session ends in the middle of its work."""
+    def work(tx):
+        nonlocal connection
+        calls.append(tx)
+        if len(calls) == 2:
+            server.start()
+            cluster.wait_ready()
+        if connection is None or is_closed(connection):
+            connection = connect(cluster)
+        tx.enlist(rm, connection)
+        change(connection, 1, 6)
+        if len(calls) == 2:
+            server.process.signal(signal.SIGQUIT)
+            server.process.child.wait(60)
+            server.start()
+            cluster.wait_ready()
+            change(connection, 1, 6)
+
+    moved = balances(cluster, 6)
+    for connect, rm, server in ((psycopg2_connection, "bank_pg", cluster.postgres), (psycopg_connection, "bank_pg", cluster.postgres),
+                                (pymysql_connection, "bank_my", cluster.mariadb), (mysqldb_connection, "bank_my", cluster.mariadb)):
+        connection, calls = None, []
+        server.kill()
+        txcoord.run(client, work, timeout=20, tries=14)
+        connection.close()
+    check("moved", balances(cluster, 6) == (moved[0] + 2, moved[1] + 2), balances(cluster, 6))
+
+
+# --- pools
+
+
+def a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_place(cluster, client):
+    def too_early():
+        with client.begin(timeout=20) as tx, engine.connect() as connection:
+            tx.enlist(rm, connection)
+            connection.execute(sqlalchemy.text("UPDATE acct SET bal = bal + 1 WHERE id = 7"))
+
+    before = balances(cluster, 7)
+    for connects, urls in zip(PAIRS, (("postgresql+psycopg2", "mysql+pymysql"), (None, "mysql+mysqldb"))):
+        for rm, connect, url in zip(("bank_pg", "bank_my"), connects, urls):
+            if url is None:  # SQLAlchemy 1.4 does not know psycopg 3
+                continue
+            engine = sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster), future=True, pool_size=1,
+                                              max_overflow=0, pool_timeout=1)
+            for _ in range(3):
+                error = raised(txcoord.Error, too_early)
+                check("what to do", "before the transaction's" in str(error), error)
+            with engine.connect() as connection, client.begin(timeout=20) as tx:
+                tx.enlist(rm, connection)
+                connection.execute(sqlalchemy.text("UPDATE acct SET bal = bal + 1 WHERE id = 7"))
+            engine.dispose()
+    check("moved once", balances(cluster, 7) == (before[0] + 1, before[1] + 2), balances(cluster, 7))
+
+
+def balances_by(connections, account):
+    return tuple(balance(connection, account) for connection in connections)
+
+
+def balance(connection, account):
+    with contextlib.closing(connection.cursor()) as cursor:
+        cursor.execute("SELECT bal FROM acct WHERE id = %s", (account,))
+        (seen,) = cursor.fetchone()
+    connection.rollback()
+    return seen
+
+
+CASES = (an_interrupt_at_any_step_is_raised_and_tears_nothing, an_interrupted_function_is_not_run_again,
+         a_driver_that_does_not_answer_has_not_succeeded, a_caught_error_is_not_worth_another_try,
+         the_database_s_words_are_told, a_session_that_ends_behind_a_commit_costs_no_connection_for_good,
+         an_idle_session_that_ended_is_worth_another_try, a_function_rides_through_a_restart,
+         a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_place)
+
+
+def main():
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background processes ignore it otherwise
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        try:
+            cluster.start_databases(rows=ROWS, balance=BALANCE)
+            accounts(cluster)
+            cluster.start_daemons()
+            with txcoord.Client(cluster.endpoint) as client:
+                return run(CASES, cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+        except Failure as failure:
+            print(f"python_failures: {failure}", file=sys.stderr)
+            return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,131 @@
+#!/usr/bin/python3
+"""Files with secrets: an agent accepts them as Kubernetes mounts them, and --check-config refuses what the start refuses.
+
+As root, the files belong to root, and the agent runs as nobody.  No database is needed.
+
+usage: tests/system/security/test_secrets.py [PATTERN]   from the build folder
+"""
+import glob
+import os
+import shutil
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
+from cases import check, run  # noqa: E402
+from cluster import Cluster, Process, poll  # noqa: E402
+from processes import as_user  # noqa: E402
+
+USER = as_user("nobody")
+GROUP = USER.get("group", os.getegid())
+SECTIONS = {"pgsql": 'conninfo = "host=/nowhere user=txagent"', "mysql": "socket = /nowhere\nuser = txagent\ndatabase = bank",
+            "http": "url = https://127.0.0.1:1/service", "mem": ""}
+ACCOUNT = "accounts\n    shop\n        user = shop\n        password_file"
+SETTINGS = [("pgsql", "password_file"), ("pgsql", "recovery_password_file"), ("pgsql", ACCOUNT), ("mysql", "password_file"),
+            ("mysql", "recovery_password_file"), ("mysql", ACCOUNT), ("http", "token_file"), ("http", "ssl_key"),
+            ("mysql", "ssl_key")]
+
+
+def install(cluster):
+    """Copies the agent and its plugins, because the build folder may be closed to other users."""
+    for pattern in ("src/txagent/txagent", "src/txagent/.libs/txagent", "plugins/*/.libs/*.so", "tests/lib/mem/.libs/*.so"):
+        for file in glob.glob(os.path.join(cluster.build, pattern)):
+            os.chmod(shutil.copy(file, cluster.folder), 0o755)
+    os.mkdir(cluster.path("run"))
+    os.chmod(cluster.path("run"), 0o777)
+
+
+def mount(cluster, text, mode=0o440, group=GROUP):
+    """A file behind two symbolic links, as in the volume of a Secret.  text None: the links lead nowhere."""
+    volume = cluster.path("volume")
+    shutil.rmtree(volume, ignore_errors=True)
+    os.makedirs(f"{volume}/..2026_01_01")
+    os.symlink("..2026_01_01", f"{volume}/..data")
+    os.symlink("..data/secret", f"{volume}/secret")
+    if text is not None:
+        file = cluster.write("volume/..2026_01_01/secret", text)
+        os.chown(file, -1, group)
+        os.chmod(file, mode)
+    return f"{volume}/secret"
+
+
+def expect(cluster, says, plugin="mem", rm="", agent=""):
+    """The check and the start both refuse with these words.  says None: both accept."""
+    lines = ["agent", "    name = a", *(f"    {line}" for line in agent.splitlines()),
+             f"    listen = ipc://{cluster.path('run/socket')}", "    coordinator = ipc:///nowhere",
+             f"    plugins = {cluster.folder}", "rm", "    one", f"        plugin = {plugin}",
+             *(f"        {line}" for line in f"{SECTIONS[plugin]}\n{rm}".splitlines()), ""]
+    command = [cluster.path("txagent"), "--config", cluster.write("agent.cfg", "\n".join(lines))]
+    for options in (["--check-config"], []) if says else (["--check-config"],):
+        done = subprocess.run([*command, *options], text=True, capture_output=True, timeout=60, check=False, **USER)
+        check(f"{plugin}: {rm}{agent}: {says or 'accepted'}",
+              done.returncode == 78 and says in done.stderr if says else done.returncode == 0, done)
+    if not says:
+        cluster.write("agent.log", "")
+        process = Process(command, cluster.path("agent.log"), **USER)
+        cluster.others.append(process)
+        poll(lambda: not process.running() or "listening on" in cluster.tail("agent", 100), 60, "the agent starts")
+        check("the agent runs", process.running(), cluster.tail("agent"))
+        process.kill()
+
+
+def wrong_files(cluster, text):
+    """Makes one wrong file after the other, and yields what the agent says about it."""
+    for mode in (0o444, 0o442):
+        mount(cluster, text, mode)
+        yield "chmod o-rw"
+    if USER:
+        mount(cluster, text, group=0)
+        yield "Permission denied"
+    os.mkfifo(os.path.realpath(mount(cluster, None)), 0o644)
+    yield "not a regular file"
+
+
+def passwords_tokens_and_tls_keys(cluster):
+    for plugin, key in SETTINGS:
+        if not os.path.exists(cluster.path(f"txc_rm_{plugin}.so")):
+            print(f"  not tested: the plugin {plugin} was not built")
+            continue
+        file = mount(cluster, "open sesame")
+        setting = f"{key} = {file}" + (f"\nssl_cert = {file}" if key == "ssl_key" else "")
+        expect(cluster, None, plugin, setting)
+        for says in wrong_files(cluster, "open sesame"):
+            expect(cluster, says, plugin, setting)
+        for text, says in ((None, "No such file"), ("", "is empty")):
+            mount(cluster, text)
+            expect(cluster, says, plugin, setting)
+
+
+def the_key_of_a_daemon(cluster):
+    endpoint = "tcp://127.0.0.1:1"
+    code, line, said = cluster.tool("txctl", "key", "new", "agent", "a", cluster.path("a.key"), "--rm", "one", "--at", endpoint)
+    check("txctl makes a key", code == 0, said)
+    with open(cluster.path("a.key"), encoding="ascii") as file:
+        key = file.read()
+    lines = (f'listen = "tcp://127.0.0.1:*"\nadvertise = {endpoint}\nkey = {mount(cluster, key)}\n'
+             f"keyring = {cluster.write('keyring', line)}")
+    expect(cluster, None, agent=lines)
+    for says in wrong_files(cluster, key):
+        expect(cluster, says, agent=lines)
+
+
+def a_socket_group_that_does_not_exist(cluster):
+    expect(cluster, "this group does not exist", agent="socket_group = no-such-group")
+    config = cluster.write("txcoord.cfg", f"coordinator\n    listen = ipc://{cluster.path('run/coordinator')}\n"
+                                          f"    socket_group = no-such-group\nlog\n    folder = {cluster.path('log')}\n")
+    code, _, said = cluster.tool("txcoord", "--config", config, "--check-config")
+    check("txcoord refuses it too", code == 78 and "this group does not exist" in said, said)
+
+
+def main():
+    os.umask(0o022)
+    with Cluster(agents=()) as cluster:
+        install(cluster)
+        return run([passwords_tokens_and_tls_keys, the_key_of_a_daemon, a_socket_group_that_does_not_exist], cluster,
+                   pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

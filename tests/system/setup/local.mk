@@ -1,0 +1,14 @@
+# The commands that set up an installation and check it.
+if HAVE_PGSQL
+if HAVE_MYSQL
+PLAIN_TESTS += tests/system/setup/test_setup.py
+endif
+endif
+if HAVE_PGSQL
+if HAVE_MYSQL
+if HAVE_MICROHTTPD
+PLAIN_TESTS += tests/system/setup/test_doctor.py
+endif
+endif
+endif
+EXTRA_DIST += tests/system/setup/test_doctor.py tests/system/setup/test_setup.py

@@ -1,0 +1,315 @@
+#!/usr/bin/python3
+"""txctl doctor names each fault of a wrong installation, and nothing else; it is silent on a right one.
+
+usage: tests/system/setup/test_doctor.py [PATTERN]   from the build folder
+"""
+import contextlib
+import json
+import os
+import signal
+import sys
+import urllib.request
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+from cases import check, run  # noqa: E402
+from cluster import Cluster, Failure, Process, poll  # noqa: E402
+from databases import free_port  # noqa: E402
+from keys import Keyed  # noqa: E402
+from network import Loopback  # noqa: E402
+
+ADDRESS = f"127.2.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"  # the agent takes this for another machine
+
+
+def finds(cluster, *expected, options=("--timeout", "30000")):
+    """Waits until doctor finds exactly these problems, each "SUBJECT CHECK".  Returns its report."""
+    seen = []
+
+    def is_found():
+        code, out, said = cluster.txctl("--json", *options, "doctor")
+        report = json.loads(out) if out else {}
+        problems = [one for one in report.get("checks", ()) if one["result"] in ("warning", "failed")]
+        seen[:] = [problems, said]
+        if not report or {f"{one['subject']} {one['check']}" for one in problems} != set(expected):
+            return None
+        check("the exit status tells", (code, report["healthy"]) == ((3, False) if expected else (0, True)), code)
+        check("each has a consequence and a remedy", all(one["consequence"] and one["remedy"] for one in problems), problems)
+        return report
+
+    try:
+        return poll(is_found, 60, f"doctor finds {expected or 'nothing'}")
+    except Failure as failure:
+        raise Failure(f"{failure}: {seen}") from None
+
+
+def says(report, name, words):
+    texts = [one["text"] for one in report["checks"] if one["check"] == name]
+    check(f"{name} says {words}", any(words in text for text in texts), texts)
+
+
+def failover(report, rm, words):
+    check(f"the sentence about {rm} says {words}", words in report["failover"][rm], report["failover"])
+
+
+@contextlib.contextmanager
+def changed(cluster, rm, wrong, right):
+    """Runs `wrong` in the database, and after the block `right`."""
+    def sql(text):
+        if rm == "bank_my":
+            cluster.mariadb.sql(text)
+        else:
+            cluster.postgres.psql("-c", text, "-c", "SELECT pg_reload_conf()")
+
+    sql(wrong)
+    try:
+        yield
+    finally:
+        sql(right)
+
+
+@contextlib.contextmanager
+def configured(cluster, kind, old, new):
+    """Runs the agent with a changed section."""
+    section = cluster.agent_config(kind).split("\nrm\n")[1]
+    check("the section has the text", old in section, section)
+    cluster.sections[kind] = section.replace(old, new)
+    cluster.start_agent(kind)
+    try:
+        yield
+    finally:
+        del cluster.sections[kind]
+        cluster.start_agent(kind)
+        cluster.wait_ready()
+
+
+def a_right_installation(cluster):
+    report = finds(cluster)
+    passed = {one["check"] for one in report["checks"] if one["result"] == "ok"}
+    wanted = {"leader", "reachability", "versions", "keys", "clocks", "prepared", "served", "version", "rights", "tls",
+              "max_prepared_transactions", "fsync", "sync_binlog", "replication"}
+    check("it lists what has passed", wanted <= passed, wanted - passed)
+    code, out, _ = cluster.txctl("--timeout", "30000", "doctor")
+    last = sorted(line.split(",")[0] for line in out.splitlines()[-2:])
+    check("it ends with a sentence for each database",
+          code == 0 and last == ["bank_my: No replica is connected", "bank_pg: No standby is connected"], out)
+
+
+def wrong_settings_and_rights(cluster):
+    def setting(name):
+        return "bank_pg", name, name, f"ALTER SYSTEM SET {name} = off", f"ALTER SYSTEM RESET {name}"
+
+    def variable(name, wrong, right):
+        return "bank_my", name, name, f"SET GLOBAL {name} = {wrong}", f"SET GLOBAL {name} = {right}"
+
+    idle = "ALTER ROLE txagent SET idle_in_transaction_session_timeout = "
+    for rm, name, words, wrong, right in (
+            setting("fsync"), setting("full_page_writes"), setting("autovacuum"),
+            ("bank_pg", "idle_timeout", "idle_in_transaction_session_timeout", idle + "'1h'", idle + "0"),
+            ("bank_pg", "work_account", "superuser", "ALTER ROLE txagent SUPERUSER", "ALTER ROLE txagent NOSUPERUSER"),
+            ("bank_pg", "rights", "txcoord.mark", "REVOKE EXECUTE ON FUNCTION txcoord.mark FROM txagent",
+             "GRANT EXECUTE ON FUNCTION txcoord.mark TO txagent"),
+            ("bank_pg", "tables", "fleeting", "CREATE UNLOGGED TABLE fleeting ()", "DROP TABLE fleeting"),
+            variable("innodb_flush_log_at_trx_commit", 2, 1), variable("sync_binlog", 0, 1),
+            variable("default_storage_engine", "MyISAM", "InnoDB"),
+            ("bank_my", "rights", "txcoord_agent_mark", "REVOKE EXECUTE ON PROCEDURE txcoord_agent_mark FROM txagent@localhost",
+             "GRANT EXECUTE ON PROCEDURE txcoord_agent_mark TO txagent@localhost"),
+            ("bank_my", "work_account", "markers", "GRANT DELETE ON bank.* TO txagent@localhost",
+             "REVOKE DELETE ON bank.* FROM txagent@localhost"),
+            ("bank_my", "tables", "plain", "CREATE TABLE plain (id INT) ENGINE=MyISAM; GRANT SELECT ON plain TO txagent@localhost",
+             "DROP TABLE plain")):
+        with changed(cluster, rm, wrong, right):
+            says(finds(cluster, f"{rm} {name}"), name, words)
+    finds(cluster)
+
+
+def too_few_prepared_transactions(cluster):
+    with configured(cluster, "pg", "connections = 80", "connections = 301"):
+        says(finds(cluster, "bank_pg max_prepared_transactions"), "max_prepared_transactions", "(300)")
+
+
+def a_database_that_is_refused(cluster):
+    def is_refused():
+        """On a slow machine, the database can first be down for another reason."""
+        rm = cluster.rms().get("bank_my", {})
+        return not rm.get("up", True) and "read-only" in rm.get("error", "")
+
+    with changed(cluster, "bank_my", "SET GLOBAL read_only = 1", "SET GLOBAL read_only = 0"):
+        poll(is_refused, 60, "the leader knows why it is down")
+        report = finds(cluster, "bank_my served")
+        says(report, "served", "read-only")
+        failover(report, "bank_my", "not known")
+    finds(cluster)
+
+
+def an_agent_that_may_not_end_sessions(cluster):
+    with changed(cluster, "bank_my", "SET GLOBAL idle_transaction_timeout = 345", "SET GLOBAL idle_transaction_timeout = 0"):
+        notes = [one["consequence"] for one in finds(cluster)["checks"] if one["check"] == "end_sessions"]
+        check("doctor states the delay", "idle for 345 s" in notes[0], notes)
+    with configured(cluster, "my", "plugin = mysql", "plugin = mysql\n        kill_procedure = mysql.rds_kill"):
+        says(finds(cluster, "bank_my end_sessions"), "end_sessions", "kill_procedure does not exist")
+
+
+def a_connection_without_tls(cluster):
+    with configured(cluster, "pg", f"host={cluster.postgres.folder}", f"host={ADDRESS}"):
+        says(finds(cluster, "bank_pg tls"), "tls", "not encrypted")
+
+
+def an_old_prepared_branch(cluster):
+    gid = "'txc-00000000deadbeef.7.1p:bank_pg.00000000000000a1'"
+    with changed(cluster, "bank_pg", f"BEGIN; PREPARE TRANSACTION {gid}", f"ROLLBACK PREPARED {gid}"):
+        finds(cluster, "cluster prepared")
+    finds(cluster)
+
+
+def warnings_reach_status_console_and_metrics(cluster):
+    """Nobody runs doctor here until the end: the agent finds the setting by itself."""
+    address = f"127.0.0.1:{free_port()}"
+    gate = Process([cluster.program("txgate"), "--listen", address, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
+    cluster.others.append(gate)
+
+    def get(path):
+        with contextlib.suppress(OSError), urllib.request.urlopen(f"http://{address}{path}", timeout=30) as answer:
+            return answer.read().decode()
+        return ""
+
+    def await_all(result, metric):
+        text = "the binary log is on, and sync_binlog is not 1"
+        poll(lambda: f"bank_my: {result}: {text}" in cluster.txctl("status")[1], 60, "txctl status has it")
+        poll(lambda: f'"result":"{result}","text":"{text}"' in get("/api/cluster"), 60, "the console has it")
+        poll(lambda: f'{metric}{{rm="bank_my"}} 1\n' in get("/metrics"), 60, "the metrics have it")
+
+    def reload(more):
+        cluster.write("agent_my.cfg", cluster.agent_config("my") + more)
+        cluster.processes["agent_my"].signal(signal.SIGHUP)
+
+    with changed(cluster, "bank_my", "SET GLOBAL sync_binlog = 0", "SET GLOBAL sync_binlog = 1"):
+        await_all("warning", "txcoord_rm_warnings")
+        reload("        accept = tls\n        accept = sync_binlog\n        accept = sink\n")
+        await_all("accepted", "txcoord_rm_accepted_warnings")
+        report = finds(cluster, options=("--timeout", "30000", "--accept", "clocks,kyes"))
+        notes = {one["text"].split()[-1] for one in report["checks"] if one["check"] == "accept"}
+        check("the names of no check are pointed out", notes == {"sink", "kyes"}, notes)
+        reload("")
+        finds(cluster, "bank_my sync_binlog")
+    finds(cluster)
+    gate.kill()
+
+
+def standbys_of_postgresql(cluster):
+    standby = cluster.postgres.replica(cluster.path("standby"))
+    cluster.others.append(standby)
+    failover(finds(cluster, "bank_pg replication"), "bank_pg", "can lose the latest")
+    names = "synchronous_standby_names"
+    with changed(cluster, "bank_pg", f"ALTER SYSTEM SET {names} = standby", f"ALTER SYSTEM RESET {names}"):
+        failover(finds(cluster), "bank_pg", "loses nothing")
+        with changed(cluster, "bank_pg", "CREATE UNLOGGED TABLE fleeting ()", "DROP TABLE fleeting"):
+            failover(finds(cluster, "bank_pg tables"), "bank_pg", "empties the unlogged tables")
+        standby.stop()
+        says(finds(cluster, "bank_pg replication"), "replication", "no such standby is connected")
+    cluster.others.remove(standby)
+    finds(cluster)
+
+
+def standbys_that_only_seem_synchronous(cluster):
+    """Commits would wait for ever in some of these states, so the roles are changed before."""
+    postgres = cluster.postgres
+    standby = postgres.replica(cluster.path("second"))
+    cluster.others.append(standby)
+
+    def names(value):
+        return changed(cluster, "bank_pg", f"ALTER SYSTEM SET synchronous_standby_names = '{value}'", "ALTER SYSTEM RESET synchronous_standby_names")
+
+    def warns(words):
+        poll(lambda: words in str(finds(cluster, "bank_pg replication")), 60, f"doctor says {words}")
+
+    with names("ANY 2 (second, third)"):
+        warns("too few such standbys")
+    os.mkdir(cluster.path("archive"))
+    archiver = Process([f"{postgres.bin}/pg_receivewal", "--synchronous", "-D", cluster.path("archive"), "-d",
+                        f"host={postgres.folder} user=postgres application_name=barman_receive_wal"], cluster.path("archiver.log"))
+    cluster.others.append(archiver)
+    with names("ANY 1 (*)"):
+        warns("is no standby")
+    with names("FIRST 2 (second, barman_receive_wal)"):
+        failover(finds(cluster), "bank_pg", "loses nothing")
+    archiver.kill()
+    with changed(cluster, "bank_pg", "REVOKE pg_read_all_stats FROM txagent_recovery", "GRANT pg_read_all_stats TO txagent_recovery"), names("misspelt"):
+        warns("may not see")
+    standby.stop()
+    cluster.others.remove(standby)
+    finds(cluster)
+
+
+def a_primary_without_a_semi_synchronous_replica(cluster):
+    """The server's status is ON until a commit has waited for the whole time-out."""
+    def settings(point, timeout, enabled):
+        return (f"SET GLOBAL rpl_semi_sync_master_wait_point = {point}, GLOBAL rpl_semi_sync_master_timeout = {timeout},"
+                f" GLOBAL rpl_semi_sync_master_enabled = {enabled}")
+
+    with changed(cluster, "bank_my", settings("AFTER_SYNC", 4294967295, 1), settings("DEFAULT", "DEFAULT", 0)):
+        says(finds(cluster, "bank_my replication"), "replication", "no such replica is connected")
+    finds(cluster)
+
+
+def replicas_of_mariadb(cluster):
+    primary = cluster.mariadb
+    replica = primary.replica(cluster.path("replica"))
+    cluster.others.append(replica)
+    failover(finds(cluster, "bank_my replication"), "bank_my", "can lose the latest")
+    primary.sql("SET GLOBAL rpl_semi_sync_master_enabled = 1")
+    replica.sql("STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = 1; START SLAVE")
+    failover(finds(cluster, "bank_my semi_sync_wait_point", "bank_my semi_sync_timeout"), "bank_my", "can lose")
+    primary.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC")
+    failover(finds(cluster, "bank_my semi_sync_timeout"), "bank_my", "stopped waiting")
+    primary.sql("SET GLOBAL rpl_semi_sync_master_timeout = 4294967295")
+    failover(finds(cluster), "bank_my", "loses nothing")
+    primary.sql("SET GLOBAL rpl_semi_sync_master_timeout = 1")
+    replica.kill()
+    primary.sql("UPDATE acct SET bal = bal + 1 WHERE id = 1; SET GLOBAL rpl_semi_sync_master_timeout = 4294967295")
+    says(finds(cluster, "bank_my replication"), "replication", "has become asynchronous")
+
+
+def insecure_and_missing_daemons(_):
+    with Cluster(agents=("mem",), replicas=3, network=Loopback(3)) as cluster:
+        cluster.start_daemons()
+        finds(cluster, "replica 1 keys", "replica 2 keys", "replica 3 keys", "agent agent_mem keys")
+        options = "--accept", "clocks,keys", "--timeout", "2000"  # doctor waits so long for a daemon that is down
+        finds(cluster, options=options)
+        cluster.group.process(3).kill()
+        report = finds(cluster, *(f"replica {number} reachability" for number in (1, 2, 3)), options=options)
+        says(report, "reachability", "no connection to replica 3")
+
+
+def a_keyring_that_was_not_reloaded(_):
+    """txctl has only the key of a monitor."""
+    keys = Keyed(1, {"mem_a": "mem_a"})
+    keys.new("monitor", "watcher")
+    keys.write()
+    with Cluster(agents=("mem_a",), network=keys) as cluster:
+        cluster.variables = {"TXCOORD_KEYRING": keys.keyring}
+        cluster.start_daemons()
+        cluster.variables["TXCOORD_KEY"] = keys.key("watcher")
+        finds(cluster)
+        keys.new("client", "newcomer")
+        keys.write()
+        cluster.group.process(1).signal(signal.SIGHUP)
+        says(finds(cluster, "agent agent_mem_a keys"), "keys", "keyring differs")
+
+
+def main():
+    with Cluster(settings={"whole_database": False, "mariadb": ["--log-bin=bin", "--sync-binlog=1", "--server-id=1"]}) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.postgres.stop()
+        cluster.postgres.settings[0] = f"listen_addresses={ADDRESS}"
+        cluster.postgres.start()
+        cluster.start_daemons()
+        return run([a_right_installation, wrong_settings_and_rights, too_few_prepared_transactions, a_database_that_is_refused,
+                    an_agent_that_may_not_end_sessions, a_connection_without_tls, an_old_prepared_branch,
+                    warnings_reach_status_console_and_metrics, standbys_of_postgresql, standbys_that_only_seem_synchronous,
+                    a_primary_without_a_semi_synchronous_replica, replicas_of_mariadb,
+                    insecure_and_missing_daemons, a_keyring_that_was_not_reloaded],
+                   cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

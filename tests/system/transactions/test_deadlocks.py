@@ -1,0 +1,201 @@
+#!/usr/bin/python3
+"""Deadlocks that no single database sees: one transaction of each is rolled back and can run again, and the others go on.
+
+usage: tests/system/transactions/test_deadlocks.py [PATTERN]   from the build folder
+"""
+import os
+import sys
+import threading
+import time
+
+import psycopg2
+import pymysql
+
+sys.dont_write_bytecode = True
+TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
+sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
+os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+import txcoord  # noqa: E402
+import txcoord.psycopg2  # noqa: E402
+from cases import check, run  # noqa: E402
+from cluster import Cluster, poll  # noqa: E402
+from enlisted import accounts  # noqa: E402
+
+WAITING = 24  # transactions that want one row
+TIMEOUT = 60  # of each transaction: what is not found waits for so long
+ADD = "UPDATE acct SET bal = bal + 1 WHERE id = {}"
+
+
+class Transaction:
+    """Locks one row, then waits for another one on a thread of its own."""
+
+    def __init__(self, client, rm, row):
+        self.tx = client.begin(timeout=TIMEOUT)
+        self.gtrid = self.tx.gtrid
+        self.error = None
+        self.tx.execute(rm, ADD.format(row))
+
+    def go_on(self, rm, row):
+        def work():
+            try:
+                self.tx.execute(rm, ADD.format(row))
+                self.tx.commit()
+            except txcoord.Error as error:
+                self.error = error
+            self.tx.close()
+        self.thread = threading.Thread(target=work)
+        self.thread.start()
+
+
+def one_is_rolled_back(transactions):
+    began = time.monotonic()
+    for transaction in transactions:
+        transaction.thread.join()
+    errors = [transaction.error for transaction in transactions if transaction.error]
+    check("one of them fails, and soon", len(errors) == 1 and time.monotonic() - began < TIMEOUT / 2, errors)
+    check("it is said to be a deadlock", errors[0].sqlstate == "40P01" and "deadlock" in errors[0].text, errors[0])
+    check("it can run again", errors[0].retryable)
+    others = [transaction.gtrid for transaction in transactions if transaction.error is not errors[0]]
+    check("the error names another one", any(gtrid in errors[0].text for gtrid in others), errors[0])
+
+
+def two_in_opposite_order(cluster, client):
+    for _ in range(5):
+        first, second = Transaction(client, "bank_pg", 1), Transaction(client, "bank_my", 1)
+        first.go_on("bank_my", 1)
+        second.go_on("bank_pg", 1)
+        one_is_rolled_back((first, second))
+
+
+def three_in_a_cycle(cluster, client):
+    first, second, third = (Transaction(client, rm, row) for rm, row in (("bank_pg", 1), ("bank_my", 1), ("bank_pg", 2)))
+    first.go_on("bank_my", 1)
+    second.go_on("bank_pg", 2)
+    third.go_on("bank_pg", 1)
+    one_is_rolled_back((first, second, third))
+
+
+def through_a_prepared_branch(cluster, client):
+    """A branch that its last statement has prepared keeps its locks, but in PostgreSQL no session."""
+    for rm, other in (("bank_pg", "bank_my"), ("bank_my", "bank_pg")):
+        first, second = client.begin(timeout=TIMEOUT), Transaction(client, other, 5)
+        first.execute(rm, ADD.format(5), last=True)
+        second.go_on(rm, 5)
+        began = time.monotonic()
+        try:
+            first.execute(other, ADD.format(5))
+            first.commit()
+            error = None
+        except txcoord.Error as failure:
+            error = failure
+        first.close()
+        second.thread.join()
+        failed = [one for one in (error, second.error) if one]
+        check("one of them fails, and soon", len(failed) == 1 and time.monotonic() - began < TIMEOUT / 2, failed)
+        check("it is a deadlock, and can run again", failed[0].sqlstate == "40P01" and failed[0].retryable, failed[0])
+
+
+def behind_a_session_of_others(cluster, client):
+    """It takes no part in global transactions, and is never the victim."""
+    first, second = Transaction(client, "bank_pg", 1), Transaction(client, "bank_my", 1)
+    sql = f"BEGIN; {ADD.format(2)}; {ADD.format(1)}; COMMIT"
+    stranger = threading.Thread(target=lambda: cluster.postgres.psql("-c", sql))
+    stranger.start()
+    poll(lambda: cluster.postgres.rows("SELECT 1 FROM pg_locks WHERE NOT granted"), 20, "the stranger waits")
+    first.go_on("bank_my", 1)
+    second.go_on("bank_pg", 2)
+    one_is_rolled_back((first, second))
+    stranger.join()
+
+
+def beside_a_busy_row(cluster, client):
+    """Each of many that wait for one row waits for all before it."""
+    holder = client.begin(timeout=TIMEOUT)
+    holder.execute("bank_pg", ADD.format(4))
+
+    def wait():
+        with client.begin(timeout=TIMEOUT) as tx:
+            tx.execute("bank_pg", ADD.format(4))
+
+    threads = [threading.Thread(target=wait) for _ in range(WAITING)]
+    for thread in threads:
+        thread.start()
+    poll(lambda: len(cluster.postgres.rows("SELECT DISTINCT pid FROM pg_locks WHERE NOT granted")) == WAITING, 30, "all wait")
+    two_in_opposite_order(cluster, client)
+    holder.rollback()
+    for thread in threads:
+        thread.join()
+
+
+def connections_of_the_program(cluster, client):
+    """The session that waits is ended, as if the connection was lost: txcoord.run connects again, and both transfers commit."""
+    meeting = threading.Barrier(2)
+    failed, threads = [], []
+
+    def work(order):
+        connections, first = {}, [True]
+
+        def function(tx):
+            for rm in order:
+                if rm not in connections or (connections[rm].closed if rm == "bank_pg" else not connections[rm].open):
+                    connections[rm] = (psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)
+                                       if rm == "bank_pg" else pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank"))
+                tx.enlist(rm, connections[rm])
+                connections[rm].cursor().execute(ADD.format(3))
+                if first.pop() if first else False:
+                    meeting.wait()
+
+        try:
+            txcoord.run(client, function, tries=12, timeout=TIMEOUT)
+        except Exception as error:  # pylint: disable=broad-exception-caught
+            failed.append(error)
+        for connection in connections.values():
+            connection.close()
+
+    balance = "SELECT bal FROM acct WHERE id = 3"
+    before, began = (cluster.postgres.rows(balance), cluster.mariadb.rows(balance)), time.monotonic()
+    for order in (("bank_pg", "bank_my"), ("bank_my", "bank_pg")):
+        threads.append(threading.Thread(target=work, args=(order,)))
+        threads[-1].start()
+    for thread in threads:
+        thread.join()
+    check("both transfers commit, and soon", not failed and time.monotonic() - began < TIMEOUT / 2, failed)
+    after = cluster.postgres.rows(balance), cluster.mariadb.rows(balance)
+    check("once", all(int(new[0][0]) == int(old[0][0]) + 2 for new, old in zip(after, before)), (before, after))
+
+
+def nobody_else_is_rolled_back(cluster, client):
+    """Eight clients wait for each other all the time, and always in the same order."""
+    errors, until = [], time.monotonic() + 8
+
+    def work():
+        while time.monotonic() < until:
+            try:
+                with client.begin(timeout=TIMEOUT) as tx:
+                    tx.execute("bank_pg", ADD.format(1))
+                    tx.execute("bank_my", ADD.format(1))
+            except txcoord.Error as error:
+                errors.append(error)
+
+    threads = [threading.Thread(target=work) for _ in range(8)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    check("every transaction commits", not errors, errors[:3])
+
+
+def main():
+    with Cluster(settings={"lock_timeout": f"{TIMEOUT}s"}) as cluster:
+        cluster.start_databases(rows=10)
+        accounts(cluster)
+        cluster.start_daemons()
+        with txcoord.Client(cluster.endpoint) as client:
+            status = run([two_in_opposite_order, three_in_a_cycle, through_a_prepared_branch, behind_a_session_of_others,
+                          beside_a_busy_row, connections_of_the_program, nobody_else_is_rolled_back],
+                         cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,195 @@
+#!/usr/bin/env python3
+"""A PostgreSQL that cannot prepare (max_prepared_transactions = 0) beside a MariaDB: the last resource of a transaction.
+
+usage: tests/system/transactions/test_last_resource.py [PATTERN]   from the build folder
+
+What dies at every point of such a commit, under load, is tests/system/crashes/crash_matrix --last-resource.
+"""
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+from cases import balances, check, run  # noqa: E402
+from cluster import Cluster, poll  # noqa: E402
+from enlisted import accounts, configuration  # noqa: E402
+
+AMOUNT = 5
+
+
+def transfer(mode="2pc", amount=AMOUNT):
+    return (f"\\begin 60000 {mode}", f"@bank_pg UPDATE acct SET bal = bal - {amount} WHERE id = 1;",
+            f"@bank_my UPDATE acct SET bal = bal + {amount} WHERE id = 1;", "\\commit")
+
+
+class Application:
+    """A transfer in a process of its own, which waits for its outcome."""
+
+    def __init__(self, cluster):
+        self.child = subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], text=True, stdin=subprocess.PIPE,
+                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=cluster.environment())
+        self.child.stdin.write("\n".join(transfer()) + "\n")
+        self.child.stdin.close()
+
+    def outcome(self):
+        text = self.child.stdout.read()
+        self.child.stdout.close()
+        return self.child.wait(120), text
+
+
+def markers(cluster):
+    return sorted(row[0] for row in cluster.postgres.rows("SELECT state FROM txcoord.branch"))
+
+
+def moved(before, amount=AMOUNT):
+    return before[0] - amount, before[1] + amount
+
+
+def clean(cluster):
+    poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() == 0, 30, "no branch waits any more")
+    poll(lambda: cluster.postgres.markers("committed") == 0, 30, "the markers of commits are swept")
+
+
+def it_commits_with_the_others(cluster):
+    before = balances(cluster)
+    code, out, err = cluster.txsql(*transfer())
+    check("the transfer commits", code == 0, out + err)
+    check("both sides", balances(cluster) == moved(before), balances(cluster))
+    clean(cluster)
+    check("no marker is left", markers(cluster) == [], markers(cluster))
+
+
+def its_refusal_rolls_back_all(cluster):
+    before = balances(cluster)
+    code, out, err = cluster.txsql(*transfer(amount=10 ** 9))
+    check("it is rolled back", code != 0, out + err)
+    check("neither side", balances(cluster) == before, balances(cluster))
+    clean(cluster)
+
+
+def a_deferred_constraint_says_no_at_the_very_end(cluster):
+    """The only thing that can still fail behind all other votes."""
+    cluster.postgres.psql("-c", "CREATE TABLE IF NOT EXISTS one (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
+                                "TRUNCATE one; INSERT INTO one VALUES (1); GRANT ALL ON one TO txagent")
+    before = balances(cluster)
+    code, out, err = cluster.txsql("\\begin 60000", "@bank_pg INSERT INTO one VALUES (1);",
+                                   "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", "\\commit")
+    check("it is rolled back", code != 0 and "duplicate key" in out + err, out + err)
+    check("MariaDB's side, too", balances(cluster) == before, balances(cluster))
+    clean(cluster)
+
+
+def other_modes_are_refused(cluster):
+    for mode in ("paxos", "3pc"):
+        code, out, err = cluster.txsql(*transfer(mode))
+        check(f"{mode} is refused", code != 0 and "only in transactions of mode 2pc" in out + err, out + err)
+    clean(cluster)
+
+
+def killed(cluster, name, point, *also):
+    """The transfer, while a daemon dies at a crash point; returns what the application was told."""
+    cluster.processes[name].stop()
+    cluster.restart(name, "--crash-at", f"{point}:1")
+    cluster.wait_ready()
+    application = Application(cluster)
+    poll(lambda: not cluster.processes[name].running(), 60, f"{name} dies at {point}")
+    for step in also:
+        step()
+    cluster.restart(name)
+    cluster.wait_ready()
+    return application.outcome()
+
+
+def its_connections_are_not_enlisted(cluster):
+    """The application's own connection at it could not be prepared."""
+    before = balances(cluster)
+    program = os.path.join(cluster.build, "doc/examples/enlisted")
+    done = subprocess.run([program, cluster.endpoint, cluster.postgres.conninfo("app"), cluster.mariadb.socket, "app"], text=True,
+                          capture_output=True, timeout=60, env=cluster.environment(), check=False)
+    check("it is refused", done.returncode == 1 and "is a last resource, which only its agent can commit" in done.stdout,
+          done.stdout + done.stderr)
+    check("neither side", balances(cluster) == before, balances(cluster))
+
+
+def an_agent_that_dies_behind_its_commit_finds_the_marker(cluster):
+    before = balances(cluster)
+    code, text = killed(cluster, "agent_pg", "work.after.PREPARE",
+                        lambda: check("it has committed", markers(cluster) == ["committed"], markers(cluster)))
+    check("the transfer commits", code == 0 and "committed" in text, text)
+    check("both sides", balances(cluster) == moved(before), balances(cluster))
+    clean(cluster)
+
+
+def an_agent_that_dies_before_its_commit_rules_it_out(cluster):
+    before = balances(cluster)
+    code, text = killed(cluster, "agent_pg", "work.before.PREPARE")
+    check("the transfer is rolled back", code != 0 and "rolled back" in text, text)
+    check("neither side", balances(cluster) == before, balances(cluster))
+    clean(cluster)
+    check("a marker keeps a late commit out", markers(cluster) == ["refused"], markers(cluster))
+
+
+def a_coordinator_that_dies_behind_its_intent_asks_again(cluster):
+    before = balances(cluster)
+    code, text = killed(cluster, "txcoord", "append.after.INTENT")
+    check("the transfer commits", code == 0 and "committed" in text, text)
+    check("both sides", balances(cluster) == moved(before), balances(cluster))
+    clean(cluster)
+
+
+def an_agent_without_the_table_says_what_to_run(cluster):
+    cluster.postgres.psql("-c", "ALTER TABLE txcoord.branch RENAME TO elsewhere")
+    cluster.processes["agent_pg"].stop()
+    cluster.restart("agent_pg")
+    poll(lambda: "txctl setup" in cluster.tail("agent_pg", 10000), 30, "the agent says why")
+    cluster.postgres.psql("-c", "ALTER TABLE txcoord.elsewhere RENAME TO branch")
+    cluster.wait_ready()
+
+
+def example(cluster, name, *arguments, **environment):
+    """Runs one of the documentation's."""
+    done = subprocess.run([os.path.join(cluster.build, "doc/examples", name), *arguments], text=True, capture_output=True,
+                          timeout=60, env=cluster.environment() | environment, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
+def the_example_runs(cluster):
+    before = balances(cluster)
+    code, said = example(cluster, "last_resource", cluster.endpoint)
+    check("status", code == 0, said)
+    check("what it says", "5: committed" in said and "acct_bal_check" in said and "only in transactions of mode 2pc" in said, said)
+    check("moved", balances(cluster) == moved(before), balances(cluster))
+    clean(cluster)
+    print(said.strip())
+
+
+def programs_of_tx_have_it_too(cluster):
+    """Statements that agents run, as ever; a connection of the program's own cannot be one, and that is said."""
+    before = balances(cluster)
+    config = configuration(cluster, user="txagent")
+    code, said = example(cluster, "tx", **config)
+    check("three transfers", code == 0 and said.count("transfer: 0\n") == 3, said)
+    check("moved", balances(cluster) == moved(before, 15), balances(cluster))
+    code, said = example(cluster, "tx_connections", **config)
+    check("tx_begin fails", code == 1 and "tx_begin: -7: " in said and '"bank_pg" is a last resource' in said, said)
+    clean(cluster)
+
+
+def main():
+    with Cluster(settings={"last_resource": True, "lease": "60s"}) as cluster:
+        cluster.start_databases(rows=10, balance=1000)
+        accounts(cluster)
+        cluster.start_daemons()
+        slots = cluster.postgres.psql("-c", "SHOW max_prepared_transactions")
+        check("this PostgreSQL prepares nothing", slots == "0", slots)
+        return run([it_commits_with_the_others, its_refusal_rolls_back_all, a_deferred_constraint_says_no_at_the_very_end,
+                    other_modes_are_refused, its_connections_are_not_enlisted,
+                    an_agent_that_dies_behind_its_commit_finds_the_marker,
+                    an_agent_that_dies_before_its_commit_rules_it_out,
+                    a_coordinator_that_dies_behind_its_intent_asks_again, the_example_runs, programs_of_tx_have_it_too,
+                    an_agent_without_the_table_says_what_to_run],
+                   cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

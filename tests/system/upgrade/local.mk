@@ -1,0 +1,12 @@
+# What earlier releases have written, and a group whose replicas have different versions.
+# txcoord_next is the coordinator as the next release may have it (src/base/version.h).
+check_PROGRAMS += tests/system/upgrade/txcoord_next
+TESTS += tests/system/upgrade/rolling_upgrade
+PLAIN_TESTS += tests/system/upgrade/test_formats.py
+EXTRA_DIST += tests/system/upgrade/rolling_upgrade tests/system/upgrade/test_formats.py tests/formats
+
+tests_system_upgrade_txcoord_next_SOURCES = $(src_txcoord_txcoord_SOURCES) src/wire/frame.c src/wire/rows.c \
+	src/log/format.c src/log/segment.c
+tests_system_upgrade_txcoord_next_CPPFLAGS = $(AM_CPPFLAGS) -DVERSION_READS=3
+tests_system_upgrade_txcoord_next_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS) $(PROTOBUF_C_CFLAGS)
+tests_system_upgrade_txcoord_next_LDADD = $(src_txcoord_txcoord_LDADD)

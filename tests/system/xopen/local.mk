@@ -1,0 +1,34 @@
+# Programs of the X/Open TX interface, and resource managers with an XA switch.
+if HAVE_PGSQL
+if HAVE_MYSQL
+check_PROGRAMS += tests/system/xopen/tx_connection_calls tests/system/xopen/tx_lost tests/system/xopen/xa_transfer
+TESTS += tests/system/xopen/test_tx.py tests/system/xopen/test_tx_connections.py tests/system/xopen/test_xa.py
+endif
+endif
+check_PROGRAMS += tests/system/xopen/tx_calls tests/system/xopen/tx_outcomes
+EXTRA_DIST += tests/system/xopen/test_tx.py tests/system/xopen/test_tx_connections.py tests/system/xopen/test_xa.py
+
+tests_system_xopen_tx_calls_SOURCES = tests/system/xopen/tx_calls.c
+tests_system_xopen_tx_calls_LDADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord.la
+
+tests_system_xopen_tx_outcomes_SOURCES = tests/system/xopen/tx_outcomes.c
+tests_system_xopen_tx_outcomes_LDADD = $(tests_system_xopen_tx_calls_LDADD)
+
+# With connections of the thread's own.
+tx_connections_libs = src/libtxcoord-tx/libtxcoord-tx-pg.la src/libtxcoord-tx/libtxcoord-tx-mysql.la \
+	src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS) $(MYSQL_LIBS)
+
+tests_system_xopen_tx_connection_calls_SOURCES = tests/system/xopen/tx_connection_calls.c
+tests_system_xopen_tx_connection_calls_CPPFLAGS = $(AM_CPPFLAGS) $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
+tests_system_xopen_tx_connection_calls_LDADD = $(tx_connections_libs)
+
+tests_system_xopen_tx_lost_SOURCES = tests/system/xopen/tx_lost.c
+tests_system_xopen_tx_lost_CPPFLAGS = $(tests_system_xopen_tx_connection_calls_CPPFLAGS)
+tests_system_xopen_tx_lost_LDADD = $(tx_connections_libs)
+
+EXTRA_tests_system_xopen_tx_connection_calls_DEPENDENCIES = tests/lib/txc_file_xa.la
+
+EXTRA_tests_system_xopen_xa_transfer_DEPENDENCIES = tests/lib/txc_file_xa.la
+tests_system_xopen_xa_transfer_SOURCES = tests/system/xopen/xa_transfer.c
+tests_system_xopen_xa_transfer_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib
+tests_system_xopen_xa_transfer_LDADD = src/libtxcoord/libtxcoord-xa.la src/libtxcoord/libtxcoord.la

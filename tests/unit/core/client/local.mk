@@ -1,0 +1,20 @@
+# Unit tests of src/core/client.
+if HAVE_CMOCKA
+check_PROGRAMS += tests/unit/core/client/test_core_session tests/unit/core/client/test_core_ticket \
+	tests/unit/core/client/test_core_owner
+TESTS += tests/unit/core/client/test_core_session tests/unit/core/client/test_core_ticket \
+	tests/unit/core/client/test_core_owner
+endif
+
+tests_unit_core_client_test_core_session_SOURCES = tests/unit/core/client/test_core_session.c
+tests_unit_core_client_test_core_session_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_session_LDADD = $(core_ldadd)
+
+tests_unit_core_client_test_core_ticket_SOURCES = tests/unit/core/client/test_core_ticket.c
+tests_unit_core_client_test_core_ticket_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_ticket_LDADD = $(core_ldadd)
+
+tests_unit_core_client_test_core_owner_SOURCES = tests/unit/core/client/test_core_owner.c
+tests_unit_core_client_test_core_owner_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_owner_LDADD = src/core/client/libclient.la src/core/common/libcommon.la \
+	src/base/libbase.la $(CMOCKA_LIBS)

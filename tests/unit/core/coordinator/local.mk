@@ -1,0 +1,52 @@
+# Unit tests of src/core/coordinator.
+if HAVE_CMOCKA
+check_PROGRAMS += tests/unit/core/coordinator/test_core_votes tests/unit/core/coordinator/test_core_past \
+	tests/unit/core/coordinator/test_core_member tests/unit/core/coordinator/test_core_replica \
+	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
+	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
+	tests/unit/core/coordinator/test_core_sweep
+TESTS += tests/unit/core/coordinator/test_core_votes tests/unit/core/coordinator/test_core_past \
+	tests/unit/core/coordinator/test_core_member tests/unit/core/coordinator/test_core_replica \
+	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
+	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
+	tests/unit/core/coordinator/test_core_sweep
+endif
+
+tests_unit_core_coordinator_test_core_votes_SOURCES = tests/unit/core/coordinator/test_core_votes.c
+tests_unit_core_coordinator_test_core_votes_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_votes_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_last_SOURCES = tests/unit/core/coordinator/test_core_last.c
+tests_unit_core_coordinator_test_core_last_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_last_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_replica_SOURCES = tests/unit/core/coordinator/test_core_replica.c
+tests_unit_core_coordinator_test_core_replica_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_replica_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_deadlock_SOURCES = tests/unit/core/coordinator/test_core_deadlock.c
+tests_unit_core_coordinator_test_core_deadlock_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_deadlock_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_told_SOURCES = tests/unit/core/coordinator/test_core_told.c
+tests_unit_core_coordinator_test_core_told_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_told_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_leader_SOURCES = tests/unit/core/coordinator/test_core_leader.c \
+	tests/unit/test.h
+tests_unit_core_coordinator_test_core_leader_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_leader_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_past_SOURCES = tests/unit/core/coordinator/test_core_past.c tests/unit/test.h
+tests_unit_core_coordinator_test_core_past_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_past_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_member_SOURCES = tests/unit/core/coordinator/test_core_member.c
+tests_unit_core_coordinator_test_core_member_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_member_LDADD = $(core_ldadd)
+
+tests_unit_core_coordinator_test_core_sweep_SOURCES = tests/unit/core/coordinator/test_core_sweep.c tests/unit/test.h
+tests_unit_core_coordinator_test_core_sweep_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_sweep_LDADD = src/core/coordinator/libcoordinator.la src/core/paxos/libpaxos.la \
+	src/core/names/libnames.la src/wire/libwire.la src/core/common/libcommon.la src/base/libbase.la \
+	$(PROTOBUF_C_LIBS) $(CMOCKA_LIBS)

@@ -1,0 +1,1317 @@
+/*
+ * The leader and the databases: the choice of an agent, sweeps, cursors, and the check of the log.
+ *
+ * The tests play the agents and the application themselves, message by message.
+ */
+#include "../../test.h"
+
+#include "base/mem.h"
+#include "core/common/markers.h"
+#include "core/common/quorum.h"
+#include "core/coordinator/replica.h"
+#include "wire/codec.h"
+
+enum {
+    A,
+    B,
+    RMS,
+    CLIENT = 1,
+    AGENT = 2,
+    SPARE = 3,
+    LOCK = 0x10c,
+    SPARE_LOCK = 0x5ba,
+    LOG_MAX = 8192,
+    SENT_MAX = 64
+};
+enum { CLUSTER = 0xc1, KEEP_MS = 60000 };
+
+static const char *const s_rms[RMS] = {"bank_a", "bank_b"};
+
+static struct {
+    replica_t *replica;
+    replica_config_t config;
+    uint64_t now_ms, session;
+    entry_t log[LOG_MAX];
+    unsigned log_size;
+    unsigned records[REC_TYPES]; /* how many were written */
+    msg_t *sent[SENT_MAX];       /* the messages of the last step */
+    unsigned n_sent;
+    rm_entry_t offers[RMS];
+    cursor_t cursors[RMS];
+    bool disk_is_slow; /* entries do not become durable by themselves */
+} w;
+
+/* --- the leader ------------------------------------------------------------------------ */
+
+static void s_forget_sent (void)
+{
+    while (w.n_sent > 0)
+        msg_destroy (&w.sent[--w.n_sent]);
+}
+
+static int s_step_on (event_t event)
+{
+    update_t update;
+    uint64_t number = 0;
+    update_init (&update);
+    event.now_ms = event.wall_ms = w.now_ms;
+    int rc = replica_step (w.replica, &event, &update);
+    for (uint32_t i = 0; i < update.n_entries; i++) {
+        assert_true (w.log_size < LOG_MAX);
+        entry_t *entry = &w.log[w.log_size++];
+        *entry = update.entries[i];
+        entry->bytes = mem_alloc (entry->size + 1);
+        if (entry->size)
+            memcpy (entry->bytes, update.entries[i].bytes, entry->size);
+        w.records[entry->kind]++;
+        number = entry->number;
+    }
+    for (uint32_t i = 0; i < update.n_messages && w.n_sent < SENT_MAX; i++)
+        w.sent[w.n_sent++] = msg_copy (&update.messages[i]);
+    update_fini (&update);
+    if (number && !w.disk_is_slow)
+        s_step_on ((event_t){.type = EVENT_DURABLE, .number = number});
+    return rc;
+}
+
+static int s_step (event_t event)
+{
+    s_forget_sent();
+    return s_step_on (event);
+}
+
+static void s_send (uint64_t route, msg_t message)
+{
+    message.route = route;
+    s_step ((event_t){.type = EVENT_MESSAGE, .message = &message});
+}
+
+/* Returns the last message of this type that the last step has sent, or NULL. */
+static const msg_t *s_sent (msg_type_t type)
+{
+    for (unsigned i = w.n_sent; i-- > 0;)
+        if (w.sent[i]->type == type)
+            return w.sent[i];
+    return NULL;
+}
+
+static const msg_t *s_expect (msg_type_t type)
+{
+    if (!s_sent (type))
+        fail_msg ("no %s was sent", msg_name (type));
+    return s_sent (type);
+}
+
+static replica_status_t s_status (void)
+{
+    replica_status_t status;
+    replica_status (w.replica, &status);
+    return status;
+}
+
+/* The messages of all ticks count as those of one step. */
+static void s_pass (uint64_t ms)
+{
+    s_forget_sent();
+    for (uint64_t until_ms = w.now_ms + ms; w.now_ms < until_ms;) {
+        uint64_t next_ms = replica_next_ms (w.replica);
+        w.now_ms = next_ms > until_ms ? until_ms : next_ms > w.now_ms ? next_ms : w.now_ms + 1;
+        s_step_on ((event_t){.type = EVENT_TICK});
+    }
+}
+
+static void s_new_replica (void)
+{
+    replica_destroy (&w.replica);
+    w.config.seed++;
+    w.replica = replica_new (&w.config);
+}
+
+static void s_cut_log (unsigned size)
+{
+    while (w.log_size > size)
+        free (w.log[--w.log_size].bytes);
+}
+
+/* Starts a new leader on the first entries of the log. */
+static void s_restore_log (unsigned size)
+{
+    s_cut_log (size);
+    s_new_replica();
+    for (unsigned i = 0; i < w.log_size; i++)
+        assert_int_equal (replica_replay (w.replica, &w.log[i]), TXC_OK);
+    w.now_ms++;
+    s_step ((event_t){.type = EVENT_START});
+}
+
+static void s_restart_from_snapshot (void)
+{
+    uint64_t slot;
+    parts_t parts = replica_snapshot (w.replica, &slot);
+    uint8_t *bytes = mem_alloc (parts.size);
+    parts_read (&parts, 0, bytes, parts.size);
+    s_new_replica();
+    assert_int_equal (replica_restore (w.replica, bytes, parts.size), TXC_OK);
+    free (bytes);
+    parts_clear (&parts);
+    s_step ((event_t){.type = EVENT_START});
+}
+
+/* --- the agents ------------------------------------------------------------------------ */
+
+static void s_hello (void)
+{
+    s_send (AGENT, (msg_t){.type = MSG_AGENT_HELLO,
+                           .agent_hello = {
+                               .agent = "agent", .incarnation = 1, .n_entries = RMS, .entries = w.offers}});
+}
+
+static void s_hello_spare (uint64_t database)
+{
+    rm_entry_t offer = {
+        .rm = "bank_a", .up = true, .markers = true, .lock = SPARE_LOCK, .database = database};
+    s_send (SPARE,
+            (msg_t){.type = MSG_AGENT_HELLO,
+                    .agent_hello = {.agent = "spare", .incarnation = 2, .n_entries = 1, .entries = &offer}});
+}
+
+static msg_t s_about (msg_type_t type, int rm, gtrid_t gtrid)
+{
+    msg_t message = {
+        .type = (uint8_t) type, .epoch = s_status().epoch, .gtrid = gtrid, .token = 10 + (uint64_t) rm};
+    copy_text (message.rm, sizeof message.rm, s_rms[rm]);
+    return message;
+}
+
+/* Sends SWEEP_REQUEST, and moves the cursor as the answer says.  count -1: the request has no markers. */
+static const msg_t *s_request (int rm, const marker_t *markers, int count)
+{
+    msg_t request = s_about (MSG_SWEEP_REQUEST, rm, (gtrid_t){0});
+    request.sweep_request.lock = w.offers[rm].lock;
+    request.sweep_request.cursor = w.cursors[rm];
+    request.sweep_request.has_markers = count >= 0;
+    request.body = count > 0 ? markers_pack (markers, (size_t) count) : NULL;
+    s_send (AGENT, request);
+    blob_destroy (&request.body);
+    if (!s_sent (MSG_SWEEP)) /* the leader has taken a higher epoch */
+        return s_request (rm, markers, count);
+    w.cursors[rm] = s_sent (MSG_SWEEP)->sweep.to;
+    return s_sent (MSG_SWEEP);
+}
+
+static const msg_t *s_sweep (int rm)
+{
+    return s_request (rm, NULL, -1);
+}
+
+/* The database shows the marker of this transaction. */
+static const msg_t *s_show (int rm, gtrid_t gtrid)
+{
+    marker_t marker = marker_of (&gtrid, 10 + (uint64_t) rm, MARKER_COMMITTED);
+    return s_request (rm, &marker, 1);
+}
+
+static void s_accept (int rm)
+{
+    s_sweep (rm);
+    assert_int_equal (s_request (rm, NULL, 0)->sweep.standing, STANDING_ACCEPTED);
+}
+
+static void s_serve (void)
+{
+    s_hello();
+    s_accept (A);
+    s_accept (B);
+}
+
+static unsigned s_count (const msg_t *sweep, marker_kind_t kind)
+{
+    unsigned count = 0;
+    for (size_t i = 0; i < markers_count (sweep->body); i++)
+        count += markers_at (sweep->body, i).kind == kind;
+    return count;
+}
+
+static void s_vote (int rm, gtrid_t gtrid, vote_t vote, uint64_t lock)
+{
+    msg_t message = s_about (MSG_VOTE, rm, gtrid);
+    message.vote.vote = (uint8_t) vote;
+    message.vote.cast = message.epoch;
+    message.vote.lock = lock;
+    message.vote.marked = true;
+    s_send (AGENT, message);
+}
+
+static void s_done (msg_type_t type, int rm, gtrid_t gtrid, vote_t outcome, heur_t heur)
+{
+    msg_t message = s_about (type, rm, gtrid);
+    message.phase2_done.outcome = (uint8_t) outcome;
+    message.phase2_done.heur = (uint8_t) heur;
+    message.phase2_done.lock = LOCK;
+    message.phase2_done.marked = true;
+    s_send (type == MSG_OWNER_DONE ? CLIENT : AGENT, message);
+}
+
+/* Asks about a prepared branch.  Returns TXC_OK, TXC_ROLLED_BACK, or the code of INQUIRY_PENDING. */
+static int s_inquire (int rm, gtrid_t gtrid, uint64_t swept_slot, bool unvoted)
+{
+    msg_t message = s_about (MSG_INQUIRY, rm, gtrid);
+    message.inquiry.swept_slot = swept_slot;
+    message.inquiry.unvoted = unvoted;
+    s_send (AGENT, message);
+    if (s_sent (MSG_PHASE2_COMMIT))
+        return TXC_OK;
+    return s_sent (MSG_PHASE2_ROLLBACK) ? TXC_ROLLED_BACK
+                                        : s_expect (MSG_INQUIRY_PENDING)->inquiry_pending.code;
+}
+
+/* --- the application ------------------------------------------------------------------- */
+
+static void s_open (void)
+{
+    s_send (CLIENT, (msg_t){.type = MSG_SESSION_OPEN, .session_open.nonce = test_random() | 1});
+    w.session = s_expect (MSG_SESSION_OPENED)->session_opened.session;
+}
+
+static void s_close (void)
+{
+    s_send (CLIENT, (msg_t){.type = MSG_SESSION_CLOSE, .session_close = {w.session, CLUSTER}});
+}
+
+static const msg_t *s_keep_alive (uint64_t session, uint64_t low)
+{
+    s_send (CLIENT,
+            (msg_t){.type = MSG_SESSION_KEEPALIVE,
+                    .session_keepalive = {.session = session, .cluster = CLUSTER, .low = low, .probe = 77}});
+    return s_expect (MSG_SESSION_ALIVE);
+}
+
+static gtrid_t s_gtrid (uint64_t n)
+{
+    return (gtrid_t){CLUSTER, w.session, n, MODE_2PC, false};
+}
+
+/* Sends COMMIT or ROLLBACK for two branches that are like the model. */
+static void s_ask (msg_type_t type, gtrid_t gtrid, branch_ref_t model)
+{
+    branch_ref_t branches[RMS] = {model, model};
+    for (int rm = 0; rm < RMS; rm++) {
+        copy_text (branches[rm].rm, sizeof branches[rm].rm, s_rms[rm]);
+        branches[rm].token = 10 + (uint64_t) rm;
+    }
+    msg_t message = {.type = (uint8_t) type, .gtrid = gtrid};
+    if (type == MSG_COMMIT) {
+        message.commit.branches = branches;
+        message.commit.n_branches = RMS;
+        message.commit.timeout_ms = 5000;
+    } else {
+        message.rollback.branches = branches;
+        message.rollback.n_branches = RMS;
+    }
+    s_send (CLIENT, message);
+}
+
+static branch_ref_t s_yes (bool owned)
+{
+    return (branch_ref_t){.vote = VOTE_YES,
+                          .vote_epoch = s_status().epoch,
+                          .lock = LOCK,
+                          .marked = true,
+                          .owned = owned,
+                          .count = !owned};
+}
+
+static gtrid_t s_decide (uint64_t n)
+{
+    s_ask (MSG_COMMIT, s_gtrid (n), s_yes (false));
+    s_expect (MSG_PHASE2_COMMIT);
+    return s_gtrid (n);
+}
+
+static gtrid_t s_commit (uint64_t n)
+{
+    gtrid_t gtrid = s_decide (n);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_OK);
+    return gtrid;
+}
+
+static int s_outcome (gtrid_t gtrid)
+{
+    s_send (CLIENT, (msg_t){.type = MSG_OUTCOME_QUERY, .gtrid = gtrid});
+    return s_expect (MSG_OUTCOME)->outcome.code;
+}
+
+static int s_resolve (gtrid_t gtrid, vote_t vote)
+{
+    s_step ((event_t){.type = EVENT_RESOLVE, .gtrid = gtrid, .vote = (uint8_t) vote, .route = 9});
+    for (unsigned i = 0; i < w.n_sent; i++)
+        if (w.sent[i]->route == 9)
+            return w.sent[i]->outcome.code;
+    return TXC_PENDING;
+}
+
+/* Lets the history forget every transaction so far. */
+static void s_forget (void)
+{
+    s_close();
+    s_pass (2 * KEEP_MS);
+    assert_int_equal (s_status().history, 0);
+    s_open();
+}
+
+static int s_setup (void **state)
+{
+    (void) state;
+    memset (&w, 0, sizeof w);
+    w.config = (replica_config_t){.id = 1,
+                                  .new_cluster = CLUSTER,
+                                  .codec = &record_codec,
+                                  .keep_ms = KEEP_MS,
+                                  .lease_ms = 3600000,
+                                  .max_unswept = 3};
+    w.now_ms = 1000;
+    for (int rm = 0; rm < RMS; rm++) {
+        w.offers[rm] = (rm_entry_t){.up = true, .markers = true, .lock = LOCK, .database = 1 + (uint64_t) rm};
+        copy_text (w.offers[rm].rm, sizeof w.offers[rm].rm, s_rms[rm]);
+    }
+    s_restore_log (0);
+    s_serve();
+    s_open();
+    return 0;
+}
+
+static int s_teardown (void **state)
+{
+    (void) state;
+    s_forget_sent();
+    s_cut_log (0);
+    replica_destroy (&w.replica);
+    return 0;
+}
+
+/* --- sweeps ------------------------------------------------------------------------------ */
+
+static void a_marker_is_not_swept_while_phase_2_may_need_it (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_decide (1);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    assert_null (s_show (A, gtrid)->body);
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
+    assert_null (s_sent (MSG_ENDED)); /* the agent remembers nothing of a two-phase commit */
+    const msg_t *sweep = s_show (A, gtrid);
+    assert_int_equal (markers_count (sweep->body), 1);
+    marker_t marker = markers_at (sweep->body, 0);
+    gtrid_t listed = marker_gtrid (&marker, CLUSTER);
+    assert_true (gtrid_equal (&listed, &gtrid) && marker.token == 10 && marker.kind == MARKER_COMMITTED);
+    assert_int_equal (w.records[REC_HEURISTIC], 0);
+}
+
+static void a_swept_commit_is_not_listed_again_and_called_lost (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_commit (1);
+    assert_int_equal (s_count (s_sweep (A), MARKER_COMMITTED), 1);
+    s_pass (KEEP_MS / 2);
+    s_keep_alive (w.session, 2); /* the outcome leaves the table, and enters the history once more */
+    assert_null (s_sweep (A)->body);
+    s_pass (KEEP_MS * 3 / 4);
+    assert_int_equal (s_outcome (gtrid), TXC_OK);
+}
+
+static void a_missing_marker_after_the_end_is_no_heuristic (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_commit (1);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_ROLLED_BACK);
+    assert_int_equal (s_outcome (gtrid), TXC_OK);
+    gtrid = s_decide (2);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_ROLLED_BACK);
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
+    assert_int_equal (s_outcome (gtrid), TXC_MIXED);
+    assert_int_equal (s_count (s_sweep (A), MARKER_COMMITTED),
+                      2); /* so the sweep lists the second one as lost */
+}
+
+static void a_restored_database_is_checked_for_every_commit_in_parts (void **state)
+{
+    (void) state;
+    cursor_t backup = w.cursors[A];
+    for (uint64_t n = 1; n <= SWEEP_MAX + 10; n++)
+        s_commit (n);
+    s_restart_from_snapshot();
+    s_hello();
+    for (int restores = 0; restores < 2; restores++) {
+        w.cursors[A] = backup;
+        const msg_t *sweep = s_sweep (A);
+        assert_true (sweep->sweep.more);
+        assert_int_equal (s_count (sweep, MARKER_COMMITTED), SWEEP_MAX);
+        sweep = s_sweep (A);
+        assert_false (sweep->sweep.more || sweep->sweep.to.gap);
+        assert_int_equal (s_count (sweep, MARKER_COMMITTED), 10);
+    }
+}
+
+/* The tables of txcoord are created again in bank_a, so it has a new identity and no cursor. */
+static void s_replace_tables (void)
+{
+    w.offers[A].database += 100;
+    w.cursors[A] = (cursor_t){0};
+    s_hello();
+}
+
+/* Sweeps bank_a from the beginning of the history. */
+static void s_expect_due (unsigned unsure, unsigned committed)
+{
+    w.cursors[A] = (cursor_t){0};
+    const msg_t *sweep = s_sweep (A);
+    assert_int_equal (s_count (sweep, MARKER_UNSURE), unsure);
+    assert_int_equal (s_count (sweep, MARKER_COMMITTED), committed);
+}
+
+static void new_tables_do_not_make_good_commits_lost (void **state)
+{
+    (void) state;
+    s_commit (1);
+    s_replace_tables();
+    s_expect_due (1, 0);
+    s_accept (A);
+    s_commit (2);
+    s_expect_due (1, 1);
+    assert_int_equal (s_count (s_sweep (B), MARKER_COMMITTED), 2);
+    s_restore_log (w.log_size);
+    s_hello();
+    s_expect_due (1, 1);
+    s_restart_from_snapshot();
+    s_hello();
+    s_expect_due (1, 1);
+}
+
+static void s_forget_agent (void)
+{
+    s_pass (6000);
+    assert_int_equal (s_step ((event_t){.type = EVENT_AGENT_FORGET, .text = "agent"}), TXC_OK);
+    s_restart_from_snapshot();
+}
+
+static void agent_forget_neither_hides_nor_invents_new_tables (void **state)
+{
+    (void) state;
+    s_commit (1);
+    s_forget_agent();
+    s_hello();
+    s_expect_due (0, 1);
+    s_forget_agent();
+    s_replace_tables();
+    s_expect_due (1, 0);
+    s_forget_agent();
+    s_hello();
+    s_expect_due (1, 0);
+}
+
+static void a_commit_learned_from_members_leaves_no_marker (void **state)
+{
+    (void) state;
+    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_YES;
+    decided.member.branches = members;
+    decided.member.n_branches = RMS;
+    s_send (AGENT, decided);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
+    s_expect (MSG_ENDED);
+    assert_int_equal (markers_at (s_sweep (B)->body, 0).letter, gtrid_letter (&gtrid));
+}
+
+/* Neither the Commit nor the End says who has a marker, so the later report must. */
+static void a_learned_commit_that_an_operator_has_ended_is_still_checked (void **state)
+{
+    (void) state;
+    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_YES;
+    decided.member.branches = members;
+    decided.member.n_branches = RMS;
+    s_send (AGENT, decided);
+    assert_int_equal (s_resolve (gtrid, VOTE_YES), TXC_OK);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    assert_int_equal (s_count (s_sweep (A), MARKER_COMMITTED), 1);
+    s_show (B, gtrid);
+    assert_int_equal (s_count (s_sweep (B), MARKER_COMMITTED), 1);
+}
+
+static void one_phase_markers_stay_while_the_library_may_ask (void **state)
+{
+    (void) state;
+    marker_t marker = {.session = w.session, .letter = MODE_2PC, .kind = MARKER_ONE_PHASE};
+    assert_int_equal (s_keep_alive (w.session, 5)->session_alive.probe, 77);
+    assert_int_equal (markers_at (s_request (A, &marker, 1)->body, 0).n, 5);
+    s_close();
+    assert_true (markers_at (s_request (A, &marker, 1)->body, 0).n == UINT64_MAX);
+}
+
+static void a_dead_database_loses_no_entry_and_stops_no_forgetting (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_commit (1);
+    s_commit (2);
+    s_commit (3);
+    s_sweep (A);
+    s_sweep (A); /* the leader learns the new cursor */
+    s_forget();
+    s_restart_from_snapshot();
+    s_hello();
+    s_ask (MSG_COMMIT, s_gtrid (1), s_yes (false));
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_EOVERLOAD);
+    assert_string_equal (s_sent (MSG_OUTCOME)->error->rm, "bank_b");
+    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false), TXC_OK); /* a replica has it prepared */
+    const msg_t *sweep = s_sweep (B);
+    assert_int_equal (s_count (sweep, MARKER_COMMITTED), 3);
+    assert_false (sweep->sweep.to.gap);
+    s_serve();
+    s_commit (1);
+}
+
+static void an_old_backup_does_not_roll_back_a_forgotten_commit (void **state)
+{
+    (void) state;
+    cursor_t backup = w.cursors[A];
+    gtrid_t gtrid = s_commit (1), never = s_gtrid (2);
+    s_sweep (A);
+    s_sweep (A); /* the leader learns the new cursor */
+    s_forget();
+    assert_int_equal (s_inquire (A, never, w.cursors[A].slot, false), TXC_ROLLED_BACK);
+    s_pass (KEEP_MS);
+    assert_int_equal (s_inquire (A, gtrid, backup.slot, false), TXC_FORGOTTEN);
+    assert_int_equal (s_inquire (A, gtrid, 0, false), TXC_FORGOTTEN);
+    w.cursors[A] = backup;
+    assert_true (s_sweep (A)->sweep.to.gap);
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    const msg_t *sweep = s_show (A, gtrid);
+    assert_true (sweep->sweep.to.gap);
+    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
+    assert_int_equal (w.records[REC_HEURISTIC], 0);
+}
+
+static void a_commit_by_hand_is_reported_and_its_marker_goes (void **state)
+{
+    (void) state;
+    gtrid_t aborted = s_gtrid (1), presumed = s_gtrid (2);
+    s_ask (MSG_ROLLBACK, aborted, (branch_ref_t){.vote = VOTE_NO});
+    s_show (A, aborted);
+    assert_int_equal (s_count (s_show (A, aborted), MARKER_HEURISTIC), 1);
+    assert_int_equal (s_outcome (aborted), TXC_MIXED);
+    assert_null (s_show (A, presumed)->body); /* the transaction can still commit */
+    assert_int_equal (w.records[REC_HEURISTIC], 1);
+    s_close();
+    s_show (A, presumed);
+    assert_int_equal (s_count (s_show (A, presumed), MARKER_HEURISTIC), 1);
+    assert_int_equal (s_outcome (presumed), TXC_MIXED);
+    assert_int_equal (w.records[REC_HEURISTIC], 2);
+}
+
+/* The sweep would commit the branch, because it is listed and prepared. */
+static void a_branch_that_an_operator_has_rolled_back_is_not_swept (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_decide (1);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_OK);
+    assert_int_equal (s_count (s_sweep (A), MARKER_COMMITTED), 1);
+    assert_null (s_request (B, NULL, 0)->body);
+    s_expect (MSG_PHASE2_ROLLBACK);
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_NO, HEUR_NONE);
+    assert_int_equal (s_count (s_request (B, NULL, 0), MARKER_COMMITTED), 1);
+    assert_null (s_sent (MSG_PHASE2_ROLLBACK));
+}
+
+static void a_row_with_an_impossible_name_harms_nobody (void **state)
+{
+    (void) state;
+    s_close();
+    assert_int_equal (s_count (s_show (A, s_gtrid (0)), MARKER_UNLOGGED), 1);
+    assert_int_equal (s_count (s_show (A, s_gtrid (UINT64_MAX)), MARKER_UNLOGGED), 1);
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    gtrid_t future = {CLUSTER, UINT64_MAX, 1, MODE_2PC, false};
+    assert_int_equal (s_show (A, future)->sweep.standing, STANDING_ACCEPTED);
+    msg_t request = s_about (MSG_SWEEP_REQUEST, A, (gtrid_t){0});
+    request.sweep_request.lock = LOCK;
+    request.body = blob_new ("x", 1);
+    s_send (AGENT, request);
+    blob_destroy (&request.body);
+    assert_null (s_sent (MSG_SWEEP));
+}
+
+/* --- a log that is an older copy ----------------------------------------------------------- */
+
+static rm_entry_t s_entry (int rm)
+{
+    s_send (CLIENT, (msg_t){.type = MSG_DIRECTORY});
+    const msg_t *reply = s_expect (MSG_DIRECTORY_REPLY);
+    for (uint32_t i = 0; i < reply->directory_reply.n_entries; i++)
+        if (strcmp (reply->directory_reply.entries[i].rm, s_rms[rm]) == 0)
+            return reply->directory_reply.entries[i];
+    fail();
+    return (rm_entry_t){0};
+}
+
+static int s_accept_log (void)
+{
+    return s_step ((event_t){.type = EVENT_ACCEPT_LOG});
+}
+
+static void a_log_that_lacks_the_cursor_is_rejected_until_it_is_accepted (void **state)
+{
+    (void) state;
+    unsigned copy = w.log_size;
+    uint64_t old = w.session;
+    assert_int_equal (s_accept_log(), TXC_ENOTA);
+    s_commit (1);
+    s_sweep (A);
+    s_restore_log (copy);
+    s_hello();
+    s_open();
+    const msg_t *sweep = s_sweep (A);
+    assert_int_equal (sweep->sweep.standing, STANDING_REJECTED);
+    assert_non_null (strstr (sweep->error->text, "txctl accept-log"));
+    sweep = s_request (A, NULL, 0);
+    assert_int_equal (sweep->sweep.standing, STANDING_REJECTED);
+    assert_true (sweep->sweep.has_markers); /* or the agent would read them again at once */
+    assert_false (s_entry (A).up);
+    assert_int_equal (s_entry (A).code, TXC_ELOGLOSS);
+    assert_int_equal (s_accept_log(), TXC_OK);
+    assert_int_equal (s_accept_log(), TXC_OK);
+    assert_int_equal (w.records[REC_LOSS], 1);
+    s_serve();
+    assert_int_equal (s_keep_alive (old, 1)->session_alive.code, TXC_ESESSION);
+    s_commit (1); /* the younger session stays open */
+}
+
+/* The lost Commit is not repeated either: it need not have listed every branch that is prepared. */
+static void a_restored_log_does_not_roll_back_half_of_a_commit (void **state)
+{
+    (void) state;
+    char text[GTRID_MAX + 1];
+    unsigned copy = w.log_size;
+    gtrid_t gtrid = s_decide (1);
+    s_restore_log (copy);
+    s_hello();
+    s_accept (B);
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1}); /* the library repeats its request */
+    assert_int_equal (s_request (A, NULL, 0)->sweep.standing,
+                      STANDING_CHECKING); /* read before the first sweep */
+    s_vote (A, gtrid, VOTE_NO_NOT_FINAL, LOCK);
+    const msg_t *sweep = s_show (A, gtrid);
+    assert_int_equal (sweep->sweep.standing, STANDING_REJECTED);
+    assert_non_null (strstr (sweep->error->text, gtrid_format (&gtrid, text)));
+    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_REJECTED);
+    s_vote (A, gtrid, VOTE_YES, LOCK);
+    s_vote (B, gtrid, VOTE_YES, LOCK);
+    s_pass (6000);
+    s_close();
+    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false), TXC_PENDING);
+    assert_int_equal (s_accept_log(), TXC_OK);
+    sweep = s_show (A, gtrid);
+    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
+    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false),
+                      TXC_FORGOTTEN); /* an operator decides */
+    assert_int_equal (s_outcome (gtrid), TXC_UNKNOWN);
+    assert_int_equal (w.records[REC_COMMIT] + w.records[REC_ABORT], 1); /* only the lost one */
+}
+
+static void an_operator_can_say_that_a_marker_was_committed_by_hand (void **state)
+{
+    (void) state;
+    for (int closed = 0; closed < 2; closed++) {
+        gtrid_t gtrid = s_gtrid (1 + (uint64_t) closed);
+        if (closed)
+            s_close();
+        s_restore_log (w.log_size);
+        s_hello();
+        s_sweep (A);
+        assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_REJECTED);
+        assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_OK);
+        assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_ACCEPTED);
+        assert_int_equal (s_outcome (gtrid), TXC_MIXED);
+    }
+}
+
+/* The last resource and the log were restored together, and the other branch has committed. */
+static void an_intent_does_not_explain_the_other_branches (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    w.offers[B].last_resource = true;
+    s_hello();
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_vote (A, gtrid, VOTE_YES, LOCK);
+    assert_int_equal (w.records[REC_INTENT], 1);
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    s_sweep (B);
+    assert_int_equal (s_show (B, gtrid)->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_REJECTED);
+    s_vote (B, gtrid, VOTE_NO, LOCK);
+    assert_int_equal (w.records[REC_ABORT], 0);
+}
+
+static void after_a_loss_a_good_commit_is_not_called_lost (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_decide (1);
+    unsigned copy = w.log_size;
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
+    s_sweep (A);
+    s_restore_log (copy);
+    s_hello();
+    s_sweep (A);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_ROLLED_BACK);
+    assert_int_equal (w.records[REC_HEURISTIC], 0);
+    assert_int_equal (s_accept_log(), TXC_OK);
+    s_serve();
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_ROLLED_BACK);
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
+    assert_int_equal (s_outcome (gtrid), TXC_HAZARD);
+    assert_int_equal (s_count (s_sweep (A), MARKER_UNSURE), 1);
+}
+
+static void a_cursor_of_the_lost_log_skips_no_new_commit (void **state)
+{
+    (void) state;
+    unsigned copy = w.log_size;
+    for (uint64_t n = 1; n <= 10; n++)
+        s_commit (n);
+    s_sweep (A);
+    cursor_t backup = w.cursors[A];
+    s_restore_log (copy);
+    s_hello();
+    s_sweep (A);
+    assert_int_equal (s_accept_log(), TXC_OK);
+    s_serve();
+    s_open();
+    s_commit (1);
+    assert_true (s_status().applied_slot < backup.slot);
+    w.cursors[A] = backup;
+    assert_int_equal (s_count (s_sweep (A), MARKER_COMMITTED), 1);
+}
+
+static void a_cursor_of_a_higher_epoch_is_overtaken_and_rejected (void **state)
+{
+    (void) state;
+    w.cursors[A].epoch.round += 100000;
+    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_REJECTED);
+    assert_true (s_status().epoch.round > w.cursors[A].epoch.round);
+}
+
+static void a_member_without_a_vote_waits_for_an_accepted_leader (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_hello();
+    s_accept (A);
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_PENDING);
+    s_sweep (B);
+    assert_int_equal (s_show (B, gtrid)->sweep.standing, STANDING_REJECTED); /* its mode explains no marker */
+    s_accept (B);
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, false), TXC_PENDING);
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_ROLLED_BACK);
+    gtrid.n++;
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_PENDING);
+}
+
+static void a_log_learns_the_commit_of_members_before_it_is_accepted (void **state)
+{
+    (void) state;
+    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    marker_t marker = marker_of (&gtrid, 10, MARKER_MEMBER), of_lost_session = marker;
+    of_lost_session.session += 1000;
+    assert_int_equal (s_request (A, &of_lost_session, 1)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_request (A, &marker, 1)->sweep.standing, STANDING_CHECKING);
+
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_YES;
+    decided.member.branches = members;
+    decided.member.n_branches = RMS;
+    s_send (AGENT, decided);
+    assert_int_equal (s_request (A, &marker, 1)->sweep.standing, STANDING_ACCEPTED);
+}
+
+/* A Heuristic record would let the member forget its commit, and then refuse when the others ask. */
+static void an_operator_cannot_explain_the_marker_of_a_member (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_EPROTO);
+    assert_int_equal (w.records[REC_HEURISTIC], 0);
+}
+
+/* The log may be an older copy.  Members that have ended a commit then refuse a member that was away. */
+static void an_unchecked_log_learns_no_abort_from_members (void **state)
+{
+    (void) state;
+    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_hello();
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_NO;
+    decided.member.branches = members;
+    decided.member.n_branches = RMS;
+    s_send (AGENT, decided);
+    assert_int_equal (w.records[REC_ABORT], 0);
+
+    s_accept (A);
+    s_send (AGENT, decided);
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    msg_t refusal = s_about (MSG_MEMBER_STATE, A, gtrid);
+    refusal.member.final = true;
+    refusal.member.vote = VOTE_NO;
+    s_send (AGENT, refusal);
+    s_send (AGENT, decided);
+    assert_int_equal (w.records[REC_ABORT], 0);
+
+    s_accept (B);
+    s_send (AGENT, decided);
+    assert_int_equal (w.records[REC_ABORT], 1);
+}
+
+/* The members may have committed meanwhile, although every vote was cast for this leader. */
+static void a_leader_that_has_forgotten_its_precommit_does_not_abort_alone (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_vote (A, gtrid, VOTE_YES, LOCK);
+    s_vote (B, gtrid, VOTE_YES, LOCK);
+    s_expect (MSG_PRE_DECIDE);
+    msg_t refusal = s_about (MSG_PRE_DECIDED, B, gtrid);
+    refusal.member.number = NUMBER_FIRST;
+    refusal.member.elected = 2 * NUMBER_MEMBERS + 1;
+    refusal.member.vote = VOTE_YES;
+    s_send (AGENT, refusal);
+    s_pass (KEEP_MS);
+    assert_int_equal (s_status().transactions, 0);
+
+    s_hello();
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_vote (A, gtrid, VOTE_NO_NOT_FINAL, LOCK);
+    assert_int_equal (w.records[REC_ABORT], 0);
+    s_expect (MSG_TERMINATE);
+}
+
+static void an_operator_is_not_promised_an_abort_that_only_members_can_decide (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_restore_log (w.log_size);
+    s_serve();
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_EPROTO);
+    assert_int_equal (w.records[REC_ABORT], 0);
+}
+
+/* The members abort, and one of them reports a commit by hand before the leader has recorded the abort. */
+static void an_early_report_of_a_member_is_awaited_again (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_NO, HEUR_COMMITTED);
+    msg_t decided = s_about (MSG_DECIDED, A, gtrid);
+    decided.member.vote = VOTE_NO;
+    s_send (AGENT, decided);
+    assert_null (s_sent (MSG_OUTCOME));
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_NO, HEUR_COMMITTED);
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_MIXED);
+}
+
+static void an_operator_cannot_abort_in_a_log_that_is_known_to_be_old (void **state)
+{
+    (void) state;
+    unsigned copy = w.log_size;
+    gtrid_t gtrid = s_commit (1);
+    s_sweep (A);
+    s_restore_log (copy);
+    s_hello();
+    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_ELOGLOSS);
+    assert_int_equal (w.records[REC_ABORT], 0);
+}
+
+/* No sweep will ever check the other branches of this commit, so operators must see it. */
+static void a_commit_of_members_that_the_log_cannot_learn_is_shown (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_commit (2);
+    s_sweep (A);
+    s_sweep (B);
+    s_forget();
+    s_restore_log (w.log_size);
+    s_hello();
+    s_sweep (A);
+    marker_t marker = marker_of (&gtrid, 10, MARKER_MEMBER);
+    const msg_t *sweep = s_request (A, &marker, 1);
+    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
+}
+
+/* The library asks for the abort at its time-out, and its prepare is answered after the Abort is recorded. */
+static void a_yes_after_the_abort_is_awaited (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    branch_ref_t branches[RMS] = {s_yes (true), {.owned = true}};
+    for (int rm = 0; rm < RMS; rm++) {
+        copy_text (branches[rm].rm, sizeof branches[rm].rm, s_rms[rm]);
+        branches[rm].token = 10 + (uint64_t) rm;
+    }
+    msg_t rollback = {.type = MSG_ROLLBACK, .gtrid = gtrid};
+    rollback.rollback.branches = branches;
+    rollback.rollback.n_branches = RMS;
+    s_send (CLIENT, rollback);
+    assert_int_equal (w.records[REC_ABORT], 1);
+    branches[B].vote = VOTE_YES;
+    s_send (CLIENT, rollback);
+    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_NO, HEUR_NONE);
+    assert_null (s_sent (MSG_OUTCOME));
+    s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_NO, HEUR_COMMITTED);
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_MIXED);
+}
+
+static void a_database_without_markers_accepts_by_its_cursor (void **state)
+{
+    (void) state;
+    s_commit (1);
+    s_restore_log (w.log_size);
+    w.offers[A].markers = false;
+    s_hello();
+    const msg_t *sweep = s_sweep (A);
+    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_null (sweep->body);
+}
+
+static void a_retired_database_does_not_stop_presumed_abort_for_ever (void **state)
+{
+    (void) state;
+    event_t forget = {.type = EVENT_AGENT_FORGET, .text = "agent"};
+    s_restore_log (w.log_size);
+    s_hello();
+    assert_int_equal (s_step (forget), TXC_ELOCKED);
+    s_send (AGENT, (msg_t){.type = MSG_AGENT_HELLO,
+                           .agent_hello = {
+                               .agent = "agent", .incarnation = 2, .n_entries = 1, .entries = w.offers}});
+    s_accept (A);
+    assert_false (replica_is_accepted (w.replica));
+    assert_int_equal (s_step (forget), TXC_OK);
+    assert_true (replica_is_accepted (w.replica));
+}
+
+/* --- standby agents ------------------------------------------------------------------------- */
+
+static const msg_t *s_request_spare (void)
+{
+    s_send (SPARE, (msg_t){.type = MSG_SWEEP_REQUEST,
+                           .rm = "bank_a",
+                           .sweep_request = {.lock = SPARE_LOCK, .cursor = w.cursors[A]}});
+    return s_expect (MSG_SWEEP);
+}
+
+/* After a failover each server grants the lock. */
+static void two_agents_never_serve_one_database (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_decide (1);
+    s_hello_spare (w.offers[A].database);
+    assert_int_equal (s_expect (MSG_AGENT_WELCOME)->agent_welcome.code, TXC_OK);
+    s_pass (1999);
+    assert_int_equal (s_request_spare()->sweep.standing, STANDING_STANDBY);
+    assert_string_equal (s_entry (A).agent, "agent");
+    s_pass (1);
+    s_request_spare();
+    assert_int_equal (s_request_spare()->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_expect (MSG_PHASE2_COMMIT)->route, SPARE);
+    assert_int_equal (s_expect (MSG_DIRECTORY_REPLY)->route, CLIENT); /* nobody has asked for it */
+    s_hello();
+    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_STANDBY);
+    assert_true (s_entry (A).up && s_entry (A).lock == SPARE_LOCK);
+    s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_ROLLED_BACK); /* the former primary has never seen it */
+    assert_int_equal (w.records[REC_HEURISTIC], 0);
+}
+
+static void a_standby_replaces_an_agent_without_its_lock_at_once (void **state)
+{
+    (void) state;
+    w.offers[A].up = false; /* it drains */
+    s_hello();
+    s_hello_spare (w.offers[A].database);
+    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_ACCEPTED);
+    assert_false (s_entry (A).up);
+    w.offers[A].lock = 0;
+    s_hello();
+    s_hello_spare (w.offers[A].database);
+    assert_string_equal (s_entry (A).agent, "spare");
+}
+
+static void a_new_leader_waits_for_the_chosen_agent (void **state)
+{
+    (void) state;
+    s_restore_log (w.log_size);
+    s_hello_spare (w.offers[A].database);
+    assert_string_equal (s_entry (A).agent, "agent");
+    s_pass (2000);
+    s_hello_spare (w.offers[A].database);
+    assert_string_equal (s_entry (A).agent, "spare");
+}
+
+static void another_database_never_takes_the_place_of_one_with_its_name (void **state)
+{
+    (void) state;
+    s_pass (6000);
+    s_hello_spare (99);
+    assert_int_equal (s_request_spare()->sweep.standing, STANDING_STANDBY);
+    assert_non_null (strstr (s_sent (MSG_SWEEP)->error->text, "txctl agent forget agent"));
+    assert_int_equal (s_step ((event_t){.type = EVENT_AGENT_FORGET, .text = "agent"}), TXC_OK);
+    s_request_spare();
+    assert_int_equal (s_request_spare()->sweep.standing, STANDING_CHECKING);
+}
+
+static void an_agent_with_a_new_connection_gets_its_orders_at_once (void **state)
+{
+    (void) state;
+    s_decide (1);
+    s_hello();
+    assert_null (s_sent (MSG_PHASE2_COMMIT));
+    assert_null (s_sent (MSG_DIRECTORY_REPLY));
+    s_send (7, (msg_t){.type = MSG_AGENT_HELLO,
+                       .agent_hello = {
+                           .agent = "agent", .incarnation = 1, .n_entries = RMS, .entries = w.offers}});
+    assert_int_equal (s_expect (MSG_PHASE2_COMMIT)->route, 7);
+}
+
+/* --- enlisted branches ------------------------------------------------------------------------ */
+
+static void a_vote_from_a_clone_does_not_commit (void **state)
+{
+    (void) state;
+    branch_ref_t vote = s_yes (true);
+    vote.lock++;
+    s_ask (MSG_COMMIT, s_gtrid (1), vote);
+    s_expect (MSG_PREPARE);
+    s_vote (A, s_gtrid (1), VOTE_YES, LOCK);
+    s_vote (B, s_gtrid (1), VOTE_YES, LOCK + 1);
+    s_vote (B, s_gtrid (1), VOTE_NO_NOT_FINAL, LOCK + 1);
+    assert_int_equal (w.records[REC_COMMIT] + w.records[REC_ABORT], 0);
+    s_vote (B, s_gtrid (1), VOTE_NO_NOT_FINAL, LOCK);
+    assert_int_equal (s_expect (MSG_DECISION)->outcome.code, TXC_ROLLED_BACK);
+    assert_null (s_sent (MSG_OUTCOME)); /* the prepared branch has not ended yet */
+}
+
+/* The new leader may have presumed a rollback, so it asks the agents. */
+static void a_vote_does_not_count_under_the_next_leader (void **state)
+{
+    (void) state;
+    branch_ref_t vote = s_yes (true);
+    s_restore_log (w.log_size);
+    s_serve();
+    s_ask (MSG_COMMIT, s_gtrid (1), vote);
+    s_expect (MSG_PREPARE);
+    assert_int_equal (w.records[REC_COMMIT], 0);
+    s_vote (A, s_gtrid (1), VOTE_YES, LOCK);
+    s_vote (B, s_gtrid (1), VOTE_YES, LOCK);
+    assert_int_equal (w.records[REC_COMMIT], 1);
+}
+
+/* The library obeys the leader, and its other branch may be committed already. */
+static void an_owner_is_not_told_rolled_back_by_an_unchecked_log (void **state)
+{
+    (void) state;
+    unsigned copy = w.log_size;
+    branch_ref_t vote = s_yes (true);
+    s_ask (MSG_COMMIT, s_gtrid (1), vote);
+    assert_int_equal (s_expect (MSG_DECISION)->outcome.code, TXC_OK);
+    s_restore_log (copy);
+    s_hello();
+    s_accept (B);
+    for (int round = 0; round < 3; round++) {
+        s_ask (MSG_COMMIT, s_gtrid (1), vote);
+        assert_null (s_sent (MSG_DECISION));
+        assert_false (s_sent (MSG_OUTCOME) && s_sent (MSG_OUTCOME)->outcome.code == TXC_ROLLED_BACK);
+        s_pass (6000); /* beyond the transaction's time-out */
+        if (round == 1)
+            s_close();
+    }
+    assert_int_equal (w.records[REC_ABORT], 0);
+}
+
+static void a_heuristic_end_is_not_released_before_the_decision (void **state)
+{
+    (void) state;
+    msg_t question = s_about (MSG_INQUIRY, A, s_gtrid (1));
+    question.inquiry.finished = true;
+    question.inquiry.heur = HEUR_COMMITTED;
+    s_send (AGENT, question);
+    s_expect (MSG_INQUIRY_PENDING);
+    assert_null (s_sent (MSG_ENDED));
+    assert_int_equal (w.records[REC_HEURISTIC], 0);
+}
+
+/* No agent can acknowledge such a branch, so each such Commit would keep a place in the table for ever. */
+static void a_vote_for_a_branch_without_a_token_does_not_commit (void **state)
+{
+    (void) state;
+    branch_ref_t vote = s_yes (true);
+    copy_text (vote.rm, sizeof vote.rm, s_rms[A]);
+    s_send (CLIENT, (msg_t){.type = MSG_COMMIT,
+                            .gtrid = s_gtrid (1),
+                            .commit = {.branches = &vote, .n_branches = 1, .timeout_ms = 5000}});
+    s_close();
+    s_pass (KEEP_MS);
+    assert_int_equal (s_status().transactions, 0);
+    assert_int_equal (w.records[REC_COMMIT], 0);
+}
+
+/* The agent could not repeat this vote, because the branch is not prepared. */
+static void a_read_only_vote_of_the_library_counts_without_a_lock (void **state)
+{
+    (void) state;
+    s_ask (MSG_COMMIT, s_gtrid (1), (branch_ref_t){.vote = VOTE_READ_ONLY, .owned = true});
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_OK);
+    assert_int_equal (w.n_sent, 1);
+}
+
+static void the_agent_is_asked_only_for_what_the_library_leaves (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    s_ask (MSG_COMMIT, gtrid, s_yes (true));
+    assert_int_equal (s_expect (MSG_DECISION)->outcome.code, TXC_OK);
+    assert_int_equal (w.n_sent, 1);
+    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    s_done (MSG_OWNER_DONE, B, gtrid, VOTE_NO, HEUR_NONE); /* this is not what was decided */
+    s_pass (499);
+    assert_int_equal (w.n_sent, 0);
+    s_pass (1);
+    assert_string_equal (s_expect (MSG_PHASE2_COMMIT)->rm, "bank_b");
+    gtrid = s_gtrid (2);
+    s_ask (MSG_COMMIT, gtrid, s_yes (true));
+    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_NONE, HEUR_NONE);
+    assert_true (s_expect (MSG_PHASE2_COMMIT)->phase2.marked);
+}
+
+static void a_rollback_finds_a_branch_that_was_committed_by_hand (void **state)
+{
+    (void) state;
+    for (uint64_t n = 1; n <= 2; n++) {
+        if (n == 2) /* an Abort is recorded before the library asks for it */
+            assert_int_equal (s_resolve (s_gtrid (n), VOTE_NO), TXC_OK);
+        s_ask (MSG_ROLLBACK, s_gtrid (n), s_yes (false));
+        s_done (MSG_PHASE2_DONE, A, s_gtrid (n), VOTE_NO, HEUR_NONE);
+        s_done (MSG_PHASE2_DONE, B, s_gtrid (n), VOTE_NO, HEUR_COMMITTED);
+        assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_MIXED);
+    }
+}
+
+/* The time-out has passed while the library was still waiting for the answers of its prepares. */
+static void a_late_prepare_that_was_committed_by_hand_is_not_told_rolled_back (void **state)
+{
+    (void) state;
+    w.disk_is_slow = true;
+    s_ask (MSG_ROLLBACK, s_gtrid (1), (branch_ref_t){.owned = true});
+    s_ask (MSG_ROLLBACK, s_gtrid (1), s_yes (false));
+    w.disk_is_slow = false;
+    s_step ((event_t){.type = EVENT_DURABLE, .number = w.log[w.log_size - 1].number});
+    assert_null (s_sent (MSG_OUTCOME));
+
+    s_done (MSG_PHASE2_DONE, A, s_gtrid (1), VOTE_NO, HEUR_NONE);
+    s_done (MSG_PHASE2_DONE, B, s_gtrid (1), VOTE_NO, HEUR_COMMITTED);
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_MIXED);
+}
+
+int main (void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
+    const struct CMUnitTest tests[] = {
+        TEST (a_marker_is_not_swept_while_phase_2_may_need_it),
+        TEST (a_swept_commit_is_not_listed_again_and_called_lost),
+        TEST (a_missing_marker_after_the_end_is_no_heuristic),
+        TEST (a_restored_database_is_checked_for_every_commit_in_parts),
+        TEST (new_tables_do_not_make_good_commits_lost),
+        TEST (agent_forget_neither_hides_nor_invents_new_tables),
+        TEST (a_commit_learned_from_members_leaves_no_marker),
+        TEST (a_learned_commit_that_an_operator_has_ended_is_still_checked),
+        TEST (one_phase_markers_stay_while_the_library_may_ask),
+        TEST (a_dead_database_loses_no_entry_and_stops_no_forgetting),
+        TEST (an_old_backup_does_not_roll_back_a_forgotten_commit),
+        TEST (a_commit_by_hand_is_reported_and_its_marker_goes),
+        TEST (a_branch_that_an_operator_has_rolled_back_is_not_swept),
+        TEST (a_row_with_an_impossible_name_harms_nobody),
+        TEST (a_log_that_lacks_the_cursor_is_rejected_until_it_is_accepted),
+        TEST (a_restored_log_does_not_roll_back_half_of_a_commit),
+        TEST (an_operator_can_say_that_a_marker_was_committed_by_hand),
+        TEST (an_intent_does_not_explain_the_other_branches),
+        TEST (after_a_loss_a_good_commit_is_not_called_lost),
+        TEST (a_cursor_of_the_lost_log_skips_no_new_commit),
+        TEST (a_cursor_of_a_higher_epoch_is_overtaken_and_rejected),
+        TEST (a_member_without_a_vote_waits_for_an_accepted_leader),
+        TEST (a_log_learns_the_commit_of_members_before_it_is_accepted),
+        TEST (an_operator_cannot_explain_the_marker_of_a_member),
+        TEST (an_unchecked_log_learns_no_abort_from_members),
+        TEST (a_yes_after_the_abort_is_awaited),
+        TEST (a_commit_of_members_that_the_log_cannot_learn_is_shown),
+        TEST (an_early_report_of_a_member_is_awaited_again),
+        TEST (an_operator_cannot_abort_in_a_log_that_is_known_to_be_old),
+        TEST (a_leader_that_has_forgotten_its_precommit_does_not_abort_alone),
+        TEST (an_operator_is_not_promised_an_abort_that_only_members_can_decide),
+        TEST (a_database_without_markers_accepts_by_its_cursor),
+        TEST (a_retired_database_does_not_stop_presumed_abort_for_ever),
+        TEST (two_agents_never_serve_one_database),
+        TEST (a_standby_replaces_an_agent_without_its_lock_at_once),
+        TEST (a_new_leader_waits_for_the_chosen_agent),
+        TEST (another_database_never_takes_the_place_of_one_with_its_name),
+        TEST (an_agent_with_a_new_connection_gets_its_orders_at_once),
+        TEST (a_vote_from_a_clone_does_not_commit),
+        TEST (a_vote_for_a_branch_without_a_token_does_not_commit),
+        TEST (a_vote_does_not_count_under_the_next_leader),
+        TEST (an_owner_is_not_told_rolled_back_by_an_unchecked_log),
+        TEST (a_heuristic_end_is_not_released_before_the_decision),
+        TEST (a_read_only_vote_of_the_library_counts_without_a_lock),
+        TEST (the_agent_is_asked_only_for_what_the_library_leaves),
+        TEST (a_rollback_finds_a_branch_that_was_committed_by_hand),
+        TEST (a_late_prepare_that_was_committed_by_hand_is_not_told_rolled_back),
+    };
+    return cmocka_run_group_tests (tests, NULL, NULL);
+}

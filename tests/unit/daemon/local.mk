@@ -1,0 +1,13 @@
+# Unit tests of src/daemon.
+if HAVE_CMOCKA
+check_PROGRAMS += tests/unit/daemon/test_config tests/unit/daemon/test_daemon
+TESTS += tests/unit/daemon/test_config tests/unit/daemon/test_daemon
+endif
+
+tests_unit_daemon_test_config_SOURCES = tests/unit/daemon/test_config.c
+tests_unit_daemon_test_config_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_daemon_test_config_LDADD = src/daemon/libdaemon.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
+
+tests_unit_daemon_test_daemon_SOURCES = tests/unit/daemon/test_daemon.c
+tests_unit_daemon_test_daemon_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_daemon_test_daemon_LDADD = src/daemon/libdaemon.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)

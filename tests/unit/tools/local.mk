@@ -1,0 +1,11 @@
+# Unit tests of src/tools.
+if HAVE_CMOCKA
+check_PROGRAMS += tests/unit/tools/test_client_admin
+TESTS += tests/unit/tools/test_client_admin
+endif
+
+tests_unit_tools_test_client_admin_SOURCES = tests/unit/tools/test_client_admin.c
+tests_unit_tools_test_client_admin_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib
+tests_unit_tools_test_client_admin_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(JANSSON_CFLAGS)
+tests_unit_tools_test_client_admin_LDADD = tests/lib/libfakepeer.la src/tools/libtools.la src/net/libnet.la \
+	src/wire/libwire.la $(JANSSON_LIBS) $(CMOCKA_LIBS)

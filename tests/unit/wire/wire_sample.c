@@ -1,0 +1,852 @@
+#include "wire_sample.h"
+
+#include "../test.h"
+
+/* --- values ------------------------------------------------------------------ */
+
+uint64_t wire_sample_u64 (void)
+{
+    switch (test_below (4)) {
+    case 0:
+        return 0;
+    case 1:
+        return UINT64_MAX;
+    default:
+        return test_random() >> test_below (64);
+    }
+}
+
+static uint64_t s_u64 (void)
+{
+    return wire_sample_u64();
+}
+
+static uint32_t s_u32 (void)
+{
+    return (uint32_t) wire_sample_u64();
+}
+
+static int32_t s_i32 (void)
+{
+    return (int32_t) s_u32();
+}
+
+static uint8_t s_below (uint32_t limit)
+{
+    return (uint8_t) test_below (limit);
+}
+
+static bool s_bool (void)
+{
+    return test_below (2);
+}
+
+static uint8_t s_vote (void)
+{
+    return s_below (VOTE_NO_NOT_FINAL + 1);
+}
+
+static uint8_t s_heur (void)
+{
+    return s_below (HEUR_HAZARD + 1);
+}
+
+static void s_letters (char *text, size_t min, size_t max, const char *letters, uint32_t n_letters)
+{
+    size_t size = test_below (4) == 0 ? max : min + test_below ((uint32_t) (max - min + 1));
+    for (size_t i = 0; i < size; i++)
+        text[i] = letters[test_below (n_letters)];
+    text[size] = '\0';
+}
+
+void wire_sample_name (char *name)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyz0123456789_-";
+    s_letters (name, 1, RM_NAME_MAX, letters, sizeof letters - 1);
+}
+
+void wire_sample_printable (char *text, size_t max)
+{
+    size_t size = test_below ((uint32_t) max + 1);
+    for (size_t i = 0; i < size; i++)
+        text[i] = (char) (' ' + test_below ('~' - ' ' + 1));
+    text[size] = '\0';
+}
+
+void wire_sample_text (char *text, size_t max)
+{
+    size_t size = test_below (4) == 0 ? max : test_below ((uint32_t) max + 1);
+    for (size_t i = 0; i < size; i++)
+        text[i] = (char) (1 + test_below (255));
+    text[size] = '\0';
+}
+
+void wire_sample_gtrid (gtrid_t *gtrid)
+{
+    gtrid->cluster = wire_sample_u64() | 1;
+    gtrid->session = wire_sample_u64() | 1;
+    gtrid->n = wire_sample_u64() | 1;
+    gtrid->mode = (uint8_t) (MODE_2PC + test_below (3));
+    gtrid->recorded = test_below (2);
+}
+
+void wire_sample_epoch (epoch_t *epoch)
+{
+    epoch->round = wire_sample_u64() | 1;
+    epoch->replica = s_u32() | 1;
+}
+
+void wire_sample_branch (branch_ref_t *branch)
+{
+    wire_sample_name (branch->rm);
+    branch->token = wire_sample_u64();
+    branch->count = s_u32();
+    branch->vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+    wire_sample_epoch (&branch->vote_epoch);
+    branch->lock = s_u64();
+    branch->marked = s_bool();
+    branch->owned = s_bool();
+    s_letters (branch->endpoint, 0, ENDPOINT_MAX, "tcp://[]0123456789abcdef.:*", 27);
+}
+
+static void s_entry (rm_entry_t *entry)
+{
+    static const char letters[] = "tcp://[]0123456789abcdef.:*";
+    wire_sample_name (entry->rm);
+    if (test_below (4))
+        wire_sample_name (entry->agent);
+    s_letters (entry->endpoint, 0, ENDPOINT_MAX, letters, sizeof letters - 1);
+    entry->incarnation = wire_sample_u64();
+    entry->up = test_below (2);
+    entry->last_resource = test_below (2);
+    wire_sample_text (entry->trouble, TEXT_MAX);
+    entry->trouble_ms = wire_sample_u64();
+    entry->markers = s_bool();
+    entry->ends_sessions = s_bool();
+    entry->lock = s_u64();
+    entry->database = s_u64();
+    entry->foreign = s_u32();
+    entry->code = s_i32();
+}
+
+/* Each field can be the only one that is set, because a cursor that is all 0 is not sent. */
+void wire_sample_cursor (cursor_t *cursor)
+{
+    if (s_bool())
+        wire_sample_epoch (&cursor->epoch);
+    cursor->slot = s_u64();
+    cursor->gap = s_bool();
+}
+
+void wire_sample_member (member_t *member)
+{
+    static const char letters[] = "tcp://[]0123456789abcdef.:*";
+    member->id = s_u32() | 1;
+    member->disk = wire_sample_u64();
+    s_letters (member->endpoint, 0, ENDPOINT_MAX, letters, sizeof letters - 1);
+}
+
+static const errinfo_t *s_error (wire_sample_t *self)
+{
+    errinfo_t *error = &self->error;
+    static const char letters[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    if (test_below (4) == 0)
+        return NULL;
+    error->code = (int) s_u32();
+    error->native = (int) s_u32();
+    s_letters (error->sqlstate, 0, SQLSTATE_MAX, letters, sizeof letters - 1);
+    if (test_below (2))
+        wire_sample_name (error->rm);
+    wire_sample_text (error->text, TEXT_MAX);
+    return error;
+}
+
+static blob_t *s_body (void)
+{
+    static const uint32_t sizes[] = {0, 1, 100, 127, 128, 3000, 20000};
+    uint32_t size = sizes[test_below (sizeof sizes / sizeof *sizes)];
+    if (size == 0)
+        return NULL;
+    blob_t *body = blob_new (NULL, size);
+    uint8_t *bytes = blob_edit (body);
+    for (uint32_t i = 0; i < size; i++)
+        bytes[i] = (uint8_t) test_random();
+    return body;
+}
+
+static blob_t *s_items (void)
+{
+    blob_t *body;
+    while (blob_size (body = s_body()) > NAME_ITEMS_MAX)
+        blob_destroy (&body);
+    return body;
+}
+
+static const branch_ref_t *s_branches (wire_sample_t *self, uint32_t *n)
+{
+    *n = test_below (4) == 0 ? 0 : test_below (4) ? 1 + test_below (4) : BRANCHES_MAX;
+    for (uint32_t i = 0; i < *n; i++)
+        wire_sample_branch (&self->branches[i]);
+    return *n ? self->branches : NULL;
+}
+
+static const rm_entry_t *s_entries (wire_sample_t *self, uint32_t *n)
+{
+    *n = test_below (4) == 0 ? 0 : 1 + test_below (RMS_MAX);
+    for (uint32_t i = 0; i < *n; i++)
+        s_entry (&self->entries[i]);
+    return *n ? self->entries : NULL;
+}
+
+static const member_t *s_members (wire_sample_t *self, uint32_t *n)
+{
+    *n = test_below (4) == 0 ? 0 : 1 + test_below (REPLICAS_MAX);
+    for (uint32_t i = 0; i < *n; i++)
+        wire_sample_member (&self->members[i]);
+    return *n ? self->members : NULL;
+}
+
+/* --- messages: the fields of each, once more and independently of src/wire -------- */
+
+static void s_branch (msg_t *message)
+{
+    wire_sample_gtrid (&message->gtrid);
+    wire_sample_name (message->rm);
+    message->token = s_u64();
+}
+
+static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    m->paxos.replica = s_u32() | 1;
+    m->paxos.disk = s_u64();
+    m->paxos.your_disk = s_u64();
+    m->paxos.cluster = s_u64();
+    m->paxos.settings = s_u64();
+    m->paxos.chosen_slot = s_u64();
+    if (type != MSG_PAXOS_FETCH && type != MSG_PAXOS_CHOSEN && type != MSG_PAXOS_SNAPSHOT_FETCH &&
+        type != MSG_PAXOS_SNAPSHOT && type != MSG_PAXOS_JOIN)
+        wire_sample_epoch (&m->epoch);
+    switch (type) {
+    case MSG_PAXOS_PREVOTE:
+        m->paxos.prevote.from = s_u64();
+        break;
+    case MSG_PAXOS_PREVOTED:
+        m->paxos.prevoted.code = s_i32();
+        wire_sample_epoch (&m->paxos.prevoted.promised);
+        break;
+    case MSG_PAXOS_PREPARE:
+        m->paxos.prepare.from = s_u64();
+        wire_sample_epoch (&m->paxos.prepare.prior);
+        break;
+    case MSG_PAXOS_PROMISE:
+        m->paxos.promise.from = s_u64();
+        m->paxos.promise.to = s_u64();
+        m->paxos.promise.first = s_u64();
+        m->paxos.promise.last = s_u64();
+        m->body = s_body();
+        break;
+    case MSG_PAXOS_ACCEPTED:
+        m->paxos.accepted.from = s_u64();
+        m->paxos.accepted.to = s_u64();
+        break;
+    case MSG_PAXOS_HEARTBEAT:
+    case MSG_PAXOS_GRANT:
+        m->paxos.heartbeat.number = s_u64();
+        m->paxos.heartbeat.sent_ms = s_u64();
+        m->paxos.heartbeat.space_low = type == MSG_PAXOS_GRANT && s_bool();
+        break;
+    case MSG_PAXOS_FETCH:
+        m->paxos.fetch.from = s_u64();
+        break;
+    case MSG_PAXOS_SNAPSHOT:
+        m->paxos.snapshot.size = s_u64();
+        m->paxos.snapshot.digest = s_u64();
+        m->body = s_body();
+        /* fall through */
+    case MSG_PAXOS_SNAPSHOT_FETCH:
+        m->paxos.snapshot.slot = s_u64();
+        m->paxos.snapshot.offset = s_u64();
+        break;
+    case MSG_PAXOS_JOIN:
+        m->paxos.join.durable = s_u64();
+        m->paxos.join.members = s_members (self, &m->paxos.join.n_members);
+        break;
+    case MSG_PAXOS_VOTED:
+        s_branch (m);
+        m->paxos.voted.vote = s_vote();
+        m->paxos.voted.marked = s_bool();
+        break;
+    case MSG_PAXOS_ACCEPT:
+    case MSG_PAXOS_CHOSEN:
+        m->body = s_body();
+        break;
+    default: /* REJECT, TRANSFER */
+        break;
+    }
+}
+
+static void s_fill_session (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    switch (type) {
+    case MSG_SESSION_OPEN:
+        m->session_open.nonce = s_u64();
+        break;
+    case MSG_SESSION_OPENED:
+        wire_sample_epoch (&m->epoch);
+        m->session_opened.nonce = s_u64();
+        m->session_opened.session = s_u64();
+        m->session_opened.cluster = s_u64();
+        m->session_opened.lease_ms = s_u32();
+        m->session_opened.code = s_i32();
+        m->session_opened.members = s_members (self, &m->session_opened.n_members);
+        break;
+    case MSG_SESSION_KEEPALIVE:
+        m->session_keepalive.session = s_u64();
+        m->session_keepalive.cluster = s_u64();
+        m->session_keepalive.low = s_u64();
+        m->session_keepalive.probe = s_u64();
+        wire_sample_printable (m->session_keepalive.client, CLIENT_NAME_MAX);
+        break;
+    case MSG_SESSION_ALIVE:
+        wire_sample_epoch (&m->epoch);
+        m->session_alive.session = s_u64();
+        m->session_alive.cluster = s_u64();
+        m->session_alive.low = s_u64();
+        m->session_alive.probe = s_u64();
+        m->session_alive.directory = s_u64();
+        m->session_alive.lease_ms = s_u32();
+        m->session_alive.code = s_i32();
+        m->session_alive.members = s_members (self, &m->session_alive.n_members);
+        break;
+    case MSG_SESSION_CLOSE:
+        m->session_close.session = s_u64();
+        m->session_close.cluster = s_u64();
+        break;
+    case MSG_DIRECTORY_REPLY:
+        wire_sample_epoch (&m->epoch);
+        m->directory_reply.version = s_u64();
+        m->directory_reply.entries = s_entries (self, &m->directory_reply.n_entries);
+        break;
+    default: /* DIRECTORY */
+        break;
+    }
+}
+
+/* The end of a transaction. */
+static void s_fill_end (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    wire_sample_gtrid (&m->gtrid);
+    switch (type) {
+    case MSG_COMMIT:
+        m->commit.low = s_u64();
+        m->commit.timeout_ms = s_u32();
+        m->commit.decision_logged = s_bool();
+        m->commit.tell_client = s_bool();
+        m->commit.branches = s_branches (self, &m->commit.n_branches);
+        wire_sample_printable (m->commit.label, LABEL_MAX);
+        m->body = s_items();
+        break;
+    case MSG_ROLLBACK:
+        m->rollback.branches = s_branches (self, &m->rollback.n_branches);
+        break;
+    case MSG_OUTCOME_QUERY:
+        m->outcome_query.question = s_u64();
+        m->outcome_query.branches = s_branches (self, &m->outcome_query.n_branches);
+        break;
+    default: /* OUTCOME, DECISION */
+        wire_sample_epoch (&m->epoch);
+        m->outcome.low = s_u64();
+        m->outcome.question = s_u64();
+        m->outcome.code = s_i32();
+        m->error = s_error (self);
+    }
+}
+
+/* Between a client and an agent. */
+static void s_fill_branch (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    s_branch (m);
+    switch (type) {
+    case MSG_EXEC:
+        m->exec.origin = s_u64();
+        m->exec.seq = s_u32();
+        m->exec.acked = s_u32();
+        wire_sample_printable (m->exec.label, LABEL_MAX);
+        m->exec.timeout_ms = s_u32();
+        m->exec.isolation = s_below (4);
+        m->exec.last = s_bool();
+        m->exec.incarnation = s_u64();
+        m->exec.low = s_u64();
+        m->body = s_body();
+        break;
+    case MSG_EXEC_REPLY:
+        wire_sample_epoch (&m->epoch);
+        m->exec_reply.origin = s_u64();
+        m->exec_reply.seq = s_u32();
+        m->exec_reply.count = s_u32();
+        m->exec_reply.code = s_i32();
+        m->exec_reply.vote = s_vote();
+        m->exec_reply.has_result = s_bool();
+        m->exec_reply.marked = s_bool();
+        m->exec_reply.lock = s_u64();
+        m->exec_reply.incarnation = s_u64();
+        m->error = s_error (self);
+        m->body = s_body();
+        break;
+    case MSG_BRANCH_COMMIT:
+        m->branch_commit.count = s_u32();
+        m->branch_commit.first = s_bool();
+        break;
+    case MSG_BRANCH_ENDED:
+        wire_sample_epoch (&m->epoch);
+        m->branch_ended.code = s_i32();
+        m->branch_ended.unmarked = s_bool();
+        m->error = s_error (self);
+        break;
+    default: /* BRANCH_ROLLBACK */
+        break;
+    }
+}
+
+static void s_fill_hello (wire_sample_t *self)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    wire_sample_name (m->agent_hello.agent);
+    m->agent_hello.incarnation = s_u64();
+    m->agent_hello.cluster = s_u64();
+    m->agent_hello.journal = s_u64();
+    m->agent_hello.entries = s_entries (self, &m->agent_hello.n_entries);
+    m->body = s_body();
+}
+
+/* AGENT_WELCOME's agent is not sent: whoever is welcomed knows its own name. */
+static void s_fill_welcome (wire_sample_t *self)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    m->agent_welcome.incarnation = s_u64();
+    m->agent_welcome.cluster = s_u64();
+    m->agent_welcome.journal = s_u64();
+    m->agent_welcome.code = s_i32();
+    m->error = s_error (self);
+    m->agent_welcome.members = s_members (self, &m->agent_welcome.n_members);
+    m->body = s_body();
+}
+
+static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    wire_sample_name (m->rm);
+    m->body = s_body();
+    if (type == MSG_SWEEP_REQUEST) {
+        m->sweep_request.lock = s_u64();
+        wire_sample_cursor (&m->sweep_request.cursor);
+        m->sweep_request.has_markers = s_bool();
+        return;
+    }
+    m->sweep.lock = s_u64();
+    m->sweep.standing = s_below (STANDING_REJECTED + 1);
+    wire_sample_cursor (&m->sweep.from);
+    wire_sample_cursor (&m->sweep.to);
+    m->sweep.more = s_bool();
+    m->sweep.has_markers = s_bool();
+    m->error = s_error (self);
+}
+
+/* Two-phase commit. */
+static void s_fill_phases (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    s_branch (m);
+    switch (type) {
+    case MSG_PREPARE:
+        m->prepare.count = s_u32();
+        m->prepare.last_resource = s_bool();
+        m->prepare.branches = s_branches (self, &m->prepare.n_branches);
+        break;
+    case MSG_VOTE:
+        m->vote.vote = s_vote();
+        wire_sample_epoch (&m->vote.cast);
+        m->vote.journal = s_u64();
+        m->vote.marked = s_bool();
+        m->vote.lock = s_u64();
+        m->vote.branches = s_branches (self, &m->vote.n_branches);
+        m->error = s_error (self);
+        break;
+    case MSG_PHASE2_COMMIT:
+    case MSG_PHASE2_ROLLBACK:
+        m->phase2.read_only = s_bool();
+        m->phase2.marked = s_bool();
+        m->phase2.tell_client = s_bool();
+        m->phase2.session_closed = s_bool();
+        break;
+    case MSG_PHASE2_DONE:
+    case MSG_OWNER_DONE:
+        m->phase2_done.outcome = s_vote();
+        m->phase2_done.heur = s_heur();
+        m->phase2_done.client_told = s_bool();
+        m->phase2_done.marked = s_bool();
+        m->phase2_done.lock = s_u64();
+        m->error = s_error (self);
+        break;
+    case MSG_INQUIRY:
+        m->inquiry.age_ms = s_u64();
+        m->inquiry.timeout_ms = s_u32();
+        m->inquiry.read_only = s_bool();
+        m->inquiry.finished = s_bool();
+        m->inquiry.unvoted = s_bool();
+        m->inquiry.swept_slot = s_u64();
+        m->inquiry.only = s_bool();
+        m->inquiry.young = s_bool();
+        m->inquiry.heur = s_heur();
+        break;
+    case MSG_INQUIRY_PENDING:
+        m->inquiry_pending.code = s_i32();
+        break;
+    default: /* ENDED */
+        m->ended.code = s_i32();
+        m->ended.heur = s_heur();
+    }
+}
+
+/* Between the members of a transaction. */
+static void s_fill_member (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    s_branch (m);
+    m->member.vote = s_vote();
+    m->member.journal = s_u64();
+    if (type != MSG_DECIDED)
+        m->member.number = s_u64();
+    if (type == MSG_MEMBER_STATE || type == MSG_PRE_DECIDED)
+        m->member.elected = s_u64();
+    if (type == MSG_MEMBER_STATE) {
+        m->member.attempt = s_u64();
+        m->member.final = s_bool();
+    }
+    if (type == MSG_TERMINATE || type == MSG_DECIDED)
+        m->member.branches = s_branches (self, &m->member.n_branches);
+}
+
+static void s_party (lock_party_t *party)
+{
+    wire_sample_gtrid (&party->gtrid);
+    party->token = s_u64();
+    party->statement = s_u32();
+}
+
+static void s_fill_locks (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    wire_sample_epoch (&m->epoch);
+    if (type == MSG_DEADLOCK) {
+        s_branch (m);
+        m->deadlock.statement = s_u32();
+        m->deadlock.waits = s_bool();
+        wire_sample_gtrid (&m->deadlock.other);
+        return;
+    }
+    wire_sample_name (m->rm);
+    m->lock_waits.n_waits = test_below (4) == 0 ? LOCK_WAITS_MAX : test_below (4);
+    m->lock_waits.waits = m->lock_waits.n_waits ? self->waits : NULL;
+    for (uint32_t i = 0; i < m->lock_waits.n_waits; i++) {
+        s_party (&self->waits[i].waiter);
+        s_party (&self->waits[i].blocker);
+    }
+}
+
+static void s_fill_names (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    if (type != MSG_NAMES_CHANGE && type != MSG_NAMES_READ)
+        wire_sample_epoch (&m->epoch);
+    switch (type) {
+    case MSG_NAMES_CHANGE:
+        m->names_change.session = s_u64();
+        m->names_change.cluster = s_u64();
+        m->names_change.number = s_u64();
+        m->names_change.low = s_u64();
+        m->names_change.sent_ms = s_u64();
+        m->body = s_items();
+        break;
+    case MSG_NAMES_READ:
+        m->names_read.session = s_u64();
+        m->names_read.cluster = s_u64();
+        m->names_read.number = s_u64();
+        m->names_read.sent_ms = s_u64();
+        m->names_read.after = s_u64();
+        m->names_read.what = READ_NODE + s_below (READ_LOCK);
+        m->names_read.keep = s_bool();
+        m->names_read.again = s_bool();
+        s_letters (m->names_read.name, 0, NODE_NAME_MAX, "/!~az09", 7);
+        break;
+    case MSG_NAMES_REPLY:
+        m->names_reply.session = s_u64();
+        m->names_reply.number = s_u64();
+        m->names_reply.code = s_i32();
+        m->names_reply.position = s_u64();
+        m->names_reply.sent_ms = s_u64();
+        m->names_reply.lease_ms = s_u32();
+        m->names_reply.keep = s_bool();
+        m->names_reply.invalidated = s_u64();
+        m->body = s_body();
+        break;
+    case MSG_NAMES_RENEW:
+        m->names_renew.session = s_u64();
+        m->names_renew.cluster = s_u64();
+        m->names_renew.sent_ms = s_u64();
+        m->names_renew.invalidated = s_u64();
+        break;
+    default: /* NAMES_RENEWED */
+        m->names_renewed.session = s_u64();
+        m->names_renewed.code = s_i32();
+        m->names_renewed.sent_ms = s_u64();
+        m->names_renewed.lease_ms = s_u32();
+        m->names_renewed.invalidated = s_u64();
+        m->names_renewed.drop_all = s_bool();
+        m->body = s_body();
+    }
+}
+
+static void s_fill (wire_sample_t *self, msg_type_t type)
+{
+    msg_t *m = &self->message;
+    switch (type) {
+    case MSG_COMMIT:
+    case MSG_ROLLBACK:
+    case MSG_OUTCOME_QUERY:
+    case MSG_OUTCOME:
+    case MSG_DECISION:
+        s_fill_end (self, type);
+        break;
+    case MSG_EXEC:
+    case MSG_EXEC_REPLY:
+    case MSG_BRANCH_ROLLBACK:
+    case MSG_BRANCH_COMMIT:
+    case MSG_BRANCH_ENDED:
+        s_fill_branch (self, type);
+        break;
+    case MSG_AGENT_HELLO:
+        s_fill_hello (self);
+        break;
+    case MSG_AGENT_WELCOME:
+        s_fill_welcome (self);
+        break;
+    case MSG_SWEEP_REQUEST:
+    case MSG_SWEEP:
+        s_fill_sweep (self, type);
+        break;
+    case MSG_NOT_LEADER:
+        m->not_leader.replica = s_u32();
+        m->not_leader.journal = s_u64();
+        m->not_leader.members = s_members (self, &m->not_leader.n_members);
+        break;
+    case MSG_PREPARE:
+    case MSG_VOTE:
+    case MSG_PHASE2_COMMIT:
+    case MSG_PHASE2_ROLLBACK:
+    case MSG_PHASE2_DONE:
+    case MSG_OWNER_DONE:
+    case MSG_INQUIRY:
+    case MSG_INQUIRY_PENDING:
+    case MSG_ENDED:
+        s_fill_phases (self, type);
+        break;
+    case MSG_TERMINATE:
+    case MSG_MEMBER_STATE:
+    case MSG_PRE_DECIDE:
+    case MSG_PRE_DECIDED:
+    case MSG_DECIDED:
+        s_fill_member (self, type);
+        break;
+    case MSG_LOCK_WAITS:
+    case MSG_DEADLOCK:
+        s_fill_locks (self, type);
+        break;
+    case MSG_ADMIN_REPLY:
+    case MSG_ADMIN:
+        m->body = s_body();
+        break;
+    default:
+        s_fill_session (self, type);
+    }
+}
+
+void wire_sample_fill (wire_sample_t *self, msg_type_t type)
+{
+    memset (self, 0, sizeof *self);
+    msg_t *message = &self->message;
+    while (strcmp (msg_name (type), "?") == 0) /* no message has this number */
+        type--;
+    message->type = (uint8_t) type;
+    message->clock = s_u64();
+    if ((type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN) || type == MSG_PAXOS_VOTED)
+        s_fill_paxos (self, type);
+    else if (type >= MSG_NAMES_CHANGE && type <= MSG_NAMES_RENEWED)
+        s_fill_names (self, type);
+    else
+        s_fill (self, type);
+}
+
+void wire_sample_fini (wire_sample_t *self)
+{
+    blob_destroy (&self->message.body);
+}
+
+static void s_assert_errors_equal (const errinfo_t *a, const errinfo_t *b)
+{
+    assert_int_equal (a != NULL, b != NULL);
+    if (!a)
+        return;
+    assert_int_equal (a->code, b->code);
+    assert_int_equal (a->native, b->native);
+    assert_string_equal (a->sqlstate, b->sqlstate);
+    assert_string_equal (a->rm, b->rm);
+    assert_string_equal (a->text, b->text);
+}
+
+static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
+{
+    switch (m->type) {
+    case MSG_COMMIT:
+        *n = m->commit.n_branches;
+        return m->commit.branches;
+    case MSG_ROLLBACK:
+        *n = m->rollback.n_branches;
+        return m->rollback.branches;
+    case MSG_OUTCOME_QUERY:
+        *n = m->outcome_query.n_branches;
+        return m->outcome_query.branches;
+    case MSG_PREPARE:
+        *n = m->prepare.n_branches;
+        return m->prepare.branches;
+    case MSG_VOTE:
+        *n = m->vote.n_branches;
+        return m->vote.branches;
+    case MSG_TERMINATE:
+    case MSG_DECIDED:
+        *n = m->member.n_branches;
+        return m->member.branches;
+    default:
+        *n = 0;
+        return NULL;
+    }
+}
+
+static const rm_entry_t *s_entries_of (const msg_t *m, uint32_t *n)
+{
+    switch (m->type) {
+    case MSG_DIRECTORY_REPLY:
+        *n = m->directory_reply.n_entries;
+        return m->directory_reply.entries;
+    case MSG_AGENT_HELLO:
+        *n = m->agent_hello.n_entries;
+        return m->agent_hello.entries;
+    default:
+        *n = 0;
+        return NULL;
+    }
+}
+
+static const member_t *s_members_of (const msg_t *m, uint32_t *n)
+{
+    switch (m->type) {
+    case MSG_SESSION_OPENED:
+        *n = m->session_opened.n_members;
+        return m->session_opened.members;
+    case MSG_SESSION_ALIVE:
+        *n = m->session_alive.n_members;
+        return m->session_alive.members;
+    case MSG_AGENT_WELCOME:
+        *n = m->agent_welcome.n_members;
+        return m->agent_welcome.members;
+    case MSG_NOT_LEADER:
+        *n = m->not_leader.n_members;
+        return m->not_leader.members;
+    case MSG_PAXOS_JOIN:
+        *n = m->paxos.join.n_members;
+        return m->paxos.join.members;
+    default:
+        *n = 0;
+        return NULL;
+    }
+}
+
+static void s_assert_branches_equal (const msg_t *a, const msg_t *b)
+{
+    uint32_t n, m;
+    const branch_ref_t *x = s_branches_of (a, &n), *y = s_branches_of (b, &m);
+    assert_int_equal (n, m);
+    for (uint32_t i = 0; i < n; i++, x++, y++) {
+        assert_string_equal (x->rm, y->rm);
+        assert_true (x->lock == y->lock && x->marked == y->marked && x->owned == y->owned);
+        assert_string_equal (x->endpoint, y->endpoint);
+        assert_true (x->token == y->token && x->count == y->count && x->vote == y->vote);
+        assert_int_equal (epoch_compare (x->vote_epoch, y->vote_epoch), 0);
+    }
+}
+
+static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
+{
+    uint32_t n, m;
+    const rm_entry_t *x = s_entries_of (a, &n), *y = s_entries_of (b, &m);
+    assert_int_equal (n, m);
+    for (uint32_t i = 0; i < n; i++, x++, y++) {
+        assert_string_equal (x->rm, y->rm);
+        assert_string_equal (x->agent, y->agent);
+        assert_string_equal (x->endpoint, y->endpoint);
+        assert_string_equal (x->trouble, y->trouble);
+        assert_true (x->incarnation == y->incarnation && x->up == y->up &&
+                     x->last_resource == y->last_resource && x->trouble_ms == y->trouble_ms);
+        assert_true (x->markers == y->markers && x->ends_sessions == y->ends_sessions && x->lock == y->lock);
+        assert_true (x->database == y->database && x->foreign == y->foreign && x->code == y->code);
+    }
+}
+
+static void s_assert_members_equal (const msg_t *a, const msg_t *b)
+{
+    uint32_t n, m;
+    const member_t *x = s_members_of (a, &n), *y = s_members_of (b, &m);
+    assert_int_equal (n, m);
+    for (uint32_t i = 0; i < n; i++, x++, y++) {
+        assert_string_equal (x->endpoint, y->endpoint);
+        assert_true (x->id == y->id && x->disk == y->disk);
+    }
+}
+
+static void s_assert_waits_equal (const msg_t *a, const msg_t *b)
+{
+    uint32_t n = a->type == MSG_LOCK_WAITS ? a->lock_waits.n_waits : 0;
+    assert_int_equal (n, b->type == MSG_LOCK_WAITS ? b->lock_waits.n_waits : 0);
+    if (n)
+        assert_memory_equal (a->lock_waits.waits, b->lock_waits.waits, n * sizeof a->lock_waits.waits[0]);
+}
+
+void wire_sample_assert_equal (const msg_t *a, const msg_t *b)
+{
+    assert_int_equal (blob_size (a->body), blob_size (b->body));
+    if (a->body && b->body)
+        assert_memory_equal (blob_data (a->body), blob_data (b->body), blob_size (a->body));
+    s_assert_errors_equal (a->error, b->error);
+    s_assert_branches_equal (a, b);
+    s_assert_entries_equal (a, b);
+    s_assert_members_equal (a, b);
+    s_assert_waits_equal (a, b);
+
+    /* All the rest at once: nothing may have gone, and nothing may have come. */
+    msg_t x, y;
+    memcpy (&x, a, sizeof x); /* with its padding */
+    memcpy (&y, b, sizeof y);
+    msg_strip (&x);
+    msg_strip (&y);
+    x.route = y.route = 0;
+    assert_memory_equal (&x, &y, sizeof x);
+}
