@@ -1,8 +1,6 @@
-/*
- * http.h - the plugin for services: what its files share.
+/* http.h - the internal interface of the plugin for HTTP services.
  *
- * doc/services.md has the requests, and what a service must do.
- */
+ * doc/services.md describes the requests and the duties of a service. */
 #ifndef PLUGINS_HTTP_H
 #define PLUGINS_HTTP_H
 

@@ -34,7 +34,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     return TXC_RM_OK;
 }
 
-/* --- what travels in front of the first statement -------------------------------------- */
+/* --- the front: the statements that are sent before a statement of the application ----- */
 
 enum { S_FRONT_MAX = 4 };
 
@@ -66,7 +66,8 @@ static void s_front_init (s_front_t *front, const txc_rm_conn_t *conn, my_kind_t
     }
 }
 
-/* Takes in how the front was answered.  0, or the first failure; then the branch can only be rolled back. */
+/* Takes the answers to the front.  Returns 0, or the first failure, after which the branch can only be rolled
+ * back. */
 static int s_front_answer (txc_rm_conn_t *conn, const s_front_t *front, const int *rcs)
 {
     int failed = 0;
@@ -74,7 +75,7 @@ static int s_front_answer (txc_rm_conn_t *conn, const s_front_t *front, const in
         if (front->sqls[i] == front->start) {
             conn->phase = rcs[i] == 0 ? MY_ACTIVE : MY_BROKEN;
             conn->reports = conn->used = true;
-            conn->dirty = false; /* what was reported so far is our own */
+            conn->dirty = false; /* the plugin itself has made all changes that were reported so far */
         }
         if (rcs[i] != 0 && failed == 0)
             failed = rcs[i];
@@ -123,8 +124,9 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front,
                                     txc_rm_error_t *error)
 {
     int rc = 0;
-    /* Behind a front that fails a procedure would run outside of the branch: what it commits there by itself
-     * stays committed.  No other statement commits. */
+    /* A CALL waits for the answer to the front.  If the front failed, the procedure would run outside of the
+     * branch, where it could commit.  No other statement can commit, so the others share a round trip with
+     * the front. */
     bool together = MY_PIPELINE && kind != MY_CALLS;
     if (!together && (rc = s_front_run (conn, front, error)) != 0)
         return s_failed (rc);
@@ -134,7 +136,8 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front,
         return s_failed (MY_LOST);
     if (together && (rc = s_front_read (conn, front, error)) == MY_LOST)
         return s_failed (rc);
-    if (rc != 0) { /* the statement ran where it should not have: its answer counts for nothing */
+    if (rc != 0) {
+        /* The front has failed, so the statement ran outside of the branch.  Discard the answer. */
         txc_rm_error_t ignored;
         return s_failed (my_read (conn, "", &ignored) == MY_LOST ? MY_LOST : rc);
     }
@@ -203,7 +206,8 @@ static int s_guard_check (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rc;
 }
 
-/* What an engine without transactions was given can't be taken back: the vote is no, and the user is told. */
+/* A write to a table without transactions cannot be rolled back.  The statement then fails with an
+ * explanation, so that the branch votes no. */
 static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (!conn->wrote_untransactional)
@@ -250,7 +254,7 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
     if (good)
         return TXC_RM_OK;
     conn->failed = true;
-    conn->n_texts = 0; /* it did not run to its end: what it leaves behind is not known */
+    conn->n_texts = 0; /* a failed statement does not prove that the branch's texts are harmless */
     return TXC_RM_ERROR;
 }
 

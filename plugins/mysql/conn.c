@@ -229,9 +229,9 @@ static void s_keepalive (const txc_rm_t *rm, MYSQL *my)
     setsockopt (fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms, sizeof unacknowledged_ms);
 }
 
-/* What an option file must not bring about.  A client library that connects anew by itself runs the next
- * statement outside of its branch, where it commits; and one that counts the rows found tells nothing of what
- * was changed. */
+/* Guards against two settings of an option file.  Automatic reconnection is turned off, because the next
+ * statement would run and commit outside of the branch.  return-found-rows is refused, because the count of
+ * rows would no longer show whether a statement has changed anything. */
 static bool s_unlearn (const txc_rm_t *rm, MYSQL *my, txc_rm_error_t *error)
 {
     my_bool_t off = 0;
@@ -339,10 +339,10 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *er
 
 /* --- the session's state -------------------------------------------------------------------- */
 
-/* What every branch expects of its session.  The server's own idle time-outs would end a branch that waits
- * for its coordinator.  Without max_delayed_threads an INSERT DELAYED is an ordinary one; else another thread
- * would write what no rollback takes back.  SPACE(0) is the empty string also with the sql_mode
- * EMPTY_STRING_IS_NULL. */
+/* Sets up a session for branches.  The server's idle time-outs are turned off, because they would end a
+ * branch that waits for the coordinator.  max_delayed_threads=0 makes INSERT DELAYED an ordinary insert;
+ * otherwise another thread would write rows that no rollback removes.  SPACE(0) is the empty string even with
+ * the sql_mode EMPTY_STRING_IS_NULL. */
 static int s_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     const char *sqls[] = {"SET NAMES utf8mb4",
@@ -423,8 +423,9 @@ static const char *s_clean (const txc_rm_conn_t *conn, char sql[S_CLEAN_SIZE])
     return sql;
 }
 
-/* That costs as much as a statement of the branch's.  So it is left out behind texts that left nothing when
- * they last ran in this session, but for every so many branches: what they call may have changed. */
+/* True if S_CLEAN must run after this branch.  S_CLEAN costs as much as a statement of the branch, so it is
+ * skipped if all statements have left the session clean before.  It still runs for every S_TRUSTED_MAX-th
+ * branch, because the functions and triggers behind a statement can change. */
 static bool s_is_doubtful (txc_rm_conn_t *conn)
 {
     if (conn->doubtful || conn->unreported || ++conn->trusted == S_TRUSTED_MAX) {
@@ -475,7 +476,9 @@ int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rc
         return MY_LOST;
     if (rcs[n - 1] == 0)
         s_left (conn, asked);
-    else if (asked) { /* it was refused as well: the branch is there still */
+    else if (asked) {
+        /* The branch has not ended, so the server has refused S_CLEAN too.  That does not make the session
+         * dirty. */
         bool dirty = conn->dirty;
         s_read_clean (conn);
         conn->dirty = dirty;
@@ -528,9 +531,9 @@ void my_session_renew (txc_rm_conn_t *conn)
 
 /* --- connect, disconnect ------------------------------------------------------------------------ */
 
-/* The second in which the server was started: its clock less its uptime, both read at the same instant by the
- * statement, so that setting the clock changes nothing.  Within this second the statement waits for the next
- * one: who has heard of this run then knows that any later run starts in another second. */
+/* This query returns the second in which the server started, as the clock minus the uptime.  One statement
+ * reads both, so setting the clock does not change the result.  During the server's first second the query
+ * sleeps for a second, so that any later start of the server gives a different result. */
 #define S_SERVER_START "SELECT UNIX_TIMESTAMP() - VARIABLE_VALUE + 0 * SLEEP(VARIABLE_VALUE = 0) FROM "
 
 static const char *s_server_start_sql (bool mariadb)
@@ -547,7 +550,7 @@ static int s_server_start (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rc;
 }
 
-/* The number that a query on a session of nobody's gives.  False: the server does not tell. */
+/* Reads one number with a query on a temporary connection.  Returns false if the server gives no answer. */
 static bool s_number (MYSQL *my, const char *sql, uint64_t *number)
 {
     MYSQL_RES *rows =
@@ -689,9 +692,8 @@ void my_let_go (txc_rm_conn_t *conn)
     close (nowhere);
 }
 
-/* Its server waits for the next statement, or has no such session.  Who has answered only just now may still
- * be heard.
- */
+/* This query counts 0 if the session is gone or idle.  A session that has been idle for at most two seconds
+ * still counts as working, because its answer may be on the way. */
 #define S_WORKS                                                                                              \
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu AND NOT (COMMAND = 'Sleep' AND "     \
     "TIME > 2)"

@@ -115,7 +115,7 @@ typedef struct s_replication {
     bool is_enabled, is_active, is_after_sync, waits_without_replica, has_clients;
     unsigned long long timeout_ms;
     /* Group Replication. */
-    bool is_eventual; /* a new primary serves before it has applied its backlog */
+    bool is_eventual; /* a new primary serves clients before the backlog is applied */
     unsigned long members;
 
     bool has_readers; /* of the binary log */

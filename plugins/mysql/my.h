@@ -1,5 +1,5 @@
 /*
- * my.h - the MariaDB and MySQL resource manager: what its files share.
+ * my.h - the internal interface of the plugin for MariaDB and MySQL.
  *
  *     switch.c   the ABI's table, configuration
  *     conn.c     connections: connect, ping, cancel, cut off, the session's state
@@ -22,10 +22,8 @@
  *     setup.c    creates the accounts, the grants and the markers' tables
  *     url.c      parses the URL of txctl setup
  *
- * A branch runs with autocommit off.  XA START travels in front of the first
- * statement without waiting for its answer; should it fail, the statement has
- * run in an ordinary transaction that only ROLLBACK follows, and nothing was
- * committed.
+ * A branch runs with autocommit off.  XA START and the first statement are sent together.  If XA START fails,
+ * the statement has run in an ordinary transaction.  The plugin rolls this back, so nothing is committed.
  */
 #ifndef MYSQL_MY_H
 #define MYSQL_MY_H
@@ -150,13 +148,13 @@ struct txc_rm_conn {
     txc_rm_conn_t *next; /* in rm->conns */
     txc_rm_account_t account;
     MYSQL *my;
-    int wire; /* of its socket, a descriptor that stays open until disconnect: cut_off uses it from any thread
-               */
-    unsigned long session; /* the server's number for it, fixed: cancel reads it from other threads */
+    int wire; /* a descriptor of the socket that stays open until disconnect, for cut_off in any thread */
+    /* The server's id of the session; constant, because cancel reads it from other threads. */
+    unsigned long session;
     uint64_t server_start; /* when the server was started, by its own clock: numbers repeat after a restart */
     bool mariadb;          /* else MySQL */
-    bool detaches; /* a session releases its branch when it prepares it (MySQL's xa_detach_on_prepare) */
-    bool lost;     /* nothing more can be learnt through it */
+    bool detaches; /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
+    bool lost;     /* the connection is unusable */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
 
     /* the locks; see lock.c */
@@ -167,16 +165,16 @@ struct txc_rm_conn {
     /* the session */
     bool autocommit;
     uint32_t lock_timeout_s; /* as set; MY_LOCK_TIMEOUT_UNSET: the server's own */
-    bool reports;            /* the server reports changes of it */
-    bool used;               /* the branch ran something in it */
-    bool left;               /* a branch has ended since it was as new */
-    bool asked;              /* what that one left: the answer is still to be read */
-    bool dirty;              /* something: it is to be reset */
+    bool reports;            /* the server reports changes of the session's state */
+    bool used;               /* the current branch has run a statement in the session */
+    bool left;               /* a branch has ended, and my_session_renew has not run since */
+    bool asked;              /* S_CLEAN (conn.c) was sent after that branch, and the answer is still unread */
+    bool dirty;              /* a branch has changed the session, so the session must be reset */
 
-    /* Digests of texts that left nothing in it, and of new ones of this branch. */
+    /* Digests of the SQL texts that have left the session clean, and of this branch's new texts. */
     uint64_t harmless[MY_TEXTS_MAX];
     uint64_t texts[MY_NEW_TEXTS_MAX];
-    uint32_t n_texts, trusted; /* trusted: so many branches were not asked about */
+    uint32_t n_texts, trusted; /* trusted: branches since S_CLEAN last ran */
     bool doubtful;             /* the branch ran something that is not known to be harmless */
     my_cache_t *cache;
 
@@ -186,12 +184,12 @@ struct txc_rm_conn {
     txc_rm_key_t key;
     int isolation;
     uint32_t wanted_lock_timeout_s;
-    bool failed;                /* its vote is no: a statement of it failed */
+    bool failed;                /* a statement has failed, so the branch votes no */
     bool wrote;                 /* the server reported changed rows */
     bool opened_to_write;       /* the server reported a table opened for writing */
-    bool wrote_untransactional; /* ... whose engine cannot roll back */
-    bool state_seen;            /* the server reports these two */
-    bool unreported;            /* rows were returned since it last did: it tells nothing beside rows */
+    bool wrote_untransactional; /* the server reported a write to a table that cannot roll back */
+    bool state_seen; /* the server has reported the transaction's state, so the last two are valid */
+    bool unreported; /* a statement has returned rows since then; such answers carry no report */
 };
 
 /* --- query.c ---------------------------------------------------------- */
@@ -205,8 +203,8 @@ txc_rm_status_t my_fail_lost (txc_rm_error_t *error);
  * RETRY.  If something of txctl setup is missing, error gets TXC_ECONFIG and says so. */
 txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
 
-/* Takes over the client library's last error (context: what was tried) and notes a lost connection.  Returns
- * the server's error number, or MY_LOST. */
+/* Fills error from the client library's last error, and notes a lost connection.  context names the failed
+ * action.  Returns the server's error number, or MY_LOST. */
 int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstate, const char *text,
                    const char *context, txc_rm_error_t *error);
 int my_error (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error);
@@ -247,7 +245,7 @@ void my_note_state (txc_rm_conn_t *conn);
 
 /* --- conn.c ----------------------------------------------------------- */
 
-/* Before the client library is used: tells it of a thread that is new to it. */
+/* Registers the calling thread with the client library.  Call this before any other use of the library. */
 void my_thread_begin (void);
 
 /* Returns the login of a key's account, or NULL for the agent's two accounts. */
@@ -288,7 +286,7 @@ typedef struct my_verdict {
     const char *why; /* refused: static text */
 } my_verdict_t;
 
-/* What a statement is; pure.  Whatever it does not know it refuses. */
+/* Classifies a statement by the text alone.  A statement of an unknown kind is refused. */
 my_verdict_t my_screen (const char *sql, size_t size);
 
 /* --- stmt.c ------------------------------------------------------------ */
@@ -307,7 +305,7 @@ void my_cache_drop (my_cache_t *self, MYSQL_STMT *stmt);
 
 /* --- param.c ------------------------------------------------------------ */
 
-/* What a bind points to, if that is not the parameter's text. */
+/* Holds a parameter's converted value, for a MYSQL_BIND that cannot point to the parameter's text. */
 typedef union my_value {
     long long integer;
     double real;
@@ -325,7 +323,7 @@ int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQ
 typedef struct my_outcome {
     int rc;       /* 0, the server's error number, MY_LOST */
     bool refused; /* by the sink, or more than one set of rows: error is filled */
-    bool rows;    /* it returned rows: so many */
+    bool rows;    /* the statement returned a set of rows; `returned` counts them */
     int64_t returned;
     int64_t changed;    /* rows that were changed, as far as the server told */
     uint64_t insert_id; /* the first value that was generated for an AUTO_INCREMENT column, or 0 */

@@ -1,9 +1,7 @@
-/*
- * param.c - parameters as the types that they are.
+/* param.c - binds each parameter with its proper type.
  *
- * The server infers nothing: what it gets as text it computes with in floating
- * point, and compares as text.
- */
+ * The server infers no types.  It would compute with a text parameter in floating point, and compare it as
+ * text. */
 #include "config.h"
 
 #include <ctype.h>
@@ -19,7 +17,7 @@
 
 #include "my.h"
 
-/* What is beyond the server's types would become another value in silence. */
+/* The limits of the server's types.  The server would silently change a value beyond them. */
 enum { S_DIGITS_MAX = 65, S_SCALE_MAX = 38, S_HOURS_MAX = 838 };
 
 enum {
@@ -86,7 +84,8 @@ static bool s_boolean (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t
 
 /* --- moments ----------------------------------------------------------------------------- */
 
-/* Digits of a number, with what stands behind them; what is read is skipped. */
+/* Reads a number of min to max digits, followed by the character `behind` unless that is 0.  Advances *at
+ * past both. */
 static bool s_part (const char **at, size_t min, size_t max, char behind, unsigned int *number)
 {
     size_t n = strspn (*at, "0123456789");
@@ -151,7 +150,8 @@ static bool s_zone (const char **at, bool *has, int *seconds)
     return sign == '+' || sign == '-';
 }
 
-/* The moment as the session's clock shows it, which is what the server takes it for. */
+/* Converts a time with an offset from UTC to the session's time zone, in which the server interprets all
+ * times. */
 static int s_localize (txc_rm_conn_t *conn, int offset, MYSQL_TIME *time, txc_rm_error_t *error)
 {
     struct tm utc = s_calendar (time);

@@ -75,7 +75,8 @@ static txc_rm_status_t s_vote_no (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return s_roll_back (conn, error->code ? &ignored : error) == TXC_RM_OK ? TXC_RM_ROLLED_BACK : TXC_RM_LOST;
 }
 
-/* Whatever the outcome is, a part of what it wrote stays. */
+/* Votes no for a branch that has written to a table without transactions.  These writes stay despite the
+ * rollback. */
 static txc_rm_status_t s_vote_no_for_good (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "the branch wrote to a table without transactions");
@@ -249,7 +250,7 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
     if (conn->phase == MY_IDLE)
         return my_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, "the branch is already rolled back");
     if (conn->phase == MY_STARTED && !conn->failed)
-        return TXC_RM_READ_ONLY; /* it ran nothing */
+        return TXC_RM_READ_ONLY; /* the branch has run no statement */
     *error = (txc_rm_error_t){0};
     if (conn->failed) {
         my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "a statement of the branch failed");
@@ -270,8 +271,9 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
 
 /* --- the ends of a branch that is not prepared ---------------------------------------------- */
 
-/* Rolls back by name what was not committed: success says that it was there still.  One that XA END did not
- * end is ended once more, and refused as often as it is killed. */
+/* Rolls the branch back by its XID after a failed commit.  Success proves that the branch had not committed.
+ * With `end`, XA END is repeated first.  There are several attempts, because a KILL can interrupt each of
+ * them. */
 static bool s_is_rolled_back (txc_rm_conn_t *conn, bool end)
 {
     txc_rm_error_t ignored;
@@ -321,7 +323,9 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
     if (my_session_end (conn, ending.n, ending.sqls, rcs, error) != 0)
         return TXC_RM_LOST;
     rc = rcs[ending.n - 1];
-    if (rc == 0) { /* XA END may have reported an error, if it was killed after it had done its work */
+    if (rc == 0) {
+        /* The commit has succeeded.  An error of XA END does not matter: a KILL can arrive after the work is
+         * done. */
         s_over (conn);
         return TXC_RM_OK;
     }
@@ -339,7 +343,7 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
         s_over (conn);
         return TXC_RM_ROLLED_BACK;
     }
-    conn->lost = true; /* it may have been committed */
+    conn->lost = true; /* the branch may have committed, so the outcome is unknown */
     return TXC_RM_LOST;
 }
 
@@ -348,7 +352,7 @@ static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool voted_read_only, txc_
 {
     if (conn->phase == MY_STARTED && !conn->failed) {
         s_over (conn);
-        return TXC_RM_OK; /* it ran nothing */
+        return TXC_RM_OK; /* the branch has run no statement */
     }
     if (conn->phase == MY_IDLE || conn->phase == MY_PREPARED)
         return my_fail (error, TXC_RM_LOST, TXC_EPROTO,

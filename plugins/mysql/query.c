@@ -274,7 +274,7 @@ int my_query (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg, t
         return my_error (conn, sql, error);
     if (!rows) {
         my_error (conn, sql, error);
-        conn->lost = true; /* no rows where there are always some: the stream is not what it should be */
+        conn->lost = true; /* this query always returns rows, so the connection is out of step */
         return MY_LOST;
     }
     MYSQL_ROW values;

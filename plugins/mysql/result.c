@@ -104,7 +104,7 @@ static void s_refuse_large (txc_rm_conn_t *conn, my_outcome_t *outcome, txc_rm_e
 {
     s_refuse (outcome, error, TXC_ELIMIT,
               "the result is larger than the agent's result_size: select fewer rows");
-    my_cancel (conn); /* what the server has not sent yet it need not send */
+    my_cancel (conn); /* spares the server from sending the remaining rows */
 }
 
 static void s_refuse_second (my_outcome_t *outcome, txc_rm_error_t *error)

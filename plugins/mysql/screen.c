@@ -1,5 +1,5 @@
 /*
- * screen.c - the screen: which SQL a branch may run.
+ * screen.c - the screen, which refuses SQL that a branch must not run.
  *
  * The screen guards against mistakes, such as a COMMIT in a branch.  It is not
  * a security boundary: a stored procedure gets around it, and the server may
@@ -10,12 +10,12 @@
  * The first words tell the kind of a statement, because the connection has no
  * multi-statements.  A list has the first words that may run.  All others are
  * refused: XA, BEGIN, COMMIT, LOCK, DDL, compound statements, KILL, USE, HANDLER,
- * LOAD DATA, PREPARE and EXECUTE, and what a later server may add.
+ * LOAD DATA, PREPARE and EXECUTE, and any statement that a later server adds.
  *
  * The words are read as the server reads them: plain comments count as space.
- * What is inside an executable comment (slash, star, exclamation mark) runs or
- * not depending on the server's version, so among the deciding words it is
- * refused, like any byte that no word begins with (a byte order mark, NUL).
+ * The server's version decides whether an executable comment (slash, star, exclamation mark) runs.  So such a
+ * comment is refused among the deciding words, and so is a byte that cannot begin a word (a byte order mark,
+ * NUL).
  */
 #include "config.h"
 
@@ -27,7 +27,7 @@
 /* --- tokens ----------------------------------------------------------------------- */
 
 typedef struct s_token {
-    char type; /* 'w' a word, 0 the end, '?' what nobody may decide on, else the character itself */
+    char type; /* 'w': a word; 0: the end; '?': ambiguous text, which is refused; else the character */
     const char *text;
     size_t size;
 } s_token_t;
@@ -228,7 +228,8 @@ static const char *const s_forbidden_variables[] = {
     "xa_detach",  "character_set", "max_prepared", "proxy_",        "resource group",  "delayed",
     NULL};
 
-/* What no assignment of the list may begin with: SET @a = 1, NAMES latin1. */
+/* No assignment of a SET may begin with one of these words, not even a later one: SET @a = 1, NAMES
+ * latin1. */
 static const char *const s_barred[] = {"PASSWORD", "ROLE",      "DEFAULT", "TRANSACTION", "GLOBAL", "PERSIST",
                                        "NAMES",    "CHARACTER", "CHARSET", "CHAR",        NULL};
 

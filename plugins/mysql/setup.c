@@ -74,7 +74,8 @@ static const char *const s_tables[] = {
     "    gap     BOOL NOT NULL\n"
     ") ENGINE = InnoDB",
 
-    /* A random number that identifies this database, its replicas and its backups. */
+    /* txcoord_database holds a random number that is the same in this database and in all replicas and
+     * backups. */
     "CREATE TABLE IF NOT EXISTS txcoord_database (\n"
     "    one BOOL NOT NULL PRIMARY KEY,\n"
     "    id  BIGINT NOT NULL\n"

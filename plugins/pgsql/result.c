@@ -59,7 +59,7 @@ Oid pg_array_type (const char *element, size_t size)
     return 0;
 }
 
-/* Its name, or its OID as digits in buffer. */
+/* Returns the name of a type.  For an unknown type, returns the OID as digits in buffer. */
 static const char *s_type_name (Oid oid, char buffer[16])
 {
     size_t low = 0, high = sizeof s_types / sizeof s_types[0];

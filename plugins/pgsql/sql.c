@@ -1,5 +1,5 @@
 /*
- * sql.c - the screen: which SQL a branch may run, and whether it writes.
+ * sql.c - the screen, which refuses SQL that a branch must not run, and tells whether a statement writes.
  *
  * The screen guards against mistakes, such as a COMMIT in a branch.  It is not
  * a security boundary: a DO block or a function gets around it.  Only the

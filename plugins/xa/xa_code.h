@@ -1,10 +1,8 @@
-/*
- * xa_code.h - what each return code of each XA function means here; pure.
+/* xa_code.h - interprets the return codes of the XA functions, without side effects.
  *
- * The table is chapter 5 of the XA specification (C193), read with one rule: a
- * code is an outcome only where the specification says that it is one.  What
- * it does not allow for a function (a vendor's mistake) proves nothing.
- */
+ * The table follows chapter 5 of the XA specification (C193).  A code counts as an outcome only where the
+ * specification says so.  A code that the specification does not allow for a function is a vendor's mistake,
+ * and proves nothing. */
 #ifndef XA_XA_CODE_H
 #define XA_XA_CODE_H
 

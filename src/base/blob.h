@@ -23,7 +23,7 @@ blob_t *blob_ref (blob_t *self);
 void blob_destroy (blob_t **self_p);
 
 const uint8_t *blob_data (const blob_t *self);
-uint8_t *blob_edit (blob_t *self);     /* only by the one holder of a fresh blob */
+uint8_t *blob_edit (blob_t *self);     /* the caller must hold the only reference */
 size_t blob_size (const blob_t *self); /* 0 for NULL */
 
 #endif

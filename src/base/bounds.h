@@ -8,7 +8,7 @@ enum {
     GTRID_MAX = 64,        /* bytes of a gtrid's text, X/Open's MAXGTRIDSIZE */
     BQUAL_MAX = 64,        /* bytes of a bqual's text */
     RM_NAME_MAX = 31,      /* [a-z0-9_-]+ ; with '.' and the token it fits a bqual */
-    AGENT_NAME_MAX = 31,   /* likewise */
+    AGENT_NAME_MAX = 31,   /* with the same characters as a resource manager's name */
     CLIENT_NAME_MAX = 63,  /* bytes of an application's name for operators */
     ENDPOINT_MAX = 127,    /* bytes of a ZeroMQ endpoint */
     BRANCHES_MAX = 32,     /* branches of one transaction */
@@ -19,7 +19,7 @@ enum {
     TRACEPARENT_SIZE = 55, /* bytes of a traceparent of W3C Trace Context */
     TEXT_MAX = 255,        /* bytes of an error's text on its way between processes */
     SQLSTATE_MAX = 5,
-    LOCK_WAITS_MAX = 1024,              /* that an agent reports at once */
+    LOCK_WAITS_MAX = 1024,              /* waits for locks in one report of an agent */
     WINDOW = 65536,                     /* transactions of a session beyond its low-water mark */
     SESSIONS_NAMED = 4096,              /* sessions that one heartbeat of an agent asks about */
     SWEEP_MAX = 1000,                   /* markers that one sweep deletes */

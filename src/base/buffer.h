@@ -1,8 +1,6 @@
-/*
- * buffer.h - bytes that are put together one after the other.
+/* buffer.h - a byte array that grows at its end.
  *
- * Zeroed is empty.  Whoever wants them takes `bytes`, and frees them.
- */
+ * A zeroed struct is an empty buffer.  There is no destructor: the owner takes `bytes` and frees it. */
 #ifndef BASE_BUFFER_H
 #define BASE_BUFFER_H
 
@@ -14,7 +12,7 @@ typedef struct buffer {
     size_t size, room;
 } buffer_t;
 
-/* Adds so many bytes, to be filled in by the caller.  Valid until more are added. */
+/* Appends size bytes for the caller to fill in.  The pointer is valid until the buffer grows again. */
 uint8_t *buffer_extend (buffer_t *self, size_t size);
 
 void buffer_add (buffer_t *self, const void *bytes, size_t size);

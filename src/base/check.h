@@ -6,8 +6,8 @@
  *                going on could tear a transaction, so the process stops.
  * NEVER      a place that cannot be reached.
  *
- * Conditions have no side effects.  What a peer, a file or a user can cause is
- * never asserted: it is an error with a code.
+ * Conditions have no side effects.  A failure that a peer, a file or a user can cause is never asserted, but
+ * returned as an error code.
  */
 #ifndef BASE_CHECK_H
 #define BASE_CHECK_H
@@ -17,7 +17,8 @@
 
 _Noreturn void assert_failed (const char *kind, const char *what, const char *file, int line);
 
-/* What runs instead of abort (), for tests that expect a failure; it must not return. */
+/* Tests that expect a failed assertion install a handler, which runs instead of abort () and must not
+ * return. */
 typedef void (assert_handler_t) (const char *message);
 void assert_set_handler (assert_handler_t *handler);
 

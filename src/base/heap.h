@@ -23,9 +23,9 @@ typedef struct heap {
 } heap_t;
 
 void heap_init (heap_t *self);
-void heap_fini (heap_t *self); /* the nodes stay */
+void heap_fini (heap_t *self); /* does not free the nodes */
 
-/* Sets the node's due time, entering or moving it; NEVER_MS takes it out. */
+/* Sets the node's due time, and inserts or moves the node.  NEVER_MS removes the node from the heap. */
 void heap_set (heap_t *self, heap_node_t *node, uint64_t due_ms);
 
 /* The earliest due time; NEVER_MS if there is none. */

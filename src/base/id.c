@@ -214,7 +214,7 @@ uint64_t digest64 (uint64_t digest, const void *data, size_t size)
         uint64_t word;
         memcpy (&word, bytes, sizeof word);
         hash = (hash ^ word) * 0x100000001b3u;
-        hash ^= hash >> 32; /* a product carries nothing downwards */
+        hash ^= hash >> 32; /* multiplication never carries high bits into low ones, so mix them down */
     }
     for (size_t i = 0; i < size; i++)
         hash = (hash ^ bytes[i]) * 0x100000001b3u;

@@ -27,10 +27,10 @@ enum { MODES = MODE_PAXOS - MODE_2PC + 1 };
 /* A global transaction id.  All zero is "none". */
 typedef struct gtrid {
     uint64_t cluster; /* random, drawn when the group is formatted */
-    uint64_t session; /* its number, never 0 (registry_number) */
+    uint64_t session; /* the number of the session, never 0 (registry_number) */
     uint64_t n;       /* counted by the library within its session, from 1 */
     uint8_t mode;     /* commit_mode_t */
-    bool recorded;    /* it is committed through the log only: without a record it was not */
+    bool recorded;    /* every commit goes through the log, so a missing record proves a rollback */
 } gtrid_t;
 
 /* The full ballot under which a leader leads.  (0, 0) is "none". */
@@ -41,8 +41,8 @@ typedef struct epoch {
 
 #define EPOCH_NONE ((epoch_t){0})
 
-/* Rounds are counted up from 1, by 70,000 at most: nobody of ours comes that far.  Numbers of sessions hold
- * them (registry_number). */
+/* Rounds count up from 1, in steps of at most 70,000, so a correct replica never reaches this limit.  The
+ * limit exists because a session's number contains a round (registry_number). */
 #define ROUND_MAX (UINT64_C (1) << 36)
 
 bool gtrid_equal (const gtrid_t *a, const gtrid_t *b);
@@ -55,7 +55,7 @@ const char *mode_name (unsigned mode);
 /* The mode of that name; 0: there is none. */
 unsigned mode_of_name (const char *name);
 
-/* The last letter of the gtrid's text, which tells its mode and whether it is recorded. */
+/* Returns the last letter of the gtrid's text.  The letter encodes `mode` and `recorded`. */
 char gtrid_letter (const gtrid_t *gtrid);
 
 /* Sets mode and recorded from such a letter.  False: no gtrid ends with this letter. */
@@ -67,7 +67,7 @@ uint64_t rm_key (uint64_t cluster, const char *rm);
 /* Prints a gtrid; text has room for GTRID_MAX + 1 bytes.  Returns text. */
 char *gtrid_format (const gtrid_t *gtrid, char *text);
 
-/* Reads exactly what gtrid_format prints.  False if it is anything else. */
+/* Parses a gtrid.  Returns false unless the text is spelled exactly as gtrid_format prints gtrids. */
 bool gtrid_parse (const char *text, size_t size, gtrid_t *gtrid);
 
 /* Prints rm "." token; text has room for BQUAL_MAX + 1 bytes.  Returns text. */
@@ -83,7 +83,7 @@ bool name_is_valid (const char *name);
  * lower-case hexadecimal digits.  Neither trace nor parent may be zero. */
 bool traceparent_is_valid (const char *text);
 
-/* Prints a transaction's label: its name, then "trace=" and its traceparent.  Either may be NULL. */
+/* Prints a transaction's label: the name, then "trace=" and the traceparent.  Both may be NULL. */
 void label_format (const char *name, const char *traceparent, char label[LABEL_MAX + 1]);
 
 /* Copies the valid traceparent with which a label ends, or else "".  label may be NULL. */

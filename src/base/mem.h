@@ -1,11 +1,8 @@
-/*
- * mem.h - memory that cannot fail quietly.
+/* mem.h - allocation that never returns NULL.
  *
- * Small bookkeeping objects come from these: when the system has no memory for
- * them the process stops with a message, before anything else was changed.
- * What a peer can make large (frames, statements, results) is bounded and
- * comes from malloc with its result checked.
- */
+ * These functions are for small bookkeeping objects.  If the system has no memory left, they stop the process
+ * with a message.  Objects whose size a peer controls (frames, statements, results) have a limit, and come
+ * from malloc with a check of the result. */
 #ifndef BASE_MEM_H
 #define BASE_MEM_H
 

@@ -1,9 +1,7 @@
-/*
- * parts.h - bytes that lie in several blobs, one behind the other.
+/* parts.h - one sequence of bytes that is stored in several blobs.
  *
- * Large states are handed around so without being copied: whoever reads them,
- * in whatever thread, shares the blobs with whoever wrote them.  Zeroed is empty.
- */
+ * A large state, such as a snapshot, is passed on in this form to avoid a copy: the writer and the readers
+ * share the blobs, also across threads.  A zeroed struct is an empty sequence. */
 #ifndef BASE_PARTS_H
 #define BASE_PARTS_H
 
@@ -12,16 +10,17 @@
 typedef struct parts {
     blob_t **blobs;
     uint32_t n, room;
-    size_t size; /* of all of them */
+    size_t size; /* total bytes in all blobs */
 } parts_t;
 
 /* Adds a blob, and takes the caller's reference. */
 void parts_add (parts_t *self, blob_t *blob);
 
-/* Gives up all references; empty then. */
+/* Releases all blobs, and leaves the sequence empty. */
 void parts_clear (parts_t *self);
 
-/* What lies at offset, below size; *size: how much of it lies in one piece. */
+/* Returns a pointer to the byte at offset, which must be below self->size.  Sets *size to the number of bytes
+ * from there to the end of the same blob. */
 const uint8_t *parts_at (const parts_t *self, size_t offset, size_t *size);
 
 /* Copies size bytes from offset on. */

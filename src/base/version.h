@@ -1,24 +1,22 @@
 /*
- * version.h - versions of what is sent and of what is kept.
+ * version.h - the version of the formats on the wire and on disk.
  *
- * One number for all of it: frames on the wire, results of statements, segments
- * of logs, and with them whatever they carry (kinds of messages, of records, of
- * entries).  A program writes one version and reads every one up to another,
- * which may be the next already.  What a version adds comes in two steps:
+ * One number covers frames, results of statements, segments of logs, and their contents (the kinds of
+ * messages, records and entries).  A program writes VERSION_WRITES, and reads every version up to
+ * VERSION_READS.  A new version is introduced over two releases:
  *
  *   release A   writes 2, reads 2
  *   release B   writes 2, reads up to 3
  *   release C   writes 3, reads up to 3
  *
- * so that any release works beside the one before it and the one after it, in
- * the same group too, and may be taken back by one.  (The first release that
- * writes another version than before has to begin a new segment when it opens a
- * log: a segment is of one version.)
+ * So each release works together with the previous and the next one, also within one group, and can be
+ * downgraded by one release.  (A segment has only one version.  The first release that writes a new version
+ * must therefore begin a new segment when it opens a log.)
  */
 #ifndef BASE_VERSION_H
 #define BASE_VERSION_H
 
-/* Tests build a release that is not there yet. */
+/* Tests override these two numbers to build a future release. */
 #ifndef VERSION_WRITES
 #define VERSION_WRITES 2
 #endif
@@ -32,7 +30,7 @@
 _Static_assert(VERSION_WRITES <= VERSION_READS && VERSION_READS < 128,
                "a program reads what it writes; a frame's version is one byte");
 
-/* True if this program can read it. */
+/* True if this program can read data of this version. */
 #define VERSION_IS_READ(version) ((version) >= VERSION_OLDEST && (version) <= VERSION_READS)
 
 #endif

@@ -16,7 +16,7 @@
 
 enum { PASSWORD_MAX = 256 };
 
-/* Of mysqlclient's and of the server's errors: the session is not there any more. */
+/* These errors of the client library and of the server mean that the session is gone. */
 enum {
     SERVER_GONE = 2006,
     SERVER_LOST = 2013,
@@ -26,9 +26,9 @@ enum {
     CLIENT_INTERACTION_TIMEOUT = 4031
 };
 
-/* The handle is in memory of its own, so that it stays the same when a new session is opened under it. */
+/* The MYSQL struct is embedded here, so that the program's pointer stays valid after a reconnection. */
 typedef struct opened {
-    MYSQL mysql; /* what programs are given */
+    MYSQL mysql; /* the program gets a pointer to this handle */
     bool connected;
 } opened_t;
 
@@ -50,7 +50,7 @@ static bool s_settle (MYSQL *mysql, const txc_xopen_rm_t *rm)
 {
     static const char *const levels[] = {NULL, "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"};
     char sql[100];
-    char off = 0; /* a reconnection behind our back would lose the branch, and nobody would notice */
+    char off = 0; /* an automatic reconnection would lose the branch without an error */
     mysql_options (mysql, MYSQL_OPT_RECONNECT, &off);
     if (!(mysql->server_status & SERVER_STATUS_AUTOCOMMIT) && mysql_query (mysql, "SET autocommit = 1") != 0)
         return false;
@@ -60,7 +60,7 @@ static bool s_settle (MYSQL *mysql, const txc_xopen_rm_t *rm)
     return mysql_query (mysql, sql) == 0;
 }
 
-/* A new session in a handle that is in none.  After an error the handle is one without a session. */
+/* Opens a session on a handle that has none.  After an error, self->connected is false. */
 static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
 {
     MYSQL *mysql = &self->mysql;
@@ -100,7 +100,7 @@ static pthread_once_t s_once = PTHREAD_ONCE_INIT;
 
 static void s_init (void)
 {
-    mysql_library_init (0, NULL, NULL); /* which is not safe with threads */
+    mysql_library_init (0, NULL, NULL); /* this function is not thread-safe, hence pthread_once */
 }
 
 static void s_close (void *conn)
@@ -131,7 +131,8 @@ static int s_reopen (void *conn, const txc_xopen_rm_t *rm, char *error)
     return s_connect (self, rm, error) ? TXC_OK : TXC_ERMFAIL;
 }
 
-/* In a forked child.  mysql_close says good-bye to the server, but here to nobody. */
+/* Frees the connection in a forked child.  mysql_close would end the parent's session, so the socket is first
+ * replaced with /dev/null. */
 static void s_abandon (void *conn)
 {
     opened_t *self = conn;
@@ -148,7 +149,7 @@ static void s_abandon (void *conn)
     s_close (self);
 }
 
-/* --- what a session is in --------------------------------------------------------------------- */
+/* --- the state of a session ------------------------------------------------------------------ */
 
 static int s_lost (void *conn)
 {

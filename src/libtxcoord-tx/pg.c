@@ -12,7 +12,7 @@
 
 #include "shared/pg_tls.h"
 
-/* libpq's messages end with a line feed, and may have several lines. */
+/* Copies a message of libpq as one line.  Such messages end with a line feed, and may have several lines. */
 static void s_say (char *error, const char *rm, const char *text)
 {
     snprintf (error, TXC_TX_ERROR_SIZE, "%s: %s", rm, text);
@@ -21,7 +21,8 @@ static void s_say (char *error, const char *rm, const char *text)
             *at = at[1] ? ' ' : '\0';
 }
 
-/* What each new session is to be. */
+/* Checks that a new session is connected and meets the rules for TLS, and sets the configured isolation
+ * level. */
 static int s_settle (PGconn *conn, const txc_xopen_rm_t *rm, char *error)
 {
     static const char *const levels[] = {NULL, "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"};
@@ -103,7 +104,8 @@ static void s_close (void *conn)
     PQfinish (conn);
 }
 
-/* PQfinish says good-bye to the server, but here to nobody. */
+/* Frees the connection in a forked child.  PQfinish would end the parent's session, so the socket is first
+ * replaced with /dev/null. */
 static void s_abandon (void *conn)
 {
     int socket = PQsocket (conn), nobody = open ("/dev/null", O_RDWR | O_CLOEXEC);

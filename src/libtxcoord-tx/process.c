@@ -29,7 +29,8 @@ static void s_unlock (void)
     ASSERT (rc == 0);
 }
 
-/* So that no other thread of the parent has the lock in the child. */
+/* Holds the mutex during fork.  Otherwise the child could inherit it locked by a thread that does not exist
+ * there. */
 static void s_init (void)
 {
     int rc = pthread_atfork (s_lock, s_unlock, s_unlock);
@@ -67,7 +68,7 @@ int xo_process_open (errinfo_t *error)
     pthread_once (&s_once, s_init);
     s_lock();
     if (s_owner != getpid()) {
-        s_drop(); /* of the parent's only the memory */
+        s_drop(); /* in a forked child, this only frees the memory of the parent's client */
         s_owner = getpid();
     }
     int rc = s_open > 0 ? TXC_OK : s_connect (error);

@@ -15,7 +15,7 @@
 
 static void s_append (xo_rms_t *self, const txc_xopen_rm_t *rm, const txc_xopen_driver_t *driver, void *conn)
 {
-    ASSERT (self->n < BRANCHES_MAX); /* the configuration has no more, and each is here once */
+    ASSERT (self->n < BRANCHES_MAX); /* the configuration has at most so many, and none is added twice */
     self->items[self->n++] = (xo_rm_t){rm, driver, conn};
 }
 
@@ -118,7 +118,7 @@ int xo_rms_ready (xo_rms_t *self, char *why)
     return TX_OK;
 }
 
-/* What tx_begin gives for a branch that did not begin. */
+/* Maps the error of a failed enlistment to the result of tx_begin. */
 static int s_of_enlist (const txc_error_info_t *error)
 {
     if (error->code == TXC_EPROTO) /* the connection is in a transaction of its own */

@@ -1,11 +1,7 @@
-/*
- * rm.h - the resource managers that a thread of control works with: its connections, and the XA
- * switches that it has opened.
+/* rm.h - the resource managers of one thread: the connections and the XA switches that the thread has opened.
  *
- * What is in this list has a branch in each of the thread's transactions: a
- * program keeps the handle, and what it does with it after tx_begin must not be
- * outside of the transaction.
- */
+ * Every resource manager in the list gets a branch in each transaction of the thread.  The program keeps the
+ * handles and can use any of them after tx_begin, and this work must be part of the transaction. */
 #ifndef LIBTXCOORD_TX_RM_H
 #define LIBTXCOORD_TX_RM_H
 
@@ -25,33 +21,36 @@ typedef struct xo_rms {
     xo_rm_t items[BRANCHES_MAX];
 } xo_rms_t;
 
-/* Opens those XA switches of the configuration that are not open, in the calling thread.  TX_OK; TX_ERROR,
- * TX_FAIL: one does not open.  Here and below why has TXC_TX_ERROR_SIZE bytes, and takes the reason. */
+/* Opens, in the calling thread, each configured XA switch that is not open yet.  Returns TX_OK, or TX_ERROR
+ * or TX_FAIL if a switch does not open.  In all functions here, `why` has TXC_TX_ERROR_SIZE bytes and
+ * receives the reason for a failure. */
 int xo_rms_open_switches (xo_rms_t *self, const xo_config_t *config, char *why);
 
 /* The connection to the resource manager of that name; NULL: it was not opened. */
 void *xo_rms_find (const xo_rms_t *self, const char *name);
 
-/* Opens a connection, which find did not find, and enlists it in tx if that is not NULL.  NULL: nothing was
- * opened. */
+/* Opens a connection that is not in the list yet, and enlists it in tx unless tx is NULL.  Returns NULL on
+ * failure, and then leaves nothing open. */
 void *xo_rms_add (xo_rms_t *self, const txc_xopen_rm_t *rm, const txc_xopen_driver_t *driver, txc_tx_t *tx,
                   char *why);
 
-/* Before a transaction begins: sessions that were lost are opened anew.  TX_OK; TX_ERROR: one could not be;
- * TX_OUTSIDE: what is done on one of them outside of transactions is not over. */
+/* Reopens lost connections before a transaction begins.  Returns TX_OK; TX_ERROR if a connection cannot be
+ * reopened; TX_OUTSIDE if a connection has unfinished work outside of a global transaction. */
 int xo_rms_ready (xo_rms_t *self, char *why);
 
-/* Enlists all of them.  What tx_begin is to give; *lost: a session turned out to be lost, and after _ready it
- * can be tried again, in another transaction. */
+/* Enlists all resource managers in tx, and returns the result for tx_begin.  Sets *lost if a connection
+ * turned out to be lost.  The caller can then call xo_rms_ready, and try again with a new transaction. */
 int xo_rms_enlist (xo_rms_t *self, txc_tx_t *tx, bool *lost, char *why);
 
-/* True if a branch on one of them can only be rolled back, as far as is known without asking. */
+/* True if a branch is known to allow only a rollback.  No server is asked. */
 bool xo_rms_spoiled (const xo_rms_t *self);
 
-/* Closes all of them.  TX_OK; TX_ERROR, TX_FAIL: a switch does not close, and stays in the list. */
+/* Closes all resource managers.  Returns TX_OK, or TX_ERROR or TX_FAIL if a switch does not close.  Such a
+ * switch stays in the list. */
 int xo_rms_close (xo_rms_t *self, char *why);
 
-/* Forgets all of them, without a word: in a forked child they are the parent's, and go on. */
+/* Empties the list without a message to any server, because in a forked child the parent still uses the
+ * sessions. */
 void xo_rms_abandon (xo_rms_t *self);
 
 #endif

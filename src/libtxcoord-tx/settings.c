@@ -40,7 +40,7 @@ static const config_key_t s_keys[] = {
     {.path = "rm/?/info", .type = KEY_STRING},
     {0}};
 
-/* Which of them a kind has, and which of those it cannot do without. */
+/* The keys that each kind of resource manager allows, and those that it requires. */
 static const struct {
     const char *kind;
     const char *keys[9], *required[3];
@@ -53,7 +53,7 @@ static const struct {
     {NULL, {"info"}, {NULL}}, /* any other */
 };
 
-/* The place of a word in ISOLATIONS is its value. */
+/* Converts one of the words of ISOLATIONS. */
 static txc_isolation_t s_isolation (const char *word)
 {
     if (strcmp (word, "read_committed") == 0)
@@ -86,7 +86,7 @@ static const char *s_text (const config_t *config, const char *rm, const char *k
     return config_string (config, s_path (rm, key, path));
 }
 
-/* Every key of the section is one of its kind, and none is missing. */
+/* Checks that the section has all keys that its kind requires, and no key of another kind. */
 static int s_check (const config_t *config, const char *rm, const char *kind, errinfo_t *error)
 {
     char section[64], path[128];

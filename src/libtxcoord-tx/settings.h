@@ -21,13 +21,13 @@ typedef struct xo_config {
     txc_isolation_t isolation;
     uint32_t connect_timeout_ms;
     uint32_t outcome_wait_ms;
-    config_t *file; /* owned; NULL: there is none.  The strings of rms are in it. */
+    config_t *file; /* owned; NULL: there is no file.  The strings of `rms` point into it. */
     size_t n_rms;
     txc_xopen_rm_t rms[BRANCHES_MAX]; /* in the file's order */
 } xo_config_t;
 
 /* Reads the file that $TXCOORD_TX_CONFIG names, or /etc/txcoord/tx.cfg; if there is no such file, everything
- * is at its default.  $TXCOORD stands above the file's coordinator, as with the tools.  TXC_OK, TXC_ECONFIG,
+ * is at its default.  $TXCOORD overrides the file's coordinator, as with the tools.  TXC_OK, TXC_ECONFIG,
  * TXC_EIO; after an error self is empty. */
 int xo_config_load (xo_config_t *self, errinfo_t *error);
 

@@ -8,9 +8,9 @@
 
 #include "base/check.h"
 
-/* The specification's table of states: where each function leads when it succeeds; of tx_commit and
- * tx_rollback, where the end of the transaction does if a new one began as the control characteristic wants
- * it.  NONE: not allowed. */
+/* The specification's state table: the state after each function has succeeded.  For tx_commit and
+ * tx_rollback in chained mode, the table assumes that the next transaction has begun.  NONE: the call is not
+ * allowed. */
 enum { NONE = -1, S0 = XO_S0, S1 = XO_S1, S2 = XO_S2, S3 = XO_S3, S4 = XO_S4 };
 
 static const signed char s_table[XO_CALLS][XO_STATES] = {
@@ -43,7 +43,7 @@ bool xo_is_end (int rc)
     return rc == TX_OK || rc == TX_ROLLBACK || rc == TX_MIXED || rc == TX_HAZARD || rc == TX_COMMITTED;
 }
 
-/* TX_SET2: it has ended, and the next of the chain has not begun. */
+/* TX_SET2 of the specification: the transaction has ended, but the next one of the chain could not begin. */
 static bool s_is_end_of_chain (int rc)
 {
     return rc <= TX_NO_BEGIN && xo_is_end (rc - TX_NO_BEGIN);
@@ -84,7 +84,7 @@ int xo_of_commit (int outcome)
     case TXC_MIXED:
         return TX_MIXED;
     case TXC_HAZARD:
-    case TXC_FORGOTTEN: /* nobody can tell any more */
+    case TXC_FORGOTTEN: /* the outcome can no longer be found out */
         return TX_HAZARD;
     default:
         return TX_FAIL;

@@ -1,5 +1,5 @@
 /*
- * state.h - the state table of the TX interface (CAE specification C504), pure.
+ * state.h - the state table of the TX interface (CAE specification C504), without side effects.
  *
  * A thread of control is in one of five states; the table says which function
  * may be called in which, and where its result leads.  A function that is not
@@ -33,11 +33,11 @@ typedef enum xo_call {
     XO_CALLS
 } xo_call_t;
 
-/* Whether the table has the function in that state. */
+/* True if the function may be called in this state. */
 bool xo_allows (xo_state_t state, xo_call_t call);
 
-/* The state after the function gave rc in that state.  What is no success, and no end of a transaction,
- * changes nothing. */
+/* Returns the state after the function has returned rc.  Only a success or the end of a transaction changes
+ * the state. */
 xo_state_t xo_next (xo_state_t state, xo_call_t call, int rc);
 
 /* Whether rc says that the transaction has ended. */
@@ -46,13 +46,15 @@ bool xo_is_end (int rc);
 bool xo_is_chained (xo_state_t state);
 bool xo_is_in_transaction (xo_state_t state);
 
-/* What tx_commit gives for an outcome of txcoord (TXC_OK, TXC_ROLLED_BACK, ...); TX_FAIL: not known. */
+/* Maps an outcome of txcoord (TXC_OK, TXC_ROLLED_BACK, ...) to the result of tx_commit.  Returns TX_FAIL if
+ * the outcome is not known. */
 int xo_of_commit (int outcome);
 
 /* The same for tx_rollback. */
 int xo_of_rollback (int outcome);
 
-/* What tx_open and tx_begin give for an error of txcoord: TX_ERROR if it may pass, or TX_FAIL. */
+/* Maps an error of txcoord to the result of tx_open or tx_begin: TX_ERROR if the error is temporary, else
+ * TX_FAIL. */
 int xo_of_error (int code);
 
 #endif

@@ -30,7 +30,7 @@ int xo_thread_say (xo_thread_t *self, int rc, const char *format, ...)
 static pthread_once_t s_once = PTHREAD_ONCE_INIT;
 static pthread_key_t s_key;
 
-/* What does not close is left to the resource manager. */
+/* Closes all resource managers.  An XA switch that fails to close is dropped from the list all the same. */
 static void s_close_all (xo_thread_t *self)
 {
     char unused[TXC_TX_ERROR_SIZE];
@@ -60,7 +60,8 @@ static void s_make_key (void)
 
 static void s_reset (xo_thread_t *self)
 {
-    txc_tx_destroy (&self->tx); /* of a parent's: its memory alone */
+    /* In a forked child, this only frees the memory of the parent's transaction. */
+    txc_tx_destroy (&self->tx);
     xo_rms_abandon (&self->rms);
     memset (self, 0, sizeof *self);
     MAGIC_SET (self, THREAD_MAGIC);
@@ -123,7 +124,8 @@ static uint64_t s_now_ms (void)
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
-/* Begins one, with a branch on each of the thread's connections.  *lost as in xo_rms_enlist. */
+/* Begins a transaction with a branch on each of the thread's connections.  Sets *lost as xo_rms_enlist
+ * does. */
 static int s_begin (xo_thread_t *self, bool *lost, char *why)
 {
     ASSERT (!self->tx);
@@ -144,7 +146,7 @@ static int s_begin (xo_thread_t *self, bool *lost, char *why)
     self->doubtful = false;
     int rc = xo_rms_enlist (&self->rms, self->tx, lost, why);
     if (rc != TX_OK)
-        txc_tx_destroy (&self->tx); /* which rolls back what had begun */
+        txc_tx_destroy (&self->tx); /* this rolls back the branches that have begun */
     return rc;
 }
 
@@ -161,12 +163,13 @@ int xo_thread_begin (xo_thread_t *self)
             rc = xo_rms_ready (&self->rms, why);
         if (rc == TX_OK)
             rc = s_begin (self, &lost, why);
-        /* That a session was lost shows when it is used: each is given one more chance. */
+        /* A lost connection is noticed only when it is used, so allow one more attempt for each
+         * connection. */
     } while (lost && tries++ < self->rms.n);
     return rc == TX_OK ? rc : xo_thread_say (self, rc, "%s", why);
 }
 
-/* The end of the thread's transaction, of which rc tells; TX_FAIL is none. */
+/* Frees the thread's transaction if rc says that it has ended.  TX_FAIL does not end it.  Returns rc. */
 static int s_ended (xo_thread_t *self, int rc)
 {
     if (xo_is_end (rc))
@@ -174,7 +177,7 @@ static int s_ended (xo_thread_t *self, int rc)
     return rc;
 }
 
-/* What the coordinator has on record of the thread's transaction. */
+/* Asks the coordinator for the outcome of the thread's transaction, and sets `doubtful` and the reason. */
 static int s_ask (xo_thread_t *self)
 {
     int outcome = txc_client_outcome (xo_process_client(), txc_tx_gtrid (self->tx),
@@ -196,8 +199,9 @@ static int s_roll_back (xo_thread_t *self)
     if (rc == TXC_OK)
         return TX_OK;
     xo_thread_say (self, TX_FAIL, "%s", txc_tx_error (self->tx).text);
-    /* Over already: that is on record.  A rollback that nobody confirmed, of what was never to be committed,
-     * is one all the same: presumed abort. */
+    /* If a commit was requested before, only the coordinator knows the outcome.  Otherwise even an
+     * unconfirmed rollback counts as done, because a transaction without a commit request never commits
+     * (presumed abort). */
     if (self->doubtful || rc == TXC_EPROTO)
         return xo_of_rollback (s_ask (self));
     if (rc > 0) /* heuristic */
@@ -205,16 +209,16 @@ static int s_roll_back (xo_thread_t *self)
     return rc == TXC_EFORKED || rc == TXC_EINVAL ? TX_FAIL : TX_OK;
 }
 
-/* A program that does not want to wait for the outcome any longer leaves the transaction so: it ends without
- * the thread. */
+/* After a commit with an unknown outcome, tx_rollback lets the program stop waiting.  The result is then
+ * TX_HAZARD, and the transaction ends without this thread. */
 int xo_thread_rollback (xo_thread_t *self)
 {
     int rc = s_roll_back (self);
     return s_ended (self, rc == TX_FAIL && self->doubtful ? TX_HAZARD : rc);
 }
 
-/* Waits for what is left of the time-out, which is none if the program has set none, and for the configured
- * time beyond: a coordinator that never answers does not keep the program for ever. */
+/* Commits, and waits for outcome_wait plus the rest of the program's time-out, if there is one.  The limit
+ * keeps a silent coordinator from blocking the program for ever. */
 static int s_commit (xo_thread_t *self)
 {
     uint64_t now_ms = s_now_ms(), wait_ms = xo_process_config()->outcome_wait_ms;
@@ -231,7 +235,7 @@ static int s_commit_failed (xo_thread_t *self, int code)
         return xo_of_commit (s_ask (self));
     if (code == TXC_EFORKED || code == TXC_EINVAL)
         return TX_FAIL;
-    /* Nothing happened, and nothing will: the function is to end the transaction. */
+    /* The commit did not start.  tx_commit must end the transaction all the same, so roll it back. */
     int rc = s_roll_back (self);
     return rc == TX_OK ? TX_ROLLBACK : rc == TX_COMMITTED ? TX_OK : rc;
 }
@@ -250,7 +254,8 @@ int xo_thread_commit (xo_thread_t *self)
 
 /* --- connections --------------------------------------------------------------------- */
 
-/* The resource manager's section in the configuration, if the driver is one for it. */
+/* Returns the resource manager's section of the configuration, or NULL if there is none that fits the
+ * driver. */
 static const txc_xopen_rm_t *s_configured (xo_thread_t *self, const char *rm,
                                            const txc_xopen_driver_t *driver)
 {
@@ -315,8 +320,7 @@ void xo_thread_describe (const xo_thread_t *self, TXINFO *info)
     ASSERT (size > 0 && size <= GTRID_MAX);
     info->xid.formatID = FORMAT_ID;
     info->xid.gtrid_length = (long) size;
-    /* The thread's transaction is more than any branch of it; but an XID has a qualifier of at least a byte.
-     */
+    /* This XID names the whole transaction and no branch.  But an XID needs a bqual of at least one byte. */
     info->xid.bqual_length = 1;
     memcpy (info->xid.data, gtrid, size);
     info->xid.data[size] = '0';

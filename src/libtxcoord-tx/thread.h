@@ -1,8 +1,6 @@
-/*
- * thread.h - a thread of control: its state, its characteristics, its transaction.
+/* thread.h - the TX state of one thread: the state in the table, the settings, and the current transaction.
  *
- * It ends with the thread: what is open then is rolled back, and closed.
- */
+ * When the thread exits, an open transaction is rolled back, and the resource managers are closed. */
 #ifndef LIBTXCOORD_TX_THREAD_H
 #define LIBTXCOORD_TX_THREAD_H
 
@@ -19,22 +17,24 @@
 
 typedef struct xo_thread {
     unsigned magic;
-    pid_t pid; /* the process that it is of */
+    pid_t pid; /* the process that made this struct, to detect a fork */
     xo_state_t state;
     COMMIT_RETURN when_return;
     TRANSACTION_TIMEOUT timeout; /* of the next transaction */
-    txc_tx_t *tx;                /* not NULL in S3 and S4 alone */
+    txc_tx_t *tx;                /* NULL except in the states S3 and S4 */
     uint64_t deadline_ms;        /* of tx */
-    bool bounded;                /* that is a time-out which the program has set */
-    bool doubtful;               /* a commit was asked for, and what came of it is not known */
-    xo_rms_t rms;                /* in S0 it has none */
+    bool bounded;                /* deadline_ms comes from a time-out that the program has set */
+    bool doubtful;               /* a commit was requested, and the outcome is not known */
+    xo_rms_t rms;                /* empty in the state S0 */
     char reason[TEXT_MAX + 1];
 } xo_thread_t;
 
-/* The calling thread's; made at its first call.  After fork a child's begins in S0.  NULL: no memory. */
+/* Returns the state of the calling thread, and creates it at the first call.  In a forked child the state
+ * starts again at S0.  Returns NULL if there is no memory. */
 xo_thread_t *xo_thread_self (void);
 
-/* The longest time-out that the protocols take, in seconds; 0, no time-out, is this one too. */
+/* The longest time-out that the protocols support, in seconds.  It also replaces 0, which means "no
+ * time-out". */
 enum { XO_TIMEOUT_MAX = INT32_MAX / 1000 };
 
 /* Each does the work of a TX function, in a state in which it is allowed, and gives the function's result.
@@ -49,7 +49,7 @@ void xo_thread_describe (const xo_thread_t *self, TXINFO *info);
 /* As txc_xopen_connection. */
 void *xo_thread_connection (xo_thread_t *self, const char *rm, const txc_xopen_driver_t *driver);
 
-/* Keeps a text as the reason; returns rc. */
+/* Stores a text for txc_xopen_reason, and returns rc. */
 int xo_thread_say (xo_thread_t *self, int rc, const char *format, ...)
     __attribute__ ((format (printf, 3, 4)));
 

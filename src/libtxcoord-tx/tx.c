@@ -1,4 +1,4 @@
-/* tx.c - the functions of tx.h: the table of states around what a thread of control does. */
+/* tx.c - the functions of tx.h.  Each checks the state table (state.h), and leaves the work to thread.c. */
 #include "config.h"
 
 #include <tx.h>
@@ -9,7 +9,8 @@
 #include "libtxcoord-tx/process.h"
 #include "libtxcoord-tx/thread.h"
 
-/* Begins a call: TX_OK, TX_PROTOCOL_ERROR in a state that does not have it, TX_FAIL without memory. */
+/* Begins a call.  Returns TX_OK; TX_PROTOCOL_ERROR if the state does not allow the call; TX_FAIL without
+ * memory. */
 static int s_enter (xo_call_t call, const char *name, xo_thread_t **self)
 {
     *self = xo_thread_self();
@@ -60,7 +61,7 @@ int tx_begin (void)
     return rc == TX_OK ? s_leave (self, XO_BEGIN, xo_thread_begin (self)) : rc;
 }
 
-/* The next transaction of a chain, after the end of one. */
+/* In chained mode, begins the next transaction after one has ended. */
 static int s_chain (xo_thread_t *self, int rc)
 {
     if (!xo_is_end (rc) || !xo_is_chained (self->state))

@@ -16,17 +16,18 @@
 typedef struct opened {
     const struct xa_switch_t *xa;
     int rmid;
-    bool lost; /* it said that it is not to be had any more: XAER_RMFAIL */
+    bool lost; /* the switch has answered XAER_RMFAIL, so it must be reopened */
     char open_info[MAXINFOSIZE], close_info[MAXINFOSIZE];
 } opened_t;
 
 static int s_call_open (const opened_t *self)
 {
-    char info[MAXINFOSIZE]; /* switches take it without const */
+    char info[MAXINFOSIZE]; /* a copy, because the switch's parameter is not const */
     memcpy (info, self->open_info, sizeof info);
     int code = self->xa->xa_open_entry (info, self->rmid, TMNOFLAGS);
     if (code == XA_OK)
-        ax_unreg (self->rmid, TMNOFLAGS); /* what it had registered for ended when it was closed */
+        /* A registration from before the last xa_close is no longer valid. */
+        ax_unreg (self->rmid, TMNOFLAGS);
     return code;
 }
 
@@ -37,7 +38,7 @@ static int s_call_close (const opened_t *self)
     return self->xa->xa_close_entry (info, self->rmid, TMNOFLAGS);
 }
 
-/* What the specification has the caller told of a failure to open or close. */
+/* Maps a result of xa_open or xa_close to the result that the TX specification prescribes. */
 static int s_rc (int code)
 {
     return code == XA_OK ? TX_OK : code == XAER_RMERR || code == XAER_RMFAIL ? TX_ERROR : TX_FAIL;
@@ -48,7 +49,8 @@ static bool s_info (char to[MAXINFOSIZE], const char *from)
     return snprintf (to, MAXINFOSIZE, "%s", from ? from : "") < MAXINFOSIZE;
 }
 
-/* A switch that is whole enough to be opened and closed; txc_tx_enlist_xa looks at the rest. */
+/* Loads a switch, and checks only that it can be opened and closed.  txc_tx_enlist_xa checks the other
+ * entries. */
 static const struct xa_switch_t *s_load (const txc_xopen_rm_t *rm, char *why)
 {
     char text[200];

@@ -7,16 +7,15 @@
 
 #include <txcoord/txc_xopen_driver.h>
 
-/* Loads the switch and calls its xa_open, in the calling thread.  rmid tells it from the process's others.
- * TX_OK; TX_ERROR: it does not open now; TX_FAIL: it is none, or does not take its open_info.  why as in
- * rm.h. */
+/* Loads the switch and calls xa_open in the calling thread.  rmid distinguishes the switches of one process.
+ * Returns TX_OK; TX_ERROR for a temporary failure; TX_FAIL if the symbol is not a switch or open_info is
+ * refused.  `why` is explained in rm.h. */
 int xo_xa_open (const txc_xopen_rm_t *rm, int rmid, void **conn_p, char *why);
 
-/* Calls its xa_close.  TX_OK: it is closed, and conn is gone; TX_ERROR, TX_FAIL: it is open still.  why as
- * above. */
+/* Calls xa_close.  After TX_OK, conn is freed.  After TX_ERROR or TX_FAIL, the switch is still open. */
 int xo_xa_close (void *conn, char *why);
 
-/* For what was opened.  It has neither open nor close of its own. */
+/* The driver for a switch that xo_xa_open has opened.  The two functions above replace `open` and `close`. */
 extern const txc_xopen_driver_t xo_xa_driver;
 
 #endif

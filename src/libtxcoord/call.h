@@ -19,7 +19,7 @@ typedef enum call_wait {
     CALL_POLLS,    /* its thread polls the sockets for everybody */
     CALL_SLEEPS,   /* its thread sleeps on `wake` and is on the loop's list of sleeping calls */
     CALL_PROMOTED, /* its thread was woken to poll */
-    CALL_RELEASED  /* its thread was woken because it is done */
+    CALL_RELEASED  /* the call is done, and the waiting thread was woken */
 } call_wait_t;
 
 typedef struct call {
@@ -27,7 +27,7 @@ typedef struct call {
     call_wait_t wait;
     bool done;
     bool background;  /* no thread waits for it: the keeper polls while there is one under way */
-    bool orphaned;    /* nobody has an interest in it any more: freed when it is done */
+    bool orphaned;    /* the caller has abandoned the call, so the loop frees the call when it is done */
     int notify_fd;    /* an eventfd that becomes readable when it is done, -1: none; not owned */
     list_t node;      /* on the loop's sleeping calls, wake-ups or orphans */
     list_t completed; /* on the pump's list of calls that are done and still to be told */

@@ -19,7 +19,7 @@ struct txc_client {
     engine_t *engine; /* NULL: there is none yet, or it is being made */
     bool opening;     /* a thread of the process of this generation makes an engine or opens its session */
     unsigned opening_generation;
-    errinfo_t opened; /* what came of the last opening */
+    errinfo_t opened; /* the result of the last attempt to open the session */
 };
 
 static _Thread_local errinfo_t s_last_error;
@@ -50,14 +50,15 @@ static engine_t *s_make_engine (const txc_client_t *self, errinfo_t *error)
     return engine_new (self->endpoints, &self->options, error);
 }
 
-/* True while another thread opens.  One of the parent's never will. */
+/* True while another thread opens the session.  After a fork, an attempt by a thread of the parent does not
+ * count. */
 static bool s_is_opening (const txc_client_t *self)
 {
     return self->opening && self->opening_generation == fork_generation();
 }
 
-/* Makes an engine, or opens its session again.  With the lock, which is given back meanwhile: of several
- * threads one does it, and what comes of it is everybody's result. */
+/* Creates an engine, or reopens the engine's session.  The caller holds fork_lock, which is released during
+ * the wait.  If several threads call at once, one does the work, and all get the same result. */
 static int s_open (txc_client_t *self, errinfo_t *error)
 {
     if (s_is_opening (self)) {

@@ -1,10 +1,8 @@
-/*
- * engine.h - an open session with what carries it, shared by a client and its transactions.
+/* engine.h - an open session together with its event loop and sockets, shared by a client and its
+ * transactions.
  *
- * It is counted: a transaction keeps its engine alive.  In a forked child an
- * engine of the parent is never touched: its sockets, threads and locks are
- * the parent's.
- */
+ * The engine has a reference count, so a transaction keeps it alive.  A forked child never touches an engine
+ * of the parent, because the sockets, threads and locks belong to the parent. */
 #ifndef LIBTXCOORD_ENGINE_H
 #define LIBTXCOORD_ENGINE_H
 
@@ -34,20 +32,21 @@ void engine_unref (engine_t **self_p);
  * (TXC_ECONN: nobody answered; the text names the endpoints).  One thread at a time. */
 int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, errinfo_t *error);
 
-/* Rolls back what is open and closes the session; waits at most timeout_ms.  What is begun later fails. */
+/* Rolls back all open transactions and closes the session.  Waits at most timeout_ms.  Later operations
+ * fail. */
 void engine_close (engine_t *self, uint32_t timeout_ms);
 
-/* What an operation has brought. */
+/* The results of an operation, apart from the code. */
 typedef struct engine_answer {
     uint64_t tx;     /* as in session_step */
     uint64_t number; /* of its completion */
     blob_t *body;    /* the caller's; NULL unless it has succeeded */
 } engine_answer_t;
 
-/* Runs an operation, and returns its code.  *error tells why it failed.  answer can be NULL. */
+/* Runs an operation, and returns the result code.  *error describes a failure.  answer can be NULL. */
 int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer, errinfo_t *error);
 
-/* True if it belongs to a process of which this one is a fork. */
+/* True if this process has inherited the engine through fork. */
 bool engine_is_foreign (const engine_t *self);
 
 #endif

@@ -65,7 +65,8 @@ static bool s_is_copy (ExecStatusType status)
 
 static void s_send (void *arg, const char *sql)
 {
-    /* What the application left unread, or running, would be taken for an answer to this. */
+    /* First discard the results that the application has left unread.  They would be mistaken for the answer
+     * to this statement. */
     PGconn *conn = arg;
     if (PQpipelineStatus (conn) != PQ_PIPELINE_OFF)
         return;
@@ -73,7 +74,7 @@ static void s_send (void *arg, const char *sql)
         ExecStatusType status = PQresultStatus (left);
         PQclear (left);
         if (s_is_copy (status) && !s_end_copy (conn, status))
-            return; /* the next one cannot be sent: it shows when its answer is read */
+            return; /* the statement cannot be sent; s_receive then reports the failure */
     }
     PQsendQuery (conn, sql);
 }
@@ -105,8 +106,8 @@ static void s_receive (void *arg, txc_sql_reply_t *reply)
         s_copy (reply->text, sizeof reply->text, PQerrorMessage (conn));
 }
 
-/* A session's process ends with it, and its socket is another one after a reconnection.  What was found of
- * its rights is not true of another user's (SET SESSION AUTHORIZATION). */
+/* Identifies the session by the server's pid and the socket, which change with a reconnection.  The user's
+ * name is mixed in, because cached privileges are wrong after SET SESSION AUTHORIZATION. */
 static unsigned long long s_session (void *arg)
 {
     const char *user = PQparameterStatus (arg, "session_authorization");
@@ -116,7 +117,8 @@ static unsigned long long s_session (void *arg)
     return (unsigned long long) (unsigned) PQbackendPID (arg) << 32 | (hash ^ (unsigned) PQsocket (arg));
 }
 
-/* Nothing is said on a connection that is in a transaction: a COPY may be open there. */
+/* Refuses every statement, for a connection that is already in a transaction.  Sending is not safe there,
+ * because a COPY may be open. */
 static void s_run_busy (void *arg, const char *sql, txc_sql_reply_t *reply)
 {
     (void) arg;
@@ -133,7 +135,7 @@ int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
                                                .several = 1,
                                                .session = s_session};
     static const txc_enlist_driver_t busy = {.dialect = TXC_DIALECT_POSTGRESQL, .run = s_run_busy};
-    const txc_enlist_driver_t *one = &driver; /* which tells of a lost connection by itself */
+    const txc_enlist_driver_t *one = &driver; /* also for a lost connection, which this driver reports */
     if (!conn || PQpipelineStatus (conn) != PQ_PIPELINE_OFF || PQisnonblocking (conn))
         one = NULL;
     else if (PQstatus (conn) == CONNECTION_OK && PQtransactionStatus (conn) != PQTRANS_IDLE)

@@ -1,4 +1,4 @@
-/* enlist_xa.h - a branch at an XA switch, for its own file and its test. */
+/* enlist_xa.h - a branch at an XA switch.  Only enlist_xa.c and the unit test use this header. */
 #ifndef LIBTXCOORD_ENLIST_XA_H
 #define LIBTXCOORD_ENLIST_XA_H
 
@@ -13,9 +13,10 @@ typedef struct xa_branch {
     int rmid;
     pthread_t thread;
     XID xid;
-    bool registers;  /* TMREGISTER */
-    bool registered; /* it was started, or ax_reg was called for it: work belongs to it until xa_end */
-    bool listed;     /* among those of its thread */
+    bool registers; /* TMREGISTER */
+    /* xa_start or ax_reg was called, so the thread's work belongs to the branch until xa_end. */
+    bool registered;
+    bool listed; /* the branch is in the list of its thread */
 } xa_branch_t;
 
 xa_branch_t *xa_branch_new (const struct xa_switch_t *xa, int rmid);

@@ -33,8 +33,8 @@ typedef struct greeted {
 
 /* PostgreSQL: the state of an enlisted branch. */
 typedef struct pg_enlisted {
-    /* The session, when the branch began: its pid, its role, its time in seconds, and its txcoord.committed.
-     */
+    /* The session's pid, role, time in seconds and value of txcoord.committed, as they were when the branch
+     * began. */
     uint64_t pid;
     char role[64], began[24], before[TXC_SQL_VALUE_SIZE];
     int next; /* the running step's next statement; 0: all have been sent */
@@ -94,7 +94,8 @@ void greeting_save (const enlisted_t *self);
 /* Notes in the cache whether the session's latest branch has written. */
 void greeting_note_prepared (const enlisted_t *self, bool wrote);
 
-/* Begins a script; self->sql is its first statement, unless it is over at once. */
+/* Begins a script.  Then self->sql is the first statement, or self->over is set if there is nothing to
+ * run. */
 void script_begin (enlisted_t *self, uint8_t op, bool prepared);
 /* Takes a statement's reply.  Then self->sql is the next one, or self->over is set and self->done is valid.
  */

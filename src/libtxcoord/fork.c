@@ -41,7 +41,8 @@ void fork_wake_all (void)
     pthread_cond_broadcast (&s_chosen);
 }
 
-/* Who waited in the parent does not exist here: the condition begins anew. */
+/* The threads that waited on the condition variable do not exist in the child, so the variable is initialized
+ * again. */
 static void s_in_child (void)
 {
     atomic_fetch_add_explicit (&s_generation, 1, memory_order_relaxed);

@@ -35,7 +35,7 @@ struct link {
 
 /* --- agents -------------------------------------------------------------------- */
 
-/* The net's route to an agent, connected if it is not yet; 0 if it cannot be. */
+/* Returns the route to an agent, and connects at the first use.  Returns 0 if no connection can be made. */
 static uint64_t s_agent_route (link_t *self, uint64_t number, const char *endpoint)
 {
     for (int i = 0; i < self->n_agents; i++)

@@ -1,13 +1,8 @@
-/*
- * link.h - the library's connections: to the coordinators and to each agent, made when first needed.
+/* link.h - the library's connections to the coordinators and to the agents.  Each is made when first needed.
  *
- * Used under the loop's lock only.  What another thread may do without the
- * lock is to poll (2) the descriptors that link_fds gave.  They are edge
- * triggered: they become readable when something happens to a socket, and any
- * use of a socket may take that signal away, whoever makes it.  Hence the
- * rule: whoever flushed calls link_receive until it returns false before
- * giving the lock back.
- */
+ * All functions need the loop's lock.  Without the lock, a thread may only poll (2) the descriptors from
+ * link_fds.  These are edge-triggered, and any use of a socket can clear the signal.  Therefore a thread that
+ * has flushed must call link_receive until it returns false, before it releases the lock. */
 #ifndef LIBTXCOORD_LINK_H
 #define LIBTXCOORD_LINK_H
 
@@ -21,7 +16,7 @@ typedef struct link link_t;
 /* key, keyring: files, as in txc_client_options_t.  NULL on failure, told in *error. */
 link_t *link_new (const char *key, const char *keyring, errinfo_t *error);
 
-/* What was flushed has a moment to leave. */
+/* Closes the connections, after a short wait for flushed messages to leave. */
 void link_destroy (link_t **self_p);
 
 /* Queues a message for the coordinator at endpoint (route ROUTE_LEADER), or for the agent there, whose
@@ -37,15 +32,17 @@ void link_flush (link_t *self, uint64_t now_ms);
 /* When link_flush is needed for those; UINT64_MAX: there are none. */
 uint64_t link_next_ms (const link_t *self);
 
-/* Calls visit for each message that has arrived, with message->route 0 for a coordinator, else the agent's
- * number; what it borrows is valid during the call.  visit may send.  True if there may be more. */
+/* Calls visit for each message that has arrived.  message->route is 0 for a coordinator, or else the agent's
+ * number.  The message is valid only during the call, and visit may send.  Returns true if there may be more
+ * messages. */
 typedef void (link_visit_fn) (void *arg, const msg_t *message);
 bool link_receive (link_t *self, link_visit_fn *visit, void *arg);
 
 /* Fills fds with what to poll, at most max, which is enough for all; returns how many. */
 int link_fds (const link_t *self, struct pollfd *fds, int max);
 
-/* Takes in what poll (2) said about them: before receiving, by whoever polled. */
+/* Takes the results of poll (2) for these descriptors.  The thread that has polled calls this before
+ * link_receive. */
 void link_polled (link_t *self, const struct pollfd *fds, int n);
 
 /* A number that changes whenever those descriptors do. */

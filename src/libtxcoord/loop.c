@@ -63,14 +63,15 @@ static void s_tell (loop_t *self, call_t *call)
             call_destroy (&call);
         }
         break;
-    case CALL_PROMOTED: /* its thread is on its way */
+    case CALL_PROMOTED: /* the call's thread was already woken */
         break;
     case CALL_RELEASED:
         NEVER();
     }
 }
 
-/* What was done under the lock may concern the one that polls, or give the keeper a reason to. */
+/* Interrupts the polling thread if the descriptors have changed or a timer is due earlier.  Wakes the keeper
+ * if no thread polls and there is work for it. */
 static void s_check_poller (loop_t *self)
 {
     uint64_t next_ms = pump_next_ms (&self->pump);
@@ -90,13 +91,14 @@ static void s_enter (loop_t *self)
     ASSERT (rc == 0);
 }
 
-/* Gives the lock back and wakes whom the work under it concerns. */
+/* Releases the lock, and then wakes the threads whose calls are done or that must take over the polling. */
 static void s_leave (loop_t *self)
 {
     list_t *node;
     while ((node = list_take_first (&self->pump.done)) != NULL)
         s_tell (self, CONTAINER (node, call_t, completed));
-    ASSERT (self->polling_call || list_is_empty (&self->sleeping)); /* who sleeps is looked after */
+    /* If any thread sleeps, another one must poll for it. */
+    ASSERT (self->polling_call || list_is_empty (&self->sleeping));
     s_check_poller (self);
     list_t wakes;
     list_init (&wakes);
@@ -104,7 +106,7 @@ static void s_leave (loop_t *self)
         list_append (&wakes, node);
     int rc = pthread_mutex_unlock (&self->lock);
     ASSERT (rc == 0);
-    /* A call is its thread's again as soon as it is posted. */
+    /* After sem_post, the woken thread may free the call at once, so the call is taken off the list first. */
     while ((node = list_take_first (&wakes)) != NULL)
         sem_post (&CONTAINER (node, call_t, node)->wake);
 }

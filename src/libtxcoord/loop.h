@@ -23,10 +23,10 @@
 
 #include "libtxcoord/pump.h"
 
-/* What a thread needs that polls: the thread of a call, or the keeper. */
+/* The state of a polling thread, which is either the thread of a call or the keeper. */
 typedef struct poller {
     int fd;           /* an eventfd that ends its poll */
-    bool polls;       /* it is in poll (2) and nobody has ended it yet */
+    bool polls;       /* the thread is in poll (2), and has not been woken through fd yet */
     uint64_t until;   /* when it returns by itself */
     unsigned version; /* of the descriptors that it polls */
 } poller_t;

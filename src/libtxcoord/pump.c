@@ -61,7 +61,8 @@ static void s_explain_silence (const pump_t *self, call_t *call)
         call->code = TXC_EPERM;
 }
 
-/* The call takes what its completion holds.  Core's operation number is the call's address. */
+/* Copies the results of a completion into the call.  The operation's number in the core is the call's
+ * address. */
 static void s_complete (pump_t *self, completion_t *completion)
 {
     call_t *call = (call_t *) (uintptr_t) completion->operation;

@@ -52,7 +52,7 @@ static int s_is_old_plan (const txc_error_info_t *error)
             strstr (error->text, "cached statement plan is invalid")); /* asyncpg's words */
 }
 
-/* What the resource manager says decides. */
+/* True if the resource manager's own error (SQLSTATE, number or text) is a temporary one. */
 static int s_reason_is_retryable (const txc_error_info_t *error)
 {
     return s_is_read_only (error) || s_is_old_plan (error) ||
@@ -72,8 +72,10 @@ int txc_error_is_retryable (const txc_error_info_t *error)
     switch (error->code) {
     case TXC_ERM:
     case TXC_ROLLED_BACK:
-        return s_reason_is_retryable (error); /* without one the same would happen again */
-    case TXC_EBRANCH: /* lost; or it could not be prepared, as a constraint that is checked late has it */
+        return s_reason_is_retryable (error); /* without a temporary reason, the failure would repeat */
+    case TXC_EBRANCH:
+        /* Without a reason the branch was lost, and a new attempt can succeed.  Otherwise the prepare failed,
+         * for example on a deferred constraint, and the reason decides. */
         return !s_has_reason (error) || s_reason_is_retryable (error);
     case TXC_ETIMEDOUT:
     case TXC_ECONN:

@@ -120,7 +120,8 @@ static int s_run_aside (txc_tx_t *self, op_t op)
     return engine_run (self->engine, &event, NULL, &error);
 }
 
-/* What is open on the application's connections is rolled back there; it is the last chance. */
+/* Rolls back the branches on the application's connections.  After txc_tx_destroy, the library cannot use
+ * these connections any more. */
 static void s_roll_back_enlisted (txc_tx_t *self)
 {
     session_event_t event = {.op = OP_ROLLBACK};

@@ -29,7 +29,7 @@ struct txc_tx {
     uint64_t handle;      /* the session's */
     list_t statements;    /* calls of txc_tx_exec_async, in order */
     call_t *commit;       /* the call of txc_tx_commit_async */
-    int commit_code;      /* what it came to, once it was asked for; TXC_PENDING before */
+    int commit_code;      /* the result of the commit; TXC_PENDING until the application has fetched it */
     int fd;               /* of txc_tx_fd, -1: not asked for */
     errinfo_t error;      /* of the last call */
     enlisted_t *enlisted; /* the application's connections in it */
@@ -50,7 +50,7 @@ int tx_fail (txc_tx_t *self, int code, const char *text);
  * program that overlooks a refused call must not commit the rest of its work. */
 int tx_refuse (txc_tx_t *self);
 
-/* Takes the result of a call of this transaction as its last error; returns its code. */
+/* Stores the result of a call as the transaction's last error, and returns the code. */
 int tx_take (txc_tx_t *self, const call_t *call);
 
 /* Runs an operation of this transaction; returns its code.  *body, if not NULL, becomes the caller's. */

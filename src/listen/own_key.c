@@ -32,7 +32,8 @@ static bool s_has_rms (const principal_t *owner, const char *rms)
     return true;
 }
 
-/* What the keyring says of the daemon is not what its configuration says; NULL: it is. */
+/* Describes how the daemon's line in the keyring differs from the configuration.  Returns NULL if they
+ * agree. */
 static const char *s_difference (const own_key_t *self, const principal_t *owner)
 {
     if (!owner)
@@ -119,7 +120,7 @@ int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo
         return TXC_OK;
     }
     if (rc && access (keyring, F_OK) == 0)
-        return rc; /* it cannot be read, and may well have the key */
+        return rc; /* the keyring is unreadable and may have the key, so give no advice */
     report_line (REPORT_WARNING, NULL, ADVICE, keyring, difference, line);
     return rc;
 }

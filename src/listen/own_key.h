@@ -1,16 +1,14 @@
-/*
- * own_key.h - the key of a daemon, which the daemon makes itself.
- */
+/* own_key.h - creates or loads a daemon's own CURVE key, and compares the keyring with the configuration. */
 #ifndef LISTEN_OWN_KEY_H
 #define LISTEN_OWN_KEY_H
 
 #include "net/net.h"
 
 typedef struct own_key {
-    const char *folder;  /* of the log or the journal: the key lies beside it ... */
-    const char *file;    /* ... unless the configuration names a file; else NULL */
+    const char *folder;  /* of the log or the journal; the default key file is this path plus ".key" */
+    const char *file;    /* the key file that the configuration names; NULL: the default one */
     const char *keyring; /* NULL: the default one */
-    bool insecure;       /* it uses no keys */
+    bool insecure;       /* the daemon uses TCP without keys */
     role_t role;
     const char *name;
     const char *rms;                 /* separated by commas; "": none */
@@ -21,8 +19,8 @@ typedef struct own_key {
 
 typedef enum own_key_mode {
     OWN_KEY_SERVE,
-    OWN_KEY_INIT, /* the keyring may come later */
-    OWN_KEY_CHECK /* nothing is written, and what the start would warn of is an error */
+    OWN_KEY_INIT, /* for --init: the keyring need not exist yet */
+    OWN_KEY_CHECK /* writes nothing, and treats the warnings of a normal start as errors */
 } own_key_mode_t;
 
 /* Gives the daemon's key to net; makes it if there is none, except with OWN_KEY_CHECK, where net may be NULL.

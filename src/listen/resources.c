@@ -33,7 +33,7 @@ void resources_raise_limit (uint32_t need)
                      (unsigned long long) files.rlim_cur, need);
 }
 
-/* A new descriptor gets the lowest free number, so all below it are in use. */
+/* A new descriptor gets the lowest free number, so this number is a lower bound of the descriptors in use. */
 static bool s_files_run_short (void)
 {
     struct rlimit files;

@@ -3,7 +3,7 @@
  *
  * ZeroMQ has no limit for the connections that it accepts, nor for the parts of
  * one message.  The system must limit them (doc/security.md).  The daemon only
- * notices that something runs short, and says who is connected.
+ * notices that descriptors or memory run short, and logs the connected peers.
  *
  * Threads: only the one that uses the net.
  */

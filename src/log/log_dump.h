@@ -17,7 +17,8 @@
 typedef struct log_dump_entry {
     uint64_t lsn; /* for a checkpoint, of the first entry that it does not cover */
     uint32_t kind;
-    bool is_checkpoint; /* a complete checkpoint, at the place of its last piece; if it is empty, size is 0 */
+    /* The entry is a whole checkpoint, listed at the place of the last piece; size may be 0. */
+    bool is_checkpoint;
     const void *bytes;
     size_t size;
     const char *file; /* name of the segment, and offset of the group */

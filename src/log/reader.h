@@ -19,7 +19,7 @@
 /* A place without a valid group, where one was expected. */
 typedef struct bad_place {
     bool found;
-    bool certain;   /* it has remains of a group's header, so it is not only the unused end of a segment */
+    bool certain;   /* remains of a group's header show that this is not just the unused end of a segment */
     size_t segment; /* index */
     uint64_t offset;
     const char *reason; /* static */

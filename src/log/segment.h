@@ -23,7 +23,8 @@ enum {
 typedef struct segment {
     uint64_t lap;
     uint64_t size;
-    uint64_t first_lsn; /* the LSN of its first entry, or of the next one; 0: it has no group */
+    /* The LSN of the segment's first entry, or of the next entry; 0: the segment has no group. */
+    uint64_t first_lsn;
     uint32_t file_number;
     bool dirty; /* written since the last sync */
     disk_file_t *file;

@@ -55,7 +55,7 @@ struct store {
     uint64_t durable_number, durable_lsn;
     uint64_t written; /* bytes of all groups since the first valid one at the start */
     uint8_t *group;   /* the group that is being built */
-    size_t used;      /* its size so far; 0: it is empty */
+    size_t used;      /* the bytes in `group` so far; 0: the group is empty */
     uint32_t records;
     uint64_t first_lsn;           /* of the group */
     segment_t **dirty, **forcing; /* segments that must be forced, and those that are being forced */
@@ -87,7 +87,7 @@ void store_drop_making (store_t *self);
 int store_put (store_t *self, uint32_t kind, uint32_t flags, const void *head, size_t head_size,
                const void *tail, size_t tail_size);
 
-/* Completes the group, even if it has no records, and writes it. */
+/* Completes the current group and writes it, even if the group has no records. */
 int store_seal (store_t *self);
 
 /* Called after a sync: the running checkpoint may have become durable. */

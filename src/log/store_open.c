@@ -47,7 +47,7 @@ static int s_format (store_t *self, errinfo_t *error)
     return rc;
 }
 
-/* Finds the end of the log, overwrites what follows it, and continues there. */
+/* Finds the end of the log, wipes the remains behind the end, and sets the store up to append there. */
 static int s_recover (store_t *self, errinfo_t *error)
 {
     recovery_t *recovery = self->recovery = mem_calloc (1, sizeof *recovery);

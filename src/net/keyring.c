@@ -146,7 +146,7 @@ static bool s_is_count (const char *text)
 /* QUOTA and those after it are numbers, and the others are lists. */
 enum { RM, AT, NAMES, READ, QUOTA, CONNECTIONS, BRANCHES, TIMEOUT, ATTRIBUTES };
 
-/* What can follow the name. */
+/* The attributes that can follow the name in a line of the keyring. */
 static const struct {
     const char *key;
     role_t first, last; /* the roles that can have it */

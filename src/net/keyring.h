@@ -37,9 +37,9 @@ typedef struct principal {
     char name[AGENT_NAME_MAX + 1];
     uint64_t id;     /* digest of role and name, so it is the same for all keys of this owner; never 0 */
     char *rms;       /* separated by commas; "": none */
-    char *endpoints; /* likewise: where a replica or an agent is reached */
+    char *endpoints; /* the endpoints of a replica or an agent, separated by commas */
     char *names;     /* prefixes of the nodes and locks that it may use, separated by commas */
-    char *readable;  /* likewise, of more nodes that it may read */
+    char *readable;  /* prefixes of further nodes that the key may only read, separated by commas */
     uint32_t max_connections; /* to one daemon, for all keys of this owner together */
     key_grant_t grant;
 } principal_t;

@@ -19,8 +19,8 @@
 
 enum {
     WAIT_MS = 20,            /* the longest delay of a message that may wait for others */
-    REPORTS_IN_WINDOW = 5,   /* messages about bad peers ... */
-    REPORT_WINDOW_MS = 10000 /* ... in this time */
+    REPORTS_IN_WINDOW = 5,   /* the most reports about bad peers in one window */
+    REPORT_WINDOW_MS = 10000 /* the length of this window */
 };
 
 /* creating and destroying */

@@ -124,8 +124,8 @@ int net_send (net_t *self, uint64_t route, const msg_t *message);
  * counted. */
 void net_flush (net_t *self);
 
-/* Likewise; but a frame whose messages all may wait (msg_t) stays for 20 ms, so that it takes later ones with
- * it. now_ms: by any clock. */
+/* Like net_flush, but holds a frame back for up to 20 ms if all its messages have may_wait set.  Later
+ * messages can then share the frame.  now_ms can come from any clock. */
 void net_flush_due (net_t *self, uint64_t now_ms);
 
 /* When net_flush_due is to be called again, by that clock; 0: now; UINT64_MAX: nothing is due. */

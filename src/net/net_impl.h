@@ -23,12 +23,12 @@ typedef struct call {
     char endpoint[ENDPOINT_MAX + 1];
     unsigned turn; /* of the keys that the keyring has for the endpoint */
     void *monitor;
-    uint64_t due_ms; /* when it is made anew; 0: it is not */
+    uint64_t due_ms; /* when to connect again; 0: no new attempt is planned */
     uint32_t pause_ms;
     bool accepted;              /* its last handshake succeeded */
     uint64_t look_ms;           /* when the monitor is read next */
     bool refused;               /* its last handshake failed, because the peer does not know this key */
-    char trouble[TEXT_MAX + 1]; /* why its last handshake failed; "": it did not */
+    char trouble[TEXT_MAX + 1]; /* the reason why the last handshake failed, or "" */
 } call_t;
 
 struct net {

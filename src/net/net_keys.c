@@ -1,7 +1,5 @@
-/*
- * Connections with keys: who is at their other end, and what happens when the
- * keyring changes or a handshake fails.
- */
+/* Connections with keys: identifies the peer, and reconnects after a change of the keyring or a failed
+ * handshake. */
 #include "config.h"
 
 #include <poll.h>
@@ -91,7 +89,7 @@ const principal_t *net_owner (const net_t *self, const char *key)
     return self->secure ? keyring_find (self->secure->keyring, key) : NULL;
 }
 
-/* Makes a connection anew, with the next key that the keyring has for its endpoint.  What was not sent yet is
+/* Connects again, and expects the next key that the keyring lists for the endpoint.  Unsent messages are
  * lost. */
 static void s_call_again (net_t *self, route_t *route)
 {
@@ -114,7 +112,7 @@ static void s_call_again (net_t *self, route_t *route)
     socket_destroy (&old, 0);
     route->socket = socket;
     if (route->host) {
-        net_drop_frame (self, route); /* it has waited in place of the old socket's queue */
+        net_drop_frame (self, route); /* this frame stood in for the old socket's queue, which is lost too */
         host_use (route->host, owner ? socket : NULL);
         self->hosts_due_ms = 0;
     }

@@ -12,7 +12,7 @@
 
 #include "net/socket.h"
 
-/* What waits for one peer.  Exists as long as somebody counts on it. */
+/* Counts the bytes that wait for one peer.  The route and each waiting frame keep the outbox alive. */
 typedef struct outbox outbox_t;
 
 /* False: too much waits, so a frame of this size must be dropped.  self may be NULL. */
@@ -21,7 +21,8 @@ bool outbox_has_room (const outbox_t *self, size_t size);
 /* Like socket_send, for the last part of a message.  *self_p: NULL before the first large frame. */
 bool outbox_send (outbox_t **self_p, socket_t *socket, const void *bytes, size_t size);
 
-/* The peer's route is gone.  What waits may still leave. */
+/* Releases the route's reference when the route is removed.  Frames that are already queued may still be
+ * sent. */
 void outbox_leave (outbox_t **self_p);
 
 #endif

@@ -18,14 +18,14 @@ enum {
     ANYBODY = REPLICA | AGENT | CLIENT | OPERATOR | MONITOR
 };
 
-/* What else must hold. */
+/* A condition that a message must meet in addition to the sender's role. */
 typedef enum rule {
     ALWAYS,
     OWN_RM,      /* an agent: the message is about a resource manager of its own */
     ASKED_RM,    /* the same; but agents that ask each other name the branch of the one that is asked */
     GRANTED_RM,  /* the line names the resource manager */
     GRANTED_ALL, /* the line names the resource managers of all branches */
-    OWN_NAME,    /* an agent: its name, its resource managers, its endpoint */
+    OWN_NAME,    /* an agent: the name, the resource managers and the endpoint match the keyring */
     OWN_NUMBER   /* a replica */
 } rule_t;
 
@@ -169,7 +169,8 @@ bool role_denies_names (const principal_t *sender, const msg_t *message)
     bool change = message->type == MSG_NAMES_CHANGE; /* a commit compares the name of every item */
     name_items_t items = name_items_of (message->body);
     for (name_item_t item; name_items_next (&items, &item);) {
-        /* A lock can be given up after its right was taken away.  Who caches makes a new leader wait. */
+        /* A key may release a lock even after it has lost the right to this name.  Caching needs a right to
+         * some name, because every cache makes a new leader wait. */
         bool may = (change && item.kind == NAME_UNLOCK && *sender->names) ||
                    (change && item.kind == NAME_CACHE
                         ? *sender->names || *sender->readable

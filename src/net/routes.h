@@ -27,15 +27,15 @@ typedef struct route {
     uint64_t number;
     void *socket;           /* its own socket, a socket_t of the owner; NULL: the listening socket */
     void *frame;            /* belongs to the owner */
-    void *call;             /* likewise: of a connection with keys */
-    void *host;             /* likewise: of a connection to a host name */
+    void *call;             /* the owner's state for a connection with keys */
+    void *host;             /* the owner's state for a connection to a host name */
     bool is_fresh;          /* messages are dropped while there is no connection */
     char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
     uint64_t owner;         /* principal_t.id of this key, for counting connections; 0: none */
     uint64_t seen_ms;       /* when the connection was last known to be open */
     outbox_t *outbox;
-    bool may_wait;   /* so do all messages in the frame, */
-    uint64_t due_ms; /* until this time; 0: not set yet */
+    bool may_wait;   /* all messages in the frame may wait for later ones */
+    uint64_t due_ms; /* when such a frame must be sent; 0: not set yet */
     uint8_t identity_size;
     uint8_t identity[IDENTITY_MAX];
 } route_t;

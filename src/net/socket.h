@@ -36,8 +36,8 @@ void socket_set_int (socket_t *self, int option, int value);
 /* Sends a part.  False, with errno set, if it was dropped.  more: another part follows. */
 bool socket_send (socket_t *self, const void *bytes, size_t size, bool more);
 
-/* Likewise the last part, without a copy: release (bytes, hint) is called when ZeroMQ no longer needs it, in
- * any thread, also if it was dropped. */
+/* Sends the last part without copying it.  When ZeroMQ has sent or dropped the part, any thread may call
+ * release (bytes, hint). */
 bool socket_send_own (socket_t *self, void *bytes, size_t size, zmq_free_fn *release, void *hint);
 
 /* Receives a part. `part` must be initialized.  False: there is none, and the socket is no longer alert. */

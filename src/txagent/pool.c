@@ -15,7 +15,7 @@
 #define POOL_MAGIC 0x706f6f6cu
 
 enum {
-    CANCEL_AGAIN_MS = 1000, /* a cancel can overtake its statement, so it is repeated */
+    CANCEL_AGAIN_MS = 1000, /* a cancel is repeated, because the first one can arrive before the statement */
     CANCEL_LAST_MS = 100,   /* the same interval while the pool is destroyed */
     FENCE_AFTER_MS = 200,   /* usually the branch's next item comes sooner, and ends the lost session */
     FENCE_AGAIN_MS = 2000
@@ -28,7 +28,7 @@ typedef struct pin {
     branch_id_t id;
     worker_t *worker;    /* NULL: the branch has no connection */
     bool holds_prepared; /* the branch is prepared, and still belongs to the worker's connection */
-    txc_rm_conn_t *dead; /* its lost connection, unless an item has taken it */
+    txc_rm_conn_t *dead; /* the branch's lost connection, unless an item has taken this over */
     item_t *item;        /* the item that runs, or waits for a worker */
     item_t *next;        /* an item of the core that waits until the pool's own ITEM_FENCE has ended */
     uint64_t due_ms;     /* when to cancel the item, or to end the lost session; UINT64_MAX: never */

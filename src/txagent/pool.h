@@ -62,7 +62,7 @@ typedef struct described {
     const wait_text_t *texts;
 } described_t;
 
-/* Asks the resource manager for its waits, unless such a question is on its way. */
+/* Asks the resource manager for the current waits for locks, unless such a query is already running. */
 void pool_describe_waits (pool_t *self);
 
 /* Returns the last answer, which is valid until the next pool_finished. */

@@ -14,8 +14,8 @@
 #include "txagent/perform.h"
 
 enum {
-    WORKER_LOOK_MS = 10000, /* if an item takes this long, the server is asked whether it still works on it */
-    WORKER_OBEY_MS = 5000,  /* an item that ignores its cancel for so long loses its connection */
+    WORKER_LOOK_MS = 10000,   /* after this time, the server is asked whether the item still runs */
+    WORKER_OBEY_MS = 5000,    /* a connection is cut off if the item ignores a cancel for this long */
     WORKER_EXAMINE_MS = 10000 /* how often the keeper examines the server's settings */
 };
 
@@ -63,7 +63,7 @@ typedef struct worker {
 
     /* Only the loop uses these fields. */
     list_t node;          /* in the pool's list of idle workers */
-    uint64_t look_ms;     /* when to call worker_cut_off for its item; UINT64_MAX: it has no item */
+    uint64_t look_ms;     /* when to call worker_cut_off for the current item; UINT64_MAX: there is no item */
     uint64_t look_branch; /* the branch of that item */
     uint64_t last_sender; /* the client for which a branch worker was last chosen */
     bool stop, joined;

@@ -1,18 +1,18 @@
 /*
- * coord.h - the coordinator daemon: a thin shell around core's replica.
+ * coord.h - the coordinator daemon: connects the core's replica to the log, the network and the clock.
  *
- *   txcoord.c         command line, life, exit codes
+ *   txcoord.c         command line, start and end, exit codes
  *   coord_config.c    the configuration's keys, the crash points
  *   coord_log.c       core's entries in the durable log; snapshots
- *   coord_peers.c     the other replicas: who they are, where they are reached
- *   coord_loop.c      events in, updates out
- *   coord_report.c    what goes to the journal and to the service manager
- *   coord_stop.c      handing over and draining, before the end
- *   coord_admin.c     what operators ask
- *   coord_group.c     ... about the group
- *   coord_answer.c    how they are answered
+ *   coord_peers.c     the other replicas, and the connections to them
+ *   coord_loop.c      the main loop: passes events to the core, and carries out its updates
+ *   coord_report.c    reports to the system log and to the service manager
+ *   coord_stop.c      orderly stop: hands leadership over, or lets transactions end
+ *   coord_admin.c     the commands of operators
+ *   coord_group.c     the commands that show or change the group
+ *   coord_answer.c    the answers to these commands
  *
- * One thread does all of it, but for the log's own and ZeroMQ's.
+ * All this code runs in one thread.  Only the log and ZeroMQ have threads of their own.
  */
 #ifndef TXCOORD_COORD_H
 #define TXCOORD_COORD_H
@@ -26,11 +26,11 @@
 #include "listen/own_key.h"
 #include "net/net.h"
 
-/* An entry that was given to the log and of which core has not been told that it is durable. */
+/* A log entry that the core has produced, and does not yet know to be durable. */
 typedef struct coord_entry {
     uint64_t lsn; /* 0: the log has not taken it yet */
     uint64_t number;
-    const char *name; /* at crash points; static */
+    const char *name; /* a static string that names the entry at crash points */
     bool forced;
     uint32_t size;  /* of bytes, while lsn is 0 */
     uint8_t *bytes; /* packed; NULL once the log has it */
@@ -40,25 +40,25 @@ typedef struct coord_entry {
 typedef struct coord_queue {
     coord_entry_t *entries;
     size_t head, count, room;
-    size_t waiting; /* of the last ones: those that the log has not taken yet */
+    size_t waiting; /* how many entries at the end of the queue the log has not taken yet */
 } coord_queue_t;
 
-/* An answer to an operator that rests on what has yet to happen. */
+/* An answer to an operator that is held back until the requested change has taken effect. */
 typedef struct coord_held {
     uint64_t route, slot;
-    epoch_t epoch;     /* under which it was proposed */
-    uint64_t until_ms; /* not 0: it waits until leadership was handed over, for so long */
+    epoch_t epoch;     /* the epoch in which the change was proposed */
+    uint64_t until_ms; /* the deadline of a leadership transfer; 0: the answer waits for `slot` instead */
     blob_t *body;
 } coord_held_t;
 
 /* Another replica: a member, one that the configuration names, or one that asks to be made a member. */
 typedef struct coord_peer {
     uint32_t id;
-    bool wanted;       /* a member, or named by the configuration: it has a route of its own */
-    uint64_t route;    /* through a socket of this replica's own; 0: none */
-    uint64_t answers;  /* on which its last message came; used as long as there is no other */
+    bool wanted;       /* a member, or named by the configuration, so this replica connects to the peer */
+    uint64_t route;    /* the outgoing connection to the peer; 0: none */
+    uint64_t answers;  /* the route of the peer's last message, used for replies while `route` is 0 */
     uint64_t heard_ms; /* 0: never */
-    uint64_t disk;     /* from its request to join; 0: it sent none */
+    uint64_t disk;     /* the disk number in the peer's request to join; 0: no such request came */
     char endpoint[ENDPOINT_MAX + 1];
 } coord_peer_t;
 
@@ -76,11 +76,11 @@ typedef struct coord {
     size_t n_held;
     coord_peer_t peers[COORD_PEERS_MAX];
     size_t n_peers;
-    replica_config_t group; /* what core was given */
-    uint64_t settings;      /* digest of what every replica must be configured with alike */
+    replica_config_t group; /* the configuration that the core was given */
+    uint64_t settings;      /* digest of the settings that must be equal on all replicas */
     uint64_t cluster;       /* 0: not known yet */
     uint64_t disk;
-    bool called; /* the members below, and whom the configuration names */
+    bool called; /* the connections match `members` and the configuration; false: update them */
     member_t members[REPLICAS_MAX];
     uint32_t n_members;
     uint64_t advertise_due_ms;
@@ -88,20 +88,20 @@ typedef struct coord {
     uint64_t snapshot_size;   /* of the latest one */
     uint64_t checkpoint_size; /* log/checkpoint_size */
     bool checkpointing;       /* core has yet to be told that it is durable */
-    bool checkpoint_wanted;   /* by core */
+    bool checkpoint_wanted;   /* the core has asked for a checkpoint */
     int signal_fd;
     uint64_t now_ms;
     uint64_t refused;     /* messages that core dropped */
-    uint64_t watchdog_ms; /* 0: none; else how often the service manager wants to hear */
+    uint64_t watchdog_ms; /* how often the service manager expects a sign of life; 0: never */
     uint64_t watchdog_due_ms;
     uint64_t stop_until_ms;   /* 0: not stopping */
     uint64_t transfer_due_ms; /* stopping: when leadership is to be handed over (again) */
-    epoch_t led;              /* stopping: the epoch in which it led */
+    epoch_t led;              /* stopping: the epoch in which this replica led; round 0: it did not lead */
     uint64_t status_due_ms;
-    uint32_t told_leader; /* what the journal was told last */
+    uint32_t told_leader; /* the leader that was last reported in the system log */
     epoch_t told_epoch;
     bool space_low;
-    bool ready; /* the service manager was told */
+    bool ready; /* READY=1 was sent to the service manager */
     bool hurry; /* a second SIGTERM: do not wait any more */
 } coord_t;
 
@@ -109,13 +109,13 @@ typedef struct coord {
 extern const config_key_t coord_keys[];
 extern const crash_set_t coord_crash_points[];
 
-/* What only several keys together tell.  TXC_OK, or TXC_ECONFIG with error set. */
+/* Checks the rules that involve several keys.  Returns TXC_OK, or TXC_ECONFIG with error set. */
 int coord_config_check (const config_t *config, errinfo_t *error);
 
-/* Everything but the random numbers.  The configuration was checked. */
+/* Fills in the replica's settings, except for the random numbers.  config must have passed the check. */
 void coord_config_replica (const config_t *config, replica_config_t *replica);
 
-/* Digest of what all replicas of a group must have alike. */
+/* Returns a digest of the settings that must be equal on all replicas of a group. */
 uint64_t coord_config_settings (const replica_config_t *replica);
 
 /* Calls own_key_use for the replica, if it uses TCP.  TXC_OK, or an error with a text for the
@@ -128,65 +128,70 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
 /* Opens the log and replays it into self->replica.  TXC_OK, or an error with a text for the operator. */
 int coord_log_open (coord_t *self, bool init, errinfo_t *error);
 
-/* Appends an entry of core's; keeps it for later if the log is full or the disk does not keep up.  What is
- * wrong with the log for good is told by log_error. */
+/* Appends an entry of the core to the log.  If the log is full or the disk is too slow, the entry waits in
+ * the queue for coord_log_retry.  A permanent failure of the log shows in log_error. */
 void coord_log_append (coord_t *self, const entry_t *entry);
 
-/* Gives the log what it could not take before.  True if all of it was taken. */
+/* Offers the waiting entries to the log again.  Returns true if the log has taken all of them. */
 bool coord_log_retry (coord_t *self);
 
-/* Takes what became durable off the queue: *number is the last one.  False: nothing did. */
+/* Removes the entries up to the LSN `durable` from the queue, and sets *number to the number of the last one.
+ * Returns false if there were none. */
 bool coord_log_next_durable (coord_t *self, uint64_t durable, uint64_t *number);
 
-/* Takes a snapshot, so that the log before it can go.  TXC_PENDING: one is under way. */
+/* Starts a checkpoint, so that older segments can be reused.  TXC_PENDING: a checkpoint is already
+ * running. */
 int coord_log_checkpoint (coord_t *self);
 
-/* True once after a snapshot became durable; *slot: up to which it is applied. */
+/* Returns true once for each checkpoint that has become durable.  *slot is the last slot that it covers. */
 bool coord_log_checkpointed (coord_t *self, uint64_t *slot);
 
 void coord_log_fini (coord_t *self);
 
 /* --- coord_peers.c */
 
-/* Opens and closes connections as members come, go and move.  Not while messages are received. */
+/* Opens and closes connections after the members have changed.  Must not be called from within
+ * net_receive. */
 void coord_peers_update (coord_t *self, const replica_status_t *status);
 
-/* Lets a leader tell the group where it is reached, if that has changed. */
+/* If this replica leads and its endpoint has changed, proposes the new endpoint to the group. */
 void coord_peers_advertise (coord_t *self, const replica_status_t *status);
 
-/* Notes that a message of another replica came.  False: it is of another group, or of one that is configured
- * otherwise, and does not count. */
+/* Notes that a message from another replica has arrived.  Returns false if the message must be dropped, for
+ * example because the sender belongs to another group or has different settings. */
 bool coord_peers_heard (coord_t *self, const msg_t *message);
 
 /* Sends a message of core's to the replica that its route names. */
 void coord_peers_send (coord_t *self, const msg_t *message);
 
-/* What is known of a replica, NULL: nothing. */
+/* Returns the peer with this number, or NULL if there is none. */
 const coord_peer_t *coord_peers_find (const coord_t *self, uint32_t id);
 
 /* --- coord_report.c */
 
-/* What an operator should see of an entry, or a message, without asking. */
+/* These two write a line to the system log if the entry or the message matters to an operator. */
 void coord_report_entry (const entry_t *entry);
 void coord_report_message (const msg_t *message);
 
-/* Tells the journal who leads, when that changes, and the service manager how it goes. */
+/* Logs a change of leader and long waits, and sends the status and the watchdog signal to the service
+ * manager. */
 void coord_report_state (coord_t *self, const replica_status_t *status);
 
-/* Leads, follows and serves until a signal or an error ends it.  once: only until a new log is formatted.
- * TXC_OK, or an error with its text. */
+/* Runs the replica until a signal or an error stops it.  With `once`, returns as soon as a new log is
+ * formatted.  Returns TXC_OK, or an error with its text. */
 int coord_loop_run (coord_t *self, bool once, errinfo_t *error);
 
-/* A step of core; what it asks for is in self->update until coord_carry_out has done it. */
+/* Runs one step of the core.  The resulting actions stay in self->update until coord_carry_out performs
+ * them. */
 int coord_feed (coord_t *self, event_t *event);
 void coord_carry_out (coord_t *self);
 
-/* Both.  The result is core's. */
+/* Calls coord_feed and coord_carry_out.  Returns the result of the core's step. */
 int coord_step (coord_t *self, event_t *event);
 
 /* --- coord_stop.c */
 
-/* SIGTERM came. */
+/* Begins an orderly stop, after SIGTERM. */
 void coord_stop_begin (coord_t *self);
 
 /* True once the daemon may exit. */
@@ -197,7 +202,7 @@ bool coord_stop_is_over (coord_t *self, const replica_status_t *status);
 /* Answers an operator's command. */
 void coord_admin (coord_t *self, const msg_t *message);
 
-/* Sends the answers whose time has come. */
+/* Sends each held answer whose change has taken effect or has failed. */
 void coord_admin_held (coord_t *self);
 void coord_admin_fini (coord_t *self);
 

@@ -1,5 +1,5 @@
 /*
- * What operators ask: JSON in the body of an ADMIN message, JSON in the reply's.
+ * The commands of operators.  The body of an ADMIN message is a JSON object, and so is the reply's.
  *
  *   request                                                            answered by
  *   {"command": "status"}                                              any replica
@@ -18,18 +18,26 @@
  *   {"command": "agent-forget", "agent": TEXT}                         the leader
  *   {"command": "accept-log", "operator": TEXT}                        the leader
  *
- * Success is {"ok": true, ...}; what changes something adds "text": what was done.  A failure is
+ * A success is {"ok": true, ...}.  A command that changes something describes the change in "text", and is
+ * answered when the change is applied.  A failure is
  *   {"ok": false, "code": NUMBER, "error": TEXT}
- * and a replica that cannot answer since it does not lead adds where to ask, if it knows:
+ * The code -27 (TXC_ENOTREADY) means: ask again later.  A replica that does not lead names the leader:
  *   {"ok": false, "code": -18, "error": ..., "leader": {"replica": ID, "endpoint": TEXT} or null}
- * -27 (TXC_ENOTREADY) means: ask again later.  Changes are answered once they are chosen and applied.
  *
- * status:       "role": "txcoord", "replica", "state": "leading" | "following" | "looking for a leader" |
- *               "not a member" | "starting", "leading", "lease", "voter", "leader": {"replica", "endpoint"}
- * or null, "epoch": {"round", "replica"}, "promised": likewise, "proposed_slot", "applied_slot", "members":
- * as below, and more. member-list:  "members": [{"replica", "endpoint", "leader": BOOL, "self": BOOL, "disk":
- * HEX or null, "heard_ms": how long ago this replica heard of it, or null, "connected": BOOL}], "joining":
- * [the same, of replicas that ask to be made members].
+ * The answer to status has these fields, among others:
+ *   "role"                   "txcoord"
+ *   "state"                  "leading", "following", "looking for a leader", "not a member" or "starting"
+ *   "leader"                 {"replica", "endpoint"} or null
+ *   "epoch", "promised"      {"round", "replica"}
+ *   "members"                as in member-list
+ *   "replica", "leading", "lease", "voter", "proposed_slot", "applied_slot"
+ *
+ * The answer to member-list has the lists "members" and "joining" (replicas that ask to become members).
+ * Each element has:
+ *   "replica", "endpoint"
+ *   "leader", "self", "connected"   BOOL
+ *   "disk"                          HEX or null
+ *   "heard_ms"                      the time since the last message from that replica, or null
  */
 #include "config.h"
 
@@ -136,7 +144,7 @@ static json_t *s_counters (const coord_t *self, const replica_status_t *status)
                       (json_int_t) net.refused);
 }
 
-/* What was decided, by mode. */
+/* Returns the numbers of commits and aborts for each commit protocol. */
 static json_t *s_modes (const replica_status_t *status)
 {
     json_t *list = json_array();
@@ -177,7 +185,7 @@ static json_t *s_log (const coord_t *self)
 
 typedef struct s_waiting {
     uint64_t acquisitions, locks;
-    const char *counted; /* the last of these locks */
+    const char *counted; /* the lock that was counted last, so that no lock counts twice */
 } s_waiting_t;
 
 static bool s_count_waiting (void *arg, const acquisition_view_t *view)
@@ -205,7 +213,8 @@ static json_t *s_names (const coord_t *self)
                       (json_int_t) server.waiting);
 }
 
-/* Names the resource managers on record whose databases have not accepted this leader's log. */
+/* Adds the names of the recorded resource managers whose databases have not yet accepted this leader's
+ * log. */
 static void s_set_awaited (const coord_t *self, json_t *answer)
 {
     char names[256] = "";
@@ -362,7 +371,8 @@ static json_t *s_show (const coord_t *self, const json_t *request)
     return json_pack ("{s:b, s:[o]}", "ok", 1, "transactions", s_transaction (self, &view));
 }
 
-/* The processes of sessions, which agents do not know: {"clients": {SESSION: NAME}}. */
+/* Names the process of each requested session, because agents know only the numbers.  The answer is
+ * {"clients": {SESSION: NAME}}. */
 static json_t *s_clients (const coord_t *self, const json_t *request)
 {
     json_t *clients = json_object();
@@ -380,8 +390,9 @@ static json_t *s_clients (const coord_t *self, const json_t *request)
 
 /* --- resolve ------------------------------------------------------------------------------- */
 
-/* Core answers in the same step with an OUTCOME; what it says waits until everything proposed so far is
- * durable. */
+/* The core answers EVENT_RESOLVE in the same step, with an OUTCOME message.  This function takes that message
+ * out of the update and turns it into JSON, so that the caller can hold the answer until the change is
+ * applied. */
 static json_t *s_take_answer (coord_t *self, uint64_t route)
 {
     for (uint32_t i = 0; i < self->update.n_messages; i++) {
@@ -590,7 +601,7 @@ static json_t *s_answer (const coord_t *self, const char *command)
     return NULL;
 }
 
-/* What only the leader knows or does. */
+/* Handles the commands that need the leader. */
 static void s_answer_as_leader (coord_t *self, uint64_t route, const char *command, const json_t *request)
 {
     static const struct {

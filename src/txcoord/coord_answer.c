@@ -1,4 +1,4 @@
-/* Answers to operators: at once, or when what they tell of is chosen. */
+/* Answers to operators.  An answer that reports a change is held back until the change has taken effect. */
 #include "config.h"
 
 #include "txcoord/coord_answer.h"
@@ -16,7 +16,7 @@ static void s_send (coord_t *self, uint64_t route, blob_t *body)
     net_send (self->net, route, &reply);
 }
 
-/* Takes answer over. */
+/* Encodes the answer as text, and frees the answer. */
 static blob_t *s_encode (json_t *answer)
 {
     char *text = json_dumps (answer, JSON_COMPACT);
@@ -26,7 +26,6 @@ static blob_t *s_encode (json_t *answer)
     return body;
 }
 
-/* Takes answer over. */
 void coord_answer (coord_t *self, uint64_t route, json_t *answer)
 {
     blob_t *body = s_encode (answer);
@@ -84,7 +83,8 @@ void coord_answer_hold (coord_t *self, uint64_t route, uint64_t until_ms, json_t
     coord_admin_held (self);
 }
 
-/* What waits until another replica leads.  False: it goes on waiting. */
+/* Answers a leadership transfer if it has succeeded or timed out.  Returns false if the answer must still
+ * wait. */
 static bool s_answer_transfer (coord_t *self, const coord_held_t *held, bool leads)
 {
     if (leads && self->now_ms < held->until_ms)
@@ -99,7 +99,8 @@ static bool s_answer_transfer (coord_t *self, const coord_held_t *held, bool lea
     return true;
 }
 
-/* What waits until its values are applied.  False: it goes on waiting. */
+/* Answers a change if it was applied, or if leadership was lost.  Returns false if the answer must still
+ * wait. */
 static bool s_answer_applied (coord_t *self, const coord_held_t *held, bool leads,
                               const replica_status_t *status)
 {
@@ -107,7 +108,7 @@ static bool s_answer_applied (coord_t *self, const coord_held_t *held, bool lead
         return false;
     if (leads)
         s_send (self, held->route, held->body);
-    else /* the next leader may choose it or not */
+    else /* the change may or may not survive, so the operator must ask the next leader */
         coord_answer (self, held->route, coord_answer_not_leader (status));
     return true;
 }

@@ -10,19 +10,20 @@
 
 /* --- coord_answer.c */
 
-/* Sends an answer.  Takes it over. */
+/* Sends an answer, and frees it. */
 void coord_answer (coord_t *self, uint64_t route, json_t *answer);
 
-/* Sends it once everything proposed so far is chosen and applied; or (until_ms) once another replica leads,
- * and an error if none does by then.  Takes it over. */
+/* Takes ownership of an answer, and sends it later.  If until_ms is 0, the answer waits until everything
+ * proposed so far is applied.  Otherwise it waits until this replica no longer leads; if this has not
+ * happened by until_ms, an error is sent instead. */
 void coord_answer_hold (coord_t *self, uint64_t route, uint64_t until_ms, json_t *answer);
 
-/* False: too many operators wait already. */
+/* Returns false if too many answers are held already. */
 bool coord_answer_may_hold (const coord_t *self);
 
 json_t *coord_answer_error (int code, const char *text);
 json_t *coord_answer_busy (void);
-/* Sends whoever asks to the leader, if it is known. */
+/* Makes the error TXC_ENOTLEADER, with the leader's endpoint if that is known. */
 json_t *coord_answer_not_leader (const replica_status_t *status);
 
 json_t *coord_answer_hex (uint64_t number);
@@ -31,7 +32,7 @@ json_t *coord_answer_u64 (uint64_t number);
 /* --- coord_group.c */
 
 const char *coord_group_state (const replica_status_t *status);
-/* Who leads, or null. */
+/* Returns the leader's number and endpoint, or JSON's null if no leader is known. */
 json_t *coord_group_leader (const replica_status_t *status);
 json_t *coord_group_members (const coord_t *self, const replica_status_t *status);
 /* Answers member-list. */

@@ -19,7 +19,7 @@ enum { MEMBER_ID_MAX = 255 };
 #define SECOND INT64_C (1000)
 #define HOUR   INT64_C (3600000)
 
-/* etc/txcoord.cfg and txcoord.cfg(5) explain them; a test compares. */
+/* etc/txcoord.cfg and txcoord.cfg(5) explain these keys.  A test checks that all three lists agree. */
 const config_key_t coord_keys[] = {
     {"coordinator/listen", KEY_ENDPOINT, KEY_REQUIRED | KEY_REPEATABLE, NULL, 0, 0,
      "the endpoint for agents, applications and txctl, for example ipc:///run/txcoord/socket"},
@@ -65,7 +65,7 @@ static bool s_is_wild (const char *endpoint)
     return strchr (endpoint, '*') || strstr (endpoint, "//0.0.0.0:") || strstr (endpoint, "//[::]:");
 }
 
-/* "2 tcp://10.0.0.2:7400" */
+/* Parses one value of group/member, such as "2 tcp://10.0.0.2:7400". */
 static int s_member (const char *text, member_t *member, errinfo_t *error)
 {
     char *end;
@@ -85,7 +85,8 @@ static int s_member (const char *text, member_t *member, errinfo_t *error)
     return TXC_OK;
 }
 
-/* TXC_OK, or TXC_ECONFIG with error set: one of them is malformed, or there are two of a kind. */
+/* Parses all members.  Returns TXC_ECONFIG with error set if one is malformed, or repeats a number or an
+ * endpoint. */
 static int s_members (const config_t *config, member_t *members, uint32_t *n, errinfo_t *error)
 {
     const char *text;
@@ -125,7 +126,7 @@ static const char *s_advertised (const config_t *config, const member_t *listed)
     return s_is_wild (first) ? "" : first;
 }
 
-/* A replica that is to be added to a group. */
+/* Checks the configuration of a replica that joins an existing group. */
 static int s_check_join (const config_t *config, const member_t *me, uint32_t n, errinfo_t *error)
 {
     if (n == 0 || me)
@@ -142,7 +143,7 @@ static int s_check_join (const config_t *config, const member_t *me, uint32_t n,
     return TXC_OK;
 }
 
-/* A replica of a new group. */
+/* Checks the configuration of a replica that is one of a group's first members. */
 static int s_check_list (const config_t *config, const member_t *me, uint32_t n, errinfo_t *error)
 {
     if (n > 1 && !config_line (config, "coordinator/replica"))
@@ -233,7 +234,8 @@ void coord_config_replica (const config_t *config, replica_config_t *replica)
     replica->timeout_ms = s_u32 (config, "transaction/timeout");
     replica->max_transactions = s_u32 (config, "transaction/max");
     replica->keep_ms = s_u32 (config, "transaction/keep");
-    /* The log holds two snapshots, and what comes between them; and other replicas take the snapshot. */
+    /* Limit the history to a fifth of the log, which must hold two snapshots and the entries between them.
+     * The snapshot must also stay below SNAPSHOT_MAX, or other replicas could not receive it. */
     uint64_t fifth =
         (uint64_t) (config_int (config, "log/segment_size") * config_int (config, "log/max_segments")) / 5;
     uint64_t most = SNAPSHOT_MAX / 10 * 9;
@@ -243,7 +245,8 @@ void coord_config_replica (const config_t *config, replica_config_t *replica)
     replica->retry_max_ms = s_u32 (config, "agent/retry_max");
 }
 
-/* Who grants a lease for less than its leader counts on breaks what the group promises. */
+/* The length of a lease follows from these two settings.  If a follower granted a shorter lease than the
+ * leader assumes, two leaders could answer at the same time. */
 uint64_t coord_config_settings (const replica_config_t *replica)
 {
     const uint32_t alike[] = {replica->election_ms, replica->clock_skew};

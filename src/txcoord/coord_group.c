@@ -1,4 +1,4 @@
-/* What operators ask about the group, and how they change it. */
+/* The commands of operators that show or change the group of replicas. */
 #include "config.h"
 
 #include <string.h>
@@ -111,7 +111,7 @@ static const char *s_done (const event_t *event)
     }
 }
 
-/* The number and the endpoint of a request.  NULL, or what is wrong with them. */
+/* Reads the replica's number and endpoint from a request.  Returns NULL, or the text of an error. */
 static const char *s_take_member (const json_t *request, const event_t *event, member_t *member)
 {
     const json_t *id = json_object_get (request, "replica"), *where = json_object_get (request, "endpoint");
@@ -131,7 +131,8 @@ static const char *s_take_member (const json_t *request, const event_t *event, m
     return NULL;
 }
 
-/* A mistyped endpoint is noticed here: the replica itself has said where it is. */
+/* Detects a mistyped endpoint in member-add, by comparing it with the one that the joining replica has
+ * announced. */
 static bool s_is_elsewhere (const coord_t *self, const event_t *event)
 {
     const coord_peer_t *peer = coord_peers_find (self, event->member->id);

@@ -1,4 +1,5 @@
-/* Core's entries in the durable log: every entry is one of core's, a checkpoint is one snapshot. */
+/* Stores the core's entries and snapshots in the durable log (src/log).  A checkpoint of the log is one
+ * snapshot. */
 #include "config.h"
 
 #include <stdlib.h>
@@ -12,7 +13,7 @@
 
 enum { KIND_ENTRY = 3, KIND_SNAPSHOT = 4 };
 
-/* --- what the log holds and core does not know to be durable ------------------------- */
+/* --- the queue of entries that are not yet durable ---------------------------------- */
 
 static coord_entry_t *s_at (const coord_queue_t *queue, size_t index)
 {
@@ -34,7 +35,8 @@ static coord_entry_t *s_push (coord_queue_t *queue)
     return s_at (queue, queue->count++);
 }
 
-/* An entry's name at crash points: of the record, or of what else it is. */
+/* Returns the name of an entry at crash points: the name of the entry's form, or else of the record's
+ * type. */
 static const char *s_name (uint8_t form, uint8_t kind)
 {
     switch (form) {
@@ -49,7 +51,7 @@ static const char *s_name (uint8_t form, uint8_t kind)
     }
 }
 
-/* Offers the log an entry.  False if it has no room for it now. */
+/* Tries to append an entry to the log.  Returns false if the log cannot take the entry now. */
 static bool s_offer (coord_t *self, coord_entry_t *entry, const uint8_t *bytes, size_t size)
 {
     static report_limit_t limit;
@@ -119,9 +121,9 @@ int coord_log_checkpoint (coord_t *self)
     uint64_t slot;
     parts_t parts = replica_snapshot (self->replica, &slot);
     size_t size = parts.size;
-    /* The snapshot stands for everything that core gave out, also for what waits for room here.  But until it
-     * is durable itself the entries that are queued are all there is, and core still has to be told of them:
-     * they are kept, since replaying them once more does no harm. */
+    /* The snapshot covers every entry that the core has produced, including the queued ones.  The log keeps
+     * the queued entries all the same: they are the only copy until the snapshot is durable, and the core
+     * still waits to hear that they are durable.  Replaying them after the snapshot does no harm. */
     const coord_entry_t *first = self->queue.count ? s_at (&self->queue, 0) : NULL;
     uint64_t keep = first && first->lsn ? first->lsn : log_next (self->log);
     crash_point ("checkpoint.before", "SNAPSHOT");
@@ -170,9 +172,9 @@ static int s_replay_entry (void *arg, uint64_t lsn, uint32_t kind, const void *b
     return replica_replay (replay->replica, &entry);
 }
 
-/* An empty log where a group is expected is a lost disk or a wrong path.  A group of one would answer "rolled
- * back" for what the old one committed, a replica would vote although it has forgotten what it promised.  So
- * it takes the operator's word. */
+/* An empty log can mean a lost disk or a wrong path.  A single coordinator would then answer "rolled back"
+ * for committed transactions, and a replica would vote although it has forgotten its promises.  So an empty
+ * log is accepted only if the operator asks for it, with --init, group/init or group/join. */
 static int s_check_group (const coord_t *self, const char *folder, uint64_t entries, bool init,
                           errinfo_t *error)
 {

@@ -1,4 +1,5 @@
-/* The loop: events go into core, updates are carried out, everything that piled up leaves at once. */
+/* The main loop.  Each round passes all new events to the core, and then flushes the resulting messages and
+ * log entries together. */
 #include "config.h"
 
 #include <inttypes.h>
@@ -24,8 +25,8 @@ static bool s_is_for_replica (uint64_t route)
     return route >> 63 && route != ROUTE_ALL;
 }
 
-/* In the order of core/common/update.h: entries, then messages.  What is sent here does not rest on what is
- * appended here. */
+/* Appends the entries and then sends the messages, as core/common/update.h requires.  No message of an update
+ * depends on an entry of the same update, so the messages need not wait for the disk. */
 void coord_carry_out (coord_t *self)
 {
     const update_t *update = &self->update;
@@ -36,7 +37,7 @@ void coord_carry_out (coord_t *self)
     for (uint32_t i = 0; i < update->n_messages; i++) {
         const msg_t *message = &update->messages[i];
         if (message->type == MSG_NONE)
-            continue; /* coord_admin took it */
+            continue; /* coord_admin.c has taken this message out of the update */
         coord_report_message (message);
         crash_send (msg_name (message->type));
         if (s_is_for_replica (message->route))
@@ -54,7 +55,8 @@ void coord_carry_out (coord_t *self)
 
 int coord_feed (coord_t *self, event_t *event)
 {
-    /* Not the round's time: what a message says must not seem to have been known before it came. */
+    /* Read the clock for each event.  The time at the start of the round can be earlier than the arrival of a
+     * message, and the core's leases require a time after the arrival. */
     self->now_ms = clock_ms();
     event->now_ms = self->now_ms;
     event->wall_ms = clock_wall_ms();
@@ -90,7 +92,7 @@ static void s_message (void *arg, const msg_t *message)
                     txc_strerror (rc));
 }
 
-/* Tells core what became durable. */
+/* Tells the core which entries have become durable. */
 static void s_durable (coord_t *self)
 {
     uint64_t durable = log_durable (self->log), number;
@@ -106,7 +108,7 @@ static void s_configure (coord_t *self)
     const char *text =
         self->options.log_level ? self->options.log_level : config_string (self->config, "report/level");
     bool valid = report_level_parse (text, &level);
-    ASSERT (valid); /* both were checked */
+    ASSERT (valid); /* the option and the key were validated when they were read */
     report_set_level (level);
 }
 
@@ -151,8 +153,8 @@ static void s_signals (coord_t *self)
 
 /* --- the rounds -------------------------------------------------------------------------- */
 
-/* Space, size, failure.  A failed log is final: nothing more was promised, and nothing that was promised is
- * lost. */
+/* Checks the log for failure and for lack of space, and starts a checkpoint when one is due.  A failure ends
+ * the daemon.  That is safe, because no reply was sent for an entry that is not durable. */
 static int s_check_log (coord_t *self, errinfo_t *error)
 {
     int rc = log_error (self->log, error);
@@ -169,7 +171,8 @@ static int s_check_log (coord_t *self, errinfo_t *error)
         coord_step (self, &(event_t){.type = EVENT_SPACE, .low = low});
     }
     uint64_t slot, limit = self->checkpoint_size;
-    /* A snapshot is worth writing when it frees more than it takes. */
+    /* Wait until the log is twice as large as the last snapshot, so that a checkpoint frees more than it
+     * writes. */
     limit = limit > 2 * self->snapshot_size ? limit : 2 * self->snapshot_size;
     if (coord_log_checkpointed (self, &slot))
         coord_step (self, &(event_t){.type = EVENT_CHECKPOINTED, .slot = slot});
@@ -178,18 +181,18 @@ static int s_check_log (coord_t *self, errinfo_t *error)
         rc = coord_log_checkpoint (self);
     if (rc == TXC_OK || rc == TXC_PENDING)
         return TXC_OK;
-    int failed = log_error (self->log, error); /* meanwhile: it names the file */
+    int failed = log_error (self->log, error); /* prefer the log's own error, which names the file */
     return failed ? failed : error_set (error, rc, "cannot write a snapshot: %s", txc_strerror (rc));
 }
 
-/* How long there is nothing to do unless something comes in. */
+/* Returns how long the loop may sleep if nothing arrives. */
 static int s_timeout_ms (const coord_t *self)
 {
     uint64_t due_ms = replica_next_ms (self->replica), now_ms = clock_ms();
     if (net_next_ms (self->net) < due_ms)
         due_ms = net_next_ms (self->net);
     if (self->queue.waiting)
-        due_ms = now_ms + RETRY_MS; /* the log has no room; nothing else is taken in meanwhile */
+        due_ms = now_ms + RETRY_MS; /* the log has no room, and no messages are read until it has */
     if (self->watchdog_ms && self->watchdog_due_ms < due_ms)
         due_ms = self->watchdog_due_ms;
     if (due_ms <= now_ms)
@@ -197,8 +200,8 @@ static int s_timeout_ms (const coord_t *self)
     return due_ms - now_ms > IDLE_MS ? IDLE_MS : (int) (due_ms - now_ms);
 }
 
-/* Waits for messages, the log and signals.  While the log has no room messages stay where they are, and must
- * not end the wait. */
+/* Waits for messages, the log and signals.  While the log has no room, messages stay unread in the sockets.
+ * The sockets are then not polled, because they would end every wait at once. */
 static void s_wait (coord_t *self, bool *log, bool *signals)
 {
     int fds[] = {log_fd (self->log), self->signal_fd};
@@ -231,7 +234,8 @@ static int s_round (coord_t *self, errinfo_t *error)
     int rc = s_check_log (self, error);
     if (rc)
         return rc;
-    /* What others have to force leaves first: waking the log's thread takes as long as their way there. */
+    /* Flush the network before the log, so that the messages travel to the other replicas while the log's
+     * thread wakes up.  The disks of all replicas then work at the same time. */
     net_flush_due (self->net, self->now_ms);
     log_flush (self->log);
     crash_sent();
@@ -240,7 +244,8 @@ static int s_round (coord_t *self, errinfo_t *error)
     return TXC_OK;
 }
 
-/* A new log is formatted: a group of one leads it; a replica of several says whose disk it is. */
+/* True when --init has done its work: a single replica has become the leader, or a replica of a larger group
+ * has made the identity of its disk durable. */
 static bool s_is_formatted (const coord_t *self, const replica_status_t *status)
 {
     return status->leading || (status->n_members > 1 && self->queue.count == 0);

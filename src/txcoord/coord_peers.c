@@ -1,11 +1,8 @@
-/*
- * The other replicas of the group: who they are, and how they are reached.
+/* The other replicas of the group, and the connections to them.
  *
- * Every replica calls every other one: what it sends leaves through a socket of
- * its own, what it gets comes in where it listens, with the sender's number in
- * the message.  Who is no member yet (it asks to be one) is answered on the
- * route on which it came.
- */
+ * Each replica connects to every other one.  It sends through these outgoing connections, and receives on its
+ * listening socket; each message carries the sender's number.  There is no outgoing connection to a replica
+ * that only asks to join, so replies to it use the route of its request. */
 #include "config.h"
 
 #include <inttypes.h>
@@ -32,7 +29,8 @@ const coord_peer_t *coord_peers_find (const coord_t *self, uint32_t id)
     return s_find ((coord_t *) (uintptr_t) self, id);
 }
 
-/* The place of the stranger who was silent for longest; there are more places than members. */
+/* Returns the entry to reuse in a full table: the unwanted peer that has been silent longest.  There always
+ * is one, because the table has more entries than a group has members. */
 static coord_peer_t *s_reuse (coord_t *self)
 {
     coord_peer_t *oldest = NULL;
@@ -102,8 +100,8 @@ void coord_peers_update (coord_t *self, const replica_status_t *status)
     memcpy (self->members, status->members, sizeof self->members);
     for (size_t i = 0; i < self->n_peers; i++)
         self->peers[i].wanted = false;
-    /* The log knows better than a configuration that was written once; but a replica that is not a member has
-     * nobody else to ask. */
+    /* The members in the log take precedence, because the configuration may be out of date.  Only a replica
+     * that is not a member also needs the configured endpoints, to find the group. */
     for (uint32_t i = 0; !status->voter && i < self->group.n_members; i++)
         s_connect (self, self->group.members[i].id, self->group.members[i].endpoint);
     for (uint32_t i = 0; i < self->n_members; i++)
@@ -113,7 +111,8 @@ void coord_peers_update (coord_t *self, const replica_status_t *status)
             s_disconnect (self, &self->peers[i]);
 }
 
-/* A follower that comes up elsewhere asks its leader to write that down; a leader does it itself. */
+/* Only the leader needs this function.  A follower with a new endpoint asks the leader to record it
+ * (paxos_join_tick). */
 void coord_peers_advertise (coord_t *self, const replica_status_t *status)
 {
     if (!status->leading || !self->group.endpoint[0] || self->now_ms < self->advertise_due_ms)
@@ -130,8 +129,8 @@ void coord_peers_advertise (coord_t *self, const replica_status_t *status)
 
 /* --- messages ---------------------------------------------------------------------------------- */
 
-/* An endpoint that is listed wrongly would mix the logs of two groups; leases that differ would not hold what
- * they promise. */
+/* Returns false for a message from another group, or from a replica with different lease settings.  The first
+ * would mix the logs of two groups after a mistake in an endpoint.  The second would make leases unsafe. */
 static bool s_counts (const coord_t *self, const msg_t *message)
 {
     static report_limit_t stranger, dead, otherwise;

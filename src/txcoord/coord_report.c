@@ -1,4 +1,5 @@
-/* What operators see without asking: the journal, the service manager. */
+/* Reports that operators get without asking: lines in the system log, and the status for the service
+ * manager. */
 #include "config.h"
 
 #include <inttypes.h>
@@ -51,7 +52,7 @@ void coord_report_message (const msg_t *message)
                         txc_strerror (message->outcome.code));
 }
 
-/* Who leads, whenever that changes. */
+/* Logs each change of the leader or of the epoch. */
 static void s_report_leader (coord_t *self, const replica_status_t *status)
 {
     uint32_t leader = status->leading ? status->id : status->leader == status->id ? 0 : status->leader;
@@ -72,7 +73,8 @@ static void s_report_leader (coord_t *self, const replica_status_t *status)
         report_line (REPORT_NOTICE, NULL, "replica %u knows no leader", status->id);
 }
 
-/* What lasts is told when it has lasted for WAIT_MS, then for twice, four times, ... as long. */
+/* True if a wait of this length should be reported now.  A wait is reported after WAIT_MS, and again each
+ * time that its length has doubled. */
 static bool s_is_due (uint64_t lasts_ms)
 {
     uint64_t mark = WAIT_MS;
@@ -111,7 +113,8 @@ static void s_report_agents (const coord_t *self)
 void coord_report_state (coord_t *self, const replica_status_t *status)
 {
     s_report_leader (self, status);
-    /* A replica of several is up without the others: they may be waiting for it. */
+    /* A replica of a group reports readiness without waiting for a leader, because the other replicas may be
+     * started only after this one is ready. */
     if (!self->ready && (status->leading || self->group.n_members > 0 || status->n_members > 1)) {
         self->ready = true;
         notify ("READY=1");

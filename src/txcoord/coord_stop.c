@@ -1,10 +1,8 @@
-/*
- * How the daemon stops when it is asked to.
+/* The orderly stop of the daemon.
  *
- * A leader of several hands leadership over first, so that nobody has to notice
- * its silence; what is under way goes on under its successor.  Without one, and
- * in a group of one, it takes nothing new and lets end what is under way.
- */
+ * The leader of a group first hands leadership over, so that the others need not wait for an election
+ * time-out.  The successor continues the running transactions.  If there is no successor, the leader refuses
+ * new transactions and lets the running ones end. */
 #include "config.h"
 
 #include <inttypes.h>
@@ -34,7 +32,8 @@ void coord_stop_begin (coord_t *self)
     }
 }
 
-/* Another one leads, or this one never did.  The successor may need this one's promise. */
+/* Tries to hand leadership over, and returns true when this replica may exit.  A former leader stays until
+ * its successor leads, because the successor may need its promise for a majority. */
 static bool s_is_handed_over (coord_t *self, const replica_status_t *status)
 {
     if (status->leading && self->now_ms >= self->transfer_due_ms) {

@@ -1,4 +1,4 @@
-/* txcoord - the coordinator daemon: command line, life, exit codes. */
+/* txcoord - the coordinator daemon: command line, start and end, exit codes. */
 #include "config.h"
 
 #include <errno.h>
@@ -16,13 +16,14 @@
 #include "txcoord/coord.h"
 #include "wire/codec.h"
 
-/* Those of sysexits.h; the systemd unit does not restart after the last two. */
+/* The exit codes are those of sysexits.h.  The systemd unit does not restart the daemon after either of
+ * them. */
 enum { EXIT_IO = 74, EXIT_CONFIG = 78 };
 
 enum {
     CHECKPOINT_MS = 10000,
     LINGER_MS = 300,
-    OWN_FILES = 128 /* of the log, and connections to other replicas */
+    OWN_FILES = 128 /* descriptors for the log, and for connections to other replicas */
 };
 
 static void s_malformed (void *arg, const char *text)
@@ -68,7 +69,7 @@ static void s_lock_lost (const char *lock, uint64_t session, const char *client)
                  *client ? client : "its process is not known", lock);
 }
 
-/* Everything that has to be there before the first event. */
+/* Sets up the signals, the replica, the log and the sockets, before the first event. */
 static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
 {
     self->signal_fd = signals_open();
@@ -87,13 +88,13 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
     return rc ? rc : s_listen (self, init || force, error);
 }
 
-/* A snapshot at the end makes the next start short; without it nothing is lost. */
+/* Writes a last snapshot, which only makes the next start faster.  A failure loses nothing. */
 static void s_checkpoint (coord_t *self)
 {
     uint64_t end_ms = clock_ms() + CHECKPOINT_MS;
     int fd = log_fd (self->log), rc;
     do {
-        rc = coord_log_checkpoint (self); /* pending: an earlier one is under way */
+        rc = coord_log_checkpoint (self); /* TXC_PENDING: an earlier checkpoint must end first */
         while (log_is_checkpointing (self->log) && clock_ms() < end_ms) {
             net_poll (self->net, &fd, NULL, 1, 10);
             log_durable (self->log);
@@ -126,8 +127,8 @@ static int s_exit_status (int rc)
 
 /* --- when a majority is lost for good ------------------------------------------------------ */
 
-/* Makes a new group of one of what this log holds.  The operator's word is the cluster's name, which has to
- * be looked up: nobody types it by habit. */
+/* Turns this log into a new group of one replica.  The operator confirms with the cluster's name in `word`.
+ * The name must be looked up first, so the command cannot be typed out of habit. */
 static int s_force (coord_t *self, const char *word, errinfo_t *error)
 {
     replica_status_t status;

@@ -16,7 +16,7 @@ static void *s_alloc (void *arena, size_t size)
     return arena_alloc (arena, size);
 }
 
-/* Everything goes at once. */
+/* Does nothing, because arena_reset frees all allocations together. */
 static void s_free (void *arena, void *memory)
 {
     (void) arena;
@@ -79,8 +79,7 @@ void *arena_alloc (arena_t *self, size_t size)
     }
     size = (size + ALIGN - 1) & ~(size_t) (ALIGN - 1);
     if (size > (size_t) (self->end - self->at)) {
-        /* What is large gets a chunk to itself, so that the rest of the current one is not given up for it.
-         */
+        /* A large allocation gets a separate chunk, so that the rest of the current chunk stays usable. */
         if (size > CHUNK / 4)
             return s_chunk (self, size);
         uint8_t *bytes = s_chunk (self, CHUNK);

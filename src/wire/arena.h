@@ -1,11 +1,8 @@
-/*
- * arena.h - memory with a budget, for decoding what a peer sent.
+/* arena.h - memory with a budget, for decoding data from a peer.
  *
- * Allocations come one after the other from a first piece of memory that its
- * owner provides, then from chunks of the heap, and go all at once.  When the
- * budget is spent, or the heap is, the answer is NULL: protobuf-c takes that
- * for "out of memory" and gives up in good order.
- */
+ * Allocations come first from a buffer that the owner provides, and then from chunks on the heap.  All are
+ * freed together.  When the budget or the heap is exhausted, an allocation returns NULL, and protobuf-c stops
+ * decoding cleanly. */
 #ifndef WIRE_ARENA_H
 #define WIRE_ARENA_H
 
@@ -19,7 +16,7 @@ typedef struct arena_chunk arena_chunk_t;
 typedef struct arena {
     uint8_t *first; /* borrowed; aligned as for malloc */
     size_t first_size;
-    uint8_t *at, *end;     /* what is left of the current piece */
+    uint8_t *at, *end;     /* the free part of the current buffer or chunk */
     arena_chunk_t *chunks; /* on the heap */
     size_t budget;         /* bytes that the heap may still give */
     int refused;           /* TXC_ELIMIT, TXC_ENOMEM: why an allocation was refused; 0: none was */
@@ -29,22 +26,22 @@ typedef struct arena {
 /* Begins with first_size bytes at first; the heap gives nothing until reset grants a budget. */
 void arena_init (arena_t *self, void *first, size_t first_size);
 
-/* Takes back everything that was given out; from now on the heap may give budget bytes. */
+/* Frees all allocations, and allows `budget` bytes from the heap from now on. */
 void arena_reset (arena_t *self, size_t budget);
 
 /* Gives the chunks back to the heap. */
 void arena_fini (arena_t *self);
 
-/* size bytes, not zeroed, aligned for anything; NULL if that is not to be had. */
+/* Returns size bytes, not zeroed and aligned for any type, or NULL if the budget or the heap is exhausted. */
 void *arena_alloc (arena_t *self, size_t size);
 
-/* Why decoding into this arena failed: TXC_ELIMIT, TXC_ENOMEM, or TXC_ECORRUPT if it gave all that it was
- * asked for. */
+/* Returns why decoding into this arena failed: TXC_ELIMIT, TXC_ENOMEM, or TXC_ECORRUPT if no allocation
+ * failed. */
 int arena_why (const arena_t *self);
 
-/* The heap that decoding size bytes may use.  A short message takes many times its encoded size in
- * structures, a large one is mostly text and body: so what goes beyond twice the size is in proportion at
- * first, then bounded (16 MiB). */
+/* Returns the budget for decoding size bytes.  A short message needs many times its encoded size for structs,
+ * but a large one is mostly text and body.  So the budget is twice the size, plus a part that grows with the
+ * size up to about 16 MiB. */
 size_t arena_budget (size_t size);
 
 #endif

@@ -7,7 +7,7 @@
 #include "wire/shape.h"
 #include "wire/txcoord.pb-c.h"
 
-/* On the stack: records are small and bounded, so decoding one never asks the heap. */
+/* Records are small and bounded, so a buffer of this size on the stack is enough to decode one. */
 enum { SCRATCH = 48 << 10 };
 
 static size_t s_encode (const shape_t *shape, const void *core, uint8_t *bytes)
@@ -18,7 +18,7 @@ static size_t s_encode (const shape_t *shape, const void *core, uint8_t *bytes)
     arena_init (&arena, scratch, sizeof scratch);
     ProtobufCMessage *wire = shape_store (shape, core, &arena);
     ASSERT (wire != NULL);
-    /* What could not be read back must never reach the log. */
+    /* A record that could not be decoded again must never reach the log. */
     ASSERT (shape_check (shape, wire, &list_size));
     ASSERT (protobuf_c_message_get_packed_size (wire) <= RECORD_MAX);
     return protobuf_c_message_pack (wire, bytes);

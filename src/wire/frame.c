@@ -18,7 +18,7 @@ enum {
     ROOM_FIRST = 4096,       /* bytes of a new frame */
     ROOM_KEPT = 256 << 10,   /* bytes that a reset frame keeps */
     SCRATCH = 16 << 10,      /* bytes in which most messages are encoded without the heap */
-    READER_FIRST = 32 << 10, /* likewise decoded */
+    READER_FIRST = 32 << 10, /* bytes in which most frames are decoded without the heap */
     WITH_LENGTH = 2,         /* wire types of protobuf */
     FIXED_64 = 1,
     TAG_CLOCK = 100 << 3 | FIXED_64,    /* Message.clock; the number of a kind is the message's type */
@@ -144,11 +144,12 @@ int frame_add (frame_t *self, const msg_t *message)
 {
     MAGIC_CHECK (self, FRAME_MAGIC);
     ProtobufCMessage *kind;
-    arena_reset (&self->arena, FRAME_MAX); /* what core itself sends is no threat */
+    arena_reset (&self->arena, FRAME_MAX); /* a generous budget, because the core's messages are trusted */
     int rc = s_store (&self->arena, message, &kind);
     if (rc)
         return rc;
-    /* The Message around it is written here: protobuf-c would walk through all its kinds, twice. */
+    /* Encode the enclosing Message by hand, because protobuf-c would loop over all kinds of messages
+     * twice. */
     uint8_t head[2 * VARINT_MAX], tail[VARINT_MAX + sizeof message->clock];
     size_t kind_size = protobuf_c_message_get_packed_size (kind);
     size_t head_size = s_put_varint (head, (size_t) message->type << 3 | WITH_LENGTH);
@@ -200,7 +201,7 @@ void frame_reader_destroy (frame_reader_t **self_p)
     free (self);
 }
 
-/* Holds every message against its bounds.  *list_size becomes what the largest borrowed list needs. */
+/* Checks the bounds of every message.  Sets *list_size to the bytes that the largest borrowed list needs. */
 static int s_check (const Txcoord__Frame *frame, size_t *list_size)
 {
     if (!VERSION_IS_READ (frame->version))
@@ -255,7 +256,7 @@ int frame_reader_read (frame_reader_t *self, const void *bytes, size_t size, fra
     arena_reset (&self->arena, arena_budget (size));
     const Txcoord__Frame *frame = txcoord__frame__unpack (&self->arena.allocator, size, bytes);
     int rc = frame ? s_visit_all (self, frame, visit, arg) : arena_why (&self->arena);
-    arena_reset (&self->arena, 0); /* not to keep what one large frame needed */
+    arena_reset (&self->arena, 0); /* frees the memory that a large frame has needed */
     self->busy = false;
     return rc;
 }

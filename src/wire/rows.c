@@ -18,7 +18,7 @@
 enum {
     OVERHEAD = 256,       /* bytes of a Result around its columns and values, tag included */
     COLUMN_OVERHEAD = 24, /* bytes of a Column around its texts */
-    EMPTY_ROW = 6,        /* what a row without columns counts for: there may not be any number of them */
+    EMPTY_ROW = 6,        /* bytes that a row without columns counts for, to limit the number of such rows */
     BUDGET =
         1 << 20 /* bytes for decoding as many columns as there may be; values take up to 5 times their own */
 };
@@ -72,7 +72,7 @@ void rows_builder_destroy (rows_builder_t **self_p)
     free (self);
 }
 
-/* Adds a value with what it takes beside its bytes, within the limit. */
+/* Adds a value, unless the value and `overhead` bytes of encoding would exceed the limit. */
 static int s_add (rows_builder_t *self, values_buffer_t *values, const char *data, size_t size,
                   size_t overhead)
 {
@@ -115,8 +115,7 @@ int rows_builder_row (void *arg, int n, const char *const *values, const size_t 
         self->empty_rows++;
     }
     for (int i = 0; i < n && self->error == TXC_OK; i++)
-        self->error =
-            s_add (self, &self->values, values[i], sizes[i], 5 + 1); /* its size as a varint, its NUL */
+        self->error = s_add (self, &self->values, values[i], sizes[i], 5 + 1); /* varint and NUL */
     return self->error;
 }
 
@@ -208,8 +207,8 @@ struct rows {
     _Alignas(max_align_t) uint8_t first[2048];
 };
 
-/* A text of the wire with a NUL behind it, in the arena.  NULL if it holds one itself, or there is no room.
- */
+/* Copies a text into the arena, and ends it with NUL.  Returns NULL if the text contains a NUL, or there is
+ * no room. */
 static const char *s_text (const ProtobufCBinaryData *bytes, arena_t *arena)
 {
     if (bytes->len && memchr (bytes->data, '\0', bytes->len))

@@ -50,12 +50,12 @@
 #define BRANCHES        LIST (branches, BRANCHES_MAX, branch_ref_t, true, sizeof (void *))
 #define ENTRIES         LIST (entries, AGENTS_MAX * RMS_MAX, rm_entry_t, true, sizeof (void *))
 #define MEMBERS         LIST (members, REPLICAS_MAX, member_t, true, sizeof (void *))
-/* What is in the head of a message, or of a record. */
+/* The fields in the common head of a message or a record. */
 #define EPOCH           SUB (epoch, epoch, epoch_t, false)
 #define GTRID           SUB (gtrid, gtrid, gtrid_t, true)
 #define TOKEN           {FIELD (U64, token, token, 8)}
 #define RM              CHARS (rm, rm, RM_NAME_MAX, NAME, true)
-#define BRANCH          GTRID, RM, TOKEN /* what names a branch */
+#define BRANCH          GTRID, RM, TOKEN /* the fields that identify a branch */
 #define ERROR           {.kind = FIELD_LOAN, .wire = OFFSET (WIRE, error, sizeof (void *)),                   \
                          .core = OFFSET (CORE, error, sizeof (void *)), .shape = &s_error_info_t}
 #define BODY(most)      {.kind = FIELD_BODY, .wire = OFFSET (WIRE, body, BYTES),                              \
@@ -66,7 +66,7 @@
                         {FIELD (U64, chosen_slot, paxos.chosen_slot, 8)}
 /* clang-format on */
 
-/* Defines a shape: its name, the names of the structure on the wire, then its fields. */
+/* Defines a shape.  The arguments are the shape's name, the name of the protobuf message, and the fields. */
 #define SHAPE(name, message, ...)                                                                            \
     static const field_t name##_fields[] = {__VA_ARGS__};                                                    \
     static const shape_t name = {                                                                            \
@@ -90,7 +90,7 @@ SHAPE (s_gtrid_t, gtrid, ID (cluster), ID (session), ID (n), ENUM (mode, MODE_2P
 #define WIRE Txcoord__Epoch
 #define CORE epoch_t
 SHAPE (s_epoch_t, epoch, ID (round),
-       {FIELD (U32, replica, replica, 4), .required = true}) /* none: it is left out */
+       {FIELD (U32, replica, replica, 4), .required = true}) /* EPOCH_NONE is not sent */
 #undef WIRE
 #undef CORE
 

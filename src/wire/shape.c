@@ -36,7 +36,7 @@ static bool s_check_text (const field_t *field, const ProtobufCBinaryData *text)
 
 static bool s_check_list (const field_t *field, const ProtobufCMessage *wire, size_t *list_size)
 {
-    /* protobuf-c lays a repeated field out as its number and, behind it, the pointer to its elements. */
+    /* protobuf-c stores a repeated field as a count, directly followed by the pointer to the elements. */
     size_t count = PEEK (size_t, wire, field->wire);
     ProtobufCMessage **elements = PEEK (ProtobufCMessage **, wire, field->wire + sizeof (size_t));
     if (count > field->max)
@@ -216,7 +216,8 @@ static bool s_store_list (const field_t *field, const void *core, ProtobufCMessa
     size_t count = PEEK (uint32_t, core, field->count), size = field->shape->core_size;
     if (count == 0)
         return true;
-    /* The check comes later; here it is enough not to follow a number that cannot be right. */
+    /* shape_check runs only after this copy, so a wrong count must be caught here, before the array is
+     * read. */
     ASSERT (count <= field->max);
     const char *source =
         field->borrowed ? PEEK (char *, core, field->core) : (const char *) core + field->core;

@@ -2,10 +2,9 @@
  * shape.h - how structures of core and of txcoord.proto correspond.
  *
  * A shape lists the fields that both sides of one message have in common, as
- * offsets with their bounds.  Three functions walk it: check holds a decoded
- * structure against the bounds, load copies it into core's structure, store
- * goes the other way.  So each bound stands in one place and holds for what is
- * sent as well as for what is received.
+ * offsets with their bounds.  shape_check compares a decoded structure with the bounds, shape_load copies it
+ * into the core's structure, and shape_store copies the other way.  So each bound is written once, and
+ * applies to sending and to receiving.
  */
 #ifndef WIRE_SHAPE_H
 #define WIRE_SHAPE_H
@@ -26,17 +25,17 @@ typedef enum field_kind {
     FIELD_I32,
     FIELD_U64,
     FIELD_BOOL,
-    FIELD_FLAG,  /* a bit (max) of an uint32_t there, a bool here */
-    FIELD_ENUM,  /* an int there, a uint8_t here; min <= value <= max */
-    FIELD_TEXT,  /* bytes there, a char array with a NUL at its end here; at most max bytes, alphabet */
-    FIELD_BYTES, /* bytes there, an array and its count here; at most max bytes */
-    FIELD_SUB,   /* a pointer there, a structure here */
+    FIELD_FLAG,  /* wire: the bit `max` of a uint32_t; core: a bool */
+    FIELD_ENUM,  /* wire: an int; core: a uint8_t; min <= value <= max */
+    FIELD_TEXT,  /* wire: at most max bytes of `alphabet`; core: a char array that ends with NUL */
+    FIELD_BYTES, /* wire: at most max bytes; core: an array and its count */
+    FIELD_SUB,   /* wire: a pointer; core: a structure */
     FIELD_LOAN,  /* a pointer on both sides: core's structure is borrowed, NULL if absent */
-    FIELD_LIST,  /* an array of pointers there, of structures here (inline or borrowed); at most max */
-    FIELD_BODY   /* bytes there, a blob here; at most max bytes, none: NULL */
+    FIELD_LIST,  /* wire: at most max pointers; core: an array of structures, inline or borrowed */
+    FIELD_BODY   /* wire: at most max bytes; core: a blob, or NULL if there are no bytes */
 } field_kind_t;
 
-/* What a text may hold. */
+/* The characters that a text may contain. */
 typedef enum alphabet {
     ALPHABET_TEXT,      /* anything but NUL */
     ALPHABET_PRINTABLE, /* ASCII from space to tilde */
@@ -67,7 +66,7 @@ struct shape {
     uint16_t core_size; /* of core's structure, for SUB, LOAN and LIST */
 };
 
-/* Memory for what a loaded structure borrows; the check before it has made sure of the size. */
+/* Memory for the list and the error that a loaded structure points to.  shape_check gives the list's size. */
 typedef struct loan {
     void *list;
     errinfo_t *error;

@@ -2,7 +2,7 @@
  * statement.h - statements on their way to a resource manager.
  *
  * The body of an EXEC message: SQL and its parameters, encoded as `Statement`
- * of txcoord.proto.  What comes back is a result, see wire/rows.h.
+ * of txcoord.proto.  wire/rows.h has the encoding of the result.
  */
 #ifndef WIRE_STATEMENT_H
 #define WIRE_STATEMENT_H
@@ -28,7 +28,7 @@ typedef struct value {
  */
 int statement_pack (const char *sql, size_t size, uint32_t n_params, const value_t *params, blob_t **blob_p);
 
-/* A statement unpacked; owns what it points to. */
+/* A decoded statement.  statement_destroy also frees the SQL and the parameters. */
 typedef struct statement {
     const char *sql; /* ends with NUL, holds none */
     size_t size;     /* without that NUL */

@@ -43,7 +43,7 @@ typedef struct rm_facts {
 
 typedef enum note_kind {
     NOTE_REQUEST,  /* handle `request` now: it had to wait, or the members of a three-phase commit decided */
-    NOTE_REFUSAL,  /* the branch will never vote: roll it back if this incarnation is running it */
+    NOTE_REFUSAL,  /* the branch will never vote, so roll back any work that this incarnation has for it */
     NOTE_VOTE,     /* answer the PREPARE in `request` */
     NOTE_HANDOVER, /* an open branch may be prepared now */
     NOTE_INQUIRY   /* send the INQUIRY in `request` */

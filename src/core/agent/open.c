@@ -47,7 +47,7 @@ typedef struct branch {
     heap_node_t timer;
     epoch_t epoch; /* under which the branch began */
     uint64_t began_ms, deadline_ms;
-    uint64_t since_ms;   /* when the branch entered its state, or its running statement began */
+    uint64_t since_ms;   /* when the branch entered the present state, or when the running statement began */
     uint64_t inquire_ms; /* when the leader is next asked whether the transaction is over */
     uint64_t reply_ms;   /* the answers of a deadlock's victim are withheld until then; 0: they are not */
     uint64_t route;      /* to the application */

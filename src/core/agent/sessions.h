@@ -1,12 +1,11 @@
 /*
- * sessions.h - the sessions of one database: which of them wait for locks, and
- * which belong to dead applications.
+ * sessions.h - finds the sessions of one database that wait for locks or belong to dead applications.
  *
  * The agent keeps no state for an enlisted branch.  Each scan lists the ones
  * that are open.  If the leader calls the session of such an application closed,
  * the machine ends its database session, so that its locks are released.
  *
- * The machine also asks the database who waits for whom, and tells the leader,
+ * The machine also asks the database for its lock waits, and reports them to the leader,
  * which finds the deadlocks across databases (coordinator/deadlock.c).  It asks
  * when one of the agent's statements takes long.  It also asks four times a
  * second, because it does not see the statements of enlisted branches.

@@ -12,10 +12,10 @@ typedef struct agent_rm {
     bool markers;  /* its branches insert markers, so the database can tell how they ended */
     bool sessions; /* the plugin can list open branches and waits for locks, and end sessions */
     bool detaches; /* a prepared branch belongs to no connection (PostgreSQL), so it is unpinned at once */
-    bool last_resource;    /* cannot prepare, so its commit is its vote.  This needs markers */
-    bool prepares_late;    /* a branch is prepared at its commit, never with its last statement */
-    bool service;          /* its branches are calls: try, confirm, cancel */
-    uint32_t waits_ms;     /* for how long the server caches its list of waits for locks */
+    bool last_resource; /* the database cannot prepare, so a commit serves as the vote; needs markers */
+    bool prepares_late; /* a branch is prepared only at the commit, never together with the last statement */
+    bool service;       /* its branches are calls: try, confirm, cancel */
+    uint32_t waits_ms;  /* for how long the server caches its list of waits for locks */
     uint32_t max_branches; /* [100] */
 } agent_rm_t;
 

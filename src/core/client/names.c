@@ -39,11 +39,11 @@ typedef struct request {
     uint8_t kind;    /* name_item_kind_t of a change, names_read_t of a read, lock_state_t that was seen */
     bool keep;       /* the answer of a read */
     bool tries_only; /* a lock that is not waited for */
-    bool overdue;    /* its time has passed, and it waits only for the leader's first answer */
+    bool overdue;    /* the time-out has passed, but the request still waits for the leader's first answer */
     int refusal;     /* why the leader does not take it yet */
     uint64_t number, session, cluster;
-    uint64_t operation;           /* 0: nobody waits for it */
-    uint64_t caller;              /* who waits for it; 0: it cannot be interrupted */
+    uint64_t operation;           /* the operation to complete; 0: no caller waits for the request */
+    uint64_t caller;              /* identifies the waiting thread; 0: the request cannot be interrupted */
     uint64_t deadline_ms, due_ms; /* due_ms: when it is repeated */
     uint64_t heard_ms;            /* when a leader has last said that it waits; 0: never */
     uint32_t tries;
@@ -72,8 +72,8 @@ static request_t *s_find (const client_names_t *self, uint64_t number)
 static void s_remove (client_names_t *self, request_t *request)
 {
     if (s_is_watch (request) && request->due_ms != NEVER_MS && !list_is_empty (&request->list_link)) {
-        request_t *next =
-            CONTAINER (request->list_link.next, request_t, list_link); /* it asks in its place */
+        /* The next watch in the ring now sends the question that they share. */
+        request_t *next = CONTAINER (request->list_link.next, request_t, list_link);
         next->due_ms = 0;
         heap_set (&self->timers, &next->timer, 0);
     }
@@ -472,7 +472,8 @@ static void s_finish (session_t *self, request_t *request, int code, const msg_t
     s_remove (&self->names, request);
 }
 
-/* It waits at a leader that is alive. */
+/* The leader has answered that the request is waiting there, so the request is repeated only after
+ * AGAIN_MS. */
 static void s_waits (session_t *self, request_t *request)
 {
     request->heard_ms = self->now_ms + 1;
@@ -698,7 +699,7 @@ void client_tx_add_item (session_t *self, const session_event_t *event)
                    NAME_ITEMS_MAX);
     else
         name_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
-    if (error.code != TXC_OK) /* or it would commit without its guard */
+    if (error.code != TXC_OK) /* otherwise the transaction could commit without the guard */
         client_tx_blame (tx, error.code, &error, NULL);
     session_complete (self, event->operation, error.code, &error);
 }

@@ -45,7 +45,7 @@ void client_names_event (session_t *self, const session_event_t *event);
 void client_names_reply (session_t *self, const msg_t *message);
 /* False: the session has lapsed. */
 bool client_names_renewed (session_t *self, const msg_t *message);
-/* The session is lost, or about to be closed: so are its locks and its cache. */
+/* Gives up the locks and the cache, because the session is lost or about to be closed. */
 void client_names_end (session_t *self);
 /* Repeats all requests at the latest after this time. */
 void client_names_hurry (session_t *self, uint64_t after_ms);
@@ -55,7 +55,7 @@ uint64_t client_names_next_ms (const client_names_t *self);
 /* --- cache.c */
 void client_cache_init (client_cache_t *self);
 void client_cache_fini (client_cache_t *self);
-/* Empties it, and ends its lease: another leader, or another session. */
+/* Empties the cache and ends the cache's lease, after the leader or the session has changed. */
 void client_cache_reset (client_cache_t *self, epoch_t epoch);
 /* Completes the operation from the cache.  False: it does not have the node, or may not be used. */
 bool client_cache_answer (const client_cache_t *self, const char *name, uint64_t now_ms, update_t *update,

@@ -30,7 +30,7 @@
     X (ACTIVE, "active")              /* statements can run */                                               \
     X (PREPARING, "preparing")        /* the owner prepares its branches; no commit request was sent */      \
     X (COMMITTING, "committing")      /* the leader was asked to commit */                                   \
-    X (ONE_PHASE, "one-phase commit") /* the only branch is committed by its owner or its agent */           \
+    X (ONE_PHASE, "one-phase commit") /* the owner or the agent commits the only branch */           \
     X (ROLLING_BACK, "rolling back")  /* no commit request was sent, and none will be */                     \
     X (COMMITTED, "committed")                                                                               \
     X (ROLLED_BACK, "rolled back")                                                                           \

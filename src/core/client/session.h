@@ -99,7 +99,7 @@ typedef struct session_event {
     const msg_t *message;
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
     const work_done_t *done; /* OWNED: the result (session_work_t) */
-    const name_item_t *item; /* its name is valid, and its data not too large */
+    const name_item_t *item; /* the caller has checked the item's name and the size of the data */
     const errinfo_t *error;  /* SET_ROLLBACK_ONLY: the reason */
     uint64_t lock;   /* the handle from NAMES_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
     uint8_t seen;    /* lock_state_t */

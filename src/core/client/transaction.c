@@ -53,7 +53,7 @@ bool client_tx_is_over (const client_tx_t *tx)
     return tx->state >= CLIENT_TX_COMMITTED;
 }
 
-/* Checks what must hold when a transaction enters its state. */
+/* Checks the invariants of the state that the transaction has just entered. */
 static void s_check (const client_tx_t *tx)
 {
     switch (tx->state) {

@@ -70,7 +70,7 @@ void leader_learn (leader_t *self, const member_t *members, uint32_t n)
     s_add_configured (self);
     self->current = s_find (self, asked);
     if (self->current == self->n)
-        self->current = 0; /* it is no longer a member */
+        self->current = 0; /* the replica that was being asked is no longer a member */
     s_check (self);
 }
 

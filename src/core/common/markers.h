@@ -17,12 +17,12 @@
 /* clang-format off */
 typedef enum marker_kind {
     /*                   Read from a database:                In a sweep: */
-    MARKER_COMMITTED = 1, /* the branch has committed         delete it; if it is missing, write LOST */
+    MARKER_COMMITTED = 1, /* the branch has committed         delete the marker; if missing, write LOST */
     MARKER_ONE_PHASE,     /* the session has such markers     delete those of the session below n */
     MARKER_LOST,          /* the database lacks this commit   - */
-    MARKER_UNSURE,        /* it may lack this commit          delete it; if it is missing, write UNSURE */
-    MARKER_HEURISTIC,     /* -                                delete it, if it is there */
-    MARKER_UNLOGGED,      /* -                                keep it: the log has no outcome for it */
+    MARKER_UNSURE,        /* the commit may be missing        delete the marker; if missing, write UNSURE */
+    MARKER_HEURISTIC,     /* -                                delete the marker, if there is one */
+    MARKER_UNLOGGED,      /* -                                keep the marker: the log has no outcome */
     MARKER_REPAIRED,      /* -                                delete it in any state: an operator said so */
     MARKER_OPEN,          /* an enlisted branch is open       - */
     MARKER_MEMBER,        /* COMMITTED, and a member of a     -

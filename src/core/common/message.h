@@ -76,7 +76,7 @@ typedef struct cursor {
     bool gap;      /* some commits were forgotten by the log before they were checked in this database */
 } cursor_t;
 
-/* What the leader says about one agent at one database. */
+/* The status that the leader gives to one agent at one database. */
 typedef enum standing {
     STANDING_STANDBY,  /* the leader has not chosen this agent, or not with this lock */
     STANDING_CHECKING, /* the agent serves the database, whose markers are not compared with the log yet */
@@ -84,7 +84,7 @@ typedef enum standing {
     STANDING_REJECTED  /* the database shows commits that the log lacks; an operator must accept the log */
 } standing_t;
 
-/* What NAMES_READ asks for. */
+/* The kinds of NAMES_READ requests. */
 typedef enum names_read {
     READ_NODE = 1,
     READ_LIST,
@@ -92,7 +92,7 @@ typedef enum names_read {
     READ_LOCK /* whether the request with this number has got its lock */
 } names_read_t;
 
-/* What went wrong at a resource manager (or in a daemon), passed through to the application. */
+/* An error of a resource manager or a daemon, which is passed on to the application. */
 typedef struct error {
     int code;   /* txc_code_t */
     int native; /* the RM's own error number, 0 if it has none */
@@ -126,7 +126,7 @@ typedef struct rm_entry {
     char endpoint[ENDPOINT_MAX + 1];
     uint64_t incarnation;
     bool up;            /* the agent holds its lock there; in the directory: branches can begin */
-    bool last_resource; /* it cannot prepare: asked last, it commits */
+    bool last_resource; /* the database cannot prepare, so it is asked last and commits at once */
     bool markers;       /* its branches insert markers */
     bool ends_sessions; /* the agent's account may end the sessions of applications, or need not do so */
     /* A random number that the agent holds as a lock in the database, drawn anew for each connection that
@@ -137,13 +137,14 @@ typedef struct rm_entry {
     /* Directory: why the resource manager is not up.  TXC_ENOTREADY passes by itself; TXC_ELOGLOSS and
      * TXC_ECONFIG need an operator.  An agent's registration has TXC_OK or TXC_ECONFIG */
     int32_t code;
-    /* Registration: what keeps branches from beginning or ending there, and for how long; "": nothing. */
+    /* Registration: the error that keeps branches from beginning or ending ("": none), and how long it has
+     * lasted. */
     char trouble[TEXT_MAX + 1];
     uint64_t trouble_ms;
-    uint64_t silent_ms; /* for operators, never sent: for how long its agent is unreachable; 0: it is heard */
+    uint64_t silent_ms; /* how long the agent has been unreachable, or 0; only for operators, never sent */
 } rm_entry_t;
 
-/* A branch as its agent sees it while there are waits for locks. */
+/* A branch that waits for a lock, or that blocks another branch. */
 typedef struct lock_party {
     gtrid_t gtrid;
     uint64_t token;
@@ -181,8 +182,8 @@ typedef struct msg {
     uint8_t type;   /* msg_type_t */
     uint64_t route; /* where it came from or goes to, given by the shell; 0: the leader (for C and A) */
     uint64_t peer;  /* names the process or the address that it came from, given by the shell; 0: not known */
-    uint64_t sender;   /* digest of whose key it came with, given by the shell; 0: it needed none */
-    uint64_t clock;    /* when it left, by its sender's hybrid clock (common/hlc.h) */
+    uint64_t sender;   /* digest of the owner of the sender's key, given by the shell; 0: no key was needed */
+    uint64_t clock;    /* the sender's hybrid clock at the time of sending (common/hlc.h) */
     bool denied;       /* this key may not use one of the message's names, given by the shell */
     key_grant_t grant; /* of this key, given by the shell */
     bool may_wait;     /* in an update: it may wait up to 20 ms for other messages to the same peer */
@@ -191,7 +192,7 @@ typedef struct msg {
     char rm[RM_NAME_MAX + 1];
     uint64_t token;
     const errinfo_t *error; /* borrowed; NULL: none */
-    blob_t *body; /* incoming: borrowed, whoever keeps it takes a reference; in an update: one reference */
+    blob_t *body; /* incoming: borrowed, so take a reference to keep it; in an update: one reference */
 
     union {
         /* --- sessions --- */
@@ -235,7 +236,7 @@ typedef struct msg {
             uint64_t session, cluster;
         } session_close;
 
-        /* DIRECTORY (C -> L): which agent serves which resource manager? */
+        /* DIRECTORY (C -> L): asks for the list of resource managers and their agents. */
 
         /* DIRECTORY_REPLY (L -> C): the answer, with the leader's epoch.  The leader also sends it unasked
          * when the directory changes. */
@@ -256,7 +257,7 @@ typedef struct msg {
             bool tell_client;     /* the agents tell the client that their branches are committed */
             uint32_t n_branches;
             const branch_ref_t *branches;
-            char label[LABEL_MAX + 1]; /* what the application calls the transaction; "": nothing */
+            char label[LABEL_MAX + 1]; /* the application's name for the transaction, or "" */
         } commit;
 
         /* ROLLBACK (C -> L): roll back through the log. */
@@ -265,7 +266,7 @@ typedef struct msg {
             const branch_ref_t *branches;
         } rollback;
 
-        /* OUTCOME_QUERY (C -> L): what became of the transaction? */
+        /* OUTCOME_QUERY (C -> L): asks for the outcome of the transaction. */
         struct {
             uint64_t question; /* its number, counted by the session */
             uint32_t n_branches;
@@ -316,7 +317,8 @@ typedef struct msg {
          * it has lost the answer of its own commit. */
         struct {
             uint32_t count; /* statements whose replies the application has */
-            bool first;     /* nobody was asked to commit the branch before, not even its database */
+            /* This is the first attempt to commit the branch, so a missing branch has not committed. */
+            bool first;
         } branch_commit;
 
         /* BRANCH_ENDED (A -> C): answers BRANCH_ROLLBACK and BRANCH_COMMIT.  Also sent after PHASE2_COMMIT
@@ -344,17 +346,17 @@ typedef struct msg {
 
         /* AGENT_WELCOME (L -> A): the answer; body: those of the sessions that are closed. */
         struct {
-            /* who is welcomed: for the leader's own report, it is not sent */
+            /* The agent's name is not sent.  Only the leader's own log message uses it. */
             char agent[AGENT_NAME_MAX + 1];
             uint64_t incarnation, cluster;
-            uint64_t journal; /* what the replica has heard of the agent's */
+            uint64_t journal; /* the highest counter of the agent's journal that the replica has received */
             int32_t code;     /* not TXC_OK: refused */
             uint32_t n_members;
             const member_t *members;
         } agent_welcome;
 
-        /* SWEEP_REQUEST (A -> L): which markers of the database rm are due?  body: with has_markers, the
-         * markers that were read after the cursor (common/markers.h). */
+        /* SWEEP_REQUEST (A -> L): asks for the markers of the database rm that are due for a sweep.  With
+         * has_markers, body has the markers that were read after the cursor (common/markers.h). */
         struct {
             uint64_t lock; /* see rm_entry_t */
             cursor_t cursor;
@@ -373,7 +375,7 @@ typedef struct msg {
 
         /* NOT_LEADER (R -> C, A): the receiver asked a replica that does not lead. */
         struct {
-            uint32_t replica; /* who leads; 0: not known */
+            uint32_t replica; /* the leader's number; 0: not known */
             uint64_t journal; /* to an agent: as in AGENT_WELCOME */
             uint32_t n_members;
             const member_t *members;
@@ -405,7 +407,7 @@ typedef struct msg {
             bool read_only;      /* the branch has voted read-only */
             bool marked;         /* the branch is known to have a marker */
             bool tell_client;    /* as COMMIT had it */
-            bool session_closed; /* the application is considered dead, so nobody waits for it */
+            bool session_closed; /* the application is considered dead, so the agent need not wait for it */
         } phase2;
 
         /* PHASE2_DONE (A -> L): the branch has ended.
@@ -419,7 +421,7 @@ typedef struct msg {
             uint64_t lock;    /* the lock under which the database was asked (rm_entry_t) */
         } phase2_done;
 
-        /* INQUIRY (A -> L): a branch is in doubt: what became of its transaction? */
+        /* INQUIRY (A -> L): asks for the outcome of a transaction whose branch is in doubt. */
         struct {
             uint64_t age_ms; /* how long the branch has been in doubt */
             uint32_t timeout_ms;
@@ -460,7 +462,7 @@ typedef struct msg {
          * and other wait for each other. */
         struct {
             uint32_t statement; /* as in lock_party_t */
-            bool waits;         /* it waits for a lock; else another one waits for it */
+            bool waits;         /* true: the branch waits for a lock; false: the branch blocks another one */
             gtrid_t other;
         } deadlock;
 
@@ -583,14 +585,15 @@ typedef struct msg {
 
                 /* PAXOS_REJECT: a ballot was refused; epoch: the one that was promised instead. */
 
-                /* PAXOS_HEARTBEAT: the leader asks for its lease, and whether it still leads.
-                 * PAXOS_GRANT: yes; nobody else is promised anything for a lease. */
+                /* PAXOS_HEARTBEAT: the leader asks a replica to confirm the leadership and to renew the
+                 * lease.  PAXOS_GRANT: the replica agrees, and makes no promise to another candidate until
+                 * the lease ends. */
                 struct {
                     uint64_t number, sent_ms; /* by the leader's clock; the grant repeats both */
                     bool space_low;           /* GRANT: the disk of this replica's log is nearly full */
                 } heartbeat;
 
-                /* PAXOS_FETCH: what was chosen from that slot on? */
+                /* PAXOS_FETCH: asks for the chosen values from this slot on. */
                 struct {
                     uint64_t from;
                 } fetch;
@@ -629,11 +632,12 @@ typedef struct msg {
 uint64_t msg_names_session (const msg_t *self);
 uint64_t msg_names_cluster (const msg_t *self);
 
-/* A copy with all that the message borrows, for who keeps it longer than the call that brought it. */
+/* Returns a deep copy, for a receiver that needs the message after the call that delivered it. */
 msg_t *msg_copy (const msg_t *self);
 void msg_destroy (msg_t **self_p);
 
-/* Of a plain copy: what it borrows (list, error, body) goes, as if there had been none. */
+/* Clears the borrowed parts (list, error, body) of a shallow copy, so that the copy can outlive the
+ * original. */
 void msg_strip (msg_t *self);
 
 #endif

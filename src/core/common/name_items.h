@@ -42,7 +42,7 @@ typedef struct name_item {
     size_t size;
 } name_item_t;
 
-/* What is left of a list. */
+/* The part of a list that has not been read yet. */
 typedef struct name_items {
     const uint8_t *at;
     size_t left;
@@ -77,7 +77,7 @@ void name_items_add (buffer_t *to, name_item_kind_t kind, const char *name, uint
 /* How many bytes that adds. */
 size_t name_item_size (const char *name, size_t size);
 
-/* Turns the buffer into a blob, and empties it.  NULL if it was empty. */
+/* Moves the buffer's contents into a new blob.  Returns NULL if the buffer is empty. */
 blob_t *name_items_finish (buffer_t *from);
 
 /* NULL is an empty list. */

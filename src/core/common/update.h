@@ -53,7 +53,7 @@ typedef struct completion {
     uint64_t operation; /* the caller's own number */
     int code;
     errinfo_t error;
-    uint64_t number; /* what the operation says */
+    uint64_t number; /* the numeric result, such as a version or a handle (see op_t) */
     blob_t *body;    /* one reference, which the caller must release; or NULL */
 } completion_t;
 

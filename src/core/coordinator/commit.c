@@ -895,7 +895,9 @@ void replica_vote (replica_t *self, const msg_t *message)
         protocol->refused (self, gtx);
         break;
     case VOTE_NO_NOT_FINAL: /* the branch may still be prepared, so an Abort must be recorded first */
-        if (!replica_may_abort (self, gtx)) { /* or it has committed, and a sweep has deleted its marker */
+        if (!replica_may_abort (self, gtx)) {
+            /* An abort is not safe yet: the branch may have committed, and a sweep may have deleted the
+             * marker. */
             branch->vote = VOTE_NONE;
             break;
         }
@@ -969,8 +971,8 @@ void replica_branch_done (replica_t *self, gtx_t *gtx, gtx_branch_t *branch)
         s_propose_end (self, gtx);
         return;
     }
-    if (gtx_branch_is_enlisted (
-            branch)) /* its agent has run no statement, so it has no route to the client */
+    /* The agent of an enlisted branch has run no statement, and so has no route to the client. */
+    if (gtx_branch_is_enlisted (branch))
         s_tell_branch_ended (self, gtx, branch);
     replica_go_on (self, gtx);
 }

@@ -4,8 +4,8 @@
  * While statements wait for locks, the agents tell the leader which transaction
  * waits for which other one, several times a second.  If transactions wait for
  * each other in a cycle, one is rolled back, and its application can run it again.
- * Which one is left to chance: if it was always the youngest, one that is run again
- * would be the victim of each that has begun meanwhile.
+ * The victim is chosen at random.  If the youngest always lost, a transaction that is run again would lose
+ * against every one that has begun meanwhile.
  *
  * Reports come late, so the waits of a cycle may never have existed at the same
  * time.  Therefore a cycle counts only if its waits were reported before and after
@@ -166,7 +166,8 @@ static void s_connect (graph_t *self)
     free (node_of);
 }
 
-/* waits: it waits for other; else others wait for it. */
+/* Tells the agent to roll back a branch of the victim.  waits: the branch waits for `other`; false: other
+ * branches wait for it. */
 static void s_roll_back (replica_t *self, const char *rm, const lock_party_t *party, bool waits,
                          const gtrid_t *other)
 {

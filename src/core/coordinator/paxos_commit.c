@@ -138,8 +138,8 @@ bool replica_votes_let_change (replica_t *self)
     return true;
 }
 
-/* What the votes have decided here needs its record first.  What they have not yet decided, only a record
- * decides from now on. */
+/* Prepares for a Loss record.  Returns false while a transaction that the votes have decided still lacks a
+ * Commit record.  From now on, only a record can decide the transactions that are still collecting votes. */
 bool replica_votes_settle (replica_t *self)
 {
     bool settled = true;

@@ -75,7 +75,7 @@ static inline bool database_is_rejected (const replica_database_t *self)
     return self->check == CHECK_FAILED_CURSOR || self->check == CHECK_FAILED_MARKER;
 }
 
-enum { REFUSALS = 8 }; /* which operators are told of */
+enum { REFUSALS = 8 }; /* how many refused agents are remembered for operators */
 
 struct replica {
     uint32_t magic;
@@ -102,10 +102,10 @@ struct replica {
     list_t waits;                 /* for locks, as agents told last (deadlock.c) */
     uint64_t directory;           /* version of the directory of agents */
     uint64_t lease_due_ms;        /* when leases are checked next */
-    uint64_t greedy;              /* a peer that has its share of sessions ... */
-    uint64_t greedy_until_ms;     /* ... as was counted not long ago */
-    uint64_t aged_ms;             /* when the last AGE was applied, or this replica started */
-    uint64_t age_due_ms;          /* when the next Age record is due */
+    uint64_t greedy;              /* the last peer that was found to have used up its share of sessions */
+    uint64_t greedy_until_ms; /* until this time, `greedy` is refused without counting its sessions again */
+    uint64_t aged_ms;         /* when the last AGE was applied, or this replica started */
+    uint64_t age_due_ms;      /* when the next Age record is due */
     uint64_t
         votes_held_ms; /* until then no Paxos Commit begins, because the members of the group will change */
     /* of this leadership's barrier: transactions that began after it began under this leader */
@@ -119,7 +119,7 @@ struct replica {
 
 /* Returns a record of this type to fill in, before replica_propose.  All other fields are 0. */
 rec_t *replica_record (replica_t *self, rec_type_t type);
-/* Proposes the record.  Its effects happen when it is applied.  Returns its slot. */
+/* Proposes the record, and returns the slot.  The record takes effect only when it is applied. */
 uint64_t replica_propose (replica_t *self, const rec_t *record, bool forced);
 
 /* --- questions */
@@ -165,8 +165,8 @@ void replica_drop (replica_t *self, const msg_t *message, const char *why);
 gtx_t *replica_transaction (const replica_t *self, const gtrid_t *gtrid);
 gtx_t *replica_transaction_add (replica_t *self, reg_session_t *session, gtx_t *gtx);
 void replica_transaction_remove (replica_t *self, gtx_t *gtx);
-/* Forgets what only this leader knows, as if another one had followed it.  Whoever needs the outcome asks
- * again. */
+/* Forgets the transaction's state in memory, as a change of leader would.  Clients and agents that need the
+ * outcome ask again. */
 void replica_transaction_forget (replica_t *self, gtx_t *gtx);
 void replica_commit (replica_t *self, const msg_t *message);
 void replica_vote (replica_t *self, const msg_t *message);
@@ -185,7 +185,7 @@ void replica_outcome_applied (replica_t *self, const rec_t *record, outcome_t *o
 /* The branch has acknowledged phase 2, or its heuristic end was recorded. */
 void replica_branch_done (replica_t *self, gtx_t *gtx, gtx_branch_t *branch);
 void replica_ended (replica_t *self, const gtrid_t *gtrid);
-/* Tells the agent that it can forget the branch.  heur: its recorded heuristic end, if any. */
+/* Tells the agent to forget the branch.  heur is the branch's recorded heuristic end, if there is one. */
 void replica_tell_ended (replica_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur);
 /* Continues phase 2 of every transaction with a Commit record but no End record. */
 void replica_resume_all (replica_t *self);
@@ -239,18 +239,18 @@ void replica_names_lapse (replica_t *self, const reg_session_t *session);
 int replica_names_break (replica_t *self, const char *lock);
 /* Takes the items of a commit request.  False: its sender may not use them, and it is being aborted. */
 bool replica_names_admit (replica_t *self, gtx_t *gtx, const msg_t *message);
-/* Proposes the Commit record with its items, as soon as the caches allow it. */
+/* Proposes the Commit record with the transaction's items, as soon as no cache has the changed nodes. */
 void replica_names_commit (replica_t *self, gtx_t *gtx);
 /* Notes which condition fails, as the reason of a rollback.  refused: its Commit was applied as an Abort. */
 void replica_names_blame (const replica_t *self, gtx_t *gtx, const blob_t *items, bool refused);
 
 /* --- deadlocks */
-/* An agent tells who waits for whom. */
+/* Takes an agent's report of the waits for locks in one database. */
 void replica_lock_waits (replica_t *self, const msg_t *message);
 void replica_waits_forget (replica_t *self);
 
 /* --- heuristics */
-/* Who vouches for a heuristic end. */
+/* The source of a report that a branch has ended heuristically. */
 typedef enum witness {
     WITNESS_OPERATOR, /* answers for the branch until its agent reports */
     WITNESS_AGENT,
@@ -334,7 +334,8 @@ void replica_propose_commit (replica_t *self, gtx_t *gtx);
 void replica_session_released (replica_t *self, reg_session_t *session);
 /* Answers the waiting client, and keeps the answer for a repeated request. */
 void replica_answer_waiting (replica_t *self, gtx_t *gtx, int code);
-/* Rolls back.  The Abort record only serves to answer later questions, and nobody waits for it. */
+/* Rolls the transaction back without waiting for the Abort record, which only serves to answer later
+ * questions. */
 void replica_refused (replica_t *self, gtx_t *gtx);
 /* Sends the messages that are due, and sets the timer. */
 void replica_pump (replica_t *self, gtx_t *gtx);
@@ -349,7 +350,7 @@ void replica_intent_applied (replica_t *self, const rec_t *record, bool valid);
 /* A new leader asks every last resource that an earlier leader may have asked. */
 void replica_resume_intents (replica_t *self);
 void replica_last_vote (replica_t *self, gtx_t *gtx, const msg_t *message);
-/* An operator says what the last resource did, because it will never answer. */
+/* Takes an operator's statement of the outcome, for a last resource that will never answer. */
 void replica_last_resolve (replica_t *self, gtx_t *gtx, bool committed);
 /* True while a last resource of this session may have committed without a recorded outcome.  The session
  * cannot be closed before. */
@@ -379,7 +380,7 @@ void replica_resolve (replica_t *self, const event_t *event);
 
 /* --- agents */
 void replica_agent_hello (replica_t *self, const msg_t *message);
-/* A follower remembers the agent, so that it can serve it at once if it becomes the leader. */
+/* A follower remembers the agent, to be able to serve the agent at once after winning an election. */
 void replica_agent_noted (replica_t *self, const msg_t *message);
 /* See EVENT_AGENT_FORGET. */
 int replica_agent_forget (replica_t *self, const char *name);

@@ -285,7 +285,7 @@ bool registry_recall (const registry_t *self, const gtrid_t *gtrid, decision_t *
         return true;
     }
     if ((session && !session->closed && gtrid->n >= session->low) || gtrid->cluster != self->cluster)
-        return false; /* it is still in the table */
+        return false; /* an outcome of this transaction would still be in the table, so there is none */
     return registry_history_recall (self, gtrid, decision);
 }
 

@@ -91,8 +91,8 @@ typedef struct reg_session {
     /* Not in the log, only known to the leader: */
     uint64_t lease_until_ms;          /* when the lease ends */
     uint64_t told_low;                /* the latest mark that the client has sent */
-    uint64_t swept_low;               /* the mark at the last search for ended transactions ... */
-    uint64_t swept_left;              /* ... and how many transactions remained then */
+    uint64_t swept_low;               /* the mark at the last search for ended transactions */
+    uint64_t swept_left;              /* how many transactions remained after that search */
     uint64_t proposed_low;            /* of the last proposed Mark record */
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
@@ -202,17 +202,17 @@ bool registry_is_beyond (const reg_session_t *session, uint64_t n);
  * was opened, no mark has passed it, and it has no recorded outcome. */
 bool registry_is_lost (const registry_t *self, const gtrid_t *gtrid);
 
-/* What the log says about a session's number. */
+/* The state of a session according to the log. */
 typedef enum session_state {
-    SESSION_NEVER, /* the log never opened it, or no longer knows it */
+    SESSION_NEVER, /* the log never opened this session, or has forgotten the session */
     SESSION_OPEN,
     SESSION_CLOSED /* closed, possibly long ago */
 } session_state_t;
 session_state_t registry_session_state (const registry_t *self, uint64_t number);
 
 /* True if the log accepts no more records of this transaction: the mark has passed it, or its session (NULL
- * if it is gone) was closed more than a horizon ago.  What the group had granted for a three-phase commit may
- * be forgotten, too. */
+ * if it is gone) was closed more than a horizon ago.  The group's promises as a member of a three-phase
+ * commit may then be forgotten, too. */
 bool registry_is_over (const registry_t *self, const reg_session_t *session, uint64_t n);
 
 /* True if an outcome of this transaction can have been forgotten.  (A commit that has not ended is never
@@ -226,7 +226,7 @@ uint64_t registry_clamp_low (const reg_session_t *session, uint64_t low);
 typedef struct decision {
     bool commit, several, ended;
     int code;                   /* of the whole transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
-    const outcome_t *outcome;   /* its entry in the table; NULL if it is in the history */
+    const outcome_t *outcome;   /* the entry in the table; NULL if the decision comes from the history */
     const registry_t *registry; /* with gtrid: where the history has it */
     gtrid_t gtrid;
 } decision_t;
@@ -246,8 +246,8 @@ int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token);
 /* True if an operator has answered for the branch at this place, and its agent has not. */
 bool outcome_is_unseen (const outcome_t *outcome, uint32_t place);
 
-/* True if this branch must commit, although its transaction is forgotten: its database has not swept it yet.
- */
+/* True if this branch must commit although the transaction is forgotten.  The log keeps such a branch until
+ * the database has swept it. */
 bool registry_is_unswept (const registry_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token);
 
 /* True if the log has forgotten a branch of this resource manager that became due after this slot. */

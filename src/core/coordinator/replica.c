@@ -300,7 +300,7 @@ static void s_on_members (void *arg)
     replica_agents_welcome (self);
 }
 
-/* The replica no longer leads: it forgets what only a leader knows. */
+/* The replica has lost the leadership, and drops all state that only a leader has. */
 static void s_on_deposed (void *arg)
 {
     replica_t *self = arg;
@@ -556,7 +556,7 @@ static uint64_t s_clock (const replica_t *self, const msg_t *message)
     return hlc_next (clock, self->wall_ms);
 }
 
-/* What holds between two steps. */
+/* Checks the invariants that hold between two steps. */
 static void s_check (const replica_t *self)
 {
     INVARIANT (self->registry.applied_slot == paxos_chosen (self->paxos));
@@ -566,7 +566,7 @@ static void s_check (const replica_t *self)
         INVARIANT (epoch_compare (self->registry.barrier, self->epoch) == 0);
         return;
     }
-    /* Whoever does not lead decides nothing, and keeps nobody waiting. */
+    /* A replica that does not lead has no running transactions and no unanswered requests. */
     INVARIANT (self->transactions.count == 0 && self->timers.count == 0);
     ASSERT (self->n_questions == 0 && list_is_empty (&self->openings));
 }

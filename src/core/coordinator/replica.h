@@ -72,7 +72,7 @@ typedef struct replica_config {
                             lease */
     uint64_t keep_bytes; /* memory for applied values that other replicas may still need [64 MiB] */
     uint32_t snapshot_chunk; /* the part of a snapshot that one message carries, in bytes [262,144] */
-    bool learn_direct;       /* an acceptor tells all replicas what it has accepted, not only the leader */
+    bool learn_direct;       /* an acceptor reports accepted values to all replicas, not only to the leader */
 } replica_config_t;
 
 typedef enum event_type {
@@ -164,7 +164,7 @@ typedef struct replica_status {
     uint32_t questions; /* questions that wait until a majority has confirmed this leader */
     uint64_t commits, aborts, ends, heuristics, voids, dropped, refused;
     uint64_t commits_of[MODES], aborts_of[MODES]; /* by mode, from MODE_2PC on */
-    uint32_t elections;                           /* that it has won since its start */
+    uint32_t elections; /* elections that this replica has won since the process started */
 } replica_status_t;
 void replica_status (const replica_t *self, replica_status_t *status);
 
@@ -184,10 +184,11 @@ const latency_t *replica_latency (const replica_t *self, phase_t phase);
 
 /* Returns the applied slot, and the digest of all values up to it. */
 uint64_t replica_applied (const replica_t *self, uint64_t *digest);
-/* True if it would answer at this time of its clock.  epoch: of its leadership. */
+/* True if the replica would answer requests as the leader at now_ms.  *epoch is the epoch of this
+ * leadership. */
 bool replica_serves (const replica_t *self, uint64_t now_ms, epoch_t *epoch);
 
-/* For tests: what its acceptor holds for entry->slot.  Sets epoch, kind, size and bytes (borrowed). */
+/* For tests: reads the acceptor's value for entry->slot.  Sets epoch, kind, size and bytes (borrowed). */
 bool replica_accepted (const replica_t *self, entry_t *entry);
 
 /* For tests: whether its acceptor holds this resource manager's vote of Paxos Commit, and under which
@@ -199,18 +200,18 @@ typedef struct gtx_branch_view {
     char rm[RM_NAME_MAX + 1];
     uint64_t token;
     const char *state; /* "preparing", "prepared", "committing", "done", ... */
-    const char *waits; /* what it waits for; "" if for nothing */
+    const char *waits; /* the reason why the branch waits, or "" */
     uint8_t heur;
     bool reachable;               /* its agent was heard recently */
     const char *agent, *endpoint; /* that serves it; "": none has registered */
     uint64_t silent_ms;           /* for how long this agent has been unreachable; 0: it is heard */
-    /* what this agent says keeps branches from ending at the resource manager, and for how long; "": nothing
-     */
+    /* The agent's error that keeps branches from ending ("": none), and how long the error has lasted. */
     const char *trouble;
     uint64_t trouble_ms;
 } gtx_branch_view_t;
 
-/* Writes what the branch waits for, with its agent and the reason; "" if for nothing. */
+/* Writes a text that says why the branch waits, and names the agent.  Writes "" if the branch does not
+ * wait. */
 void gtx_branch_explain (const gtx_branch_view_t *view, char *text, size_t size);
 
 /* A transaction, as operators see it. */
@@ -218,7 +219,7 @@ typedef struct gtx_view {
     gtrid_t gtrid;
     const char *state;    /* static */
     const char *decision; /* static: "commit", "rollback"; "": none yet */
-    const char *label;    /* what the application calls it, or ""; valid until the next step */
+    const char *label;    /* the application's name for the transaction, or ""; valid until the next step */
     uint64_t age_ms;
     int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
     uint32_t n_branches;
@@ -229,15 +230,15 @@ typedef struct gtx_view {
 typedef bool (replica_visit_fn) (void *arg, const gtx_view_t *view);
 /* Calls visit for every transaction that has been running for age_ms at least, until visit returns false. */
 void replica_each_running (const replica_t *self, uint64_t age_ms, replica_visit_fn *visit, void *arg);
-/* What the application calls a running transaction, or "".  Valid until the next step. */
+/* Returns the application's name for a running transaction, or "".  The text is valid until the next step. */
 const char *replica_label (const replica_t *self, const gtrid_t *gtrid);
-/* Finds one transaction.  False: it is not running, and its outcome is not kept. */
+/* Finds one transaction.  Returns false if the transaction is neither running nor has a kept outcome. */
 bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view);
 /* Returns the next resource manager on record, from *i on, whose database has not accepted this leader's log,
  * or NULL.  As long as there is one, "no record" proves nothing about transactions from before this
  * leadership. */
 const char *replica_awaited (const replica_t *self, uint32_t *i);
-/* An agent that may not serve its resource managers, although it runs. */
+/* A running agent that the leader has refused, with the reason. */
 typedef struct refusal {
     char agent[AGENT_NAME_MAX + 1];
     char text[TEXT_MAX + 1];

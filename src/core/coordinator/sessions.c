@@ -48,7 +48,7 @@ static msg_t *s_say_alive (replica_t *self, const reg_session_t *session, uint64
     return reply;
 }
 
-/* What holds of a session whenever its mark or its end has moved. */
+/* Checks the invariants of a session, after the mark has moved or the close has progressed. */
 static void s_check (const reg_session_t *session)
 {
     INVARIANT (session->sure <= session->low && session->low <= session->told_low);
@@ -70,7 +70,8 @@ void replica_session_renew (replica_t *self, reg_session_t *session)
         self->lease_due_ms = session->lease_until_ms;
 }
 
-/* Whose session it is: the key's, from wherever it comes. */
+/* Returns the peer that a session counts against: the owner of the key, or without a key the sender's process
+ * or address. */
 static uint64_t s_peer (const msg_t *message)
 {
     return message->sender ? message->sender : message->peer;
@@ -305,7 +306,7 @@ static void s_expire (replica_t *self, reg_session_t *session)
 
 void replica_session_leases (replica_t *self)
 {
-    INVARIANT (self->leading); /* nobody else knows who was heard */
+    INVARIANT (self->leading); /* only the leader receives the messages that renew leases */
     uint64_t next = NEVER_MS;
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->registry.sessions, &cursor); node;
@@ -373,7 +374,8 @@ void replica_session_reset_all (replica_t *self)
     }
 }
 
-/* It was told, and others may ask before its Abort record or the mark is applied. */
+/* True if only this leader's memory has the outcome.  The client was answered, but others may still ask
+ * before the Abort record or the mark is applied. */
 static bool s_is_only_here (const replica_t *self, const reg_session_t *session, const gtx_t *gtx)
 {
     decision_t decision;

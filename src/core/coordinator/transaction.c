@@ -111,7 +111,8 @@ void gtx_destroy (gtx_t **self_p)
     free (self);
 }
 
-/* What a transaction may be when it enters a state. */
+/* s_allowed lists, for each state, the facts that must be true or false when a transaction enters that
+ * state. */
 typedef enum may { NO = 1, YES = 2, EITHER = NO | YES } may_t;
 
 typedef struct combination {

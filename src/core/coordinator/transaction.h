@@ -69,7 +69,7 @@ typedef struct gtx {
     uint32_t extended;     /* how often the deadline has passed without the right to roll back */
     int answer;            /* TXC_PENDING until the client may be told */
     errinfo_t *error;      /* the reason for the rollback; NULL: not known */
-    char *label;           /* what the application calls it; NULL: nothing */
+    char *label;           /* the application's name for the transaction, or NULL */
     bool waits_for_caches; /* its Commit is not proposed yet */
     blob_t *items;         /* its guards and nodes; NULL: none */
     uint32_t quota;        /* of its client's key, for them */

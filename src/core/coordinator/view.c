@@ -146,7 +146,7 @@ static const char *s_branch_waits (const replica_t *self, const gtx_t *gtx, cons
     return votes ? "its vote" : "its acknowledgement";
 }
 
-/* What is known of the agent that the branch waits for. */
+/* Fills in the name, the endpoint and the health of the agent that serves the branch. */
 static void s_view_agent (const replica_t *self, const char *rm, gtx_branch_view_t *view)
 {
     const replica_agent_t *agent = replica_agent_of (self, rm);

@@ -22,14 +22,14 @@ typedef struct interest {
     char name[];
 } interest_t;
 
-/* One session may have one node. */
+/* A copy of one node that the cache of one session may hold. */
 typedef struct copy {
-    hash_node_t node; /* while it is kept */
+    hash_node_t node; /* in the server's table `kept`, until the copy is invalidated */
     list_t peer_link, interest_link;
     names_peer_t *peer;
     interest_t *interest; /* NULL: no change waits for it any more */
-    uint64_t number;      /* of its invalidation; 0: it is kept */
-    uint64_t until_ms;    /* then: the end of the lease under which it can be used */
+    uint64_t number;      /* the number of the copy's invalidation; 0: the copy is still valid */
+    uint64_t until_ms;    /* after the invalidation: the cache may use the copy until this time */
     char name[];
 } copy_t;
 
@@ -132,7 +132,7 @@ static void s_invalidate (names_server_t *self, copy_t *copy)
     ASSERT (copy->number == 0);
     hash_remove (&self->kept, &copy->node);
     copy->number = ++peer->invalidated;
-    copy->until_ms = peer->until_ms; /* a later renewal brings the invalidation along */
+    copy->until_ms = peer->until_ms; /* a later renewal also delivers the invalidation */
     list_remove (&copy->peer_link);
     list_append (&peer->invalid, &copy->peer_link);
     if (list_is_empty (&peer->untold_link))
@@ -225,13 +225,13 @@ bool names_cache_keep (names_server_t *self, names_peer_t *peer, const char *nam
 {
     const names_user_t *user = names_user (self->names, peer->session);
     if (!user || !user->caches)
-        return false; /* a new leader would not wait for it */
+        return false; /* a new leader would not know of this cache, and would not wait for it */
     for (hash_node_t *at = hash_first (&self->kept, s_copy_hash (peer, name)); at; at = hash_next (at))
         if (CONTAINER (at, copy_t, node)->peer == peer &&
             strcmp (CONTAINER (at, copy_t, node)->name, name) == 0)
             return true;
     if (peer->n_copies == COPIES_MAX || self->n_copies == ALL_COPIES_MAX) {
-        if (!list_is_empty (&peer->kept)) /* there is room when it has dropped the oldest one */
+        if (!list_is_empty (&peer->kept)) /* make room for a later request by invalidating the oldest copy */
             s_invalidate (self, CONTAINER (peer->kept.next, copy_t, peer_link));
         s_tell_all (self);
         return false;

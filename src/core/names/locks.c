@@ -45,8 +45,8 @@ acquisition_t *names_acquisition_add (names_t *self, const char *name, names_use
     list_init (&acquisition->user_link);
     list_append (&lock->queue, &acquisition->link);
     if (user) {
-        /* In the order of their numbers, whichever way the state was built: it decides the order of grants.
-         */
+        /* Keep the list sorted by request number.  Its order decides the order of grants, which must be the
+         * same after a replay and after loading a snapshot. */
         list_t *next = &user->acquisitions;
         while (next->prev != &user->acquisitions &&
                CONTAINER (next->prev, acquisition_t, user_link)->number > model->number)
@@ -145,8 +145,8 @@ void names_fence_add (names_t *self, acquisition_t *acquisition, const gtrid_t *
     hash_add (&self->fences, &fence->node, gtrid_hash (gtrid));
 }
 
-/* The one with the lowest sequencer: the order in the table differs between a replica that has read a
- * snapshot and one that has not, and the order of removal decides who gets which sequencer. */
+/* Returns the transaction's fence with the lowest sequencer.  The order of removal decides which waiter gets
+ * which sequencer, so it must not depend on the hash table, whose order differs between replicas. */
 static names_fence_t *s_fence_of (const names_t *self, const gtrid_t *gtrid)
 {
     names_fence_t *first = NULL;

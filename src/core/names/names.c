@@ -1,5 +1,5 @@
-/* What each record does to the names: conditions, quotas, and the results that a session may ask for again.
- */
+/* Applies records to the names: checks conditions and quotas, and keeps each result for a repeated
+ * request. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -324,8 +324,8 @@ static int s_unlock (names_t *self, uint64_t position, names_user_t *user, uint6
     if (acquisition)
         names_release (self, position, user, acquisition);
     else if (number >= user->low && number < own && !names_result (user, number))
-        names_result_add (self, user, number, TXC_ECANCELED,
-                          0); /* it has overtaken the request for the lock */
+        /* The unlock has overtaken the request for the lock.  A result makes this request void. */
+        names_result_add (self, user, number, TXC_ECANCELED, 0);
     return TXC_OK;
 }
 

@@ -3,7 +3,7 @@
  *
  * The state depends only on the applied records and their order.  The rules are
  * in doc/protocols.md, "Names", after Burrows, "The Chubby lock service", 2006.
- * What only a leader knows is in names/server.h.
+ * The state that only the leader has is in names/server.h.
  */
 #ifndef CORE_NAMES_NAMES_H
 #define CORE_NAMES_NAMES_H
@@ -13,11 +13,11 @@
 
 typedef struct names names_t;
 
-/* What the log's registry knows of a record that is being applied. */
+/* The registry supplies these facts about the record that is being applied. */
 typedef struct names_origin {
-    uint64_t position; /* of the record: the round of its epoch, and its slot */
-    uint64_t session;  /* that has asked for it; 0: the leader itself */
-    uint64_t owner;    /* digest of whose key opened this session; 0: none was needed */
+    uint64_t position; /* the record's position, made from the round of the epoch and the slot */
+    uint64_t session;  /* the session that has requested the record; 0: the leader itself */
+    uint64_t owner;    /* digest of the owner of the key that opened this session; 0: no key was needed */
 } names_origin_t;
 
 /* ages: for how many calls of names_age a deletion is remembered. */
@@ -44,7 +44,7 @@ bool names_is_obstructed (const names_t *self, const char *lock);
 /* The transaction has ended in all its resource managers. */
 void names_ended (names_t *self, uint64_t position, const gtrid_t *gtrid);
 
-/* The session's lease is over: releases its locks, and takes no more changes of it. */
+/* Releases the locks of a session whose lease has ended.  Later changes from this session are void. */
 void names_lapse (names_t *self, uint64_t position, uint64_t session);
 
 /* The log no longer knows the session, which has lapsed. */
@@ -59,9 +59,9 @@ void names_lost (names_t *self, uint64_t position, uint64_t sessions);
 /* True if names_age has something to forget. */
 bool names_has_deletions (const names_t *self);
 
-/* What the log says of a session. */
+/* The facts that the log has about a session's use of names. */
 typedef struct names_standing {
-    uint32_t lease_ms; /* the longest lease under which it has changed something; 0: it never has */
+    uint32_t lease_ms; /* the longest lease in any of the session's requests; 0: there was no request */
     bool lapsed;
 } names_standing_t;
 /* Returns a lock that the session holds, or NULL.  Valid until the next record. */
@@ -70,7 +70,7 @@ names_standing_t names_standing (const names_t *self, uint64_t session);
 
 /* Adds the state to a snapshot: nothing, if names were never used. */
 void names_save (const names_t *self, buffer_t *to);
-/* Reads it into a new state.  False: it is damaged. */
+/* Loads a snapshot into an empty state.  Returns false if the snapshot is damaged. */
 bool names_load (names_t *self, const void *bytes, size_t size);
 
 /* --- for operators */
@@ -89,9 +89,9 @@ typedef struct acquisition_view {
     uint64_t session;
     uint64_t sequencer; /* 0: it waits */
     bool shared;
-    bool released; /* it keeps its place only for guarded transactions that have not ended */
+    bool released; /* released, but still in the queue until the guarded transactions have ended */
     uint32_t n_fences;
-    gtrid_t fence; /* the oldest of them */
+    gtrid_t fence; /* the oldest of the guarded transactions */
 } acquisition_view_t;
 
 /* Calls visit for each acquisition, lock by lock and in the order of each queue, until it returns false. */

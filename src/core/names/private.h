@@ -29,7 +29,7 @@ typedef struct names_user {
     uint32_t lease_ms;
     uint32_t n_results, n_acquisitions;
     bool caches, lapsed;
-    bool forgotten; /* it goes with its last ephemeral node */
+    bool forgotten; /* the log has forgotten the session; this struct is freed with the last ephemeral node */
     list_t results, acquisitions, ephemerals;
 } names_user_t;
 
@@ -104,7 +104,7 @@ static inline uint64_t names_hash (const char *name)
 
 /* --- names.c */
 names_user_t *names_user (const names_t *self, uint64_t session);
-names_user_t *names_user_get (names_t *self, uint64_t session); /* adds it if it is new */
+names_user_t *names_user_get (names_t *self, uint64_t session); /* creates a missing user */
 /* Frees the user if nothing is left of it. */
 void names_user_tidy (names_t *self, names_user_t *user);
 const names_result_t *names_result (const names_user_t *user, uint64_t number);
@@ -127,14 +127,16 @@ void names_forget_deletions (names_t *self, uint64_t position);
 void names_nodes_fini (names_t *self);
 
 /* --- locks.c */
-/* The acquisition would not have to wait. */
+/* True if a new acquisition would get the lock at once. */
 bool names_lock_is_free (const names_t *self, const char *name, bool shared);
-/* Adds it at the end of the queue; it holds nothing yet.  user: NULL if it is released. */
+/* Appends a copy of `model` to the lock's queue, and does not grant the lock.  user is NULL for a released
+ * acquisition. */
 acquisition_t *names_acquisition_add (names_t *self, const char *name, names_user_t *user,
                                       const acquisition_t *model);
-/* NULL: it has been released, or never was. */
+/* Returns the acquisition that the user's request with this number has made.  NULL: there is none, or it was
+ * released. */
 acquisition_t *names_acquisition_of (const names_user_t *user, uint64_t number);
-/* The one with this sequencer, if it has not been released. */
+/* Returns the acquisition that holds the lock under this sequencer, or NULL. */
 acquisition_t *names_holder (const names_t *self, const char *name, uint64_t sequencer);
 void names_release (names_t *self, uint64_t position, names_user_t *user, acquisition_t *acquisition);
 void names_fence_add (names_t *self, acquisition_t *acquisition, const gtrid_t *gtrid);

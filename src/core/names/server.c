@@ -16,7 +16,7 @@ enum {
 typedef struct change {
     list_t link, peer_link;
     names_change_t what;
-    uint64_t route, sent_ms; /* of the latest copy of its request; route 0: nobody is answered */
+    uint64_t route, sent_ms; /* from the latest copy of the request; route 0: no answer is sent */
     uint64_t slot;           /* 0: it waits for caches */
     bool reaps;
 } change_t;
@@ -87,7 +87,7 @@ static void s_peer_remove (names_server_t *self, names_peer_t *peer)
     names_cache_forget (self, peer);
     names_watches_forget (self, peer);
     while (list_take_first (&peer->changes))
-        continue; /* they stay on their way into the log */
+        continue; /* the changes are still proposed, but no longer belong to the peer */
     hash_remove (&self->peers, &peer->node);
     free (peer);
 }
@@ -105,8 +105,8 @@ msg_t *names_reply (names_server_t *self, uint64_t route, uint64_t session, uint
     return reply;
 }
 
-/* No longer than the log says: a later leader grants that much.  Its clock may be fast, and the library's
- * slow. */
+/* The lease is no longer than the one in the log, because a later leader waits only that long.  It is
+ * shortened by the clock skew, because the leader's clock may be fast and the library's slow. */
 uint32_t names_lease_ms (const names_server_t *self, uint64_t session)
 {
     uint64_t lease_ms = names_standing (self->names, session).lease_ms;
@@ -136,7 +136,7 @@ static void s_granted (void *arg, const acquisition_t *acquisition)
 {
     names_server_t *self = arg;
     const names_peer_t *peer = names_peer (self, acquisition->session);
-    if (peer && peer->route) /* else it asks */
+    if (peer && peer->route) /* without a route, the library learns of the grant when it asks again */
         names_reply (self, peer->route, peer->session, acquisition->number, TXC_OK)->names_reply.position =
             acquisition->sequencer;
 }

@@ -1,10 +1,8 @@
-/*
- * server.h - what the leader does for names: it answers reads and watches,
- * invalidates caches, and proposes changes.
+/* server.h - the leader's service for names: answers reads and watches, invalidates caches, and proposes
+ * changes.
  *
- * It exists for one leadership, and nothing of it is in the log.  Its owner
- * gives it only messages that a leader may answer (coordinator/read.c).
- */
+ * A server lives for one leadership, and none of its state is in the log.  Its owner, the replica, passes on
+ * only the messages that a leader may answer (coordinator/read.c). */
 #ifndef CORE_NAMES_SERVER_H
 #define CORE_NAMES_SERVER_H
 
@@ -13,7 +11,7 @@
 
 typedef struct names_server names_server_t;
 
-/* Something that is to be in the log. */
+/* A change of names that must be written to the log. */
 typedef struct names_change {
     uint64_t session; /* 0: the leader's own */
     uint64_t number, low;
@@ -27,11 +25,12 @@ typedef struct names_server_config {
     uint32_t lease_ms;   /* by which the owner renews a session at each of its messages */
     uint32_t clock_skew; /* permille */
     void *arg;
-    /* No cache has what the change touches: proposes its record, and returns the slot. */
+    /* Proposes the change's record, and returns the slot.  Is called when no cache has the changed nodes any
+     * more. */
     uint64_t (*propose) (void *arg, const names_change_t *change);
 } names_server_config_t;
 
-/* How far a session has come, by the owner's knowledge. */
+/* The state of a session, as the replica knows it. */
 typedef enum names_session {
     NAMES_SESSION_OPEN,   /* and its lease was renewed for this message */
     NAMES_SESSION_ENDING, /* its lease is over, and a record will say so */
@@ -39,7 +38,8 @@ typedef enum names_session {
     NAMES_SESSION_UNKNOWN
 } names_session_t;
 
-/* It listens to the state until it is destroyed, and begins with a step. */
+/* Creates a server, which is the listener of `names` until it is destroyed.  Also calls
+ * names_server_begin. */
 names_server_t *names_server_new (names_t *names, const names_server_config_t *config, update_t *update,
                                   uint64_t now_ms);
 void names_server_destroy (names_server_t **self_p);
@@ -56,7 +56,7 @@ void names_server_submit (names_server_t *self, const names_change_t *change);
 /* A record was applied, valid or void: answers those who wait for it, and then the watches. */
 void names_server_applied (names_server_t *self, uint64_t slot);
 
-/* The session has lapsed: forgets its cache and its watches. */
+/* Forgets the cache and the watches of a session that has lapsed. */
 void names_server_forget (names_server_t *self, uint64_t session);
 
 /* True if the session has used names, or has asked to. */

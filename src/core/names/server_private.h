@@ -19,8 +19,8 @@ typedef struct names_peer {
     list_t changes; /* that it has asked for, and that are not applied yet */
     uint32_t n_changes, n_watches;
     list_t watches;
-    /* its cache */
-    bool unheard;         /* it may have any node from an earlier leader */
+    /* the session's cache */
+    bool unheard;         /* no renewal has reached this leader, so the cache may hold any node */
     uint64_t until_ms;    /* the end of the cache's lease */
     uint64_t invalidated; /* the number of its last invalidation */
     list_t kept;          /* copies that it may use, oldest first */
@@ -55,23 +55,24 @@ struct names_server {
 
 /* --- server.c */
 names_peer_t *names_peer (const names_server_t *self, uint64_t session);
-names_peer_t *names_peer_get (names_server_t *self, uint64_t session); /* adds it if it is new */
+names_peer_t *names_peer_get (names_server_t *self, uint64_t session); /* creates a missing peer */
 /* Adds an answer.  Its other fields are 0. */
 msg_t *names_reply (names_server_t *self, uint64_t route, uint64_t session, uint64_t number, int code);
 /* For how long the session's library may count on a renewal, by its own clock. */
 uint32_t names_lease_ms (const names_server_t *self, uint64_t session);
 
 /* --- caches.c */
-/* Takes every session that caches for one that has all nodes. */
+/* A new leader does not know the contents of the caches, so it assumes that each cache holds every node. */
 void names_caches_init (names_server_t *self);
 /* Notes that the peer keeps the node.  False: it must not. */
 bool names_cache_keep (names_server_t *self, names_peer_t *peer, const char *name);
 /* These items will change nodes: invalidates them, and lets nobody keep them until names_caches_release. */
 void names_caches_hold (names_server_t *self, const blob_t *items);
 void names_caches_release (names_server_t *self, const blob_t *items);
-/* Until when a cache may still use one of them, for all that is known; 0: none does. */
+/* Returns the time until which a cache may still use a node that these items change; 0: no cache can. */
 uint64_t names_caches_used_until (names_server_t *self, const blob_t *items);
-/* Says for whom these items wait, except for the gtrid.  False: for nobody. */
+/* Fills in *wait, except for the gtrid, with one cache that delays these items.  Returns false if none
+ * does. */
 bool names_caches_explain (const names_server_t *self, const blob_t *items, cache_wait_t *wait);
 void names_cache_renew (names_server_t *self, names_peer_t *peer, const msg_t *message);
 void names_cache_forget (names_server_t *self, names_peer_t *peer);

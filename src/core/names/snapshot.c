@@ -10,7 +10,8 @@
 #include "base/mem.h"
 #include "core/names/private.h"
 
-/* What a row is; its numbers; its item, if it needs one. */
+/* The kinds of rows.  Each comment lists the row's numbers, and after a semicolon the item that follows the
+ * row. */
 enum {
     ROW_POSITION = 1, /* position, forgotten */
     ROW_AGE,          /* position */

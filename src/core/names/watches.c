@@ -161,7 +161,7 @@ void names_watch (names_server_t *self, names_peer_t *peer, const msg_t *message
         names_reply (self, peer->route, peer->session, number, TXC_PENDING)->names_reply.position =
             self->names->position;
     if (peer->n_watches == WATCHES_MAX || self->watches.count == ALL_WATCHES_MAX)
-        return; /* it hears of a change when it asks again */
+        return; /* the watch is not stored; the library sees changes when it repeats the request */
     watch_t *watch = mem_calloc (1, sizeof *watch + strlen (prefix) + 1);
     memcpy (watch->prefix, prefix, strlen (prefix));
     watch->peer = peer;

@@ -148,7 +148,8 @@ int paxos_on_chosen (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     ASSERT (message->type == MSG_PAXOS_CHOSEN);
     if (!paxos_values_are_read (self, message->body))
         return update_refuse (self->update, message, TXC_EPROTO, "values that cannot be read");
-    /* The leader relies only on what was accepted under its own ballot. */
+    /* A leader learns nothing from others.  It relies only on values that were accepted under its own
+     * ballot. */
     if (self->role >= PAXOS_RECOVERING)
         return update_refuse (self->update, message, TXC_ESTALE, "this replica leads");
     uint64_t before = self->chosen;
@@ -173,7 +174,7 @@ int paxos_on_snapshot_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *mes
     if (message->paxos.snapshot.slot != self->outgoing.slot ||
         message->paxos.snapshot.offset >= self->outgoing.parts.size ||
         !s_send_chunk (self, from, message->paxos.snapshot.offset))
-        s_send_snapshot (self, from); /* there is a newer snapshot by now, so it is sent from its beginning */
+        s_send_snapshot (self, from); /* the requested snapshot is gone: send the current one */
     return TXC_OK;
 }
 

@@ -111,7 +111,7 @@ bool paxos_lease_allows (const paxos_t *self, const paxos_peer_t *candidate, epo
     if (self->granted_until_ms <= self->now_ms)
         return true;
     if (!self->granted_to.round)
-        return false; /* after a restart it does not know what it had granted before */
+        return false; /* the replica has restarted, and may have granted a lease to any other one */
     bool handed_over = epoch_compare (prior, self->granted_to) == 0;
     return handed_over || self->granted_to.replica == candidate->id;
 }
@@ -123,7 +123,7 @@ static void s_heartbeats (paxos_t *self)
     for (uint32_t i = 1; i < self->n_peers; i++) {
         if (!(self->voters & UINT32_C (1) << i))
             continue;
-        /* Nobody has granted a lease, or confirmed this leader, before it was asked to. */
+        /* A grant or a confirmation can only answer an earlier heartbeat. */
         INVARIANT (self->peers[i].granted <= self->now_ms && self->peers[i].beat < self->beats);
         ASSERT (self->peers[i].next <= self->last + 1);
         msg_t *message = paxos_send (self, &self->peers[i], MSG_PAXOS_HEARTBEAT);
@@ -251,7 +251,7 @@ int paxos_on_prevoted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         self->max_round = promised;
     /* The candidate may ask replicas that are no longer members, and only they know this. */
     paxos_hear_of (self, from, message->paxos.chosen_slot);
-    /* It may have learned meanwhile that it is no longer a member. */
+    /* This replica may have learned during the pre-vote that it is no longer a member. */
     if (self->role != PAXOS_PREVOTING || message->paxos.prevoted.code != TXC_OK || !self->voter)
         return TXC_OK;
     from->prevoted = true;
@@ -303,7 +303,8 @@ void paxos_election_tick (paxos_t *self)
     }
     if (self->election_due_ms > self->now_ms || self->role >= PAXOS_RECOVERING)
         return;
-    if (!self->voter) { /* It never campaigns, but must not name a leader that it no longer hears. */
+    if (!self->voter) {
+        /* A replica without a vote never campaigns, but must stop naming a leader that has become silent. */
         self->leader = 0;
         self->election_due_ms = NEVER_MS;
         return;

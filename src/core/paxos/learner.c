@@ -1,5 +1,5 @@
 /*
- * The learner: which values are chosen, and when they are applied.
+ * The learner: finds out that values are chosen, and applies them in order.
  *
  * A value is chosen when a majority has accepted it under one ballot.  The
  * leader counts the acceptances, and sends its commit index to the others.  The
@@ -13,8 +13,8 @@
 
 #include "base/check.h"
 
-/* A replica must not accept a value that it cannot read, nor record that it is chosen: it could not apply it,
- * and could not start again. */
+/* True if this program can decode all values in body.  A replica must not write any other value to the log,
+ * because it could neither apply the value nor replay the log at the next start. */
 bool paxos_values_are_read (paxos_t *self, const blob_t *body)
 {
     paxos_value_t value;
@@ -81,7 +81,7 @@ void paxos_note_chosen (paxos_t *self, paxos_peer_t *from, epoch_t ballot, uint6
 
 void paxos_learn (paxos_t *self, uint64_t slot, uint8_t kind, const uint8_t *bytes, uint32_t size)
 {
-    INVARIANT (self->role != PAXOS_LEADING); /* it proposes values for these slots */
+    INVARIANT (self->role != PAXOS_LEADING); /* a leader proposes the values of these slots itself */
     if (slot <= self->chosen || slot > self->chosen + PAXOS_WINDOW)
         return;
     paxos_slot_t *at = paxos_slot (self, slot);

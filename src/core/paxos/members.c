@@ -69,8 +69,7 @@ void paxos_members_set (paxos_t *self, uint64_t slot, const rec_t *record)
         paxos_peer_t *peer = paxos_peer_add (self, self->members[i].id);
         ASSERT (peer != NULL);
         peer->member = self->members[i];
-        if (peer != self->peers ||
-            voter) /* what a replica with a wrong disk has accepted itself does not count either */
+        if (peer != self->peers || voter) /* a replica with the wrong disk does not even count its own vote */
             self->voters |= paxos_bit (self, peer);
         self->bound = self->bound && self->members[i].disk;
     }
@@ -263,7 +262,8 @@ void paxos_join_tick (paxos_t *self)
     if (self->join_due_ms > self->now_ms)
         return;
     if (self->disk_number > self->durable) {
-        /* its disk entry is not durable yet, so it could forget its identity */
+        /* The identity of the disk is not durable yet.  A crash could lose it, so it must not be
+         * announced. */
         self->join_due_ms = self->now_ms + self->config.heartbeat_ms;
         return;
     }

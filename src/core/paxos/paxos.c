@@ -57,7 +57,7 @@ void paxos_begin (paxos_t *self, update_t *update, uint64_t now_ms)
     self->now_ms = now_ms;
 }
 
-/* What holds between two steps, in every role. */
+/* Checks the invariants that hold between two steps, in every role. */
 static void s_check (const paxos_t *self)
 {
     bool proposes = self->role >= PAXOS_RECOVERING;
@@ -66,7 +66,7 @@ static void s_check (const paxos_t *self)
     ASSERT (self->durable_slot <= self->mark_slot && self->mark_slot <= self->chosen);
     /* To grant a lease is to promise. */
     INVARIANT (epoch_compare (self->granted_to, self->promised) <= 0);
-    /* Whoever promises somebody else gives up first. */
+    /* A candidate or leader becomes a follower before it promises a ballot of another replica. */
     INVARIANT (self->role < PAXOS_PREPARING ||
                (self->voter && epoch_compare (self->ballot, self->promised) == 0));
     INVARIANT (self->role != PAXOS_LEADING || self->next_slot > self->last);
@@ -265,7 +265,7 @@ msg_t *paxos_send (paxos_t *self, const paxos_peer_t *to, msg_type_t type)
 
 /* --- events --------------------------------------------------------------------------- */
 
-/* What this replica accepted before its restart counts as seen. */
+/* Advances the hybrid clock past all values that this replica accepted before the restart. */
 static void s_see_accepted (paxos_t *self)
 {
     for (uint64_t number = self->chosen + 1; number <= self->last; number++) {
@@ -288,7 +288,7 @@ void paxos_start (paxos_t *self)
         paxos_campaign (self, 0);
         return;
     }
-    /* After a restart, this replica does not know what it had granted.  So it waits for the longest possible
+    /* A restarted replica has forgotten the leases that it granted, so it waits for the length of a whole
      * lease. */
     self->granted_until_ms = self->now_ms + self->config.lease_ms;
     paxos_election_reset (self);

@@ -33,7 +33,7 @@ enum {
     PAXOS_HINT = 256        /* after this number of chosen slots, the log records it */
 };
 
-/* What this replica knows about a slot. */
+/* The state of one slot at this replica. */
 typedef struct paxos_slot {
     /* under which the value was accepted here; none: not accepted, or only learned as chosen */
     epoch_t ballot;
@@ -131,8 +131,8 @@ struct paxos {
 
     /* the learner */
     uint64_t chosen;      /* every slot up to it is chosen and applied */
-    epoch_t noted_ballot; /* the leader's commit index: all values that were accepted under this ballot ... */
-    uint64_t noted;       /* ... up to this slot are chosen */
+    epoch_t noted_ballot; /* the ballot of the leader's commit index */
+    uint64_t noted;       /* values that were accepted under noted_ballot are chosen up to this slot */
     uint64_t hinted;      /* the last slot that is recorded as chosen */
     bool applying;
 

@@ -369,7 +369,7 @@ void paxos_flush (paxos_t *self)
         if (!(self->voters & UINT32_C (1) << i))
             continue;
         if (peer->next <= self->chosen)
-            peer->next = self->chosen + 1; /* it will fetch the chosen values */
+            peer->next = self->chosen + 1; /* the peer fetches chosen values itself (catchup.c) */
         if (s_is_silent (self, peer))
             continue;
         while (peer->next <= self->last) {

@@ -28,7 +28,7 @@ size_t paxos_value_size (const paxos_value_t *value)
 
 uint8_t *paxos_value_pack (const paxos_value_t *value, uint8_t *bytes)
 {
-    ASSERT (value->slot > 0 && value->size > 0); /* or nobody could read it */
+    ASSERT (value->slot > 0 && value->size > 0); /* paxos_value_next would refuse the value */
     bytes = s_put (bytes, value->slot, 8);
     bytes = s_put (bytes, value->ballot.round, 8);
     bytes = s_put (bytes, value->ballot.replica, 4);

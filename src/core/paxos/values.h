@@ -12,7 +12,7 @@
 
 typedef struct paxos_value {
     uint64_t slot;
-    epoch_t ballot; /* under which it was accepted; in PAXOS_ACCEPT 0, because the message has it */
+    epoch_t ballot; /* the ballot of the acceptance; 0 in PAXOS_ACCEPT, whose head has the ballot */
     uint8_t kind;   /* rec_type_t */
     bool forced;    /* the receiver must write it to disk at once */
     bool chosen;    /* PAXOS_PROMISE: the sender knows that it is chosen */

@@ -130,9 +130,9 @@ typedef struct txc_enlist_driver {
      * asked a session.  The upper 32 bits must be the pid of the server process, as the driver received it
      * when it connected; with it, the library detects a connection pooler.  NULL, or 0: unknown. */
     unsigned long long (*session) (void *arg);
-    /* Only for TXC_DIALECT_CALLS and ELSEWHERE, which use only `call` and `release`.  what: a
-     * txc_driver_call_t; name: the branch.  Returns a txc_driver_called_t.  If this is not DONE, the driver
-     * writes the reason to error (256 bytes). */
+    /* Only for TXC_DIALECT_CALLS and ELSEWHERE, which use only `call` and `release`.  `what` is a
+     * txc_driver_call_t, and `name` identifies the branch.  Returns a txc_driver_called_t.  If this is not
+     * DONE, the driver writes the reason to error (256 bytes). */
     int (*call) (void *arg, int what, const txc_branch_name_t *name, char *error);
 } txc_enlist_driver_t;
 

@@ -53,7 +53,7 @@ typedef enum txc_rm_status {
     TXC_RM_HELD = 9 /* another session has the branch */
 } txc_rm_status_t;
 
-/* Filled in by the plugin.  text says what happened, and for checks also what to do. */
+/* An error that the plugin reports.  text describes the failure, and for checks also the remedy. */
 typedef struct txc_rm_error {
     int code;   /* TXC_ERM, TXC_ERMFAIL, TXC_EREFUSED, TXC_EBRANCH, TXC_ELIMIT, TXC_ECONFIG, ... */
     int native; /* the resource manager's own error number; 0: none */
@@ -106,7 +106,7 @@ typedef struct txc_rm_identity {
 
 typedef void (txc_rm_warn_fn) (void *arg, const char *text);
 
-/* What `examine` looks at. */
+/* The part of the database that `examine` checks. */
 typedef enum txc_rm_scope {
     TXC_RM_SERVER,  /* the server's settings: a few quick queries, which the agent repeats regularly */
     TXC_RM_ACCOUNTS /* the accounts and their tables: this can take long, and connect with each account */
@@ -123,7 +123,7 @@ typedef enum txc_rm_result {
  */
 typedef struct txc_rm_finding {
     const char *check; /* the name by which an operator accepts a warning: at most 31 of [a-z0-9_] */
-    const char *text;  /* what the plugin has found */
+    const char *text;  /* describes the finding */
     txc_rm_result_t result;
     const char *consequence, *remedy;
     /* A sentence that says what a failover can lose.  That of the last finding which has one counts. */
@@ -133,7 +133,7 @@ typedef void (txc_rm_finding_fn) (void *arg, const txc_rm_finding_t *finding);
 
 /* When cut_off ends an operation. */
 typedef enum txc_rm_cut {
-    TXC_RM_CUT_IF_LOST,        /* the server says that it no longer works on it */
+    TXC_RM_CUT_IF_LOST,        /* only if the server says that it no longer runs the operation */
     TXC_RM_CUT_UNLESS_WORKING, /* also if the server cannot be asked */
     TXC_RM_CUT_ALWAYS          /* without asking: the operation has ignored its cancel */
 } txc_rm_cut_t;
@@ -294,7 +294,7 @@ typedef struct txc_rm_recovery {
 /* --- markers ---------------------------------------------------------------------------------------------
  */
 
-/* The state of a marker, or what a sweep must do with it. */
+/* The state of a marker in the database, or the action of a sweep for this marker. */
 typedef enum txc_rm_marker_kind {
     /* The branch has committed.  Sweep: delete the marker.  If it is missing or refused, make it LOST */
     TXC_RM_MARKER_COMMITTED = 1,
@@ -383,7 +383,7 @@ typedef struct txc_rm_sessions {
     txc_rm_status_t (*end_session) (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
                                     txc_rm_error_t *error);
 
-    /* The server shows no new waits for this time after it was asked; 0: it always does. */
+    /* For how long the server caches the list of waits after a query; 0: the list is always current. */
     uint32_t lock_waits_ms;
 } txc_rm_sessions_t;
 
@@ -396,7 +396,7 @@ typedef enum txc_rm_say {
     TXC_RM_SAY_TASK  /* something that the administrator must still do, such as a restart */
 } txc_rm_say_t;
 
-/* What `txctl setup` asks of a plugin.  txctl(8) explains the options.  NULL: the option was not given. */
+/* The options of `txctl setup`, which txctl(8) explains.  NULL: the option was not given. */
 typedef struct txc_rm_setup {
     const char *url;      /* of the database, with the administrator's account */
     const char *password; /* of the administrator; NULL: the URL or the client library has it */

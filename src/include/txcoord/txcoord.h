@@ -82,7 +82,7 @@ typedef struct txc_tx_options {
     txc_mode_t mode;
     int recorded; /* 1: every commit is recorded, so that other processes can ask txc_client_outcome */
     /* Both appear in logs, txctl and the console, beside the gtrid.  Services get traceparent as a header. */
-    const char *name;        /* what the transaction is for: at most 32 printable ASCII characters [none] */
+    const char *name; /* the purpose of the transaction: at most 32 printable ASCII characters [none] */
     const char *traceparent; /* of the caller's trace, as W3C Trace Context writes it:
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01" [none] */
 } txc_tx_options_t;

@@ -116,7 +116,7 @@ void members_begin_anew (members_t *self)
 
 /* --- entries ------------------------------------------------------------------------------------- */
 
-/* Writes the member as it will be when its pending entry is durable. */
+/* Writes the member's state to the journal.  A promise that is still being written counts as made. */
 static uint64_t s_write (members_t *self, const agent_member_t *member, bool forced)
 {
     const promise_t *promise = member->write.what == MEMBER_IDLE ? &member->promise : &member->write.promise;
