@@ -30,7 +30,9 @@ static unsigned s_n_askers;
 
 static pthread_mutex_t s_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t s_news = PTHREAD_COND_INITIALIZER;
-static char s_recent[RECENT][GTRID_SIZE]; /* a ring: whoever asks too slowly misses some */
+/* A ring of recent gtrids. If the askers are too slow, some gtrids are overwritten before they are
+ * queried. */
+static char s_recent[RECENT][GTRID_SIZE];
 static unsigned s_posted;
 static unsigned s_taken;
 static bool s_stop;

@@ -1,17 +1,17 @@
 /*
- * bank_crash - the application's own crash points: the steps of the library, seen from outside of it.
+ * bank_crash - the application's own crash points: the steps of the library, observed from outside.
  *
- * A program with these functions has those of libpq, libmariadb and ZeroMQ that the library calls under its
- * own name, in front of theirs, and so passes by at
+ * This module defines wrappers with the names of the functions of libpq, libmariadb and ZeroMQ that the
+ * library calls. A program that is linked with it therefore passes these points:
  *
  *     before, sent, after   each statement of the library on an enlisted connection (sent: unanswered)
  *     before, after         each message that the library sends:      "send COMMIT"
  *     after                 each message that it has received, before it acts on it: "receive OUTCOME"
  *
- * BANK_ENLIST_CRASH="kill|stop WHERE COUNT WHAT" is what happens there when it is passed for the COUNT-th
- * time. WHAT: the first words of a statement, with $ behind them all of it; or send or receive and a
- * message's name.  BANK_ENLIST_VICTIMS: the pids that get the signal, one after the other.  This process is
- * 0, which is also the default.
+ * BANK_ENLIST_CRASH="kill|stop WHERE COUNT WHAT" sends the signal when that point is passed for the COUNT-th
+ * time. The field WHAT holds the first words of a statement, a whole statement followed by $, or "send" or
+ * "receive" with the name of a message. BANK_ENLIST_VICTIMS lists the pids that get the signal, in order. The
+ * default, 0, means this process.
  *
  * Threads: any.
  */

@@ -38,7 +38,8 @@ typedef struct worker {
     uint64_t random;
     PGconn *pg;
     MYSQL *my;
-    bool my_by_callbacks; /* which cannot tell that a statement failed */
+    /* MariaDB is enlisted through callbacks, so the library must be told when a statement has failed. */
+    bool my_by_callbacks;
 } worker_t;
 
 typedef struct order {
@@ -49,7 +50,7 @@ static atomic_bool s_stop;
 static unsigned s_accounts;
 static const char *s_conninfo, *s_socket, *s_user;
 
-/* Which branches are enlisted. */
+/* The argument MIX, which selects the branches that are enlisted. */
 typedef enum mix { ANY, BOTH, MIXED, ONLY_MY } mix_t;
 
 static mix_t s_mix;

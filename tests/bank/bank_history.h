@@ -1,17 +1,17 @@
 /*
- * bank_history - what each client of the bank called, and what it was told, line by line in a file.
+ * bank_history - records the calls of the bank's clients and their results in a file, one line each.
  *
  *     THREAD NS begin GTRID KIND FROM TO AMOUNT
  *     THREAD NS call OPERATION GTRID DETAIL
  *     THREAD NS ret OPERATION GTRID CODE
  *
- * OPERATION: commit, rollback, query or read.  CODE: what the library returned, the number of rows for read,
+ * OPERATION: commit, rollback, query or read. CODE: the library's return code, the number of rows for read,
  * and 1 (rolled back) where a rollback succeeded.
  *
  * NS: CLOCK_MONOTONIC, the same for all processes of the machine; taken before the call, and after it
- * returned.  A call's line is written before the call is made, and a return's before anybody acts on it, each
- * in one write: whoever is killed has left everything behind that it did.  tests/lib/history.py reads it, and
- * says what the words mean.
+ * returned. A call's line is written before the call is made, and a return's before the client acts on the
+ * result. Each line is one write, so the history of a killed process is complete. tests/lib/history.py reads
+ * the file, and explains the words.
  *
  * Threads: any.
  */

@@ -47,7 +47,7 @@ typedef enum kind {
     READS = 'r' /* reads only */
 } kind_t;
 
-/* What a transfer moves. */
+/* The two accounts and the amount of a transfer. */
 typedef struct order {
     unsigned from, to, amount;
 } order_t;
@@ -113,7 +113,8 @@ static void s_commit (worker_t *self, txc_tx_t *tx, bool completed)
         bank_ask_about (gtrid);
 }
 
-/* logged: the coordinator is asked to, and has it on record before it says so. */
+/* Rolls back, and notes this in the history. `logged` is true if the library has to ask the coordinator,
+ * which logs the rollback before it answers. Otherwise the rollback is presumed. */
 static void s_roll_back (worker_t *self, txc_tx_t *tx, bool logged)
 {
     const char *gtrid = txc_tx_gtrid (tx);

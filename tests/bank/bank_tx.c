@@ -151,7 +151,8 @@ static void s_one (worker_t *self)
     if (!good && getenv ("BANK_ENLIST_VERBOSE"))
         fprintf (stderr, "%s: %s %s %s\n", gtrid, PQerrorMessage (self->pg),
                  self->my ? mysql_error (self->my) : "", txc_tx_error (txc_xopen_current()).text);
-    if (good && drawn == 1) /* what a program must not do: the vote is no */
+    /* Ignore a failed statement, as a faulty program would. The branch must then vote no. */
+    if (good && drawn == 1)
         (void) (self->mixed ? s_pg (self, "UPDATE acct SET bal = -1 WHERE id = 0")
                             : s_my (self, "UPDATE acct SET bal = -1 WHERE id = 0"));
     if (good && drawn != 0)

@@ -91,7 +91,7 @@ static void s_send_all (group_t *self, const msg_t *message)
     net_flush (self->net);
 }
 
-/* Takes in what comes within wait_ms, and sends what that led to. */
+/* Waits up to wait_ms for messages, passes them to visit, and sends the messages that visit has queued. */
 static void s_turn (group_t *self, net_visit_fn *visit, void *arg, int wait_ms)
 {
     if (net_poll (self->net, NULL, NULL, 0, wait_ms))

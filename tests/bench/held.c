@@ -3,9 +3,9 @@
  *
  * usage: held TRANSACTIONS ENDPOINT
  *
- * Runs and prepares two branches each at mem_a and mem_b, says "prepared", waits for a line of input, asks
- * for every commit at once, says "asked", and ends when all have committed.  Each step is a line on stdout;
- * what tests/bench/run does between them keeps the votes away from the coordinator.
+ * The program prepares two branches for each transaction, at mem_a and mem_b, prints "prepared", and waits
+ * for a line of input. Then it requests all commits at once, prints "asked", and exits when all have
+ * committed. Between these steps, tests/bench/run keeps the votes from reaching the coordinator.
  */
 #include <poll.h>
 #include <pthread.h>

@@ -1,9 +1,9 @@
 /*
  * latency - how long txc_tx_commit takes, one transaction after the other.
  *
- * Each runs a statement at either of two in-memory resource managers and asks to be told when the decision is
- * durable (TXC_DECISION_LOGGED).  Only the commit is timed: what comes before it is over, and of what comes
- * after it nothing is waited for.
+ * Each transaction runs a statement at each of two in-memory resource managers and asks to be told when the
+ * decision is durable (TXC_DECISION_LOGGED). Only the commit is timed. The statements have ended before it,
+ * and the second phase is not waited for.
  *
  * usage: latency ENDPOINTS MODE SECONDS
  *    ENDPOINTS  of the replicas, separated by commas
@@ -47,7 +47,7 @@ static void s_fail_tx (const txc_tx_t *tx)
     s_fail (&error);
 }
 
-/* Runs the n-th transaction; returns what its commit took. */
+/* Runs the n-th transaction, and returns the duration of its commit in microseconds. */
 static uint64_t s_once (txc_client_t *client, const char *mode, uint64_t n)
 {
     txc_tx_options_t options = {.mode = mode_named (mode), .commit_return = TXC_DECISION_LOGGED};

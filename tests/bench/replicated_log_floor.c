@@ -4,14 +4,14 @@
  *    client -- 200-byte record --> leader -- batch --------> 2 followers
  *    client <-- its number ------- leader <-- last index --- 2 followers
  *
- * What it leaves out makes it a limit and no competitor: no elections, no reads, no recovery, no flow
- * control, no sessions, one client.
+ * This program is a limit and not a usable log: it has one client, and no elections, reads, recovery, flow
+ * control or sessions.
  *
- * Four processes over tcp on loopback.  Each node has a main thread for its sockets and a log thread for its
- * disk.  A node with no write in flight takes all that waits and hands it to its log thread as one write and
- * one fdatasync; what comes meanwhile is for the next (group commit).  The leader sends a batch before it
- * writes it, so that the nodes write at the same time, and answers a record once two of the three have it on
- * disk.
+ * Four processes over tcp on loopback. Each node has a main thread for its sockets and a log thread for its
+ * disk. A node with no write in flight hands all waiting records to its log thread as one write and one
+ * fdatasync; records that arrive meanwhile go into the next write (group commit). The leader sends a batch
+ * before it writes it, so that the nodes write at the same time, and answers a record once two of the three
+ * have it on disk.
  *
  * usage: replicated_log_floor DIR CONCURRENCY SECONDS [batch] [nosync]
  *    DIR          for the segments, on the disk to be measured; the first run fills them with zeros, later
@@ -113,12 +113,12 @@ static uint32_t s_record_crc (const struct record *r)
 /* ---- the log of one node ---- */
 
 struct log {
-    int segment[SEGMENTS], current; /* files, and which of them is next */
-    off_t offset;                   /* where in it */
+    int segment[SEGMENTS], current; /* the open files, and the index of the one to write to */
+    off_t offset;                   /* of the next write in that file */
     bool sync, busy;                /* busy: a write is in flight */
     int start_fd, done_fd;          /* eventfds to and from the log thread */
-    const void *data;               /* what to write; set before start_fd */
-    size_t size;                    /* is signalled */
+    const void *data;               /* the bytes to write; set before start_fd is signalled */
+    size_t size;                    /* of data */
 };
 
 /*
@@ -276,7 +276,7 @@ struct leader {
     uint64_t durable[NODES]; /* up to which index, by node */
     struct record batch[MAX_IN_FLIGHT];
     uint64_t number[MAX_IN_FLIGHT]; /* to answer, by index % MAX_IN_FLIGHT */
-    uint8_t client[CLIENT_ID_SIZE]; /* whom to answer: there is only one */
+    uint8_t client[CLIENT_ID_SIZE]; /* the routing id of the only client */
 };
 
 static void s_take_acknowledgements (struct leader *self)

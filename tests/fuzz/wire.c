@@ -1,8 +1,8 @@
 /*
- * Feeds bytes of libFuzzer's to everything in src/wire that reads what others have written.
+ * Feeds libFuzzer's input to every reader in src/wire that handles untrusted bytes.
  *
- * The first byte chooses the reader.  What a reader accepts must be sound: it can be written again, and all
- * of its parts can be looked at.  Build and run it with tests/fuzz/run.
+ * The first byte chooses the reader. If a reader accepts the input, the result must be valid: it can be
+ * encoded again, and all of its parts can be read. Build and run the fuzzer with tests/fuzz/run.
  */
 #include "base/blob.h"
 #include "base/check.h"

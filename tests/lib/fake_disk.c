@@ -464,7 +464,7 @@ void fake_disk_kill (fake_disk_t *self)
     s_leave (self, 0);
 }
 
-/* What is on the disk is all that there is now. */
+/* Replaces the visible content of a file by its durable content, as after a loss of the page cache. */
 static void s_reload (s_inode_t *inode)
 {
     inode->visible_size = inode->durable_size;

@@ -1,12 +1,10 @@
 /*
- * fake_disk.h - a disk in memory that forgets and tears what was not forced.
+ * fake_disk.h - a disk in memory that loses and tears unsynced writes in a crash.
  *
- * What was written is visible at once, as in a page cache; it is durable after
- * sync.  A crash of the machine keeps, of what was not forced, a random subset
- * of sectors of 512 bytes, and of created, renamed and removed names that were
- * not forced with sync_folder a random subset.  A failed sync drops what it
- * should have forced, as Linux does: it stays visible, is taken for clean, and is
- * gone after a crash.
+ * Written data is visible at once, as in a page cache, and durable after sync. A crash of the machine keeps a
+ * random subset of the unsynced sectors of 512 bytes. It also keeps a random subset of the creations, renames
+ * and removals since the last sync_folder. A failed sync behaves as in Linux: the data stays visible and
+ * counts as clean, but is gone after a crash.
  *
  * Deterministic: the seeds come from the caller.  A lock inside makes it fit
  * for the threaded log.
@@ -27,7 +25,7 @@ typedef struct fake_faults {
     uint32_t write_in, read_in, sync_in; /* countdowns; the call fails with -error */
     int error;                           /* a positive errno [EIO] */
     uint64_t capacity;                   /* bytes of all files together; beyond: -ENOSPC.  0: no limit */
-    bool read_only;                      /* what changes anything fails with -EROFS */
+    bool read_only;                      /* every call that would change the disk fails with -EROFS */
 } fake_faults_t;
 
 fake_disk_t *fake_disk_new (void);

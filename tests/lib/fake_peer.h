@@ -1,8 +1,8 @@
 /*
  * fake_peer.h - a coordinator and an agent in one thread, for tests of the library.
  *
- * It answers every request at once, as if all went well, on one socket.  The
- * resource managers "a" and "b" are its own.  What a statement says, it does:
+ * The peer listens on one socket, and answers every request at once with success. It serves the resource
+ * managers "a" and "b". The text of a statement selects the answer:
  *
  *   FAIL CODE SQLSTATE NATIVE   the statement fails like that ("FAIL -9 40001 0")
  *   SILENT                      the statement is never answered
@@ -17,7 +17,7 @@
 
 typedef struct fake_peer fake_peer_t;
 
-/* What it counts. */
+/* The numbers of requests that the peer has received. */
 typedef struct fake_counts {
     unsigned opened, closed, keepalives; /* sessions */
     unsigned statements, commits, one_phase, rollbacks, queries;
@@ -32,19 +32,19 @@ void fake_peer_destroy (fake_peer_t **self_p);
 
 void fake_peer_counts (fake_peer_t *self, fake_counts_t *counts);
 
-/* What a commit (COMMIT, or of one branch) and a question for an outcome come to; TXC_PENDING: no answer at
- * all. */
+/* Sets the answer to commits (also of one branch) and to outcome queries. With TXC_PENDING, the peer does not
+ * answer them. */
 void fake_peer_set_outcome (fake_peer_t *self, int code, const char *text);
 
 /* No message of any kind is answered. */
 void fake_peer_set_silent (fake_peer_t *self, bool silent);
 
-/* It is a replica of a group of n, who listen at endpoints; the first is number 1.  leader is the number of
- * the one that leads, 0: none that it knows of.  It says so to whoever asks, unless its own is the leader's.
- */
+/* Makes the peer a replica in a group of n, whose members listen at `endpoints` and are numbered from 1.
+ * `leader` is the leader's number, or 0 if none is known. Unless the peer is the leader itself, it redirects
+ * requests there. */
 void fake_peer_set_group (fake_peer_t *self, uint32_t leader, const char *const *endpoints, uint32_t n);
 
-/* What operators are answered, whatever they ask; NULL: nothing.  Valid as long as the peer. */
+/* Sets the answer to every operator's command; NULL: no answer. The text must live as long as the peer. */
 void fake_peer_set_admin (fake_peer_t *self, const char *json);
 
 /* Every session opened so far is closed for its owner. */

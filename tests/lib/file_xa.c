@@ -191,7 +191,8 @@ static int s_commit_prepared (XID *xid)
     return unlink (path) == 0 ? XA_OK : XAER_RMFAIL;
 }
 
-/* It loses the branch's work, and says so, once. */
+/* Discards the work of a prepared branch. Only the first call reports XAER_RMERR; then the branch is
+ * unknown. */
 static int s_break (XID *xid)
 {
     char path[PATH];
@@ -199,7 +200,7 @@ static int s_break (XID *xid)
     return unlink (path) == 0 ? XAER_RMERR : XAER_NOTA;
 }
 
-/* It keeps half of the branch's work, and remembers that until it may forget it. */
+/* Commits half of the branch's work, and remembers this heuristic outcome until xa_forget. */
 static int s_mix (XID *xid)
 {
     char path[PATH];

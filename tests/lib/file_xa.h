@@ -2,9 +2,9 @@
  * file_xa.h - a small resource manager with an XA switch, for tests: counters in a folder, which
  * application and agent share as they would a server.
  *
- * Each committed branch is a line of `committed`; a prepared one is a file of its own, so that both survive
- * kill -9. What a branch does before it is prepared is in its thread's memory.  The string of xa_open is the
- * folder.
+ * Each committed branch is a line in the file `committed`, and each prepared branch is a file of its own, so
+ * that both survive kill -9. The work of an unprepared branch is only in its thread's memory. The argument of
+ * xa_open names the folder.
  */
 #ifndef LIB_FILE_XA_H
 #define LIB_FILE_XA_H

@@ -1,5 +1,5 @@
 /*
- * scripted_xa.h - an XA switch that gives what it is told, for tests: a shared object, as a vendor's is.
+ * scripted_xa.h - an XA switch whose return codes a test sets. Like a vendor's switch, it is a shared object.
  *
  * It exports `scripted_xa`, the switch, `scripted_xa_registering`, which would
  * register by itself, and `scripted_xa_script`, through which a test that loads
@@ -13,10 +13,10 @@
 
 typedef struct scripted_xa_script {
     int start, end, prepare;
-    int open, commit, rollback, forget; /* what these give */
-    int recover;                        /* below 0: what it gives */
-    int n_listed;                       /* what xa_recover lists */
-    int boasts;                         /* xa_recover gives so many more than it lists */
+    int open, commit, rollback, forget; /* return codes of the functions, as in the line above */
+    int recover;                        /* if negative, the return code of xa_recover */
+    int n_listed;                       /* the number of XIDs in `listed`, which xa_recover returns */
+    int boasts;                         /* xa_recover adds this to the count that it returns */
     int restarts;                       /* xa_recover begins anew at each call, whatever its flags are */
     XID listed[200];
 

@@ -2,8 +2,9 @@
  * mutant.h - rules that the simulator can switch off.
  *
  * MUTANT (NAME) is true while that mutant is chosen, so that a test can show that the simulator notices when
- * the rule at that place is missing.  The product has none of it: mutants.patch puts the questions into a
- * copy of src/core.  Invariants are off while one is chosen: what is wrong must show outside.
+ * the rule at that place is missing. The product contains no mutants: mutants.patch inserts them into a copy
+ * of src/core. The core's own invariants are off while a mutant is chosen, so the simulator must detect the
+ * fault from the behaviour alone.
  */
 #ifndef TESTS_SIM_MUTANT_H
 #define TESTS_SIM_MUTANT_H

@@ -113,8 +113,8 @@ const char *sim_fault_text (sim_fault_t fault);
 
 typedef enum sim_kind { SIM_COORDINATOR, SIM_AGENT, SIM_RM, SIM_CLIENT } sim_kind_t;
 
-/* A process.  Its life counts from 1; what was meant for an earlier life never reaches a later one by
- * accident. */
+/* A simulated process. Each start begins a new life, counted from 1. Events carry that number, so that an
+ * event for an earlier life never reaches a later one. */
 struct sim_proc {
     sim_kind_t kind;
     uint8_t index;  /* within its kind */
@@ -142,7 +142,7 @@ struct sim_event {
     uint64_t a, b;
 };
 
-/* What all seeds of a run add up to. */
+/* Totals over all seeds of a run. */
 typedef struct sim_stats {
     uint64_t seeds, violations, commits, aborts, one_phase, read_only, heuristic, unknown, steps, messages,
         records;
@@ -171,7 +171,7 @@ struct sim {
     uint32_t enlisting;     /* percent of the transactions that use their application's own connections */
     bool has_standby;       /* some resource manager has two agents */
     bool stable_routes;     /* a restarted agent is reached under its old route */
-    bool journal_gone;      /* an agent has lost its journal, or a part of it */
+    bool journal_gone;      /* an agent has lost all or part of its journal */
     bool restored;          /* the coordinator's log was restored from an old copy */
     bool hand_committed;    /* a branch was committed by hand, so a marker can lack an outcome */
     sim_waiver_t rejection; /* why a database has first rejected the log */
@@ -192,7 +192,7 @@ struct sim {
     uint32_t n_replicas; /* with those that have joined, or want to */
     bool grows;          /* the operator changes the members */
     struct {
-        uint8_t change; /* sim_change_t: what the operator wants, until it is done */
+        uint8_t change; /* sim_change_t: the change that the operator still wants */
         uint32_t index; /* of the replica */
         uint64_t done_at;
     } wish;
@@ -203,10 +203,10 @@ struct sim {
 
     hash_t txs;                /* sim_tx_t: everything known about each gtrid (sim_truth.h) */
     list_t tx_list;            /* the same, in order of birth */
-    struct sim_group *group;   /* what the replicas' disks say together (sim_group.h) */
+    struct sim_group *group;   /* the combined state of the replicas' disks (sim_group.h) */
     struct sim_reflog *reflog; /* the harness's reading of the chosen log */
     struct sim_names *names;   /* NULL without --names */
-    uint64_t cluster;          /* what the coordinator's log says; 0: not formatted yet */
+    uint64_t cluster;          /* the cluster id in the coordinator's log; 0: not formatted yet */
     uint64_t statements;       /* numbers of statements, unique in the world */
 
     const char *violation; /* name of the first broken invariant; NULL: none */
@@ -232,10 +232,10 @@ void sim_count (sim_t *sim, sim_fault_t fault);
 sim_event_t *sim_after (sim_t *sim, uint64_t delay_us, sim_proc_t *owner, uint64_t life,
                         void (*run) (sim_t *sim, sim_event_t *event));
 
-/* How long proc goes on being stopped, as far as one need not look again; 0: it runs. */
+/* Returns how long to wait before checking a paused process again, or 0 if the process runs. */
 uint64_t sim_proc_stopped (const sim_t *sim, const sim_proc_t *proc);
 
-/* What a process's own clock shows. */
+/* Returns the time on the process's own clock, which can drift and jump. */
 uint64_t sim_proc_ms (const sim_t *sim, const sim_proc_t *proc);
 
 /* Makes sure that a tick of proc comes when its own clock shows at_ms (UINT64_MAX: never). */

@@ -15,9 +15,9 @@ struct sim_agent {
     sim_log_t *log; /* NULL: the agent has no journal */
     agent_config_t config;
     update_t update;
-    uint64_t answers;      /* the highest count of its members' answers that its journal ever had */
-    uint64_t answers_kept; /* the count that it found in its journal when it started */
-    bool older;            /* its journal is an old copy, and no replica has told it so yet */
+    uint64_t answers;      /* the highest count of members' answers that the journal ever had */
+    uint64_t answers_kept; /* that count in the journal, when the agent last started */
+    bool older;            /* the journal is an old copy, and no replica has told the agent yet */
     uint64_t started_ms;
     uint32_t birth;  /* the number of its journal, once that is durable */
     uint32_t former; /* the number before, which a repeated answer can still have */

@@ -1,12 +1,11 @@
 /*
  * The members of one three-phase commit among themselves.
  *
- * The whole simulation (sim_run.c) has so much else to do that few seeds have
- * two terminators overtake each other.  Here nothing else happens: four or
- * five agents have voted, the leader has sent PreCommit to some and is gone
- * with its group; then agents are cut off, stopped, killed and restarted while
- * they terminate.  Their cores are the real ones.  What must hold: no two
- * branches end differently, and once everything is healed all of them end.
+ * The whole simulation (sim_run.c) has so much else to do that few seeds have two terminators overtake each
+ * other. Here nothing else happens: four or five agents have voted, the leader has sent PreCommit to some and
+ * is gone with its group; then agents are cut off, stopped, killed and restarted while they terminate. Their
+ * cores are the real ones. No two branches may end differently, and all branches must end once the faults are
+ * over.
  */
 #include "sim_alone.h"
 
@@ -49,14 +48,18 @@ typedef struct s_peer {
     uint8_t ended; /* VOTE_YES: committed; VOTE_NO: rolled back */
     s_entry_t *journal;
     size_t n_journal, n_durable, max_journal;
-    size_t cut_at; /* what lies before goes once all is durable; 0: no checkpoint is under way */
+    /* When the checkpoint is durable, the entries before this index are dropped. 0: no checkpoint is
+     * running. */
+    size_t cut_at;
 } s_peer_t;
 
 typedef struct s_alone {
     uint64_t random;
     bool trace, healed, restarting;
-    bool hunting; /* whoever knows the end is cut off, always, and few messages are lost otherwise */
-    bool holding; /* who attempts something may be cut off, and what it said comes late instead of never */
+    bool hunting; /* A member is always cut off as soon as its branch ends. Few other messages are lost. */
+    /* A terminator may be cut off when it sends PRE_DECIDE. Messages across a cut are mostly delayed, not
+     * lost. */
+    bool holding;
     uint32_t slowness; /* of disks */
     uint32_t n;
     gtrid_t gtrid;
@@ -82,7 +85,7 @@ static void s_violation (s_alone_t *self, const char *text)
 
 static void s_step (s_alone_t *self, s_peer_t *peer, agent_event_t event);
 
-/* What a member says is final is how every member ends. */
+/* If a message announces a final outcome, checks that no member has ended its branch differently. */
 static void s_check_word (s_alone_t *self, const msg_t *message)
 {
     bool final = message->type == MSG_DECIDED || (message->type == MSG_MEMBER_STATE && message->member.final);
@@ -91,7 +94,7 @@ static void s_check_word (s_alone_t *self, const msg_t *message)
             s_violation (self, "torn: one member has ended, another one tells the contrary");
 }
 
-/* It is cut off, and everybody else is back. */
+/* Cuts this peer off, and reconnects all others. */
 static void s_isolate (s_alone_t *self, const s_peer_t *peer)
 {
     for (uint32_t i = 0; i < self->n; i++)
@@ -258,7 +261,7 @@ static void s_start (s_alone_t *self, s_peer_t *peer)
     s_step (self, peer, (agent_event_t){.type = AGENT_START});
 }
 
-/* What was not synced may be lost. */
+/* Kills a peer and starts it again. Journal entries that were not synced may be lost. */
 static void s_restart (s_alone_t *self, s_peer_t *peer)
 {
     if (self->trace)
@@ -269,7 +272,8 @@ static void s_restart (s_alone_t *self, s_peer_t *peer)
     peer->n_durable = peer->n_journal;
     peer->cut_at = 0;
     s_start (self, peer);
-    peer->now_ms += peer->config.terminate_ms; /* until then it waits for a word on how old its journal is */
+    /* Skip the time in which a restarted agent waits to hear whether its journal is an old copy. */
+    peer->now_ms += peer->config.terminate_ms;
 }
 
 /* Registers at a leader, runs a statement, prepares and votes. */
@@ -371,7 +375,7 @@ static void s_deliver (s_alone_t *self)
     s_mail_t mail = self->mails[i];
     bool lost = s_is_cut (self, &mail);
     if (lost && (self->holding ? s_below (self, 8) != 0 : s_below (self, 4) == 0))
-        return; /* it is held back */
+        return; /* The message stays in the queue, and may arrive later. */
     bool sure = self->healed || self->hunting;
     bool last = sure || s_below (self, 10) != 0;
     if (last)
@@ -479,7 +483,8 @@ bool sim_alone_run (uint64_t seed, bool trace, char *text, size_t size)
 
 /* --- schedules by name ------------------------------------------------------------------------- */
 
-/* Time passes for everybody at once; what is sent arrives, unless one of the two is cut off. */
+/* Advances the clocks of all peers together. Every message arrives, unless its sender or receiver is cut
+ * off. */
 static void s_pass (s_alone_t *self, uint64_t ms)
 {
     for (uint64_t until = self->peers[0].now_ms + ms; self->peers[0].now_ms < until;)
@@ -517,8 +522,8 @@ int sim_alone_schedule (const char *name, bool trace, char *text, size_t size)
         s_join (self, i);
     for (uint32_t i = 0; i < self->n; i++)
         s_vote (self, &self->peers[i]);
-    s_precommit (self, &self->peers[0]); /* the other one's does not come */
-    if (partition) {                     /* with the group it is a majority: it is decided */
+    s_precommit (self, &self->peers[0]); /* The second member gets no PreCommit. */
+    if (partition) { /* The first member and the group are a majority, so the commit is decided. */
         self->peers[1].cut = true;
         s_decided (self, &self->peers[0]);
     }

@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A schedule by its name ("partition", "leader-dies").  -1: there is no such schedule; 0: it ended, all
- * alike; 1: it did not, text says how. */
+/* Runs the fixed schedule "partition" or "leader-dies". Returns 0 if all members end in the same way, 1 with
+ * the violation in `text` if they do not, and -1 for an unknown name. */
 int sim_alone_schedule (const char *name, bool trace, char *text, size_t size);
 
 /* One seed: agents that have all voted, whose group is gone for good in the middle of its PreCommits.  True:

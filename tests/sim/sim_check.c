@@ -137,7 +137,8 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     tx->rollback_sent = true;
 }
 
-/* An application is told, so its library ends the branches on its own connections now. */
+/* Checks an OUTCOME message against the log. The message counts as the decision for enlisted branches,
+ * because the library ends them when it arrives. */
 static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     int code = message->outcome.code;
@@ -610,7 +611,7 @@ static void s_granted (sim_t *sim, const msg_t *message)
                        sim_branch_name (branch));
 }
 
-/* A member acknowledges an attempt only after its journal has it. */
+/* A member may acknowledge an attempt only after the attempt is in the member's journal. */
 static void s_pre_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     bool found = false;

@@ -292,10 +292,12 @@ void sim_check_swept (sim_t *sim, const sim_server_t *server, sim_branch_t *bran
         return;
     bool is_here = branch->rows[server->index].state == SIM_BRANCH_COMMITTED;
     if (branch->was_listed && !branch->wrote && branch->rm->last && branch->tx->operated)
-        sim_waive (sim, branch->tx, SIM_WAIVER_OPERATOR_WORD); /* he has said that it committed something */
+        /* The operator has claimed that this branch committed something. */
+        sim_waive (sim, branch->tx, SIM_WAIVER_OPERATOR_WORD);
     else if (branch->was_listed && marker == SIM_MARKER_UNSURE && branch->hazard &&
              !(branch->wrote && is_here))
-        return; /* it is lost, or sim_reflog.c has counted the waiver for a branch that only read */
+        /* Either the branch is really lost, or it only read and sim_reflog.c has counted the waiver. */
+        return;
     else if (!branch->was_listed || !branch->wrote)
         sim_violation (sim, "lost-never-committed", "%s is listed as lost, no Commit has a write of it",
                        sim_branch_name (branch));

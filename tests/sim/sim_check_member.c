@@ -1,4 +1,4 @@
-/* Invariants of three-phase commits: who may have decided what, by what is durable where. */
+/* Invariants of three-phase commits: each decision must be justified by durable state. */
 #include <inttypes.h>
 #include <string.h>
 

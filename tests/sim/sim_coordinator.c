@@ -329,7 +329,7 @@ static int s_replay (void *arg, bool checkpoint, const entry_t *entry)
                       : replica_replay (self->core, entry);
 }
 
-/* Whoever wants to join is told whom to ask. */
+/* Configures a joining replica with the present members, so that it knows where to ask. */
 static void s_configure_joiner (const sim_t *sim, replica_config_t *config)
 {
     uint32_t members = sim_group_members (sim);
@@ -352,7 +352,8 @@ void sim_coordinator_start (sim_t *sim, sim_coordinator_t *self)
     sim_proc_begin (sim, &self->proc);
     sim_trace (sim, self->proc.name, "starts");
     self->config.seed = sim_random (sim);
-    /* Whoever has lost its disk should not claim to be a new group's member. */
+    /* A replica that has lost its disk must not found a group, unless an operator has wrongly formatted
+     * it. */
     bool founds = self->proc.index < sim->n_founders && (!self->disk_lost || self->formatted_again);
     self->config.new_cluster = founds ? sim_random (sim) | 1 : 0;
     self->config.new_disk = sim_random (sim) | 1;

@@ -16,25 +16,25 @@ struct sim_coordinator {
     replica_config_t config;
     update_t update;
     uint32_t wall_ahead_ms; /* of the time of day */
-    bool low;               /* what core was told of the log's space */
+    bool low;               /* the core was last told that the log is low on space */
     bool opening;           /* its log is being replayed */
-    bool checkpoint_wanted; /* and its log was not free for it */
-    bool disk_lost;         /* it will never vote again */
-    bool formatted_again;   /* by an operator who did not know better: it believes that it votes */
-    uint64_t restored_life; /* its last life before it was restored from a backup; 0: it never was */
+    bool checkpoint_wanted; /* the core wants a checkpoint, and the log could not begin it yet */
+    bool disk_lost;         /* the replica has lost its disk, and must never vote again */
+    bool formatted_again;   /* an operator has wrongly formatted the lost disk as a voter's */
+    uint64_t restored_life; /* the last life before a restore from a backup; 0: never restored */
     uint64_t applied;       /* the last slot, after its last step */
-    bool awaited;           /* before its last step, a database had not accepted its log */
-    uint64_t asked; /* us; when the first of the questions came that it keeps, or the one it answers now */
+    bool awaited;           /* before the last step, some database had not accepted the log */
+    uint64_t asked;         /* us; arrival of the oldest waiting query, or of the present one */
 };
 
 /* The replica with this endpoint (its name); NULL: the first one. */
 sim_proc_t *sim_coordinator_at (const sim_t *sim, const char *endpoint);
-/* One that leads, or any that is up; NULL: none is up. */
+/* Returns a leader, or else any running replica, or NULL if none runs. */
 sim_coordinator_t *sim_coordinator_leader (const sim_t *sim);
 void sim_coordinator_transfer (sim_t *sim);
-/* An operator's command.  Core's answer. */
+/* Gives an operator's command to the core, and returns the core's answer. */
 int sim_coordinator_command (sim_t *sim, sim_coordinator_t *self, event_t *event);
-/* Its disk is gone; it is down afterwards. */
+/* Crashes the replica and empties its disk. The replica stays down. */
 void sim_coordinator_lose_disk (sim_t *sim, sim_coordinator_t *self);
 
 /* Where an application or agent that starts now is told to find the group. */
@@ -44,7 +44,7 @@ void sim_coordinator_new (sim_t *sim, uint32_t index);
 void sim_coordinator_destroy (sim_t *sim, uint32_t index);
 void sim_coordinator_start (sim_t *sim, sim_coordinator_t *self);
 void sim_coordinator_crash (sim_t *sim, sim_coordinator_t *self, bool machine);
-/* Whoever else takes itself for the leader is asked what became of this transaction. */
+/* Sends an outcome query for this transaction to every other replica that believes it leads. */
 void sim_coordinator_ask_others (sim_t *sim, const sim_coordinator_t *self, const gtrid_t *gtrid);
 /* A terminator's request for this number comes to the leader once more, some time later. */
 void sim_coordinator_ask_again (sim_t *sim, const gtrid_t *gtrid, uint64_t number);

@@ -23,7 +23,8 @@ typedef struct mail {
     msg_t *message;
 } mail_t;
 
-/* A disk: what is handed over while no write runs leaves together, a moment later. */
+/* A replica's disk, with group commit: entries that are handed over before a write begins share that
+ * write. */
 typedef struct disk {
     uint64_t number; /* of the last entry handed over */
     uint64_t sync_at, lazy_at;
@@ -357,7 +358,8 @@ static void s_tick (void)
         s_session_step ((session_event_t){.op = OP_TICK});
 }
 
-/* Everything that is due at the next moment; what arrives first, then disks, then what waits for a round. */
+/* Advances to the next moment at which something is due. Delivers messages first, then completes disk writes,
+ * and then runs the timers. */
 static void s_turn (void)
 {
     s.now = s_next();
@@ -464,7 +466,7 @@ static void s_wait (uint64_t units)
     s.now = until;
 }
 
-/* What the library does on the application's connections, at all databases at once. */
+/* Simulates the library's work on the enlisted connections, which runs in all databases in parallel. */
 static void s_own_work (uint64_t tx)
 {
     session_work_t work[BRANCHES_MAX];

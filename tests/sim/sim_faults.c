@@ -266,8 +266,9 @@ static void s_fall_back_on_snapshots (sim_t *sim, const sim_coordinator_t *forme
     }
 }
 
-/* It dies in its first moments, and whoever comes next finds what the former leader had proposed meanwhile
- * behind its barrier.  b: when nobody waits for it any more. */
+/* Waits until the isolated leader (event->a) has a successor. Then reconnects the former leader and kills the
+ * successor. The next leader can so find old proposals in slots after the successor's barrier. event->b is
+ * the time at which to give up waiting. */
 static void s_on_successor (sim_t *sim, sim_event_t *event)
 {
     const sim_coordinator_t *former = sim->coordinators[event->a];
@@ -292,8 +293,8 @@ static void s_on_successor (sim_t *sim, sim_event_t *event)
         sim_coordinator_crash (sim, leader, sim_percent (sim, 50));
 }
 
-/* What the leader goes on proposing is on its own disk only; others lead meanwhile, and may be followed by
- * it. */
+/* Cuts the leader off from the other replicas. Its further proposals reach only its own disk, while the
+ * others elect a new leader. Later the old leader may be elected again. */
 static void s_isolate_leader (sim_t *sim)
 {
     sim_coordinator_t *leader = sim_coordinator_leader (sim);
@@ -319,7 +320,7 @@ static void s_isolate_leader (sim_t *sim)
     }
 }
 
-/* It wakes up and takes itself for the leader. */
+/* Pauses the leader for longer than an election takes. The replica then resumes as a stale leader. */
 static void s_pause_leader (sim_t *sim)
 {
     sim_coordinator_t *leader = sim_coordinator_leader (sim);

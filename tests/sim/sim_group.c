@@ -11,12 +11,12 @@
 #include "sim_votes.h"
 #include "wire/codec.h"
 
-/* What was accepted in a slot under one ballot, by whom. */
+/* A value that was accepted in one slot under one ballot, and the replicas that accepted it. */
 typedef struct s_vote {
     struct s_vote *next;
     epoch_t ballot;
     uint64_t hash;
-    uint32_t replicas; /* ever, a bit each */
+    uint32_t replicas; /* one bit for each replica that has ever accepted the value */
 } s_vote_t;
 
 typedef struct s_slot {
@@ -29,7 +29,7 @@ typedef struct s_slot {
     uint8_t *bytes;
 } s_slot_t;
 
-/* What all replicas come to that have applied the same values. */
+/* A summary of a replica's state. Replicas that have applied the same slots must have the same summary. */
 typedef struct s_state {
     uint64_t slot, members, commits, aborts, ends, heuristics, voids, outcomes, cluster;
 } s_state_t;
@@ -257,13 +257,14 @@ void sim_group_durable (sim_t *sim, const sim_coordinator_t *replica, const entr
         *promised = entry->epoch;
 }
 
-/* What this disk once held is there again, unless something chosen took its place. */
+/* Checks that a restarted replica still knows every value that it had durably accepted in an unchosen
+ * slot. */
 static void s_check_remembered (sim_t *sim, const sim_coordinator_t *replica, uint64_t applied)
 {
     sim_group_t *self = sim->group;
     for (uint64_t number = applied + 1; number < self->room && !replica->disk_lost; number++) {
         if (self->slots[number].chosen)
-            continue; /* it may have been learned instead */
+            continue; /* The replica may have replaced its own value by the chosen one. */
         for (const s_vote_t *vote = self->slots[number].votes; vote; vote = vote->next) {
             entry_t entry = {.slot = number};
             if (vote->replicas & 1u << replica->proc.index &&

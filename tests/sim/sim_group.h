@@ -19,16 +19,19 @@ void sim_group_destroy (sim_group_t **self_p);
 /* An entry is on this replica's disk (again, if it is replayed). */
 void sim_group_durable (sim_t *sim, const sim_coordinator_t *replica, const entry_t *entry);
 
-/* A replica has begun a life: what its snapshot holds counts as durable. */
+/* Checks that a replica which has just started has kept its promises and accepted values. Values that it has
+ * restored from a snapshot count as durable from now on. */
 void sim_group_opened (sim_t *sim, const sim_coordinator_t *replica);
 
 /* A message leaves a replica. */
 void sim_group_sent (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message);
 
-/* A replica made a step: what it applied, whether it would answer. */
+/* Checks a replica after each step: it has applied only chosen values, and no other replica has a lease at
+ * the same time. */
 void sim_group_stepped (sim_t *sim, sim_coordinator_t *replica);
 
-/* Who the members are by what is chosen, and who ever was one: a bit for each replica. */
+/* These return the present members according to the chosen log, and all replicas that ever were members. Each
+ * replica is one bit. */
 uint32_t sim_group_members (const sim_t *sim);
 uint32_t sim_group_ever_members (const sim_t *sim);
 uint64_t sim_group_members_slot (const sim_t *sim);

@@ -263,7 +263,7 @@ static void s_on_write (sim_t *sim, sim_event_t *event)
     sim_log_t *self = event->data;
     self->lazy = false;
     if (self->forcing)
-        return; /* what is forced will go with the next write */
+        return; /* A sync is running. When it ends, it starts the next write for the entries that wait. */
     self->forcing = true;
     sim_log_make_room (self);
     bool all = s_append (self);
@@ -361,7 +361,8 @@ bool sim_log_checkpointed (sim_log_t *self, uint64_t *slot)
     return true;
 }
 
-/* Cuts the journal as soon as its thread is free to: what was written for that must not be in vain. */
+/* Carries out a requested cut of the journal, unless a sync is running. The request stays until then, so that
+ * the entries written for the checkpoint are not wasted. */
 static void s_cut (sim_log_t *self)
 {
     if (!self->cuts || self->forcing)

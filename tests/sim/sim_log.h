@@ -1,9 +1,8 @@
 /*
  * sim_log.h - a process's log: the real engine (src/log) on a fake disk.
  *
- * What the log's thread does in the daemons happens here in events: entries
- * wait in memory, are written to the file, are forced, are told.  A crash can
- * come between any two of them.
+ * Events take the place of the daemons' log thread. An entry waits in memory, is written to the file, is
+ * synced, and is reported as durable. A crash can come between any two of these steps.
  */
 #ifndef SIM_SIM_LOG_H
 #define SIM_SIM_LOG_H
@@ -33,31 +32,31 @@ typedef struct sim_log_hooks {
 sim_log_t *sim_log_new (sim_t *sim, sim_proc_t *owner, bool write_through, const sim_log_hooks_t *hooks);
 void sim_log_destroy (sim_log_t **self_p);
 
-/* Opens the engine on what the disk holds and replays it: first a checkpoint (its bytes only), then entries.
- * False: the engine refused its disk, which is a violation. */
+/* sim_log_open opens the engine on the disk, and replays first the checkpoint (only its bytes), then the
+ * entries. It returns false if the engine refuses the disk, which is a violation. */
 typedef int (sim_log_replay_t) (void *arg, bool checkpoint, const entry_t *entry);
 bool sim_log_open (sim_log_t *self, sim_log_replay_t *replay, void *arg);
 
 /* Takes an entry of an update. */
 void sim_log_put (sim_log_t *self, const entry_t *entry);
-/* Likewise, but it goes to the file with the next entry that does (of a journal). */
+/* Like sim_log_put, but a journal does not write this entry at once: it goes to the file with a later one. */
 void sim_log_put_along (sim_log_t *self, const entry_t *entry);
 
 /* Entries put or replayed in this life. */
 size_t sim_log_count (const sim_log_t *self);
 
-/* A checkpoint: parts (taken by the log) hold everything up to slot, and everything that was put so far; or a
- * cut: what was put from the entry at place on (counted as by sim_log_count) is the whole state.  False: it
- * could not begin now. */
+/* Begins a checkpoint, and takes ownership of `parts`. They hold the state up to `slot`, and all entries that
+ * were put so far. Returns false if a checkpoint cannot begin now. */
 bool sim_log_checkpoint (sim_log_t *self, parts_t parts, uint64_t slot);
-/* Whether one is durable that was not told yet. */
+/* True if a checkpoint has become durable since the last call. Sets *slot to its slot. */
 bool sim_log_checkpointed (sim_log_t *self, uint64_t *slot);
+/* Cuts a journal. The entries from `place` on (counted as by sim_log_count) must hold the whole state. */
 void sim_log_cut (sim_log_t *self, size_t place);
 
 /* A checkpoint of a journal is under way: the next one would only take more space. */
 bool sim_log_is_cutting (const sim_log_t *self);
 
-/* True when it is time for a checkpoint, as the daemons see it. */
+/* True if the log is large enough for a checkpoint, by the same rule as in the daemons. */
 bool sim_log_wants_checkpoint (const sim_log_t *self);
 
 /* Gets the next segment ready, as the log's thread does while it has nothing else to do. */
@@ -76,7 +75,8 @@ void sim_log_crash (sim_log_t *self, bool machine);
 void sim_log_go_back (sim_log_t *self, uint64_t at_us, void (*visit) (void *arg, const entry_t *entry),
                       void *arg);
 
-/* How many durable entries there are, from the first one for which is() is true; 0: it is of none. */
+/* Counts the durable entries from the first one for which is () is true. Returns 0 if there is no such
+ * entry. */
 size_t sim_log_from (const sim_log_t *self, bool (*is) (const entry_t *entry, const void *arg),
                      const void *arg);
 /* Puts back a copy that lacks the last n entries.  The owner is down. */

@@ -106,8 +106,8 @@ static bool s_is_possible (int fault)
 {
     if (fault == SIM_FAULT_JOURNAL_LOST && sim_mode != MODE_3PC)
         return false;
-    if (fault == SIM_FAULT_OWN_COMMIT && sim_mode != MODE_2PC &&
-        sim_mode != 0) /* it needs an enlisted branch */
+    /* An application's own commit needs an enlisted branch, which this mode does not have. */
+    if (fault == SIM_FAULT_OWN_COMMIT && sim_mode != MODE_2PC && sim_mode != 0)
         return false;
     if (fault == SIM_FAULT_DISK_LOST || fault == SIM_FAULT_MEMBERS_CHANGED ||
         fault == SIM_FAULT_MEMBER_MISTYPED)

@@ -28,7 +28,8 @@ bool sim_members_is_over (const sim_t *sim)
     return sim->wish.change == SIM_CHANGE_NONE;
 }
 
-/* Every other member that has its disk knows who the members are, and has it on its disk by now. */
+/* True if all members except `but` and those with a lost disk have applied the present membership, and have
+ * had time to write it to disk. */
 static bool s_are_known (const sim_t *sim, uint32_t but)
 {
     uint32_t members = sim_group_members (sim);
@@ -42,8 +43,8 @@ static bool s_are_known (const sim_t *sim, uint32_t but)
     return sim->now > sim->wish.done_at + SIM_S;
 }
 
-/* Nobody is left with the address of one replica only, whose group has grown meanwhile: whoever slept all
- * along would have to be told by the operator where the others are. */
+/* True if every running agent and client knows more than one replica. A process that knows only one could not
+ * find the group after the loss of that replica, without help from an operator. */
 static bool s_knows_others (const sim_t *sim)
 {
     for (uint32_t i = 0; i < sim->n_agents; i++)
@@ -65,7 +66,8 @@ bool sim_members_can_spare (const sim_t *sim, uint32_t index)
 
 /* --- what to do ---------------------------------------------------------------------------- */
 
-/* It has asked to join by now, and what it drew at its start may be durable or not. */
+/* Crashes a new replica just after its start. By then it has asked to join, but the random id of its disk may
+ * not be durable yet. */
 static void s_on_first_moments (sim_t *sim, sim_event_t *event)
 {
     if (!sim->healed)

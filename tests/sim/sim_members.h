@@ -12,16 +12,16 @@ typedef enum sim_change { SIM_CHANGE_NONE, SIM_CHANGE_ADD, SIM_CHANGE_REMOVE } s
  * The operator insists until it is done. */
 void sim_members_change (sim_t *sim);
 
-/* Asks this replica at once for what the operator wants, whether it still leads or not. */
+/* Sends the operator's pending change to this replica at once, even if the replica no longer leads. */
 void sim_members_press (sim_t *sim, sim_coordinator_t *leader);
 
 /* Names a replica that does not exist. */
 void sim_members_mistype (sim_t *sim);
 
-/* What the operator wanted is done. */
+/* True if no change of the members is pending. */
 bool sim_members_is_over (const sim_t *sim);
 
-/* Its disk may be lost: a majority of the members is left, and knows that it is one. */
+/* True if this replica may lose its disk: a majority of the members remains, and knows the membership. */
 bool sim_members_can_spare (const sim_t *sim, uint32_t index);
 
 #endif

@@ -1,4 +1,4 @@
-/* What applications do with nodes and locks, and an operator who breaks locks. */
+/* The workload for nodes and locks, and an operator who breaks locks. */
 #include "sim_names.h"
 
 #include <string.h>
@@ -120,21 +120,21 @@ uint64_t sim_names_mishap (sim_t *sim, sim_proc_t *from, sim_proc_t *to, const m
     sim->stats->mishaps++;
     s_stir (sim, soon_us);
     switch (renews && sim_percent (sim, 50) ? 1 : fills && sim_percent (sim, 50) ? 3 : sim_below (sim, 8)) {
-    case 0: /* its next word comes just after its lease */
+    case 0: /* The client's next message arrives just after its lease has expired. */
         s_hold_back (sim, client, false, lease_us + sim_below (sim, 2 * sim->delay_us));
         return 0;
-    case 1: /* this is the last that it hears, and late */
+    case 1: /* This message arrives late, and the client then hears nothing for two leases. */
         s_hold_back (sim, client, false, 2 * lease_us);
         sim_event_t *deaf = sim_after (sim, 1, NULL, 0, s_on_deaf);
         deaf->a = client->number;
         deaf->b = 2 * lease_us;
         return sim_between (sim, 1, lease_us);
-    case 2: /* it is heard, but hears nothing */
+    case 2: /* The client can send but not receive, and the leader changes. */
         s_hold_back (sim, client, true, sim_between (sim, 1, 2 * lease_us));
         sim_after (sim, soon_us, NULL, 0, s_on_transfer);
         s_stir (sim, lease_us / 2);
         return 0;
-    case 3: /* another leader overtakes it */
+    case 3: /* The leader changes while this message is on its way. */
         sim_after (sim, 1, NULL, 0, s_on_transfer);
         s_stir (sim, SIM_S / 2);
         self->muted = client;
@@ -350,10 +350,11 @@ void sim_names_add_items (sim_t *sim, sim_client_t *client, uint32_t index)
         return;
     if (sim_percent (sim, 10))
         slot->n_statements = 0;
-    for (uint32_t i = 0; i < SIM_ACTORS; i++) /* rather one that is held here */
+    for (uint32_t i = 0; i < SIM_ACTORS; i++) /* Prefer a lock that this process holds. */
         if (sim->names->actors[client->proc.index][i].handle)
             lock = sim->names->actors[client->proc.index][i].lock;
-    if (sim_percent (sim, 70)) { /* whoever has it, and whatever has become of it */
+    /* Use the last sequencer of the lock, even if another process holds it or it is released. */
+    if (sim_percent (sim, 70)) {
         name_item_t item = {.kind = NAME_GUARD, .number = sim->names->sequencers[lock]};
         copy_text (item.name, sizeof item.name, sim_lock_names[lock]);
         sim_tx_get (sim, &slot->gtrid)->guard = item.number;

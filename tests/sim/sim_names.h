@@ -31,7 +31,7 @@ typedef struct sim_actor {
     /* the lock that it has: */
     uint32_t lock;
     uint64_t handle, lock_value;
-    /* what it knows of a prefix: */
+    /* The watcher's copy of the nodes under a prefix: */
     uint64_t position; /* 0: nothing */
     sim_node_t mirror[SIM_NODES];
 } sim_actor_t;
@@ -77,7 +77,7 @@ void sim_names_add_items (sim_t *sim, sim_client_t *client, uint32_t slot);
 /* --- sim_names_check.c */
 void sim_names_check_answer (sim_t *sim, const sim_client_t *client, sim_actor_t *actor,
                              const sim_pending_t *pending, const completion_t *completion);
-/* What the libraries say of their locks at this moment. */
+/* Checks that no two libraries claim a lock in conflicting modes, and that none claims a released lock. */
 void sim_names_check_holders (sim_t *sim);
 /* The record has been added to the model. */
 void sim_names_check_record (sim_t *sim, const rec_t *record, const sim_tx_t *tx);

@@ -71,7 +71,7 @@ static void s_read (sim_t *sim, const char *who, const sim_actor_t *actor, sim_n
                        actor->item.name, self->model.moments[actor->floor].version);
 }
 
-/* What the watcher knows now is what the nodes were at the position of the answer. */
+/* Checks that the watcher's copy equals the model's nodes at the log position of the answer. */
 static void s_watched (sim_t *sim, const char *who, sim_actor_t *actor, const completion_t *completion)
 {
     const sim_names_model_t *model = &sim->names->model;
@@ -117,7 +117,8 @@ static void s_answered (sim_t *sim, const char *who, sim_actor_t *actor, op_t op
 
 /* --- locks --------------------------------------------------------------------------------- */
 
-/* What earlier holders have committed can be read. */
+/* Checks that a new holder of a lock can read all commits of earlier holders: no branch of a committed
+ * transaction that the lock has guarded may still be prepared. */
 static void s_check_fences (sim_t *sim, const char *who, const sim_asked_t *mine)
 {
     const sim_names_model_t *model = &sim->names->model;

@@ -141,7 +141,7 @@ static int s_lock (const step_t *step, sim_asked_t *request, const name_item_t *
 static void s_unlock (const step_t *step, uint64_t number)
 {
     sim_asked_t *lock = s_request (step->model, step->record->session, number);
-    if (!lock) /* it has overtaken the request */
+    if (!lock) /* The unlock has overtaken the request for the lock. */
         lock = s_request_add (step->model, step->record->session, number);
     lock->released = true;
     s_settle (step, lock);

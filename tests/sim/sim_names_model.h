@@ -16,7 +16,7 @@ enum { SIM_NODES = 4, SIM_LOCKS = 2, SIM_REQUESTS_MAX = 4096 };
 extern const char *const sim_node_names[SIM_NODES], *const sim_lock_names[SIM_LOCKS];
 
 typedef struct sim_node {
-    uint64_t version; /* of its last change; 0: it never existed */
+    uint64_t version; /* of the node's last change; 0: the node never existed */
     uint64_t value;   /* unique in the world; 0: there is no such node */
     uint64_t session; /* of an ephemeral one */
 } sim_node_t;
@@ -37,7 +37,7 @@ typedef struct sim_asked {
     uint32_t moment;  /* behind it */
     /* of a lock: */
     uint32_t lock;
-    bool queued; /* it has a place in the queue */
+    bool queued; /* the request has a place in the lock's queue */
     bool shared, released;
     bool broken; /* an operator has let the lock pass on */
 } sim_asked_t;

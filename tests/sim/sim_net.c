@@ -73,12 +73,13 @@ static void s_tell (void *arg, const msg_t *message)
     const s_delivery_t *delivery = arg;
     msg_t copy = *message;
     copy.route = delivery->original->route;
-    if (copy.type == MSG_EXEC) /* what is a statement to the simulated databases is no text */
+    if (copy.type == MSG_EXEC) /* Simulated statements are not SQL text, so keep the original body. */
         copy.body = delivery->original->body;
     s_receive (delivery->sim, delivery->to, &copy);
 }
 
-/* What an application or an agent sends arrives once more, with some of its bytes changed. */
+/* With --hostile, sometimes delivers an extra copy of a message from an application or an agent, with some
+ * bits flipped. */
 static void s_lie (sim_t *sim, sim_proc_t *to, const msg_t *message)
 {
     const sim_proc_t *from = s_at_route (sim, message->route);
@@ -126,19 +127,20 @@ static void s_deliver (sim_t *sim, sim_event_t *event)
     const msg_t *message = event->data;
     sim_proc_t *to = sim->procs[event->a];
     if (!to->up || (event->b && event->b != sim_net_route (sim, to)))
-        return; /* nobody is there, or not who was meant */
+        return; /* The receiver is down, or the route belongs to one of its earlier lives. */
     if (s_is_from_lost_replica (sim, to, message))
         return;
     if (sim_hostile)
         s_lie (sim, to, message);
-    bool has_sql = message->type == MSG_EXEC || message->type == MSG_EXEC_REPLY; /* which is no SQL here */
+    /* Simulated statements and results are not in the wire format, so these messages skip the codec. */
+    bool has_sql = message->type == MSG_EXEC || message->type == MSG_EXEC_REPLY;
     if (!sim_hostile && sim->seed % 8 == 0 && !has_sql)
         s_receive_decoded (sim, to, message);
     else if (to->up)
         s_receive (sim, to, message);
 }
 
-/* A process that was stopped finds its messages when it wakes up. */
+/* Delivers a message. If the receiver is paused, the delivery is put off until the receiver resumes. */
 static void s_arrive (sim_t *sim, sim_event_t *event)
 {
     sim_proc_t *to = sim->procs[event->a];
@@ -166,9 +168,10 @@ static void s_launch (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t rou
     if (sim->names)
         delay += sim_names_mishap (sim, from, to, message);
     uint64_t clogged = sim->clogged[from->number][to->number];
+    /* Messages that a clogged link has held back arrive together, in order. */
     if (clogged > sim->now + delay)
-        delay = clogged - sim->now; /* what was held back arrives at once, in its order */
-    if (sim->calm)                  /* ZeroMQ keeps the order, except where a connection breaks */
+        delay = clogged - sim->now;
+    if (sim->calm) /* ZeroMQ keeps the order, except where a connection breaks */
         sim->clogged[from->number][to->number] = sim->now + delay;
     sim_event_t *event = sim_after (sim, delay, NULL, 0, s_arrive);
     event->data = msg_copy (message);

@@ -71,7 +71,7 @@ static bool s_has_last_resource (const sim_tx_t *tx)
     return false;
 }
 
-/* The operator aborts an undecided transaction, or guesses what its last resource has done. */
+/* The operator aborts an undecided transaction, or guesses the outcome at the last resource. */
 static void s_meddle_with_undecided (sim_t *sim)
 {
     sim_coordinator_t *leader = s_leader (sim);

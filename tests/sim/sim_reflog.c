@@ -84,7 +84,8 @@ bool sim_reflog_explains (const sim_reflog_t *self, const cursor_t *cursor)
 
 static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t *record)
 {
-    bool learned = tx->gtrid.mode == MODE_3PC; /* its members decided, whatever became of its session */
+    /* The members decide a three-phase commit, so its record is valid even if the session is closed. */
+    bool learned = tx->gtrid.mode == MODE_3PC;
     if (tx->logged != SIM_OUTCOME_NONE || (!learned && !tx->n_intended &&
                                            (sim_reflog_session (self, tx->gtrid.session) != SIM_REF_OPEN ||
                                             sim_reflog_passed (self, &tx->gtrid))))

@@ -16,7 +16,7 @@ enum {
     TRIES_MAX = 2000
 };
 
-/* What the log said about a transaction before it was restored. */
+/* The state of a transaction in the log before the log was restored. */
 typedef struct s_fate {
     uint64_t last_slot;
     bool is_committed, is_rolled_back;

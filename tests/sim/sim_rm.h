@@ -79,7 +79,7 @@ typedef struct sim_link {
     uint64_t lock; /* the agent's lock that the connection tests */
 } sim_link_t;
 
-/* A request on its way to a server, and its answer. */
+/* A request to a server, together with the answer. */
 typedef struct sim_request {
     work_t work;
     sim_rm_t *rm;
@@ -87,12 +87,12 @@ typedef struct sim_request {
     const sim_proc_t *sender; /* an agent, or an application with an enlisted branch */
     uint64_t sender_life;
     uint64_t incarnation; /* of the agent */
-    bool pinned;          /* it travels on the connection of its branch */
+    bool pinned;          /* the request uses the branch's own connection */
     bool read_only;       /* the first statement of an enlisted branch that is declared READ ONLY */
     bool cancelled;
-    uint32_t stage;    /* how many of its queries have run, if it consists of several */
+    uint32_t stage;    /* the number of queries that have run, if there are several */
     uint64_t deadline; /* of a try at a service */
-    uint64_t fences;   /* of its branch, when it was reported lost */
+    uint64_t fences;   /* the branch's `fences` when the request was reported lost */
     work_done_t result;
     found_t *found; /* the lists of result.scan */
     marker_t *open, *markers;

@@ -1,8 +1,8 @@
 /*
  * Other copies of a database: restored backups, and promoted standbys.
  *
- * A copy is the database as it was after one of its transactions.  So its
- * branches, its markers and its cursor always go back together.
+ * A copy is the state of the database after some earlier transaction. So branches, markers and the cursor
+ * always go back together.
  */
 #include "sim_rm.h"
 

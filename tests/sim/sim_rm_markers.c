@@ -167,7 +167,8 @@ static void s_end_predecessors (sim_t *sim, sim_request_t *request)
             sim_rm_close_session (sim, branch);
 }
 
-/* An administrator who sees an agent start often ends its branches by hand just then. */
+/* Lets an administrator end some prepared branches by hand just when an agent starts, to provoke races with
+ * the agent's first scan. */
 static void s_attract_administrators (sim_t *sim, sim_server_t *server)
 {
     if (sim->healed || !sim->enabled[SIM_FAULT_STRANGER])

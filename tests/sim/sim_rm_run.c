@@ -29,8 +29,9 @@ static const char *s_finish_work (sim_t *sim, const sim_request_t *request, sim_
         return "the transaction is aborted";
     if (sim_strikes (sim, SIM_FAULT_PREPARE_REFUSED))
         return "could not serialize access";
+    /* An enlisted branch in MariaDB has already tested the lock and inserted the marker at its start. */
     if (branch->owned && branch->rm->kind == SIM_RM_MYSQL)
-        return NULL; /* it has tested the lock and inserted its marker when it began */
+        return NULL;
     if (branch->wrote && !sim_rm_mark (branch->server, branch, request->link.lock))
         return "the marker was refused";
     return NULL;

@@ -1,4 +1,4 @@
-/* One seed from its birth to its end. */
+/* Runs one seed from start to end. */
 #include <setjmp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -423,7 +423,8 @@ static void s_live_stopped (sim_t *sim)
     sim_trace (sim, sim->clients[0]->proc.name, "is stopped for good");
     sim->clients[0]->proc.paused_until = UINT64_MAX;
     sim->stats->stopped++;
-    s_run_until (sim, 200 * SIM_MS, s_never); /* what it has sent arrives */
+    /* Let the messages that the application has already sent arrive. */
+    s_run_until (sim, 200 * SIM_MS, s_never);
     bool restarted = sim_percent (sim, 40);
     for (uint32_t i = 0; restarted && i < sim->n_agents; i++) {
         sim_agent_crash (sim, sim->agents[i], false);

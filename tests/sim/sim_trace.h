@@ -8,7 +8,7 @@
 #include "core/common/update.h"
 #include "sim.h"
 
-/* One line: virtual time, who, what.  Nothing unless sim->trace. */
+/* Prints one line with the virtual time, the name of a process and a text, if sim->trace is set. */
 #define sim_trace(sim, who, ...)                                                                             \
     do {                                                                                                     \
         if ((sim)->trace)                                                                                    \

@@ -1,9 +1,9 @@
 /*
  * sim_truth.h - what really happened to every transaction and branch.
  *
- * The harness's own book: what resource managers did, what was told to whom,
- * what the durable log says.  The invariants (sim_check.h) are about this
- * book; nothing in it comes from inside a state machine.
+ * The harness keeps its own record of the actions of resource managers, the messages that were sent, and the
+ * durable log. The invariants (sim_check.h) are checked against this record. None of it comes from inside a
+ * state machine, so a faulty machine cannot falsify it.
  */
 #ifndef SIM_SIM_TRUTH_H
 #define SIM_SIM_TRUTH_H
@@ -13,7 +13,7 @@
 enum { SIM_SERVERS = 2 /* copies of one database that can run at the same time */ };
 enum { SIM_STATEMENTS_MAX = 16, SIM_BALLOTS_MAX = 16, SIM_ATTEMPTS_MAX = 64 };
 
-/* What a statement of the workload does; its encoded form is these bytes. */
+/* A statement of the workload. The bytes of this struct are sent in place of SQL. */
 typedef struct sim_statement {
     uint64_t id; /* unique in the world; the reply echoes it */
     bool writes;
@@ -44,7 +44,7 @@ typedef struct sim_row {
     sim_marker_t marker;
 } sim_row_t;
 
-/* A branch, or only its key if no database has ever begun it. */
+/* A branch. If no database has ever begun the branch, only the key is filled in. */
 struct sim_branch {
     list_t node;    /* in the list of its transaction */
     list_t rm_node; /* in the list of its resource manager */
@@ -56,10 +56,10 @@ struct sim_branch {
     uint32_t n_statements;
     bool wrote;
     bool failed;    /* one of its statements has failed */
-    bool marked;    /* it has inserted its marker, which is locked until the branch ends */
-    bool owned;     /* it is enlisted: it runs on an application's own connection */
-    bool foreign;   /* the harness has planted it, and no agent may touch it */
-    bool other_rm;  /* its XID names another resource manager, so scans do not list it */
+    bool marked;    /* the marker is inserted, and locked until the branch ends */
+    bool owned;     /* the branch is enlisted: it runs on an application's connection */
+    bool foreign;   /* the harness has planted the branch, and no agent may touch it */
+    bool other_rm;  /* the XID names another resource manager, so scans omit the branch */
     bool cancelled; /* a service has answered a cancel */
 
     /* The database session in which the branch began. */
@@ -80,15 +80,15 @@ struct sim_branch {
     /* These facts stay true, whatever a later copy of the database has. */
     uint64_t prepared_at, ended_at; /* us; 0: never */
     bool committed;
-    bool one_phase;   /* it was committed in one phase */
+    bool one_phase;   /* the branch was committed in one phase */
     bool ended_by_op; /* a request ended it, not a crash or a lost session */
-    bool by_hand;     /* a person has ended it, in the database or through its agent */
-    bool by_owner;    /* this person is its application, which has committed it by its own SQL */
-    bool journaled;   /* its agent's journal says that an operator has committed it */
+    bool by_hand;     /* a person has ended the branch, in the database or through the agent */
+    bool by_owner;    /* the application has committed the branch by its own SQL */
+    bool journaled;   /* the agent's journal says that an operator has committed the branch */
     bool unnamed;     /* its application has reset the session's name, by which PostgreSQL shows the branch */
-    bool unserved;    /* it was prepared on a server that the leader has not accepted since */
-    bool reappeared;  /* a copy of the database has it prepared although it has ended */
-    bool vanished;    /* a copy of the database lacks its prepare, or its commit without a prepare */
+    bool unserved;    /* prepared on a server that the leader has not accepted since */
+    bool reappeared;  /* the branch has ended, but is prepared in a copy of the database */
+    bool vanished;    /* a copy of the database lacks the prepare, or the one-phase commit */
     bool was_listed;  /* a Commit record has listed it, even if the log has lost this record since */
     bool unlogged;    /* an agent has shown operators its marker as one without an outcome */
     bool hazard;      /* a Heuristic record says that this member of a three-phase commit may be lost */
@@ -99,7 +99,7 @@ struct sim_branch {
     bool member_durable;             /* 3pc: its yes-vote is in the journal */
     bool told_commit, told_rollback; /* by the coordinator */
     bool awaited;                    /* the library has sent its yes to the leader */
-    epoch_t awaited_by;              /* the last leader that counted its yes, and then ordered its rollback */
+    epoch_t awaited_by;              /* the last leader that counted the yes-vote, then ordered a rollback */
     bool ap_rollback, ap_commit;     /* by the application */
 };
 
@@ -111,7 +111,7 @@ static inline bool sim_branch_is_split (const sim_branch_t *branch)
 
 typedef enum sim_outcome { SIM_OUTCOME_NONE, SIM_OUTCOME_COMMIT, SIM_OUTCOME_ABORT } sim_outcome_t;
 
-/* What a client knows about a statement that it issued. */
+/* A client's knowledge about a statement that the client has issued. */
 typedef struct sim_issued {
     sim_statement_t statement;
     char rm[RM_NAME_MAX + 1];
@@ -142,7 +142,7 @@ struct sim_tx {
     bool planted;          /* not made by a client: foreign or forged */
     bool operated;         /* an operator has answered for one of its branches at the coordinator */
     bool by_hand;          /* a person has ended one of its branches */
-    bool own_commit;       /* its application has committed a branch by its own SQL, and knows it */
+    bool own_commit;       /* the application has knowingly committed a branch by its own SQL */
     bool reported;         /* a Heuristic record was chosen, even if the log has lost it since */
     sim_waiver_t limit;    /* why the outcome can change, or SIM_WAIVER_NONE */
     bool shown;            /* when the log was restored, a marker showed that it is committed */

@@ -89,7 +89,7 @@ void sim_votes_durable (sim_t *sim, const sim_coordinator_t *replica, const entr
     vote->vote = s_value (&record);
     uint32_t *replicas = s_holders (vote, entry->epoch);
     if (!replicas || replica->disk_lost)
-        return; /* what it holds counts for nothing */
+        return; /* Votes on a replica that has lost its disk do not count towards a majority. */
     *replicas |= 1u << replica->proc.index;
     if (s_is_open (sim, tx) && s_is_chosen (sim, tx, entry->epoch))
         tx->chosen = true;

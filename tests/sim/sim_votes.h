@@ -1,10 +1,9 @@
 /*
  * sim_votes.h - the votes of Paxos Commit, as all disks of replicas together hold them.
  *
- * The harness's own count: which replica's disk holds which vote under which
- * ballot, fed with entries at the moment when they are durable.  A transaction
- * is decided by its votes when a majority holds every participant's under one
- * ballot; until a record says so, that is what stands behind "committed".
+ * The harness sees each entry when it becomes durable, and keeps its own count of the votes on each replica's
+ * disk. A transaction is decided when a majority holds the votes of all participants under one ballot. Until
+ * a record of the outcome is logged, only these votes justify the answer "committed".
  */
 #ifndef SIM_SIM_VOTES_H
 #define SIM_SIM_VOTES_H
@@ -15,13 +14,14 @@
 /* A vote is on this replica's disk. */
 void sim_votes_durable (sim_t *sim, const sim_coordinator_t *replica, const entry_t *entry, epoch_t promised);
 
-/* A replica still knows what its disk holds: asked when it begins a life, and when it promises. */
+/* Checks that a replica still knows the votes on its disk. Called when the replica starts or promises. */
 void sim_votes_check_remembered (sim_t *sim, const sim_coordinator_t *replica);
 
-/* It says that it holds this vote. */
+/* Checks a message in which a replica claims to hold a vote. */
 void sim_votes_check_told (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message);
 
-/* A record closes what its votes have decided, and somebody was told: it must not say otherwise. */
+/* Called for a record that would end the transaction without a commit; `why` describes the record. This is a
+ * violation if the votes have decided to commit and that outcome was already reported. */
 void sim_votes_check_kept (sim_t *sim, sim_tx_t *tx, const char *why);
 
 #endif

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "sim_trace.h"
 
-/* A work item under way.  It is in the agent's list until it is answered. */
+/* A running work item. The job stays in the agent's list until the answer is delivered. */
 typedef struct s_job {
     list_t link;
     sim_request_t request;
@@ -60,7 +60,8 @@ static void s_on_answer (sim_t *sim, sim_event_t *event)
     s_free (job);
 }
 
-/* The agent keeps the connection with its lock until an item fails on it. */
+/* Tracks the connection that holds the agent's lock. The agent keeps this connection until a work item fails
+ * on it or releases the lock. */
 static void s_note_lock (sim_t *sim, const s_job_t *job)
 {
     const sim_request_t *request = &job->request;

@@ -1,4 +1,4 @@
-/* What applications do: transfers, shared transactions, questions about outcomes. */
+/* The workload of applications: transfers, shared transactions and outcome queries. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,7 +39,7 @@ static void s_add (sim_t *sim, sim_slot_t *slot, uint32_t rm, bool writes, int32
         (sim_statement_t){.id = ++sim->statements, .writes = writes, .amount = amount};
 }
 
-/* Money goes from one account to others: what all statements write adds up to nothing. */
+/* Plans the statements of a transfer from some accounts to another. The written amounts add up to zero. */
 static void s_plan (sim_t *sim, sim_slot_t *slot)
 {
     uint32_t n = 1 + sim_below (sim, sim->n_rms < 3 ? sim->n_rms : 3);
@@ -52,7 +52,7 @@ static void s_plan (sim_t *sim, sim_slot_t *slot)
     int32_t amount = (int32_t) sim_between (sim, 1, 50);
     slot->n_statements = slot->next = 0;
     if (sim_percent (sim, 2))
-        return; /* nothing at all */
+        return; /* an empty transaction */
     for (uint32_t i = 0; i < n; i++) {
         uint32_t rm = (first + i) % sim->n_rms;
         bool writes = i < writers && !reads_only;
@@ -253,7 +253,7 @@ static void s_exec_done (sim_t *sim, sim_client_t *self, sim_slot_t *slot, const
 
 /* --- lending a transaction to another process ------------------------------------------------ */
 
-/* What travels between the two processes, by means of their own. */
+/* A ticket in transit between two applications. Tickets travel outside of the simulated network. */
 typedef struct s_parcel {
     blob_t *body;
     uint64_t host_life;
@@ -384,7 +384,8 @@ static void s_advance_guest (sim_t *sim, sim_client_t *self)
 static void s_over (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = &self->slots[index];
-    sim_owner_lose (sim, self, slot); /* what is open of it; else the connections are as good as new */
+    /* Close the connections that still have a branch of this transaction. */
+    sim_owner_lose (sim, self, slot);
     if (slot->tx) {
         session_event_t event = {.op = OP_FORGET, .tx = slot->tx};
         slot->tx = 0;
@@ -551,7 +552,7 @@ static void s_audit (sim_t *sim, sim_client_t *self)
     }
 }
 
-/* Begins what the process has to do once its session is open. */
+/* Starts the workload of a process, once its session is open. */
 static void sim_client_opened (sim_t *sim, sim_client_t *self)
 {
     self->open = true;
@@ -563,7 +564,7 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
         s_advance (sim, self, i);
     if (sim->names)
         sim_names_start (sim, self);
-    /* A process that was killed comes back and asks what became of its work. */
+    /* A restarted process queries the outcomes of some earlier transactions. */
     LIST_EACH (&sim->tx_list, link)
     {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);

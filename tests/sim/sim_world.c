@@ -132,7 +132,8 @@ bool sim_world_step (sim_t *sim)
         return true;
     }
     if (owner && event->life && sim_proc_stopped (sim, owner)) {
-        /* It comes to it when it wakes up, perhaps after what the network holds for it. */
+        /* The owner is paused, so put the event off until it resumes. Waiting messages may then come
+         * first. */
         event->at = sim->now + sim_proc_stopped (sim, owner) + sim_below (sim, 100);
         s_push (sim, event);
         return true;

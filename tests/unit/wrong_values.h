@@ -1,5 +1,5 @@
 /*
- * wrong_values.h - every key of a daemon's table refuses what is no value of it.
+ * wrong_values.h - checks that every key in a daemon's configuration table refuses invalid values.
  */
 #ifndef UNIT_WRONG_VALUES_H
 #define UNIT_WRONG_VALUES_H

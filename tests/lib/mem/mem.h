@@ -96,7 +96,8 @@ typedef struct mem_marker {
     hash_node_t node;
     txc_rm_key_t key;
     mem_mark_t state;
-    mem_branch_t *holder; /* the branch that has inserted it, and has not ended; NULL: it is committed */
+    /* The unfinished branch that has inserted the marker. NULL: the marker is committed. */
+    mem_branch_t *holder;
 } mem_marker_t;
 
 typedef struct mem_cursor {
@@ -111,7 +112,7 @@ struct mem_branch {
     char gtrid[65], bqual[65];
     txc_rm_key_t key;
     mem_marker_t *marker; /* NULL: it has inserted none */
-    bool enlisted;        /* it stands for a branch of an application: see the statement `enlist` */
+    bool enlisted;        /* the statement `enlist` has made this an application's branch */
     uint64_t serial;
     uint64_t since_ms; /* prepared (or, if its prepare is late, due) at this time */
     mem_state_t state;
@@ -141,7 +142,7 @@ struct txc_rm {
     mem_fault_t faults[MEM_POINTS];
     list_t connections;
     const txc_rm_conn_t *checker; /* the connection that holds the agent's lock */
-    uint64_t lock;                /* the number of that lock; 0: nobody holds it */
+    uint64_t lock;                /* the number of the agent's lock; 0: the lock is free */
 };
 
 struct txc_rm_conn {
@@ -163,7 +164,7 @@ uint64_t mem_now_ms (void);
 mem_branch_t *mem_branch_new (txc_rm_t *rm, const txc_rm_xid_t *xid);
 mem_branch_t *mem_branch_find (txc_rm_t *rm, const txc_rm_xid_t *xid);
 
-/* Ends a branch: applies or drops its writes and its marker, and frees its locks.  Sets *branch_p to NULL. */
+/* Ends a branch: applies or drops the writes and the marker, and frees the locks. Sets *branch_p to NULL. */
 void mem_branch_end (txc_rm_t *rm, mem_branch_t **branch_p, bool commit);
 void mem_branch_write (mem_branch_t *branch, mem_row_t *row, const char *value);
 
@@ -203,7 +204,7 @@ extern const txc_rm_sessions_t mem_sessions;
 
 mem_marker_t *mem_marker_find (const txc_rm_t *rm, const txc_rm_key_t *key);
 
-/* Inserts a marker or changes its state, and returns it.  MEM_MARK_NONE deletes it, and returns NULL. */
+/* Inserts or changes a marker, and returns it. MEM_MARK_NONE deletes the marker, and returns NULL. */
 mem_marker_t *mem_marker_put (txc_rm_t *rm, const txc_rm_key_t *key, mem_mark_t state);
 
 /* Returns the cursor for this key of a resource manager, and creates it if necessary. */

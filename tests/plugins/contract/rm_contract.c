@@ -59,7 +59,7 @@ typedef struct agent {
 } agent_t;
 
 static agent_t a;
-static uint64_t cluster; /* new for each test, so that it has markers and a cursor of its own */
+static uint64_t cluster; /* Each test gets a new cluster id, and so has its own markers and cursor. */
 static txc_rm_error_t error;
 
 #define EXPECT(call, expected)                                                                               \
@@ -286,7 +286,7 @@ static branch_t *s_prepared_by_application (uint64_t session, uint64_t n)
     return self;
 }
 
-/* Returns a branch that was prepared with its last statement.  It still has its connection. */
+/* Returns a branch that was prepared with its last statement and is still connected. */
 static branch_t *s_prepared (uint64_t session, uint64_t n)
 {
     if (!dialect->add)

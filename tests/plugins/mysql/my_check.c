@@ -77,7 +77,8 @@ static void password_file_is_private (void **state)
     s_expect_no_connection ("database", "no_such_database", TXC_ECONFIG, "no_such_database");
 }
 
-/* What an option file turns on that a branch must not have is turned off again. */
+/* The plugin reads an option file, but overrides options that are unsafe in a branch, such as
+ * multi-statements. */
 static void option_file_is_read (void **state)
 {
     (void) state;
@@ -399,7 +400,8 @@ static void bank_is_as_described (void **state)
         FX_CHECK_FAILED);
 }
 
-/* Everything in these tests runs as the account of txctl setup; what it may not do: */
+/* All these tests run with the account that txctl setup creates. That account must not be able to read the
+ * server's own tables. */
 static void agents_account_has_few_privileges (void **state)
 {
     (void) state;

@@ -71,7 +71,7 @@ static void prepared_branch_survives (void **state)
     }
 }
 
-/* It still keeps others off the rows that it changed. */
+/* After a crash of the server, a prepared branch still locks the rows that it has changed. */
 static void prepared_branch_keeps_its_rows (void **state)
 {
     (void) state;
@@ -122,8 +122,8 @@ static void s_stop_background_log_writes (void)
                   " WHERE NAME IN ('log_lsn_last_checkpoint', 'log_lsn_buf_pool_oldest')");
 }
 
-/* The server does not force XA ROLLBACK: a crash just behind it brings the branch back as prepared.  Whoever
- * presumes abort must do so for ever. */
+/* MariaDB does not fsync XA ROLLBACK, so a crash just after it brings the branch back as prepared. An agent
+ * must therefore be able to roll back the same branch again at any later time. */
 static void rolled_back_branch_reappears (void **state)
 {
     (void) state;

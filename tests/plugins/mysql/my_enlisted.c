@@ -11,7 +11,7 @@
 /* An application with a branch.  It has no default database. */
 typedef struct s_app {
     MYSQL *my;
-    fx_branch_t branch; /* only its name and its error */
+    fx_branch_t branch; /* only the fields id and error are used */
     enlisted_t enlisted;
     int requests; /* of the last script */
 } s_app_t;

@@ -21,7 +21,8 @@ static void s_prepared (fx_branch_t *branch, txc_rm_conn_t *conn)
 
 /* --- who may end it ---------------------------------------------------------------------- */
 
-/* 1397 although XA RECOVER lists it: not absent, but held by its owner. */
+/* MariaDB answers error 1397 (unknown XID) for a branch that another session still holds, although XA RECOVER
+ * lists the branch. The plugin must report such a branch as held, not as absent. */
 static void held_by_its_owner_is_not_absent (void **state)
 {
     (void) state;
@@ -210,7 +211,8 @@ static void cancelled_prepare_is_rolled_back (void **state)
     fx_end (&branch);
 }
 
-/* The session is in the marker's procedure, where its own account cannot see it. */
+/* The session waits inside the procedure that inserts the marker, where the work account cannot see it.
+ * cut_off must not take the session for lost, and cancel must still reach it. */
 static void marker_that_waits_for_a_backup_is_not_cut_off_but_can_be_cancelled (void **state)
 {
     (void) state;

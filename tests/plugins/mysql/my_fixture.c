@@ -302,8 +302,9 @@ static void s_make_schema (void)
     fx_admin ("CREATE PROCEDURE bank.commits () COMMIT");
     fx_admin ("CREATE PROCEDURE bank.handles () BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; "
               "INSERT INTO bank.acct VALUES (0, 1); UPDATE bank.acct SET bal = bal + 5 WHERE id = 0; END");
+    /* MySQL cannot run XA statements as prepared statements, which the following procedures need. */
     if (fx_is_mysql)
-        return; /* it cannot prepare XA statements */
+        return;
     /* Statements of a procedure that take an XID as text. */
     fx_admin ("CREATE PROCEDURE bank.escapes (xid TEXT, again INT) BEGIN "
               "EXECUTE IMMEDIATE CONCAT('XA END ', xid); EXECUTE IMMEDIATE CONCAT('XA COMMIT ', xid, ' ONE "
@@ -393,7 +394,7 @@ static void s_kill_sessions (void)
 int fx_fresh (void **state)
 {
     (void) state;
-    /* What a failed test left. */
+    /* Clean up after an earlier test that failed halfway. */
     s_admin_connect();
     fx_admin ("SET GLOBAL read_only = 0, GLOBAL sql_mode = DEFAULT");
     s_kill_sessions();

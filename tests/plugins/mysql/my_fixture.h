@@ -107,7 +107,7 @@ unsigned int fx_try (MYSQL *my, const char *format, ...) __attribute__ ((format 
 void fx_wait_gone (unsigned long session);
 /* The session must have left the process list already.  Waits until it has released its branch, too. */
 void fx_expect_ended (unsigned long session);
-/* Another connection of the administrator, for a thread of its own; the caller closes it. */
+/* Opens another administrator's connection, for use in a second thread. The caller closes it. */
 MYSQL *fx_admin_connection (void);
 /* A function of tests/lib/mariadb.sh on the server; its failure fails the test.  The administrator is
  * connected again. */

@@ -169,8 +169,8 @@ static void second_statement_is_refused (void **state)
     fx_end (&branch);
 }
 
-/* The second line of defence: what the server itself refuses inside of a branch (1399), which stays intact.
- */
+/* If a statement gets past the plugin's screening, the server is the second line of defence. Inside a branch
+ * it refuses these statements with error 1399, and the branch stays intact. */
 static void server_refuses_implicit_commits (void **state)
 {
     (void) state;
@@ -227,7 +227,7 @@ static void procedure_that_commits_the_branch_votes_no (void **state)
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
     s_call (&branch, "CALL escapes ('%s', 0)");
-    assert_balance (0, "90"); /* what the procedure committed can't be taken back, and the error says so */
+    assert_balance (0, "90"); /* The procedure's commit cannot be undone, and the error says so. */
     fx_end (&branch);
 }
 
@@ -240,7 +240,7 @@ static void procedure_that_restarts_the_branch_votes_no (void **state)
     fx_begin (&branch, NULL);
     assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
     s_call (&branch, "CALL escapes ('%s', 1)");
-    assert_balance (1, "100"); /* what it did in the second one is rolled back */
+    assert_balance (1, "100"); /* The work in the restarted branch is rolled back. */
     fx_begin (&branch, branch.conn);
     s_call (&branch, "CALL gives_up ('%s')");
     fx_end (&branch);
@@ -374,7 +374,8 @@ static void isolation_is_the_branchs_own (void **state)
     static const char sum[] = "SELECT SUM(bal) FROM acct";
     static const struct {
         int isolation;
-        const char *second; /* what a second look sees of a change in between; NULL: the change waits */
+        /* The result of a second read after another session's update. NULL: that update has to wait. */
+        const char *second;
     } levels[] = {{TXC_ISOLATION_READ_COMMITTED, "301;"},
                   {TXC_ISOLATION_REPEATABLE_READ, "300;"},
                   {TXC_ISOLATION_SERIALIZABLE, NULL},

@@ -20,13 +20,13 @@ static const char s_give[] = "UPDATE acct SET bal = bal + 1 WHERE id = 0";
 
 /* --- KILL QUERY at any moment ------------------------------------------------------ */
 
-/* An administrator who kills what a session runs, over and over, while `at_it`. */
+/* A thread that sends KILL QUERY for one session again and again, as long as `at_it` is set. */
 typedef struct s_killer {
     pthread_t thread;
     MYSQL *my;
-    atomic_ulong session; /* 0: the end */
+    atomic_ulong session; /* 0 ends the thread */
     atomic_int at_it;
-    atomic_uint rests; /* how often it was seen that it is not to be at it */
+    atomic_uint rests; /* counts the rounds in which the thread found at_it cleared */
 } s_killer_t;
 
 static void *s_kill (void *arg)
@@ -94,7 +94,8 @@ static void s_attack (s_killer_t *killer, fx_branch_t *branch, bool prepare)
     atomic_store (&killer->at_it, 1);
 }
 
-/* What was told is what is in the table, whatever was killed when. */
+/* KILL QUERY can hit a one-phase commit at any moment. Unless the plugin answers "lost", its answer must
+ * agree with the table. */
 static void killed_one_phase_commit_is_never_a_false_no (void **state)
 {
     (void) state;
@@ -209,7 +210,8 @@ static void procedure_does_not_run_when_its_branch_did_not_start (void **state)
     fx_end (&first);
 }
 
-/* It shows with the answer that has no rows only. */
+/* A function that a SELECT calls writes to a table without transactions. The server reveals this only in a
+ * later answer that has no rows, so the statement may succeed. The vote must still be no. */
 static void function_that_writes_for_good_votes_no (void **state)
 {
     (void) state;
@@ -234,7 +236,8 @@ static void function_that_writes_for_good_votes_no (void **state)
 
 /* --- sessions ---------------------------------------------------------------------------- */
 
-/* A branch waits for its application and its coordinator as long as they take. */
+/* A branch may have to wait long for its application or its coordinator, so the plugin overrides the server's
+ * wait_timeout. */
 static void idle_session_is_not_ended_by_the_server (void **state)
 {
     (void) state;
@@ -243,7 +246,8 @@ static void idle_session_is_not_ended_by_the_server (void **state)
     fx_begin (&branch, NULL);
     fx_admin ("SET GLOBAL wait_timeout = DEFAULT");
     for (int i = 0; i < 2; i++) {
-        assert_status (fx_exec (&branch, "SET @dirty = 1"), TXC_RM_OK); /* the session is reset behind it */
+        /* This makes the plugin reset the session after the branch. */
+        assert_status (fx_exec (&branch, "SET @dirty = 1"), TXC_RM_OK);
         assert_status (fx_exec (&branch, "SELECT @@wait_timeout >= 86400"), TXC_RM_OK);
         assert_string_equal (branch.rows, "1;");
         assert_status (fx_rollback_active (&branch), TXC_RM_OK);
@@ -275,7 +279,7 @@ static void client_library_does_not_connect_anew_by_itself (void **state)
         fx_begin (&branch, fx_connect (rm));
         assert_status (fx_exec (&branch, wrote ? s_give : "SELECT 1"), TXC_RM_OK);
         unsigned long session = branch.session;
-        if (!wrote) { /* it is between two branches */
+        if (!wrote) { /* In this round the connection is killed between two branches. */
             assert_status (fx_rollback_active (&branch), TXC_RM_OK);
             fx_begin (&branch, branch.conn);
         }
@@ -329,7 +333,7 @@ static void server_that_does_not_greet_is_lost_in_time (void **state)
     clock_gettime (CLOCK_REALTIME, &until);
     until.tv_sec += 20; /* connect_timeout_ms is 5,000 */
     int late = pthread_timedjoin_np (thread, &result, &until);
-    close (silent); /* it ends now in any case */
+    close (silent); /* Closing the socket ends a connect that still hangs, so the thread can be joined. */
     if (late)
         pthread_join (thread, &result);
     unlink (address.sun_path);
@@ -369,7 +373,8 @@ static void cancel_spares_sessions_of_another_run (void **state)
     fx_rm->connection->cancel (old.conn);
     assert_string_equal (fx_value ("SELECT RELEASE_LOCK('gate')"), "1");
     assert_status (fx_thread_join (&thread), TXC_RM_OK);
-    assert_string_equal (branch.rows, "1;"); /* it waited to the end */
+    /* The statement got the lock, so the cancel has spared this session. */
+    assert_string_equal (branch.rows, "1;");
     fx_end (&branch);
     fx_end (&old);
 }

@@ -86,8 +86,8 @@ static void parameters_are_only_values (void **state)
     fx_end (&branch);
 }
 
-/* What the server computes with a parameter is what it computes with the same value in the statement. */
-/* MySQL gives what is computed from a parameter the largest number of decimals: 1.5 is 1.500000. */
+/* Compares two results. MySQL gives a value that is computed from a parameter the largest number of decimals
+ * (1.500000 for 1.5), so trailing zeros are ignored there. */
 static bool s_is_same_value (const char *found, const char *expected)
 {
     size_t size = strlen (expected) - 1; /* without the ; */
@@ -98,6 +98,8 @@ static bool s_is_same_value (const char *found, const char *expected)
     return *found == ';' || ((has_point || *found++ == '.') && found[strspn (found, "0")] == ';');
 }
 
+/* The server must compute the same result with a parameter as with the same value written in the
+ * statement. */
 static void parameters_have_types (void **state)
 {
     (void) state;
@@ -153,7 +155,7 @@ static void parameters_have_types (void **state)
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         if (fx_is_mysql && strstr (cases[i].value, ".000000000000000000000000000000"))
-            continue; /* it has at most 30 decimals */
+            continue; /* MySQL supports at most 30 decimals. */
         fx_branch_t branch;
         fx_begin (&branch, NULL);
         txc_rm_status_t status = fx_exec_typed (&branch, cases[i].sql, cases[i].type, cases[i].value);

@@ -142,7 +142,7 @@ static void (*const s_ends[]) (fx_branch_t *) = {s_prepare_and_commit, s_prepare
     ") AS now"                                                                                               \
     " EXCEPT SELECT name, value FROM as_new) AS differences"
 
-/* What MySQL cannot run. */
+/* True if only MariaDB can run this statement in a branch. */
 static bool s_is_mariadbs (const char *sql)
 {
     return strstr (sql, "spoil") || strstr (sql, "RETURNING") || (fx_detaches && strstr (sql, "temporary"));
@@ -185,7 +185,8 @@ static void whatever_a_branch_did_the_next_session_is_as_new (void **state)
     fx_end (&branch);
 }
 
-/* Another thread writes what it inserts, in a transaction of its own. */
+/* INSERT DELAYED would let another thread of the server write the row, outside of the branch. The plugin must
+ * refuse it like any other write to a table without transactions. */
 static void delayed_insert_is_seen_for_what_it_is (void **state)
 {
     (void) state;

@@ -172,7 +172,7 @@ static void deadlock_victim_votes_no (void **state)
     fx_branch_t big, victim;
     fx_begin (&big, NULL);
     fx_begin (&victim, NULL);
-    /* Who changed fewer rows is the victim. */
+    /* InnoDB chooses the transaction that has changed fewer rows as the victim. */
     assert_status (fx_exec (&big, "UPDATE acct SET bal = bal + 1 WHERE id IN (0, 1)"), TXC_RM_OK);
     assert_status (fx_exec (&big, "INSERT INTO notes VALUES (1, 'a'), (2, 'b'), (3, 'c')"), TXC_RM_OK);
     assert_status (fx_exec (&victim, "UPDATE acct SET bal = bal + 1 WHERE id = 2"), TXC_RM_OK);
@@ -218,7 +218,7 @@ static void first_statement_is_undone_when_start_fails (void **state)
     fx_begin (&first, NULL);
     assert_status (fx_exec (&first, s_take), TXC_RM_OK);
     assert_status (fx_prepare (&first), TXC_RM_OK);
-    /* A branch without a session: anybody who names it could end it. */
+    /* Disconnect. Any session that names the prepared branch could now end it. */
     fx_end (&first);
     first.conn = fx_connect (fx_bank);
     fx_wait ("1", "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'txagent'");
@@ -325,7 +325,7 @@ static void nothing_run_is_read_only (void **state)
     fx_end (&branch);
 }
 
-/* A read-only branch keeps its locks until it is ended. */
+/* A read-only branch keeps its locks after the vote, until the agent ends the branch. */
 static void read_only_branch_stays_open (void **state)
 {
     (void) state;

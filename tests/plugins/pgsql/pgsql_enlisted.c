@@ -552,7 +552,8 @@ static void test_the_agent_finds_and_ends_the_session_of_an_open_branch (void **
     s_begin_for (&app, IN_TWO_TEXTS);
     s_sql (&app, DEBIT);
     s_sql (&app, "SAVEPOINT s");
-    s_send (&app, "SELECT 1 / 0"); /* the branch keeps its locks, and its name */
+    /* A failure inside a savepoint leaves the branch's locks and the session's name in place. */
+    s_send (&app, "SELECT 1 / 0");
     sessions_t sessions = s_sessions (RM_KEY);
     assert_int_equal (sessions.n, 1);
     assert_int_equal (sessions.last.session, PQbackendPID (app.pg));
@@ -632,7 +633,7 @@ static void *s_settle (void *arg)
     return &status;
 }
 
-/* The agent does not report the commit of this branch while its standby lacks it. */
+/* Checks that the agent does not report the commit of this branch while the standby lacks the commit. */
 static void s_assert_unconfirmed (branch_t *id)
 {
     pthread_t thread;
@@ -704,7 +705,8 @@ static void test_the_statements_that_mark_raise_synchronous_commit_and_never_low
     }
 }
 
-/* It can be a part of a deadlock across databases, which only the end of a session resolves. */
+/* A deferred constraint can wait for a lock during PREPARE, and so be part of a deadlock across databases.
+ * Only ending the session resolves such a deadlock. */
 static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock (void **state)
 {
     (void) state;

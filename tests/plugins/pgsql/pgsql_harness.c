@@ -125,8 +125,9 @@ void install (const char *database, const char *user, const char *arguments)
         fail_msg ("failed: %s", command);
 }
 
-/* The checkpointer tells the sessions about the setting, a moment after they can show it.  It does so before
- * it begins the next checkpoint. */
+/* Makes commits wait for a standby that does not exist, or stops that. Sessions show the new setting a moment
+ * before the checkpointer puts it into effect. The checkpointer does that before its next checkpoint, so
+ * CHECKPOINT waits for it. */
 void await_standby (bool wait)
 {
     admin (wait ? "ALTER SYSTEM SET synchronous_standby_names = 'nobody'"
@@ -362,7 +363,7 @@ int nothing_left (void **state)
     PQclear (PQexec (pg, "SELECT pg_reload_conf()"));
     PQclear (result);
     PQfinish (pg);
-    return left == 0 ? 0 : -1; /* a test ends what it prepared */
+    return left == 0 ? 0 : -1; /* Every test must end the branches that it has prepared. */
 }
 
 int fresh_bank (void **state)

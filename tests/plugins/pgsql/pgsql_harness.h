@@ -21,7 +21,7 @@
 #include <txcoord/txc_rm.h>
 #include <txcoord/txcoord.h>
 
-/* What a statement's sink was given, as text: "names|types" and rows, each value in a cell. */
+/* The columns and rows that a statement has passed to its sink, as text. */
 typedef struct output {
     int n_columns, n_rows, limit; /* limit: rows taken before the sink refuses, 0: none */
     char names[256], types[256];

@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-/* Leaves a branch prepared.  It inserts a row, so that it waits for no other branch. */
+/* Prepares a branch. The branch inserts a new row, so that it never waits for the locks of another branch. */
 static void s_prepare (branch_t *b)
 {
     begin (b);

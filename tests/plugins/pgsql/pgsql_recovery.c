@@ -120,8 +120,8 @@ static void *s_kill_when_waiting (void *arg)
     return NULL;
 }
 
-/* The server dies while it prepares, or commits: afterwards the scan or the marker tells what it had done.
- */
+/* The server is killed during a prepare or a commit. After the restart, the scan or the marker must show
+ * whether the operation took effect. */
 static void test_a_server_killed_in_the_middle_of_a_phase_is_asked_afterwards (void **state)
 {
     (void) state;

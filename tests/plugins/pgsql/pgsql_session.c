@@ -10,13 +10,15 @@
 
 #include <stdio.h>
 
-/* In a function, so that no text of a statement tells what it does. */
+/* Functions that inspect and spoil a session. They hide the changes from the plugin, which sees only the text
+ * of the calling statement. */
 static const char s_setup[] =
     "DROP SCHEMA IF EXISTS watch CASCADE; CREATE SCHEMA watch; GRANT USAGE ON SCHEMA watch TO txagent;"
     "CREATE TABLE watch.as_new (has text); CREATE SEQUENCE watch.numbers;"
     "CREATE FUNCTION watch.session () RETURNS SETOF text LANGUAGE sql AS $$"
     "  SELECT concat_ws(' ', name, CASE name WHEN 'application_name' THEN left(setting, 28) ELSE setting END,"
-    "    source) FROM pg_catalog.pg_settings" /* behind the agent's name it has the transaction's */
+    /* The end of application_name names the transaction, and is left out. */
+    "    source) FROM pg_catalog.pg_settings"
     "  UNION ALL SELECT 'prepared ' || name FROM pg_catalog.pg_prepared_statements WHERE name !~ '^txc_'"
     "  UNION ALL SELECT 'cursor ' || name FROM pg_catalog.pg_cursors"
     "  UNION ALL SELECT 'channel ' || name FROM pg_catalog.pg_listening_channels() AS name"

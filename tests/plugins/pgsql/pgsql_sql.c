@@ -67,7 +67,7 @@ static const char *const s_refused[] = {
     "ALTER ROLE ALL RESET ALL",
     "ALTER DATABASE bank SET work_mem = '5MB'",
     "/**/ alter /**/ role nonsense that no parser knows",
-    /* what is sent at commit, whoever decides */
+    /* notifications, which take effect at commit and cannot be prepared */
     "LISTEN c",
     "NOTIFY c, 'x'",
     "UNLISTEN *",

@@ -98,7 +98,7 @@ static void test_bytes_are_no_text (void **state)
     done (&b);
 }
 
-/* Every built-in type is told by its own name, or by its OID. */
+/* The plugin reports each built-in type by the server's name for it, or else by its OID. */
 static void test_type_names_are_those_of_the_server (void **state)
 {
     (void) state;
@@ -138,7 +138,7 @@ static void test_a_large_result_is_streamed_in_little_memory (void **state)
                    TXC_RM_OK); /* 100 MB */
     getrusage (RUSAGE_SELF, &after);
     assert_int_equal (b.output.n_rows, 100000);
-    if (!S_SANITIZED) /* which keeps freed memory for a while */
+    if (!S_SANITIZED) /* A sanitizer keeps freed memory for a while, so the limit does not hold with one. */
         assert_true (after.ru_maxrss - before.ru_maxrss < 20 * 1024); /* KiB */
     done (&b);
 }
@@ -299,7 +299,7 @@ static void test_hot_statements_are_prepared_once_and_given_up_again (void **sta
         s_one (&b, sql);
         s_one (&b, sql);
     }
-    s_next (&b); /* what was pushed out goes before the next branch */
+    s_next (&b); /* Evicted statements are deallocated before the next branch begins. */
     assert_true (atoi (s_one (&b, S_CACHED)) <= 4);
     done (&b);
 }
@@ -367,7 +367,8 @@ static void test_columns_that_differ_by_schema_cost_one_branch (void **state)
             assert_string_equal (at->output.cells, two ? "1|2" : "1");
         else {
             failed++;
-            assert_error (*at, TXC_EBRANCH, ""); /* without a reason of its own: run it again */
+            /* The error has no SQLSTATE, because the application only needs to run the transaction again. */
+            assert_error (*at, TXC_EBRANCH, "");
         }
         s_next (at);
     }
@@ -404,7 +405,7 @@ static void test_a_transfer_costs_three_round_trips_and_two_with_the_hint (void 
     done (&b);
 }
 
-/* The session keeps its prepared statements, too: it is not reset with DISCARD ALL. */
+/* The session also keeps its prepared statements, because the plugin does not reset it with DISCARD ALL. */
 static void test_a_one_phase_commit_costs_one_round_trip_with_its_marker (void **state)
 {
     (void) state;

@@ -93,13 +93,13 @@ static void test_a_deferred_constraint_fails_at_prepare (void **state)
     assert_status (run (&b, "INSERT INTO def VALUES (1)"), TXC_RM_OK);
     assert_status (vote (&b), TXC_RM_ROLLED_BACK);
     assert_error (b, TXC_EBRANCH, "23505");
-    /* likewise behind the last statement */
+    /* The constraint also fails when the prepare is sent with the last statement. */
     txc_rm_status_t answer;
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     assert_status (run_last (&b, "INSERT INTO def VALUES (1)", &answer), TXC_RM_OK);
     assert_status (answer, TXC_RM_ROLLED_BACK);
     assert_error (b, TXC_EBRANCH, "23505");
-    /* and in one phase */
+    /* The constraint also fails in a one-phase commit. */
     begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     assert_status (run (&b, "INSERT INTO def VALUES (1)"), TXC_RM_OK);
     assert_status (end (&b, TXC_RM_END_ONE_PHASE), TXC_RM_ROLLED_BACK);

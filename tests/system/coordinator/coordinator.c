@@ -400,7 +400,8 @@ static void test_an_outcome_survives_kill_9 (void **state)
     peer_fini (&client);
 }
 
-/* Nothing is told before it is durable; what is durable is told after the restart. */
+/* The coordinator reports a session only after its record is durable. After a restart, the same request gets
+ * the same session if the record was durable, and a new one otherwise. */
 static void test_crash_points_around_a_session (void **state)
 {
     (void) state;
@@ -520,13 +521,14 @@ static void test_what_operators_ask (void **state)
     snprintf (request, sizeof request,
               "{\"command\":\"resolve\",\"gtrid\":\"%s\",\"verdict\":\"commit\",\"operator\":\"ann\"}",
               gtrid);
-    s_expect_error (&client, request, TXC_EPROTO); /* it never voted: nobody may commit it */
+    /* A branch has not voted, so not even an operator may commit the transaction. */
+    s_expect_error (&client, request, TXC_EPROTO);
     snprintf (request, sizeof request,
               "{\"command\":\"resolve\",\"gtrid\":\"%s\",\"verdict\":\"rollback\",\"operator\":\"ann\"}",
               gtrid);
     answer = peer_admin (&client, request);
     assert_true (json_is_true (json_object_get (answer, "ok")));
-    s_kill_and_restart(); /* the answer was given: so it is on record */
+    s_kill_and_restart(); /* The operator got an answer, so the rollback must survive a crash. */
     msg_t query = {.type = MSG_OUTCOME_QUERY,
                    .gtrid = commit.gtrid,
                    .outcome_query = {.n_branches = 2, .branches = s_branches}};

@@ -70,7 +70,7 @@ static json_int_t s_number (const json_t *answer, const char *key)
     return json_integer_value (json_object_get (answer, key));
 }
 
-/* Which replica leads with a lease; -1: none that runs. */
+/* Returns the index of the running replica that leads and has a lease, or -1. */
 static int s_find_leader (void)
 {
     for (int i = 0; i < REPLICAS; i++) {
@@ -111,7 +111,8 @@ static void s_await_state (int i, const char *state)
     fail_msg ("replica %d is not %s", i + 1, state);
 }
 
-/* It takes part: most likely it follows, but on a busy machine it may have been elected meanwhile. */
+/* Waits until replica i follows or leads. A follower is expected, but on a busy machine the replica may have
+ * been elected meanwhile. */
 static void s_await_member (int i)
 {
     for (int tries = 0; tries < PATIENCE_MS / 20; tries++, poll (NULL, 0, 20)) {
@@ -222,7 +223,8 @@ static void test_a_minority_decides_nothing (void **state)
 
 /* --- catching up ------------------------------------------------------------------------------ */
 
-/* said: what the one that was behind has to say. */
+/* A replica that was down catches up, and then takes over as leader. If `said` is not NULL, the replica must
+ * print this text about the snapshot that it receives. */
 static void s_catch_up (const char *group, const char *said)
 {
     for (int i = 0; i < 3; i++)
@@ -238,11 +240,12 @@ static void s_catch_up (const char *group, const char *said)
     s_await_caught_up (behind);
     if (said) {
         world_await_said (&w[behind], said);
-        s_kill (behind); /* the snapshot that it was sent has to be on its disk before it counts */
+        s_kill (behind); /* Restart the replica, to check that the received snapshot is on its disk. */
         s_start (behind);
         s_await_caught_up (behind);
     }
-    s_await_member (behind); /* in this life, not in the one that the leader remembers */
+    /* The leader may still remember the replica from before the restart, so ask the replica itself. */
+    s_await_member (behind);
     if (s_leader() != behind)
         s_command ("{\"command\":\"leader-transfer\",\"replica\":%d}", behind + 1);
     s_await_state (behind, "leading");
@@ -300,11 +303,12 @@ static void test_a_lost_disk_that_is_formatted_again (void **state)
     char command[160];
     snprintf (command, sizeof command, "rm -r %s", w[lost].log);
     assert_int_equal (system (command), 0);
-    world_serve (&w[lost]); /* what nobody should do */
-    s_await_state (lost,
-                   "looking for a leader"); /* it refuses the group, which knows another disk by its number */
+    world_serve (&w[lost]); /* An operator's mistake: --init on a replica that has lost its disk. */
+    /* The replica refuses to take part, because the group knows another disk under its number. */
+    s_await_state (lost, "looking for a leader");
     s_kill (other);
-    s_await_state (leader, "looking for a leader"); /* it makes no majority with one that has forgotten */
+    /* The leader must not count the emptied replica towards a majority. */
+    s_await_state (leader, "looking for a leader");
     s_start (other);
     assert_int_equal (s_session (7), session);
 }
@@ -342,7 +346,8 @@ static void test_a_majority_is_lost_for_good (void **state)
     s_kill (left);
     s_start (left);
     assert_int_equal (s_session (8), later);
-    /* Those who were lost are not: they are another group, and nobody here listens to them. */
+    /* The replicas that were given up come back. They still belong to the old group, so the new group must
+     * ignore them. */
     for (int i = 0; i < 3; i++)
         if (i != left)
             s_start (i);
@@ -433,7 +438,7 @@ static void test_changes_that_make_no_sense (void **state)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         json_int_t code;
         int tries = 0;
-        do /* who led when it was looked for may have been replaced */
+        do /* Another replica may take over between s_leader and the request. */
             code = s_number (peer_admin (&peers[s_leader()], cases[i].request), "code");
         while (code == NOT_LEADER && ++tries < 20);
         if (code != cases[i].code)

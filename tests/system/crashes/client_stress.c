@@ -4,11 +4,11 @@
  *
  * usage: client_stress THREADS TRANSFERS [FILE]
  *
- * Each thread commits that many, and goes on until FILE exists if one is named.
+ * Each thread commits TRANSFERS transactions, and goes on until FILE exists if one is named.
  *
- * Every transaction is settled, whatever happens to the daemons meanwhile: what the library calls unknown is
- * asked about until it is known.  Each commits "add K -1" at mem_a, "add K 1" at mem_b, and "add count 1" at
- * both, so that `count` tells how many were committed.  Prints "committed N"; fails if the library ever
+ * The daemons may fail meanwhile. If the library reports an outcome as unknown, the thread repeats its query
+ * until the outcome is known. Each transaction runs "add K -1" at mem_a, "add K 1" at mem_b, and "add count
+ * 1" at both, so that `count` tells how many were committed. Prints "committed N"; fails if the library ever
  * contradicts itself.
  */
 #include "config.h"
@@ -36,7 +36,8 @@ static int s_add (txc_tx_t *tx, const char *rm, const char *key, const char *del
     return txc_tx_exec (tx, rm, "add $1 $2", 2, params, NULL);
 }
 
-/* 1: committed; 0: not; -1: it cannot be told, or the library told what cannot be. */
+/* Tries one transfer. Returns 1 if it was committed, 0 if it was not, and -1 if the outcome stays unknown or
+ * the library returns a code that is impossible here. */
 static int s_attempt (int number)
 {
     char key[16], count[16];

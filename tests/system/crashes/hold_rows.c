@@ -4,13 +4,17 @@
  * usage: hold_rows executed|enlisted|sending|reused|local ENDPOINT CONNINFO SOCKET USER [SECONDS]
  *        hold_rows tx                                                       with TXCOORD_TX_CONFIG set
  *
- * executed: by the agents. enlisted: on this program's own connections. sending: likewise, and both servers
- * send results that it does not read. tx: a program of tx.h, whose branch in PostgreSQL is on its connection
- * while the agent has the one in MariaDB.  reused: like enlisted, right after another transaction on these
- * connections; it stops itself as soon as it holds the rows.  local: after such a transaction it holds the
- * rows in transactions of its own, and closes its client.  SECONDS: the transaction's time-out; a day by
- * default.  A line on standard input makes it commit; bank_crash.h says how it may die or stop on the way
- * (reused: then it commits at once).
+ *   executed  The agents run the updates.
+ *   enlisted  The updates run on this program's own connections.
+ *   sending   As enlisted, and both servers are sending results that the program does not read.
+ *   reused    As enlisted, right after another transaction on the same connections. The program stops
+ *             itself as soon as it holds the rows.
+ *   local     After a global transaction, the program holds the rows in local transactions, and
+ *             closes its client.
+ *   tx        The program uses tx.h. It enlists PostgreSQL, and the agent runs the update in MariaDB.
+ *
+ * SECONDS is the transaction's time-out, a day by default. A line on standard input makes the program commit.
+ * bank_crash.h explains how to kill or stop it on the way; with such a crash point, `reused` commits at once.
  */
 #include <signal.h>
 #include <stdbool.h>

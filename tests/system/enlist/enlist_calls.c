@@ -149,7 +149,7 @@ static void s_async (bool wait)
     txc_tx_destroy (&tx);
 }
 
-/* The handle is given up in the middle: what is prepared is its agents'. */
+/* The application destroys its handle during the commit. The agents must then end the prepared branches. */
 static void s_abandoned (void)
 {
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
@@ -161,7 +161,8 @@ static void s_abandoned (void)
     int code = TXC_PENDING;
     for (int i = 0; i < 60 && code != TXC_OK && code != TXC_ROLLED_BACK; i++)
         code = txc_client_outcome (fixture.client, gtrid, 1000);
-    mysql_close (fixture.my); /* it may hold what it prepared */
+    /* The old MariaDB session may still hold a prepared branch, which no agent can end until it is closed. */
+    mysql_close (fixture.my);
     fixture.my = mysql_init (NULL);
     ok = ok && mysql_real_connect (fixture.my, NULL, fixture.user, NULL, "bank", 0, fixture.socket, 0);
     for (int i = 0; i < 200 && !fixture_moved (code == TXC_OK ? 5 : 0); i++)
@@ -173,7 +174,8 @@ static void s_abandoned (void)
 
 /* --- fork ----------------------------------------------------------------------------------------- */
 
-/* The child has connections of its own, and the parent's transaction is none of its business. */
+/* Runs in a forked child. The child must not be able to use the parent's transaction, but it can commit a
+ * transaction of its own on new connections. Returns 0 on success. */
 static int s_child (txc_tx_t *tx)
 {
     if (txc_tx_enlist_failed (tx, "bank_pg") != TXC_EFORKED || txc_tx_commit (tx) != TXC_EFORKED)
@@ -301,7 +303,7 @@ static void s_roles (void)
     txc_tx_destroy (&tx);
 }
 
-/* What the connection works as, and what it says of itself. */
+/* True if the PostgreSQL session has this current_user and this value of the setting `role`. */
 static bool s_works_as (const char *user, const char *role)
 {
     PGresult *result = PQexec (fixture.pg, "SELECT current_user, current_setting('role')");
@@ -344,7 +346,8 @@ static void s_isolation (void)
     PGresult *result = PQexec (fixture.pg, "SHOW transaction_isolation");
     ok = ok && strcmp (PQgetvalue (result, 0, 0), "serializable") == 0;
     PQclear (result);
-    /* A plain SELECT locks what it reads, so that another one's change waits. */
+    /* In MariaDB a serializable SELECT locks the rows that it reads, so another session's UPDATE must
+     * wait. */
     ok = ok && fixture_my ("SELECT bal FROM acct WHERE id = 3");
     mysql_free_result (mysql_store_result (fixture.my));
     ok = ok && mysql_query (fixture.my2, "SET innodb_lock_wait_timeout = 1") == 0 &&
@@ -383,7 +386,8 @@ static void s_idle_limits (void)
     for (long own = 7000; own <= 7000000; own *= 1000) {
         char set[80];
         snprintf (set, sizeof set, "SET idle_in_transaction_session_timeout = %ld", own);
-        PQreset (fixture.pg); /* what is known of a session is asked again after 30 s only */
+        /* Start a new session, because the library caches the settings of a session for 30 s. */
+        PQreset (fixture.pg);
         fixture_pg (fixture.pg, set);
         tx = s_begin (TXC_COMPLETED);
         ok = s_transfer (tx) == TXC_OK && s_idle_limit() == own;

@@ -32,7 +32,7 @@ MYSQL *fixture_connect_my (void);
 bool fixture_pg (PGconn *conn, const char *sql);
 bool fixture_my (const char *sql);
 
-/* What another session sees; -1: no number. */
+/* These run a query in a second session, and return its one number, or -1 if there is none. */
 long fixture_pg_number (const char *sql);
 long fixture_my_number (const char *sql);
 

@@ -89,11 +89,12 @@ static bool s_write (bool pg)
     return pg ? fixture_pg (fixture.pg, PLUS_5) : fixture_my (PLUS_5);
 }
 
-/* It was rolled back, for good; and may be run again. */
+/* True if the transaction is finally rolled back, its error says correctly whether to retry, and the same
+ * work then commits on new connections. */
 static bool s_is_rolled_back (txc_tx_t *tx, int rc, bool pg)
 {
     txc_error_info_t error = txc_tx_error (tx);
-    bool killed = error.native == 1317; /* somebody did not want it */
+    bool killed = error.native == 1317; /* KILL QUERY is deliberate, so its error is not retryable. */
     bool ok = rc == TXC_ROLLED_BACK && txc_tx_has_ended (tx) && txc_error_is_retryable (&error) == !killed &&
               fixture_moved (0);
     s_connect_again();
@@ -147,8 +148,8 @@ static void s_lost_before_it_is_enlisted (bool pg)
 
 /* --- a time-out ------------------------------------------------------------------------- */
 
-/* It waits for a lock in the database meanwhile, so that its agent ends the session: the server's words are
- * no reason. */
+/* The transaction times out while its statement waits for a lock, so the agent ends the session. The library
+ * must report the time-out as the reason, and not the server's message about the ended session. */
 static void s_time_out (bool pg, bool commit)
 {
     char name[100];

@@ -1,11 +1,11 @@
 /*
- * enlist_misuse - what an application must not do on enlisted connections, each on real databases, through
+ * enlist_misuse - mistakes of applications on enlisted connections. Each case runs on real databases, through
  * libpq's and MariaDB's handles and through callbacks.
  *
  * usage: enlist_misuse ENDPOINT CONNINFO STRANGER SOCKET USER     (as enlist_calls)
  *
- * After each the transaction has one outcome, told with a reason if it is rolled back; what the application
- * committed by itself stays, and nothing else; and the connections can be used again.
+ * After each case the transaction must have one outcome, with a reason if it is rolled back. Only changes
+ * that the application has committed by its own SQL may remain, and the connections must be usable again.
  */
 #define _GNU_SOURCE
 #include <stdio.h>
@@ -65,9 +65,9 @@ static txc_tx_t *s_transfer (void)
 typedef struct s_misuse {
     const char *name;
     const char *pg, *my; /* statements, with | between them; XID in my: the branch's own */
-    void (*act) (void);  /* or something else */
-    bool commits;        /* it does no harm */
-    bool hazard;         /* nobody can tell what it did by itself */
+    void (*act) (void);  /* a misuse that is not a statement */
+    bool commits;        /* the misuse is harmless, so the transaction commits */
+    bool hazard;         /* the effect of the application's own SQL is unknown: TXC_HAZARD */
     bool lost;           /* no fault of the application's: it may try again */
     long pg_stays, my_stays;
     const char *says; /* a part of the reason; NULL: any */
@@ -271,7 +271,8 @@ static const s_misuse_t s_misuses_of_xid[] = {
 
 /* --- running them --------------------------------------------------------------------------- */
 
-/* What the application left behind on its connections is its own affair; a new one for the next case. */
+/* Cleans up after a case, and reconnects if the case has left a connection unusable. Returns false if the
+ * cleanup fails or a connection is still in a transaction. */
 static bool s_recover (const s_misuse_t *misuse)
 {
     bool ok = !misuse->clean_pg || fixture_pg (fixture.pg2, misuse->clean_pg);
@@ -287,8 +288,9 @@ static bool s_recover (const s_misuse_t *misuse)
         fixture.my = fixture_connect_my();
     }
     ok = ok && fixture.my && fixture_is_idle();
+    /* Reset an open transaction, so that a failure of this case does not make the next one fail. */
     if (PQtransactionStatus (fixture.pg) != PQTRANS_IDLE)
-        PQreset (fixture.pg); /* what fails here is no reason for what comes next to fail */
+        PQreset (fixture.pg);
     return ok;
 }
 
@@ -371,7 +373,9 @@ static void s_enlisting (void)
     rc = txc_tx_enlist_mysql (tx, "bank_my", fixture.my);
     fixture_check ("MariaDB: in another transaction already", rc == TXC_EPROTO, tx);
     txc_tx_destroy (&tx);
-    rc = txc_tx_commit (other); /* its last statement failed, as the driver sees it */
+    /* The refused enlistment was a failed statement on this connection, so the first transaction fails
+     * too. */
+    rc = txc_tx_commit (other);
     fixture_check ("MariaDB: which is rolled back",
                    rc == TXC_ROLLED_BACK && s_has (other, "failed") && fixture_moved (0), other);
     txc_tx_destroy (&other);

@@ -51,7 +51,8 @@ static long s_balance_at (const char *rm, int account)
     return value;
 }
 
-/* What is in both banks together changes by what is lost or torn alone; that of one by what was moved. */
+/* Checks that `moved` has left the account in bank_pg and arrived in bank_my. A lost or torn commit leaves at
+ * least one balance wrong. */
 static void s_expect (int account, long moved)
 {
     CHECK (tx_begin() == TX_OK);
@@ -175,7 +176,7 @@ static void *s_thread (void *arg)
     }
     CHECK (tx_begin() == TX_OK);
     s_move (account, 100);
-    return NULL; /* it ends with the thread */
+    return NULL; /* The thread exits with an open transaction, which must be rolled back. */
 }
 
 static void threads (void)

@@ -1,12 +1,13 @@
 /*
- * tx_connection_calls.c - what programs of tx.h do with the connections that the library gives them, right
- * and wrong, on real databases.
+ * tx_connection_calls.c - right and wrong uses of the connections that the TX library opens, on real
+ * databases.
  *
  * usage: tx_connection_calls PURSE SWITCH [transfer|begin]
  *
- * with TXCOORD_TX_CONFIG set: bank_pg, bank_my, and purse, a resource manager of kind xa in that folder; the
- * banks of sql/, empty of work.  transfer: one of 5 from account 18, to all three; the end is told.  begin:
- * what tx_begin gives within a second is told.
+ * TXCOORD_TX_CONFIG must configure bank_pg and bank_my (the banks of sql/, unused so far), and purse, a
+ * resource manager of kind xa in the folder PURSE. With `transfer`, the program only commits one transaction
+ * in all three, which moves 5 from account 18, and prints the result of tx_commit. With `begin`, it only
+ * prints the result of tx_begin, with a transaction time-out of 3 s.
  */
 #include "config.h"
 
@@ -161,7 +162,7 @@ static void what_is_open_outside (void)
     CHECK (s_on_pg (s_pg, "BEGIN; UPDATE acct SET bal = bal - 7 WHERE id = 4"));
     CHECK (tx_begin() == TX_OUTSIDE);
     CHECK (strstr (txc_xopen_reason(), "bank_pg") && tx_info (NULL) == 0);
-    CHECK (s_on_pg (s_pg, "COMMIT")); /* it is as it was */
+    CHECK (s_on_pg (s_pg, "COMMIT")); /* The refused tx_begin has left the local transaction intact. */
     CHECK (s_on_my (s_my, "START TRANSACTION"));
     CHECK (s_on_my (s_my, "UPDATE acct SET bal = bal + 7 WHERE id = 4"));
     CHECK (tx_begin() == TX_OUTSIDE);
@@ -200,7 +201,7 @@ static void a_chain_that_cannot_go_on (void)
     CHECK (tx_set_transaction_control (TX_CHAINED) == TX_OK);
     CHECK (tx_begin() == TX_OK);
     s_move (5, 5);
-    /* What one must not do: the library's BEGIN is over, and another one open.  The vote is no. */
+    /* The application wrongly ends the library's transaction and begins another one. The vote must be no. */
     CHECK (s_on_pg (s_pg, "ROLLBACK; BEGIN"));
     int rc = tx_commit();
     CHECK (rc == TX_ROLLBACK);
@@ -380,7 +381,8 @@ static void who_asks_wrongly (void)
     CHECK (txc_xopen_mysql ("away_my") == NULL && strstr (txc_xopen_reason(), "away_my"));
     CHECK (tx_begin() == TX_OK);
     CHECK (txc_xopen_pg ("away_pg") == NULL && txc_xopen_mysql ("away_my") == NULL);
-    /* its agent runs no statements on it beside the connection */
+    /* The resource manager is enlisted, so its agent must refuse to run statements in the same
+     * transaction. */
     CHECK (txc_tx_exec (txc_xopen_current(), "bank_pg", "SELECT 1", 0, NULL, NULL) == TXC_EPROTO);
     CHECK (tx_rollback() == TX_OK);
 }
@@ -402,7 +404,7 @@ static void *s_thread (void *arg)
     }
     CHECK (tx_begin() == TX_OK);
     s_move_on (pg, my, account, 100);
-    return NULL; /* it ends with the thread */
+    return NULL; /* The thread exits with an open transaction, which must be rolled back. */
 }
 
 static void threads (void)

@@ -67,7 +67,7 @@ static long s_at_my (MYSQL *my, const char *sql)
 typedef struct work {
     bool pg;
     const char *more; /* a statement of the transaction, or NULL */
-    int committed;    /* what tx_commit gave */
+    int committed;    /* the result of tx_commit */
     pthread_barrier_t begun, go_on;
     char session[32];
 } work_t;
@@ -96,7 +96,7 @@ static void *s_work (void *arg)
     pthread_barrier_wait (&work->go_on);
     work->committed = tx_commit();
     printf ("  %d: %s\n", work->committed, txc_xopen_reason());
-    CHECK (tx_info (NULL) == 0); /* whatever it was, it is over */
+    CHECK (tx_info (NULL) == 0); /* With either outcome, the thread has left the transaction. */
     CHECK (tx_begin() == TX_OK);
     s_write (work);
     CHECK (tx_commit() == TX_OK && tx_close() == TX_OK);

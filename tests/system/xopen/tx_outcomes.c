@@ -36,7 +36,7 @@ static void s_run (const char *rm, const char *statement)
     CHECK (txc_tx_exec (txc_xopen_current(), rm, statement, 0, NULL, NULL) == TXC_OK);
 }
 
-/* What mem_b does at its next commits. */
+/* Sets a fault in mem_b, with a statement "fault ...". */
 static void s_fault (const char *statement)
 {
     CHECK (tx_begin() == TX_OK);
@@ -61,7 +61,7 @@ static void s_mixed (void)
     CHECK (strstr (txc_xopen_reason(), gtrid));
     CHECK (tx_info (NULL) == 0);
     CHECK (txc_client_outcome (txc_xopen_client(), gtrid, 0) == TXC_MIXED);
-    /* In a chain it is told likewise, and the next transaction is not hurt by it. */
+    /* A chained tx_commit also reports the mixed outcome, and still begins a usable next transaction. */
     CHECK (tx_set_transaction_control (TX_CHAINED) == TX_OK);
     CHECK (tx_begin() == TX_OK);
     s_write();

@@ -72,7 +72,7 @@ static void s_gtrid_survives_the_round_trip (void **state)
     }
 }
 
-/* What a database lists may be anything: only what our own format prints is ours. */
+/* A database can list any text as a gtrid. The parser must accept only text that gtrid_format would print. */
 static void s_gtrid_of_random_text_is_foreign_or_exact (void **state)
 {
     (void) state;
@@ -191,7 +191,7 @@ static void s_epochs_are_ordered_by_round_then_replica (void **state)
     assert_int_equal (epoch_compare (peer, peer), 0);
 }
 
-/* The numbers are part of what is stored and of what seeds replay: they never change. */
+/* Stored data and the replay of seeds depend on these numbers, so they must never change. */
 static void s_drawn_numbers_and_digests_are_fixed (void **state)
 {
     (void) state;
@@ -260,7 +260,7 @@ static void s_table_finds_what_was_added (void **state)
     }
     assert_int_equal (s_see_all (&table), table.count);
 
-    /* A walk may remove what it stands on. */
+    /* A loop over the table may remove the current node. */
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&table, &cursor); node; node = hash_step (&table, &cursor))
         hash_remove (&table, node);

@@ -44,12 +44,13 @@ typedef struct world {
     uint8_t last_status[WORLD_RMS]; /* of the prepare that travels with a statement */
     int drop, drop_too;             /* message types that are lost; 0: none */
     int dropped;
-    bool slow_disk;          /* what the agent forces is durable with world_sync only */
-    uint64_t unsynced;       /* the last of it; 0: none */
+    bool slow_disk;          /* the agent's forced entries become durable only in world_sync */
+    uint64_t unsynced;       /* the last of these entries; 0: none */
     uint32_t max_ended;      /* of the next agent; 0: the default */
     bool no_journal;         /* of the next agent */
     replica_config_t limits; /* of the replica; 0: the defaults */
-    msg_t last[MSG_TYPES];   /* the latest message of each type, lost ones too, without what it borrowed */
+    /* The latest message of each type, including lost messages. The pointers in them are not valid. */
+    msg_t last[MSG_TYPES];
     char trace[WORLD_TRACE]; /* messages, records and work, a word each */
 } world_t;
 
@@ -84,7 +85,7 @@ unsigned world_count (const world_t *self, const char *word);
 /* The code with which an operation completed, TXC_PENDING if it has not. */
 int world_code (world_t *self, session_event_t event);
 
-/* What txc_client_outcome tells another process. */
+/* Returns the result of txc_client_outcome in a second application process. */
 int world_ask (world_t *self, const gtrid_t *gtrid);
 
 /* The application dies, and says nothing any more. */
@@ -115,13 +116,13 @@ unsigned world_log_size (void);
 /* A second life of the coordinator, from an older copy of its log. */
 void world_restore_log (world_t *self, unsigned size);
 
-/* The log loses its last sweeps, the databases reject it, and an operator accepts it. */
+/* The log loses the last sweeps, so the databases reject the log. Then an operator accepts it. */
 void world_lose_log (world_t *self);
 
-/* The agent's disk has everything. */
+/* Makes all entries of the agent's journal durable. */
 void world_sync (world_t *self);
 
-/* The agent's journal is cut: what a checkpoint keeps is all that is left of it. */
+/* Replaces the agent's journal by a checkpoint. */
 void world_tidy (world_t *self);
 
 /* A second life of the agent, from its journal; lost: from an empty one. */

@@ -3,7 +3,7 @@
 
 #include "core_world.h"
 
-/* The golden trace: what leaves, and in which order. */
+/* The golden trace of a commit: all messages, records and work items, in order. */
 static void commit_takes_one_record_and_two_rounds (void **state)
 {
     world_t *world = *state;
@@ -106,7 +106,8 @@ static void absence_after_a_lost_prepare_is_no_final_no (void **state)
     assert_int_equal (world_count (world, "+ABORT"), 1);
 }
 
-/* Its session had to be ended, perhaps while it waited for a synchronous standby that lacks it. */
+/* The connection is lost during a prepare that takes effect. The prepare may have been waiting for a
+ * synchronous standby, which then lacks the branch. So the branch must not count as a yes-vote. */
 static void prepared_behind_a_lost_connection_is_rolled_back (void **state)
 {
     world_t *world = *state;

@@ -1,5 +1,5 @@
 /*
- * test_config.c - the configuration file: what is accepted, and every way to be wrong.
+ * test_config.c - valid configuration files, and every kind of mistake in them.
  */
 #include "config.h"
 
@@ -201,7 +201,7 @@ static void test_missing (void **state)
     s_refuse_at (GOOD "rm\n    Bank\n        plugin = x\n", ":4: rm/Bank", "a-z, 0-9");
 }
 
-/* What zconfig would take silently, or refuse without telling where. */
+/* zconfig would accept these lines silently, or refuse them without a line number. */
 static void test_lines_that_are_not_zpl (void **state)
 {
     (void) state;

@@ -144,7 +144,8 @@ static void test_clocks_and_random (void **state)
 
 /* --- reports -------------------------------------------------------------------------- */
 
-/* What report writes to stderr; in a child, since it may say where it is started. */
+/* Returns the text that report () writes to stderr. It runs in a child, because the format depends on the
+ * environment variable JOURNAL_STREAM. */
 static char *s_capture (bool journal, void (*report) (void))
 {
     static char text[65536];
@@ -355,7 +356,8 @@ static void test_stops_before_the_thread_goes_on (void **state)
     close (s_passed[1]);
 }
 
-/* The test makes something happen while it sleeps: what it had passed before does not count. */
+/* If both a stop point and a kill point are armed, passes of the kill point count only after the stop. A test
+ * can so change something while the process is stopped, and have it killed afterwards. */
 static void test_stop_first_and_then_kill (void **state)
 {
     (void) state;

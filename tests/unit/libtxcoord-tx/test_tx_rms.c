@@ -147,7 +147,7 @@ static int s_setup (void **unused)
 /* --- XA switches that do what they are told ------------------------------------------------- */
 
 static struct {
-    int open, close; /* what xa_open and xa_close give */
+    int open, close; /* return codes of xa_open and xa_close */
     unsigned opened, closed;
     int rmid;
 } s_xa;
@@ -372,7 +372,7 @@ static void every_thread_has_its_own (void **unused)
     assert_int_equal (pthread_create (&thread, NULL, s_other_thread, conn), 0);
     assert_int_equal (pthread_join (thread, NULL), 0);
     assert_int_equal (s_opened, 2);
-    assert_int_equal (s_closed, 1); /* it ends with its thread */
+    assert_int_equal (s_closed, 1); /* The other thread's connection was closed when that thread exited. */
     assert_int_equal (tx_world_state(), 3);
 }
 
@@ -440,7 +440,8 @@ static void a_switch_that_does_not_open_is_told (void **unused)
     assert_int_equal (s_xa.opened + s_xa.closed, 0);
 }
 
-/* What could be closed is closed, and is opened anew if the thread goes on; it may close once more. */
+/* If xa_close fails, tx_close still closes the other resource managers. The thread can go on, which opens
+ * them again, and can repeat tx_close. */
 static void a_switch_that_does_not_close_is_told (void **unused)
 {
     (void) unused;

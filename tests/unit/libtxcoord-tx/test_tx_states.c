@@ -26,7 +26,7 @@
 
 static int s_info (void)
 {
-    int rc = tx_info (NULL); /* which is not an error */
+    int rc = tx_info (NULL); /* 1 means "in a transaction", which is not an error. */
     return rc == 1 ? TX_OK : rc;
 }
 static int s_return_completed (void)
@@ -69,9 +69,9 @@ static int s_timeout_nonsense (void)
 typedef struct cell {
     const char *what;
     int (*call) (void);
-    int connect, begin, commit, rollback, outcome; /* what the client library gives */
-    bool ended;                                    /* that is for good */
-    int rc;                                        /* what the function gives where it is allowed */
+    int connect, begin, commit, rollback, outcome; /* results of the client library's functions */
+    bool ended;                                    /* the result of commit is final */
+    int rc;                                        /* the expected result in the states that allow the call */
     int next[5];                                   /* from S0 to S4; -1: TX_PROTOCOL_ERROR, the same state */
 } cell_t;
 
@@ -119,12 +119,13 @@ static const cell_t s_cells[] = {
     {.what = "tx_commit", .call = tx_commit, .commit = TXC_ROLLED_BACK, .rc = TX_ROLLBACK, .next = ENDED},
     {.what = "tx_commit", .call = tx_commit, .commit = TXC_MIXED, .rc = TX_MIXED, .next = ENDED},
     {.what = "tx_commit", .call = tx_commit, .commit = TXC_HAZARD, .rc = TX_HAZARD, .next = ENDED},
-    /* not known, for longer than it may take; refused; nothing happened; somebody ended it behind our back */
+    /* The following rows are commits whose outcome stays unknown, that are refused, that never started, or
+     * whose transaction has already ended. */
     {.what = "tx_commit", .call = tx_commit, .commit = TXC_UNKNOWN, .rc = TX_FAIL, .next = NOT_ENDED},
     {.what = "tx_commit",
      .call = tx_commit,
      .commit = TXC_UNKNOWN,
-     .ended = true, /* nobody can tell any more */
+     .ended = true, /* the outcome can no longer be found out */
      .rc = TX_HAZARD,
      .next = ENDED},
     {.what = "tx_commit",
@@ -176,7 +177,7 @@ static const cell_t s_cells[] = {
     {.what = "tx_rollback",
      .call = tx_rollback,
      .rollback = TXC_EPROTO,
-     .outcome = TXC_PENDING, /* it leaves the transaction all the same */
+     .outcome = TXC_PENDING, /* The thread leaves the transaction although the outcome is pending. */
      .rc = TX_HAZARD,
      .next = ENDED},
 };
@@ -271,7 +272,8 @@ static void an_unknown_outcome_becomes_known (void **unused)
     tx_script.commit = TXC_UNKNOWN;
     assert_int_equal (tx_commit(), TX_FAIL);
     assert_int_equal (tx_close(), TX_PROTOCOL_ERROR);
-    /* It may have been committed: that a rollback was not confirmed says nothing. */
+    /* The transaction may have been committed, so an unconfirmed rollback must not be reported as a
+     * rollback. */
     tx_script.rollback = TXC_ETIMEDOUT;
     tx_script.outcome = TXC_OK;
     assert_int_equal (tx_rollback(), TX_COMMITTED);
@@ -281,7 +283,8 @@ static void an_unknown_outcome_becomes_known (void **unused)
     assert_int_equal (tx_commit(), TX_FAIL);
     tx_script.rollback = TXC_EPROTO;
     tx_script.outcome = TXC_UNKNOWN;
-    assert_int_equal (tx_rollback(), TX_HAZARD); /* who does not want to wait leaves it so */
+    /* A thread that does not want to wait for the outcome can leave the transaction with tx_rollback. */
+    assert_int_equal (tx_rollback(), TX_HAZARD);
     assert_int_equal (tx_world_state(), 1);
     tx_world_reach (3);
     tx_script.commit = TXC_UNKNOWN;
@@ -351,7 +354,8 @@ static void every_thread_has_a_state_of_its_own (void **unused)
     pthread_t thread;
     assert_int_equal (pthread_create (&thread, NULL, s_other_thread, NULL), 0);
     assert_int_equal (pthread_join (thread, NULL), 0);
-    assert_int_equal (tx_seen.transactions, 1); /* what a thread leaves open goes with it */
+    /* The other thread's open transaction was destroyed when that thread exited. */
+    assert_int_equal (tx_seen.transactions, 1);
     assert_int_equal (tx_world_state(), 3);
     assert_int_equal (tx_commit(), TX_OK);
     assert_int_equal (tx_close(), TX_OK);
@@ -394,7 +398,8 @@ static void a_wrong_configuration_is_told (void **unused)
     }
     tx_world_reach (0);
     unlink (tx_world_file);
-    assert_int_equal (tx_open(), TX_FAIL); /* it was named */
+    /* A missing file is an error, because the environment names it explicitly. */
+    assert_int_equal (tx_open(), TX_FAIL);
     assert_non_null (strstr (txc_xopen_reason(), tx_world_file));
     tx_world_configure (TX_WORLD_CONFIG);
     assert_int_equal (tx_open(), TX_OK);

@@ -1,6 +1,6 @@
 /*
- * tx_world.h - programs of tx.h with a client library that does what it is told, so that every result that it
- * can give comes up.
+ * tx_world.h - runs the TX library on a scripted client library, so that tests can produce every result of
+ * the real one.
  */
 #ifndef UNIT_TX_WORLD_H
 #define UNIT_TX_WORLD_H
@@ -19,14 +19,14 @@ struct txc_tx {
     char gtrid[40];
 };
 
-/* What the library's functions give. */
+/* The results that the client library's functions return. */
 typedef struct tx_world_script {
     int connect, begin, commit, rollback, outcome;
-    bool ended; /* what commit gave is for good */
+    bool ended; /* the result of commit is final */
 } tx_world_script_t;
 extern tx_world_script_t tx_script;
 
-/* What they were called with. */
+/* The calls that the client library has received. */
 typedef struct tx_world_seen {
     unsigned clients, transactions; /* alive */
     unsigned begun;
@@ -39,10 +39,10 @@ extern tx_world_seen_t tx_seen;
 /* The one XA switch that there is. */
 typedef struct tx_world_xa {
     const struct xa_switch_t *xa; /* NULL: there is none */
-    int enlist;                   /* what txc_tx_enlist_xa gives; TXC_ERMFAIL: once */
-    int rmid;                     /* that it is called with */
+    int enlist;                   /* the result of txc_tx_enlist_xa; TXC_ERMFAIL is returned only once */
+    int rmid;                     /* of the last call of txc_tx_enlist_xa */
     unsigned enlisted;
-    int outside; /* 0, or its rmid: it has registered for work outside of transactions */
+    int outside; /* the rmid, while the switch is registered for work outside of a transaction; else 0 */
 } tx_world_xa_t;
 extern tx_world_xa_t tx_xa;
 

@@ -38,7 +38,7 @@ static int s_setup_asking (void **state)
     return s_client ? 0 : -1;
 }
 
-/* The client asks for everything once: what the peer counts is what the test did. */
+/* Sets up a client that never repeats a request, so that the peer's counts equal the test's calls. */
 static int s_setup (void **state)
 {
     patience_ms = LATE_MS;
@@ -318,7 +318,7 @@ static void test_lost_answer (void **state)
     fake_peer_set_outcome (s_peer, TXC_PENDING, "");
     txc_tx_t *tx = s_begin_two();
     assert_int_equal (txc_tx_commit_async (tx), TXC_OK);
-    assert_int_equal (txc_tx_commit_within (tx, 1), TXC_EPROTO); /* it is under way */
+    assert_int_equal (txc_tx_commit_within (tx, 1), TXC_EPROTO); /* The commit is already running. */
     while (s_counts().commits < 2)
         assert_int_equal (txc_tx_commit_poll (tx), TXC_PENDING);
     fake_peer_set_outcome (s_peer, TXC_OK, "");
@@ -441,7 +441,9 @@ static void test_client_goes_first (void **state)
     assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_OK);
     txc_client_destroy (&client);
     assert_null (client);
-    while (s_counts().rollbacks == 0) /* on a socket of its own, and nobody waits for its answer */
+    /* The rollback goes to the agent on a separate socket, and txc_client_destroy does not wait for the
+     * answer. */
+    while (s_counts().rollbacks == 0)
         poll (NULL, 0, 5);
     assert_int_equal (s_counts().rollbacks, 1);
     assert_int_equal (s_counts().closed, 1);
@@ -471,7 +473,7 @@ static void test_join (void **state)
     assert_int_equal (txc_tx_reattach (tx, back), TXC_OK);
     assert_int_equal (txc_tx_commit (tx), TXC_OK);
     assert_int_equal (txc_client_outcome (other, txc_tx_gtrid (tx), 1000),
-                      TXC_OK); /* whoever joined may ask */
+                      TXC_OK); /* A process that has joined the transaction may query the outcome. */
     txc_tx_destroy (&tx);
     free (ticket);
     free (back);

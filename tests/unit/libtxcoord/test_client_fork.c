@@ -35,7 +35,8 @@ static int s_setup (void **state)
 {
     (void) state;
     s_peer = fake_peer_new (s_endpoint);
-    patience_ms = LATE_MS; /* it asks for everything once, as its children do */
+    /* Neither this client nor its children repeat a request, so the peer's counts are exact. */
+    patience_ms = LATE_MS;
     s_client = txc_client_new (s_endpoint, &(txc_client_options_t){.connect_timeout_ms = LATE_MS});
     return s_client ? 0 : -1;
 }
@@ -70,7 +71,8 @@ static void *s_transfers (void *arg)
     return NULL;
 }
 
-/* What a child does with its parent's client and transaction; 0 if it is right. */
+/* Runs in the child: the parent's transaction must be refused, and the inherited client must work. Returns 0
+ * on success. */
 static int s_child (txc_tx_t *parents)
 {
     if (txc_tx_exec (parents, "a", "x", 0, NULL, NULL) != TXC_EFORKED ||

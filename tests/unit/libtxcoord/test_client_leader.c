@@ -27,7 +27,7 @@ static txc_client_t *s_client;
 
 /* --- the group ------------------------------------------------------------------- */
 
-/* Number leader leads the first n; whoever runs knows. */
+/* Tells all running peers that the first n form a group, led by replica number `leader`. */
 static void s_lead (uint32_t leader, uint32_t n)
 {
     for (int i = 0; i < REPLICAS; i++)
@@ -74,7 +74,8 @@ static void s_connect (int first, int last)
     assert_non_null (s_client);
 }
 
-/* It doubts nobody, and asks for everything once. */
+/* Connects a client that waits long for answers, and so neither repeats a request nor tries another
+ * replica. */
 static void s_connect_patiently (int first, int last)
 {
     patience_ms = PATIENCE_MS;
@@ -167,7 +168,8 @@ static void commit_outlives_its_leader (void **state)
     s_fail_over (2);
 }
 
-/* It was told of one replica, and learnt of the others from it. */
+/* The client is configured with one replica. It must learn the others from that one, to survive its
+ * failure. */
 static void members_are_learnt_from_a_leader_that_is_well (void **state)
 {
     (void) state;

@@ -331,7 +331,8 @@ static void test_many_threads (void **state)
         s_check_many_threads (i == 0 ? 5 : 0);
 }
 
-/* Sending consumed the signal of what arrived: whoever sends has to look. */
+/* Sending on a socket can consume the signal that an answer has arrived. The sending thread must therefore
+ * check for answers itself. */
 static void test_signal_taken_away (void **state)
 {
     (void) state;

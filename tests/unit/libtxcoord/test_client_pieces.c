@@ -91,8 +91,8 @@ static void test_retryable (void **state)
     assert_false (txc_error_is_retryable (NULL));
 }
 
-/* Error numbers of MariaDB's and MySQL's client libraries.  Only a server that is away can be there later;
- * what a program does wrong (2014: it has not read a whole result), it does wrong again. */
+/* These are the error numbers of the client libraries of MariaDB and MySQL. A retry helps only if the server
+ * was unreachable. A mistake of the program, such as an unread result (2014), would happen again. */
 static void test_client_errors_are_retryable_only_for_a_lost_server (void **state)
 {
     (void) state;

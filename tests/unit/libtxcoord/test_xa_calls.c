@@ -74,7 +74,7 @@ static void start_begins_or_does_not (void **state)
     }
 }
 
-/* What xa_end says: the branch can go on, is to be rolled back (which is done), or nothing is known. */
+/* The result of xa_end decides whether the branch is prepared, is rolled back, or has an unknown state. */
 static void end_lets_it_prepare_or_not (void **state)
 {
     (void) state;
@@ -102,7 +102,8 @@ static void prepare_votes (void **state)
         xa_branch_t *branch = s_begun (plain);
         script->prepare = code;
         bool over = code == XA_OK || code == XA_RDONLY || s_is_rollback (code);
-        bool can_tell = code != XAER_RMFAIL && code != XAER_NOTA; /* what became of it */
+        /* Whether the state of the branch can be found out. */
+        bool can_tell = code != XAER_RMFAIL && code != XAER_NOTA;
         int expected = code == XA_OK       ? TXC_CALLED_DONE
                        : code == XA_RDONLY ? TXC_CALLED_READ_ONLY
                        : can_tell          ? TXC_CALLED_NEVER
@@ -114,8 +115,8 @@ static void prepare_votes (void **state)
     }
 }
 
-/* It answered that it did not prepare, or commit; that is believed only if the branch was there to be rolled
- * back. */
+/* The resource manager answers a prepare or a commit with an error. The branch counts as rolled back only if
+ * the following xa_rollback confirms this. */
 static void what_was_refused_is_rolled_back_for_sure_or_not (void **state)
 {
     (void) state;
@@ -132,7 +133,7 @@ static void what_was_refused_is_rolled_back_for_sure_or_not (void **state)
         }
 }
 
-/* What was never asked to commit has not. */
+/* If xa_end fails, xa_commit is never called, so the branch is certainly not committed. */
 static void a_lost_resource_manager_has_not_committed_what_it_was_not_asked_to (void **state)
 {
     (void) state;
@@ -151,7 +152,7 @@ static void commit_and_rollback_of_the_prepared (void **state)
         xa_branch_t *branch = s_begun (plain);
         assert_int_equal (s_call (branch, TXC_CALL_PREPARE), TXC_CALLED_DONE);
         script->commit = script->rollback = code;
-        /* Only a resource manager that failed leaves it open whether it was done. */
+        /* Only XAER_RMFAIL leaves it unknown whether the call took effect. */
         int not_done = code == XAER_NOTA     ? TXC_CALLED_ABSENT
                        : code == XAER_RMFAIL ? TXC_CALLED_UNKNOWN
                                              : TXC_CALLED_REFUSED;
@@ -162,7 +163,8 @@ static void commit_and_rollback_of_the_prepared (void **state)
         assert_int_equal (script->flags, TMNOFLAGS);
         assert_int_equal (s_call (branch, TXC_CALL_ROLLBACK),
                           code == XA_OK || s_is_rollback (code) ? TXC_CALLED_DONE : not_done);
-        assert_int_equal (script->forgets, 0); /* the agent has it forgotten when it is on record */
+        /* Calling xa_forget is left to the agent, which does so after the heuristic outcome is logged. */
+        assert_int_equal (script->forgets, 0);
         xa_branch_release (branch);
     }
 }
@@ -251,12 +253,13 @@ static void who_registers_takes_part (void **state)
     assert_int_equal (xid.formatID, s_name.format_id);
     assert_memory_equal (xid.data, s_name.gtrid, strlen (s_name.gtrid));
     assert_int_equal (ax_reg (RMID, &xid, TMNOFLAGS), TMER_PROTO);
-    assert_int_equal (ax_unreg (RMID, TMNOFLAGS), TMER_PROTO); /* it ends with its branch */
+    /* A registration for a branch ends with the branch, not by ax_unreg. */
+    assert_int_equal (ax_unreg (RMID, TMNOFLAGS), TMER_PROTO);
     assert_int_equal (s_call (branch, TXC_CALL_PREPARE), TXC_CALLED_DONE);
     assert_int_equal (script->ends, 1);
     assert_int_equal (script->prepares, 1);
     assert_int_equal (ax_reg (RMID, &xid, TMNOFLAGS), TM_OK);
-    assert_int_equal (xid.formatID, -1); /* what comes behind is no part of it */
+    assert_int_equal (xid.formatID, -1); /* Work after the prepare is not part of the branch. */
     assert_int_equal (ax_unreg (RMID, TMNOFLAGS), TM_OK);
     assert_int_equal (s_call (branch, TXC_CALL_COMMIT), TXC_CALLED_DONE);
     xa_branch_release (branch);

@@ -95,7 +95,7 @@ static uint64_t s_append (log_t *log, uint32_t kind, const char *text, bool forc
     return lsn;
 }
 
-/* What a replay shows, as text: "lsn:kind:bytes " for each. */
+/* The replayed entries as text: "lsn:kind:bytes " for each. */
 typedef struct s_seen {
     char text[4096];
     size_t used;
@@ -238,7 +238,7 @@ static void test_checkpoint_bounds_size (void **state)
     s_folder_destroy (folder);
 }
 
-/* keep: entries before the checkpoint that it does not cover are replayed behind it. */
+/* A checkpoint can keep earlier entries that it does not cover. They are replayed after the checkpoint. */
 static void test_checkpoint_keeps (void **state)
 {
     (void) state;
@@ -596,7 +596,7 @@ static void test_bad_folders (void **state)
     s_folder_destroy (folder);
 }
 
-/* What an operator may well write: a million bytes. */
+/* An operator may configure a segment size that is not a multiple of the block size. It is rounded up. */
 static void test_a_size_of_any_number_of_bytes (void **state)
 {
     (void) state;

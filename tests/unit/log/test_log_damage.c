@@ -129,7 +129,8 @@ static void test_flipped_bit_in_the_middle (void **state)
     }
 }
 
-/* The last group has nobody to vouch for it after a crash: it is cut.  After an orderly end it is refused. */
+/* After a crash, damage in the last group looks like a torn write, so the group is cut off. After an orderly
+ * close, the same damage makes the log refuse to open. */
 static void test_flipped_bit_at_the_end (void **state)
 {
     (void) state;
@@ -170,8 +171,8 @@ static void test_hole_in_unforced_groups (void **state)
     fake_disk_destroy (&disk);
 }
 
-/* The same over the end of a segment: what is wiped in the next one is wiped for good, though nothing else is
- * written there before the next crash. */
+/* As above, but the groups after the hole reach into the next segment. Their erasure must be durable, even if
+ * nothing else is written to that segment before the next crash. */
 static void test_wiped_is_durable (void **state)
 {
     (void) state;
@@ -233,7 +234,8 @@ static void test_checkpoint_over_segments (void **state)
     fake_disk_destroy (&disk);
 }
 
-/* What a killed process only wrote is forced before it is shown: a crash afterwards does not take it back. */
+/* A killed process leaves entries that were written but not synced. The next process must sync them before
+ * the replay, so that a later crash cannot take replayed entries back. */
 static void test_replayed_is_durable (void **state)
 {
     (void) state;
@@ -273,8 +275,8 @@ static void s_begin_with_failing_sync (fake_disk_t *disk, uint32_t n)
     fake_disk_faults (disk)->sync_in = 0;
 }
 
-/* A process was killed after it had given a segment its name, and before it had forced that: who finds the
- * segment must not rely on it before it has. */
+/* A process is killed after it has named a segment, and before it has synced the folder. The next process
+ * must sync the folder before it relies on that segment. */
 static void test_name_of_a_segment_that_was_found_is_durable (void **state)
 {
     (void) state;
@@ -387,8 +389,8 @@ static void s_cut (store_t *store)
     assert_false (store_is_checkpointing (store));
 }
 
-/* Many laps through few files: what an earlier lap left is never read, though it lies where the next group
- * will. */
+/* The log reuses a few files many times. Old content must never be read as entries, although it lies exactly
+ * where the next group would be. */
 static void test_earlier_laps (void **state)
 {
     (void) state;
@@ -453,7 +455,8 @@ static void test_entry_that_holds_a_group (void **state)
     assert_int_equal (store_write (store), TXC_OK);
     store_abandon (&store);
     fake_disk_kill (disk);
-    s_flip (disk, "000.seg", 11 * 4096); /* its own header is torn: the reader looks into it */
+    /* Damage the header of the outer group, so that the reader searches its content for groups. */
+    s_flip (disk, "000.seg", 11 * 4096);
     store = s_must_open (disk);
     assert_int_equal (s_replay (store).last, 10);
     store_abandon (&store);

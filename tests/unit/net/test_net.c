@@ -28,7 +28,7 @@
 
 enum { PATIENCE_MS = 60000 };
 
-/* What a visit saw. */
+/* The messages that a receiver has seen. */
 typedef struct s_seen {
     net_t *net;
     unsigned messages;
@@ -432,7 +432,7 @@ static void test_a_peer_that_does_not_speak_zeromq (void **state)
 
 /* --- lost peers, bounds ------------------------------------------------------------ */
 
-/* A peer that went away: messages to it are dropped and counted, its route is forgotten. */
+/* After a peer has gone, messages to it are dropped and counted, and the route is forgotten. */
 static void test_a_peer_that_is_gone (void **state)
 {
     (void) state;
@@ -455,7 +455,7 @@ static void test_a_peer_that_is_gone (void **state)
     net_destroy (&seen.net);
 }
 
-/* Nobody reads: what waits is bounded, and sending never blocks. */
+/* If no peer takes the messages, the queue stays bounded and sending never blocks. */
 static void test_a_peer_that_does_not_read (void **state)
 {
     (void) state;
@@ -498,8 +498,8 @@ static void test_a_peer_that_does_not_read_large_frames (void **state)
     net_destroy (&client);
 }
 
-/* What waits from a peer is bounded, and the peer hangs up meanwhile.  ZeroMQ's heartbeats ended the process.
- */
+/* A peer fills the receive queue and hangs up. With ZeroMQ's own heartbeats turned on, this aborted the
+ * process. */
 static void test_a_peer_that_fills_the_queue_and_leaves (void **state)
 {
     (void) state;
@@ -509,7 +509,8 @@ static void test_a_peer_that_fills_the_queue_and_leaves (void **state)
     net_config_t config = {.queue = QUEUE};
     s_seen_t server = {.net = s_listen (endpoint, NULL)}, client = {.net = net_new (&config)};
     uint64_t route = net_connect_fresh (client.net, endpoint, NULL);
-    while (server.messages == 0) { /* what is sent before there is a connection is dropped */
+    /* Messages are dropped until the connection is up, so repeat the first one. */
+    while (server.messages == 0) {
         s_send (client.net, route, 1);
         net_flush (client.net);
         net_poll (server.net, NULL, NULL, 0, 20);

@@ -1,5 +1,5 @@
 /*
- * test_net_keys.c - keys on TCP connections: who may connect, the keyring, revocation, replaced keys.
+ * test_net_keys.c - keys on TCP connections: admission, the keyring, revocation, and replaced keys.
  */
 #include "config.h"
 
@@ -34,7 +34,7 @@ typedef struct s_world {
     char answerer[AGENT_NAME_MAX + 1]; /* the same for the last answer */
 } s_world_t;
 
-/* What a client waits for. */
+/* The echo that a client waits for. */
 typedef struct s_echo {
     s_world_t *world;
     net_t *client;
@@ -429,7 +429,7 @@ static bool s_may (role_t role, role_t to, const msg_t *message)
     return role_refuses (&sender, to, message) == NULL;
 }
 
-/* A new message needs a row in the table; until then nobody may send it. */
+/* Each message type needs a row in the table of roles. Without one, no role may send that message. */
 static void test_every_message_has_a_role (void **state)
 {
     (void) state;
@@ -456,7 +456,8 @@ static void test_agents_speak_for_their_own (void **state)
     msg_t vote = {.type = MSG_VOTE, .rm = "other"}, ask = {.type = MSG_TERMINATE, .rm = "other"};
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &vote));
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &ask));
-    assert_true (s_may (ROLE_AGENT, ROLE_AGENT, &ask)); /* it names the branch of the agent that it asks */
+    /* Between agents, the message names the receiver's resource manager, not the sender's. */
+    assert_true (s_may (ROLE_AGENT, ROLE_AGENT, &ask));
     /* A false cursor or marker would make the leader reject its log for another agent's database. */
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &(msg_t){.type = MSG_SWEEP_REQUEST, .rm = "other"}));
     assert_true (s_may (ROLE_AGENT, ROLE_REPLICA, &(msg_t){.type = MSG_SWEEP_REQUEST, .rm = "mine"}));

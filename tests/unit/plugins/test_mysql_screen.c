@@ -1,8 +1,8 @@
 /*
- * test_mysql_screen.c - which SQL a MariaDB branch may run: the words that
- * decide, and texts that end in the middle of anything.
+ * test_mysql_screen.c - the screening of SQL for MariaDB branches: the keywords that decide, and texts that
+ * are cut off at any point.
  *
- * What a real server makes of the same texts is in tests/plugins/mysql/my_guard.c.
+ * tests/plugins/mysql/my_guard.c runs such texts on a real server.
  */
 #include "config.h"
 
@@ -19,7 +19,7 @@
 
 static my_verdict_t s_screen (const char *sql)
 {
-    /* Of exactly its size, so that a sanitizer sees each byte read behind its end. */
+    /* The copy has the exact size, so that a sanitizer detects every read past the end. */
     size_t size = strlen (sql);
     char *copy = malloc (size + 1);
     assert_non_null (copy);

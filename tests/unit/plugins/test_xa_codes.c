@@ -26,7 +26,8 @@ typedef struct line {
     int heuristic; /* ANY: the code itself */
 } line_t;
 
-/* What a function may give by the specification; other codes are a vendor's mistakes, see s_mistake. */
+/* The codes that the specification allows for each function. Any other code is a vendor's mistake; see
+ * s_mistake_is_harmless. */
 static const line_t s_lines[] = {
     {XA_FN_OPEN, XA_OK, XA_OK, TXC_RM_OK, 0},
     {XA_FN_OPEN, XAER_ASYNC, XAER_ASYNC, TXC_RM_LOST, 0},
@@ -93,8 +94,8 @@ static const line_t *s_line (xa_function_t function, int rc)
     return NULL;
 }
 
-/* What the specification does not allow a function to give must never pass for success, nor for an outcome.
- */
+/* A code that the specification does not allow for a function must never count as success or as an
+ * outcome. */
 static bool s_mistake_is_harmless (xa_function_t function, txc_rm_status_t status)
 {
     if (function == XA_FN_RECOVER)

@@ -21,7 +21,7 @@ enum { REPLICAS = 3, SOON_MS = 1000, LATE_MS = 20000 };
 
 static char s_folder[] = "/tmp/txc-admin-XXXXXX";
 static char s_endpoints[REPLICAS][64];
-static char s_named[REPLICAS][320]; /* what a replica answers that names this one as the leader */
+static char s_named[REPLICAS][320]; /* s_named[i]: an answer that names replica i as the leader */
 static fake_peer_t *s_peers[REPLICAS];
 static errinfo_t s_error;
 
@@ -150,7 +150,9 @@ static void who_is_not_ready_is_asked_again (void **state)
     unsigned others;
     uint32_t timeout_ms = SOON_MS;
     int code;
-    do { /* who is silent for half of the time is passed over */
+    /* On a slow machine, the first replica can stay silent for so long that the tool turns to the second. The
+     * loop then tries a longer time-out. */
+    do {
         others = s_asked (1);
         code = s_ask (2, timeout_ms);
         timeout_ms *= 2;

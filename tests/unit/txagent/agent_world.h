@@ -44,7 +44,7 @@ typedef struct world {
     marker_t due;     /* is swept while the agent's cursor is behind `to`; kind 0: none */
 } world_t;
 
-/* The variable parts of the agent's configuration.  Each line has its indentation and its newline. */
+/* The variable parts of the agent's configuration. Each line must include indentation and a newline. */
 typedef struct world_config {
     const char *agent, *rm; /* further lines for these sections; NULL: none */
     bool journal;

@@ -304,7 +304,8 @@ static void test_cancel_on_demand (void **state)
     s_close (&f);
 }
 
-/* The connection is lost while a PREPARE is on its way.  Its session is ended first, so it never prepares. */
+/* The connection is lost while a PREPARE is on the way. The pool must end the old session first, so that the
+ * late PREPARE never runs. */
 static void test_lost_in_prepare_is_fenced (void **state)
 {
     (void) state;

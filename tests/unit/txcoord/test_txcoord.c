@@ -1,5 +1,6 @@
 /*
- * test_txcoord.c - the coordinator's configuration table against its sample and its manual; the crash points.
+ * test_txcoord.c - compares the coordinator's configuration table with the sample file and the manual page,
+ * and tests the crash points.
  */
 #include "config.h"
 
@@ -152,7 +153,8 @@ static void s_check_replica (const char *coordinator, const char *group, uint32_
 static void test_where_a_replica_is_reached (void **state)
 {
     (void) state;
-    s_check_replica ("", "", 0, ""); /* it listens everywhere, and nobody said what that means */
+    /* By default the replica listens on all addresses, so it has no single endpoint to advertise. */
+    s_check_replica ("", "", 0, "");
     s_check_replica ("    listen = tcp://127.0.0.1:7401\n", "", 0, "");
     s_check_replica ("    advertise = tcp://db1:7400\n", "", 0, "tcp://db1:7400");
     s_check_replica ("    replica = 2\n", THREE, 3, "tcp://10.0.0.2:7400");
@@ -161,7 +163,7 @@ static void test_where_a_replica_is_reached (void **state)
                      "tcp://db4:7400");
 }
 
-/* What all replicas must have alike, and nothing else. */
+/* The digest covers the settings that must be equal on all replicas, and no others. */
 static void test_settings_that_must_be_alike (void **state)
 {
     (void) state;

@@ -301,7 +301,7 @@ static bool s_decode (const uint8_t *bytes, size_t size, bool journal)
     bool good =
         journal ? journal_codec.decode (copy, size, &entry) : record_codec.decode (copy, size, &record);
     uint8_t again[RECORD_MAX];
-    if (good) /* what is believed can be written again */
+    if (good) /* Every record that the decoder accepts must be encodable again. */
         assert_true (journal ? journal_codec.encode (&entry, again) : record_codec.encode (&record, again));
     free (copy);
     return good;

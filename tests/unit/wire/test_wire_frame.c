@@ -1,4 +1,4 @@
-/* src/wire: every message comes out of a frame as it went in, within its bounds. */
+/* src/wire: every message survives encoding and decoding unchanged, and stays within the size limits. */
 #include "../test.h"
 
 #include "base/version.h"

@@ -132,7 +132,7 @@ static void s_every_truncation_is_refused (void **state)
             assert_int_equal (s_read (bytes, size), TXC_OK);
             for (size_t cut = 0; cut < size; cut++) {
                 int rc = s_read (bytes, cut);
-                /* What is left of two bytes is a frame without messages. */
+                /* The first two bytes alone are a valid frame without messages. */
                 assert_true (cut == 2 ? rc == TXC_OK && s_harness->visited == 0 : rc != TXC_OK);
             }
             free (bytes);

@@ -97,7 +97,7 @@ static int s_unpack (const Txcoord__Statement *wire)
     return rc;
 }
 
-/* A size that lies about its data would have a plugin read beyond it. */
+/* A size that does not match the data would make a plugin read past the end of the buffer. */
 static void s_values_must_agree_with_their_sizes (void **state)
 {
     (void) state;
@@ -206,7 +206,7 @@ static void s_result_without_columns (void **state)
     rows_builder_destroy (&builder);
 }
 
-/* PostgreSQL's SELECT FROM: what it found is how many. */
+/* PostgreSQL allows SELECT FROM without columns. The number of rows is then the whole result. */
 static void s_rows_without_columns_are_counted (void **state)
 {
     (void) state;

@@ -424,7 +424,7 @@ static void s_fill_hello (wire_sample_t *self)
     m->body = s_body();
 }
 
-/* AGENT_WELCOME's agent is not sent: whoever is welcomed knows its own name. */
+/* The field `agent` of AGENT_WELCOME is not sent, because the receiver knows its own name. */
 static void s_fill_welcome (wire_sample_t *self)
 {
     msg_t *m = &self->message;

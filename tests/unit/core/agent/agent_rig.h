@@ -37,8 +37,7 @@ int rig_teardown (void **state);
 /* Starts an agent from the journal, in place of the one before.  Its first RECOVER is waiting. */
 void rig_start (rig_t *self);
 
-/* Starts an agent, and brings it to the point at which it serves its database and the leader has accepted
- * that. */
+/* Starts an agent, and runs it until the leader has accepted the agent for the database. */
 void rig_serve (rig_t *self);
 
 int rig_event (rig_t *self, agent_event_t event);
@@ -79,7 +78,7 @@ void rig_drop_messages (rig_t *self);
 /* Returns the oldest waiting item of this kind, or NULL. */
 const work_t *rig_work (const rig_t *self, work_op_t op);
 
-/* Removes the oldest item of this kind, which must exist, and returns it without its body. */
+/* Removes and returns the oldest item of this kind, which must exist. The result has no body. */
 work_t rig_take_work (rig_t *self, work_op_t op);
 
 /* Answers the oldest item of the kind done.op. */
@@ -109,7 +108,7 @@ void rig_find (rig_t *self, const branch_id_t *id);
 /* Delivers PHASE2_COMMIT or PHASE2_ROLLBACK for a branch with a marker. */
 void rig_decide (rig_t *self, const branch_id_t *id, bool commit);
 
-/* Returns the branch as operators see it.  Its state is NULL if it has ended. */
+/* Returns the operator's view of a branch. The state is NULL if the branch has ended. */
 branch_view_t rig_view (const rig_t *self, const branch_id_t *id);
 
 #endif

@@ -148,7 +148,8 @@ static void a_late_question_does_not_roll_back_a_commit (void **state)
     s_from_peer (rig, MSG_TERMINATE, &id, PEER_NUMBER, VOTE_NONE);
     rig_sync (rig);
     rig_find (rig, &id);
-    s_from_peer (rig, MSG_DECIDED, &id, PEER_NUMBER, VOTE_NO); /* it only repeats the refusal */
+    /* This decision only results from the member's own refusal above, so it must not cause a rollback. */
+    s_from_peer (rig, MSG_DECIDED, &id, PEER_NUMBER, VOTE_NO);
     assert_null (rig_work (rig, WORK_ROLLBACK));
 
     rig_decide (rig, &id, true);

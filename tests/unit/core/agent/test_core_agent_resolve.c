@@ -532,7 +532,7 @@ static void a_found_branch_of_a_closed_session_does_not_wait_for_the_time_out (v
     assert_int_equal (rig_expect (rig, MSG_INQUIRY)->token, id.token);
 }
 
-/* The owner has prepared its branch just before the agent ended its session. */
+/* The owner has prepared the branch just before the agent ended the owner's session. */
 static void a_branch_whose_session_was_ended_still_waits_for_an_outcome (void **state)
 {
     rig_t *rig = *state;

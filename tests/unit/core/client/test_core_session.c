@@ -1,6 +1,6 @@
 /*
- * The application's side: calls that make no sense, tickets that are none, and answers that fit nothing.
- * Each is refused with its own code, and the transaction goes on as if nothing had been.
+ * The application's side: invalid calls, invalid tickets, and answers that match no request. Each is refused
+ * with its own code, and leaves the transaction unchanged.
  */
 #include "../../test.h"
 
@@ -106,7 +106,9 @@ static void a_rollback_under_way_is_not_begun_again_nor_committed (void **state)
     assert_int_equal (s_op (w, OP_ROLLBACK, tx), TXC_EPROTO);
     assert_int_equal (world_commit (w, tx), TXC_EPROTO);
     assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EPROTO);
-    world_pass (w, 60000); /* no branch confirms it, but it was never to be prepared */
+    /* No branch confirms the rollback. The outcome is certain anyway, because no branch was asked to
+     * prepare. */
+    world_pass (w, 60000);
     assert_int_equal (w->codes[rollback], TXC_ROLLED_BACK);
 }
 
@@ -230,7 +232,8 @@ static uint64_t s_move_below_a_statement (world_t *w, uint32_t flags)
     assert_int_equal (world_exec (w, tx, "bank_pg", flags), TXC_PENDING);
     uint64_t statement = w->operation;
     world_pass (w, 1000);
-    assert_int_equal (w->last[MSG_DIRECTORY].type, MSG_DIRECTORY); /* it asks where the agent is */
+    /* The library asks the leader where the agent is now. */
+    assert_int_equal (w->last[MSG_DIRECTORY].type, MSG_DIRECTORY);
     rm_entry_t entry = {.rm = "bank_pg", .agent = "other", .endpoint = "ipc:///elsewhere", .incarnation = 77};
     w->drop = MSG_EXEC; /* The world has only one agent, which would answer for the other one. */
     world_forge (
@@ -250,8 +253,8 @@ static void a_first_statement_follows_its_agent (void **state)
                   .exec_reply = {.origin = sent->exec.origin, .seq = 1},
                   .token = 5};
     strcpy (late.rm, "bank_pg");
-    late.exec_reply.incarnation =
-        76; /* the one before it has begun a branch after all, which nobody will use */
+    /* A late answer of the previous agent, which has begun a branch after all. The library must ignore it. */
+    late.exec_reply.incarnation = 76;
     world_forge (w, 'C', late);
     assert_int_equal (w->codes[statement], TXC_PENDING);
     late.exec_reply.incarnation = 77;
@@ -282,7 +285,8 @@ static void an_agent_that_does_not_serve_it_is_asked_once (void **state)
                      .exec_reply = {.origin = sent->exec.origin, .seq = 1, .code = TXC_ENORM}};
     strcpy (refusal.rm, "bank_pg");
     world_forge (w, 'C', refusal);
-    assert_int_equal (w->codes[statement], TXC_PENDING); /* it went where the directory says now */
+    /* After the first refusal, the library sends the statement again, to the agent now in the directory. */
+    assert_int_equal (w->codes[statement], TXC_PENDING);
     world_forge (w, 'C', refusal);
     assert_int_equal (w->codes[statement], TXC_ENORM);
 }
@@ -447,7 +451,7 @@ static void a_session_opens_by_a_whole_answer_to_its_own_request (void **state)
     uint64_t tx = world_transfer (w);
     forged[0] = real;
     forged[0].session_opened.session++;
-    world_forge (w, 'C', forged[0]); /* it is open: nothing to be opened */
+    world_forge (w, 'C', forged[0]); /* The session is already open, so this answer must be ignored. */
     assert_int_equal (world_commit (w, tx), TXC_OK);
 }
 
@@ -538,7 +542,7 @@ static void pending_is_no_answer_to_a_later_question (void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown (name, world_setup, world_teardown)
 
-/* Its leader could not tell when it was asked, and can by now. */
+/* The leader did not know the outcome at the time of the commit. A later query must get the real outcome. */
 static void who_was_told_unknown_may_ask_again (void **state)
 {
     world_t *w = *state;

@@ -1,6 +1,6 @@
 /*
- * One transaction in several processes: what a ticket may say, and what comes back with it.
- * A second process is played by tickets that the test writes itself.
+ * One transaction in several processes: valid and invalid tickets, and the state that a ticket brings back.
+ * The tests play the second process by writing tickets themselves.
  */
 #include "../../test.h"
 
@@ -119,7 +119,7 @@ static void a_damaged_ticket_is_refused (void **state)
     assert_int_equal (s_give (w, OP_JOIN, 0, huge, 10000), TXC_EINVAL);
     free (huge);
     assert_int_equal (s_join (w, ticket), TXC_OK);
-    assert_int_equal (s_join (w, ticket), TXC_EPROTO); /* it takes part already */
+    assert_int_equal (s_join (w, ticket), TXC_EPROTO); /* This process has already joined the transaction. */
 }
 
 static void a_ticket_of_another_group_is_refused (void **state)
@@ -225,8 +225,9 @@ static void what_the_other_process_did_decides_with (void **state)
     assert_int_equal (s_commit_with (w, HEAD + COUNT, "1"),
                       TXC_ROLLED_BACK); /* a statement that never came */
     assert_int_equal (s_commit_with (w, HEAD + BRANCH + COUNT, "1"), TXC_ROLLED_BACK);
-    assert_int_equal (s_commit_with (w, HEAD + TOKEN, "77"), TXC_ROLLED_BACK); /* it worked elsewhere */
-    assert_int_equal (s_commit_with (w, FLAGS, "1"), TXC_ROLLED_BACK);         /* a statement failed there */
+    /* The other process has used a different branch. */
+    assert_int_equal (s_commit_with (w, HEAD + TOKEN, "77"), TXC_ROLLED_BACK);
+    assert_int_equal (s_commit_with (w, FLAGS, "1"), TXC_ROLLED_BACK);       /* a statement failed there */
     assert_int_equal (s_commit_with (w, HEAD + RM, "bank_xy"), TXC_PENDING); /* a branch that nobody serves */
 }
 

@@ -65,8 +65,8 @@ static void s_the_highest_attempt_decides (void **state)
     assert_int_equal (s_choice (770, yes, 770, no, 0, none), no); /* "all of those are pre-committed" */
 }
 
-/* Every order in which three terminators attempt one after the other, with any majorities and any crash in
- * between: what one has decided no later one undoes. */
+/* Terminators make attempts one after the other, with random majorities, and may crash at any point. No later
+ * terminator may reverse a decision. */
 static void s_what_was_decided_stays (void **state)
 {
     (void) state;

@@ -1,5 +1,5 @@
 /*
- * Deadlocks across resource managers: which reports of waits are one, and what becomes of its transactions.
+ * Deadlocks across resource managers: detection from reported waits, and the fate of the transactions.
  */
 #include "../../test.h"
 
@@ -69,7 +69,8 @@ static void waits_that_were_not_at_once_are_no_cycle (void **state)
     assert_int_equal (s_victims (w), 0);
 }
 
-/* Which one came first nobody knows: one look behind both is needed at each. */
+/* The leader cannot order two reports that arrive at the same time, so they do not prove a cycle. It needs
+ * one later report from each resource manager. */
 static void reports_at_the_same_time_are_repeated (void **state)
 {
     world_t *w = *state;

@@ -1,5 +1,6 @@
 /*
- * The last resource: Intent, its word, and whoever asks for it again.  bank_pg is one here.
+ * The last resource: the Intent record, the resource's answer, and repeated requests for that answer. In
+ * these tests, bank_pg is the last resource.
  */
 #include "../../test.h"
 
@@ -92,7 +93,8 @@ static void nobody_may_have_written_anything (void **state)
     uint64_t tx = world_transfer (w);
     w->status[WORK_PREPARE][PG] = w->status[WORK_PREPARE][MY] = WORK_READ_ONLY;
     assert_int_equal (world_commit (w, tx), TXC_OK);
-    assert_int_equal (world_count (w, "+COMMIT"), 1); /* which closes the Intent */
+    /* The Commit record is still needed, to close the Intent. */
+    assert_int_equal (world_count (w, "+COMMIT"), 1);
 }
 
 static void alone_it_commits_in_one_phase (void **state)
@@ -203,7 +205,8 @@ static void a_new_leader_asks_again (void **state)
     assert_int_equal (world_count (w, "+COMMIT"), 1);
 }
 
-/* It may have committed, and its marker may be gone, by records that an older copy of the log lacks. */
+/* A restored log may lack the records by which the last resource has committed and its marker was swept. So a
+ * "no" from the last resource proves nothing, and an operator must decide. */
 static void its_no_proves_nothing_to_an_older_log (void **state)
 {
     world_t *w = *state;

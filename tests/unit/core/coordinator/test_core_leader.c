@@ -1,5 +1,5 @@
-/* Finding the replica that leads, as a client and as an agent: where each sends what, and to whom it turns.
- */
+/* How clients and agents find the leader: the receivers of their requests, and the replica that they try
+ * next. */
 #include "../../test.h"
 
 #include "core/agent/agent.h"
@@ -43,8 +43,8 @@ static void members_come_first_and_what_was_configured_is_not_forgotten (void **
     assert_false (leader_is (&leader, 0));
     leader_next (&leader);
     assert_string_equal (leader_endpoint (&leader), "tcp://alias:1");
-    leader_learn (&leader, told.not_leader.members,
-                  told.not_leader.n_members); /* whoever answers under another name is still asked there */
+    /* Learning the members again must not move the client away from a configured alias that answers. */
+    leader_learn (&leader, told.not_leader.members, told.not_leader.n_members);
     assert_string_equal (leader_endpoint (&leader), "tcp://alias:1");
     leader_next (&leader);
     assert_string_equal (leader_endpoint (&leader), "tcp://a:1");
@@ -85,7 +85,7 @@ typedef struct s_client {
     uint64_t now_ms;
     unsigned asked;              /* messages to the leader in the last step */
     char whom[ENDPOINT_MAX + 1]; /* where the last one went */
-    int opened;                  /* what the opening came to; TXC_PENDING: nothing yet */
+    int opened;                  /* the result of opening the session; TXC_PENDING: none yet */
 } s_client_t;
 
 static void s_client_step (s_client_t *self, session_event_t event)
@@ -107,7 +107,7 @@ static void s_client_hears (s_client_t *self, msg_t message)
     s_client_step (self, (session_event_t){.op = OP_MESSAGE, .message = &message});
 }
 
-/* Lets time pass until the client asks somebody again; whom. */
+/* Lets time pass until the client sends its next request, and returns the receiver's endpoint. */
 static const char *s_client_asks (s_client_t *self)
 {
     do {
@@ -185,7 +185,8 @@ static void client_does_not_stay_with_one_who_knows_no_leader (void **state)
     session_destroy (&c.session);
 }
 
-/* It knows one endpoint, that of the leader, and learns the others while all is well. */
+/* The client is configured with only the leader's endpoint. It learns the other replicas before the leader
+ * fails. */
 static void client_survives_the_only_replica_that_it_was_told_of (void **state)
 {
     (void) state;
@@ -194,8 +195,8 @@ static void client_survives_the_only_replica_that_it_was_told_of (void **state)
     s_client_open (&c, 3);
     assert_string_equal (session_coordinator_nth (c.session, 2), "tcp://c:1");
     assert_null (session_coordinator_nth (c.session, 3));
-    assert_string_equal (s_client_asks (&c),
-                         "tcp://a:1"); /* the first keepalive is owed to whoever was asked */
+    /* The first keepalive goes to the replica that has opened the session. */
+    assert_string_equal (s_client_asks (&c), "tcp://a:1");
     bool b = false;
     for (int i = 0; i < 8 && !b; i++)
         b = strcmp (s_client_asks (&c), "tcp://b:1") == 0;
@@ -300,7 +301,8 @@ static void agent_registers_everywhere_and_answers_the_leader (void **state)
     s_agent_hears (&a, s_not_leader (2));
     assert_string_equal (agent_leader (a.agent), "tcp://b:1");
     assert_int_equal (s_agent_calls (&a), 4);
-    s_agent_welcome (&a, 1, 3, 3); /* who welcomes leads, whatever others say */
+    /* The sender of a welcome is the leader. Hints from other replicas no longer count. */
+    s_agent_welcome (&a, 1, 3, 3);
     assert_string_equal (agent_leader (a.agent), "tcp://c:1");
     s_agent_hears (&a, s_not_leader (2));
     assert_string_equal (agent_leader (a.agent), "tcp://c:1");
@@ -321,7 +323,8 @@ static void agent_with_one_endpoint_learns_the_others (void **state)
     agent_destroy (&a.agent);
 }
 
-/* A group of one tells no members: it is where it answers. */
+/* A group of one sends no list of members, so the agent must keep the endpoint from which the welcome
+ * came. */
 static void agent_stays_where_it_was_welcomed (void **state)
 {
     (void) state;

@@ -1,4 +1,5 @@
-/* Members of three-phase commits: what an agent may say of a branch, and how long it remembers that. */
+/* Members of three-phase commits: an agent's answers about a branch, and how long the agent remembers
+ * them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +16,7 @@
 
 enum { SOME_NUMBER = 3 * NUMBER_MEMBERS };
 
-/* A transaction with a branch at each resource manager, as its members see it. */
+/* The identifiers of a transaction with one branch at each resource manager. */
 typedef struct s_tx {
     uint64_t number;
     gtrid_t gtrid;
@@ -39,7 +40,8 @@ static s_tx_t s_begin (world_t *world)
     return tx;
 }
 
-/* What a terminator (in the place of the application) asks of the first branch; its answer is in last. */
+/* Sends TERMINATE for the first branch, as a terminator would. Returns the number of answers. The last answer
+ * is in world->last. */
 static unsigned s_terminate (world_t *world, s_tx_t *tx)
 {
     msg_t message = {.type = MSG_TERMINATE, .gtrid = tx->gtrid, .member.number = SOME_NUMBER};
@@ -141,7 +143,7 @@ static void s_a_member_that_kept_its_journal_does_not (void **state)
     assert_false (s_refused (world));
 }
 
-/* The agent has lost its journal, and somebody has rolled one branch back. */
+/* The agent has lost the journal, and one branch was rolled back by hand. The outcome must be "mixed". */
 static void s_a_lost_journal_proves_no_commit (void **state)
 {
     world_t *world = *state;
@@ -205,8 +207,9 @@ static void s_a_refusal_is_journaled_first_and_stays (void **state)
         world_restart_agent (world, false);
     }
     world->trace[0] = '\0';
-    world_commit (world, tx.number);                   /* a leader asks it for its vote */
-    assert_int_equal (world_count (world, "VOTE"), 1); /* of the other branch, which was lost */
+    world_commit (world, tx.number); /* The leader now asks the member that has refused for its vote. */
+    /* Only the other branch, which was lost in the restart, votes. */
+    assert_int_equal (world_count (world, "VOTE"), 1);
     assert_int_not_equal (world->last[MSG_VOTE].vote.vote, VOTE_YES);
     assert_int_equal (world_count (world, "+COMMIT"), 0);
 }
@@ -246,7 +249,8 @@ static void s_an_unknown_branch_of_this_journal_is_refused (void **state)
     unlisted.branches[1] = unlisted.branches[0];
     unlisted.branches[0].token++;
     msg_t message = {.type = MSG_TERMINATE, .gtrid = tx.gtrid, .member.number = SOME_NUMBER};
-    message.token = tx.branches[0].token + 2; /* the message does not list what it asks for */
+    /* The message asks about a branch that is not in its own list of branches. */
+    message.token = tx.branches[0].token + 2;
     message.member.branches = unlisted.branches;
     message.member.n_branches = WORLD_RMS;
     memcpy (message.rm, tx.branches[0].rm, sizeof message.rm);
@@ -300,7 +304,7 @@ static void s_a_checkpoint_keeps_an_outcome_that_came_meanwhile (void **state)
     assert_int_equal (world_count (world, "+COMMIT"), 1);
 }
 
-/* What the leader, whom the agent obeys, says of a branch. */
+/* Returns a message about the branch at `place`, with the epoch of the leader that the agent obeys. */
 static msg_t s_word (const world_t *world, const s_tx_t *tx, int place, msg_type_t type)
 {
     agent_status_t status;
@@ -353,7 +357,7 @@ static void s_close_opened (world_t *world)
                                            .cluster = opened->session_opened.cluster}});
 }
 
-/* What the leader answers a branch in doubt. */
+/* Sends an INQUIRY for the second branch to the leader, and returns the type of the answer. */
 static msg_type_t s_inquire (world_t *world, const s_tx_t *tx, msg_t question)
 {
     question.type = MSG_INQUIRY;
@@ -394,14 +398,15 @@ static void s_behind_the_horizon_the_group_abstains (void **state)
     s_ask_group (world, &late);
     assert_int_equal (world_count (world, "+ELECTED") + world_count (world, "MEMBER_STATE"), 0);
     assert_int_equal (world_count (world, "DECIDED"), 0);
-    s_ask_group (world, &open); /* it stands by what it has granted */
+    /* The group still answers for a transaction for which it has granted a number. */
+    s_ask_group (world, &open);
     assert_true (world_count (world, "MEMBER_STATE") >= 1);
-    /* The only branch of a transaction was not committed without the group, which would know. */
+    /* A transaction with one branch cannot commit without the group, so the group may still roll it back. */
     msg_t only = {.inquiry.only = true};
     assert_int_equal (s_inquire (world, &late, (msg_t){.type = MSG_INQUIRY}), MSG_INQUIRY_PENDING);
     assert_int_equal (s_inquire (world, &open, only), MSG_INQUIRY_PENDING);
     assert_int_equal (s_inquire (world, &late, only), MSG_PHASE2_ROLLBACK);
-    /* What wrote nothing may let its locks go; of what the group stands by it may still hear. */
+    /* A read-only branch is told that the transaction is forgotten, so that it can release its locks. */
     assert_int_equal (s_inquire (world, &late, (msg_t){.inquiry.read_only = true}), MSG_ENDED);
     assert_int_equal (world->last[MSG_ENDED].ended.code, TXC_FORGOTTEN);
 }
@@ -492,7 +497,8 @@ static void s_an_abort_is_answered_after_its_session_is_gone (void **state)
     assert_int_equal (world->last[MSG_OUTCOME].outcome.code, TXC_ROLLED_BACK);
 }
 
-/* Both have voted, the first one that it only read; nobody hears of a decision. */
+/* Returns a transaction whose first branch has voted read-only and whose second has voted yes. No decision
+ * has reached them. */
 static s_tx_t s_vote_and_read (world_t *world)
 {
     world->status[WORK_PREPARE][0] = WORK_READ_ONLY;
@@ -507,7 +513,7 @@ static void s_what_only_read_goes_when_the_group_has_forgotten (void **state)
 {
     world_t *world = *state;
     s_tx_t tx = s_vote_and_read (world);
-    for (int i = 1; i >= 0; i--) { /* what is prepared stays */
+    for (int i = 1; i >= 0; i--) { /* The prepared branch gets the message first, and must ignore it. */
         msg_t ended = s_word (world, &tx, i, MSG_ENDED);
         ended.ended.code = TXC_FORGOTTEN;
         assert_int_equal (world_count (world, "*END"), 0);
@@ -516,9 +522,10 @@ static void s_what_only_read_goes_when_the_group_has_forgotten (void **state)
     assert_int_equal (world_count (world, "*END"), 1);
     assert_int_equal (world_count (world, "*ROLLBACK"), 0);
     assert_int_equal (world_count (world, "*COMMIT"), 0);
-    assert_int_equal (s_remembered (world), 2); /* whom others may ask */
+    /* The agent remembers both members, because other members may still ask. */
+    assert_int_equal (s_remembered (world), 2);
     world->drop = 0;
-    world_pass (world, 30000); /* and a majority there is, in this case */
+    world_pass (world, 30000); /* In this test a majority still exists, so the prepared branch commits. */
     assert_int_equal (world_count (world, "*COMMIT"), 1);
 }
 
@@ -560,8 +567,9 @@ static void s_what_the_log_does_not_take_is_not_rolled_back (void **state)
     assert_int_equal (world_count (world, "*ROLLBACK"), 0);
 }
 
-/* It has committed; its journal did not keep the final state, which is not forced.  What the leader says it
- * takes as the end, so that it never stands as one that has only voted among those who have forgotten. */
+/* A member has committed, but has lost its final state in a restart, because that journal entry is not
+ * forced. It must take the leader's repeated outcome as final. Otherwise it would appear as merely voted,
+ * among members that have already forgotten the transaction. */
 static void s_who_is_told_the_outcome_again_is_final (void **state)
 {
     world_t *world = *state;
@@ -604,8 +612,9 @@ static void s_a_filled_gap_does_not_count_for_the_earlier_leader (void **state)
     registry_fini (&registry);
 }
 
-/* A grant is on its way in the log while the group learns what its members decided, behind the horizon; and
- * between the two what is old is swept away. */
+/* The group learns the members' decision when the transaction is already older than the horizon. The outcome
+ * must then be kept for the full time. Otherwise it could expire before a grant that is still on its way in
+ * the log, and this grant would be valid. */
 static void s_what_is_learned_behind_the_horizon_stays_as_long (void **state)
 {
     (void) state;
@@ -630,8 +639,8 @@ static void s_what_is_learned_behind_the_horizon_stays_as_long (void **state)
     registry_fini (&registry);
 }
 
-/* What the group has granted goes with its session: a replica that restores a snapshot has not got it either.
- */
+/* The group's grants are dropped together with their session. A replica that restores a snapshot does not
+ * have them either, and all replicas must agree. */
 static void s_what_was_granted_goes_with_its_session (void **state)
 {
     enum { MANY = 16384 };

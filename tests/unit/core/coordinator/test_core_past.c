@@ -165,9 +165,10 @@ static void s_loads_what_was_saved (void **state)
         assert_true (history_load (&copy, bytes, size));
         assert_int_equal (copy.count, sizes[i]);
         s_expect (&copy, 0, sizes[i]);
-        s_fill (&copy, sizes[i], sizes[i] + 10); /* it goes on where the other one would, */
+        /* The loaded copy must grow exactly as the original does, so that replicas stay identical. */
+        s_fill (&copy, sizes[i], sizes[i] + 10);
         s_fill (&history, sizes[i], sizes[i] + 10);
-        s_saved_t ours = s_save (&history), theirs = s_save (&copy); /* and replicas stay alike */
+        s_saved_t ours = s_save (&history), theirs = s_save (&copy);
         assert_int_equal (ours.blocks.size, theirs.blocks.size);
         assert_memory_equal (ours.blocks.bytes, theirs.blocks.bytes, ours.blocks.size);
         assert_true (s_digest (&ours.entries) == s_digest (&theirs.entries));
@@ -184,7 +185,8 @@ static bool s_loads (const uint8_t *bytes, size_t size)
 {
     history_t history;
     history_init (&history);
-    uint8_t *exact = malloc (size ? size : 1); /* so that a sanitizer sees what is read behind it */
+    /* The buffer has the exact size, so that a sanitizer detects a read past the end. */
+    uint8_t *exact = malloc (size ? size : 1);
     assert_non_null (exact);
     memcpy (exact, bytes, size);
     bool loads = history_load (&history, exact, size);

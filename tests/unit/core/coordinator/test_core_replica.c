@@ -1,5 +1,5 @@
 /*
- * The coordinator: requests that it refuses, messages that it must not believe, what an operator may decide.
+ * The coordinator: refused requests, messages that must not be trusted, and the decisions of operators.
  */
 #include "../../test.h"
 
@@ -32,7 +32,7 @@ static const branch_ref_t s_branches[] = {{.rm = "bank_pg", .token = 1, .count =
                                           {.rm = "bank_my", .token = 2, .count = 1},
                                           {.rm = "bank_pg", .token = 3, .count = 1}};
 
-/* What a request of a client is answered; TXC_ENOTA if it is not. */
+/* Sends a client's COMMIT or ROLLBACK, and returns the code of the answer, or TXC_ENOTA if there is none. */
 static int s_request (world_t *w, msg_type_t type, gtrid_t gtrid, uint32_t first, uint32_t n)
 {
     w->last[MSG_OUTCOME] = (msg_t){.outcome.code = TXC_ENOTA};
@@ -54,7 +54,7 @@ static int s_commit (world_t *w, gtrid_t gtrid)
     return s_request (w, MSG_COMMIT, gtrid, 0, 2);
 }
 
-/* What an operator's decision is answered. */
+/* Sends an operator's decision, and returns the code of the answer. */
 static int s_resolve (world_t *w, gtrid_t gtrid, vote_t verdict)
 {
     w->last[MSG_OUTCOME] = (msg_t){.outcome.code = TXC_ENOTA + 1000};
@@ -106,10 +106,12 @@ static void a_full_log_and_a_drain_refuse_new_commits_only (void **state)
     world_forge (w, 'L', open);
     assert_int_equal (w->last[MSG_SESSION_OPENED].session_opened.code, TXC_EOVERLOAD);
     world_pass (w, 1000);
-    assert_int_equal (w->codes[w->operation], TXC_OK); /* what was under way ends */
+    /* The commit that began before the drain still completes. */
+    assert_int_equal (w->codes[w->operation], TXC_OK);
 }
 
-/* What a keepalive with this key is answered for that session; TXC_PENDING: nothing. */
+/* Sends a keepalive for `session` with the key `sender`. Returns the code of the answer, or TXC_PENDING if
+ * there is none. */
 static int s_keep_alive (world_t *w, uint64_t session, uint64_t sender)
 {
     w->last[MSG_SESSION_ALIVE] = (msg_t){.session_alive.code = TXC_PENDING};
@@ -134,7 +136,8 @@ static void a_session_belongs_to_the_key_that_opened_it (void **state)
         w->last[MSG_OUTCOME] = (msg_t){.outcome.code = TXC_PENDING};
         world_forge (w, 'L', (msg_t){.type = MSG_ROLLBACK, .sender = 8, .gtrid = gtrid});
         assert_int_equal (w->last[MSG_OUTCOME].outcome.code, TXC_PENDING);
-        world_restart_replica (w); /* it is in the log */
+        /* The session's key is in the log, so the second round must give the same answers. */
+        world_restart_replica (w);
     }
 }
 
@@ -228,7 +231,7 @@ static void the_mark_passes_a_commit_that_waits_for_a_branch (void **state)
     world_pass (w, 10000);
     assert_true (w->last[MSG_SESSION_ALIVE].session_alive.low > gtrid.n);
     assert_int_equal (w->codes[waits], TXC_PENDING);
-    world_restart_replica (w); /* it is on record still */
+    world_restart_replica (w); /* The unfinished commit must survive the restart. */
     world_pass (w, 1000);
     assert_int_equal (w->codes[waits], TXC_PENDING);
     world_answer (w, WORK_OK);
@@ -250,7 +253,8 @@ static void a_mark_is_logged_once (void **state)
     alive.session_keepalive.low = 1; /* overtaken */
     world_forge (w, 'L', alive);
     assert_int_equal (world_count (w, "+MARK"), 1);
-    assert_int_equal (s_commit (w, s_free_gtrid (w, 1)), TXC_OK); /* what became of it is still known */
+    /* The outcome is still known after the mark has passed the transaction. */
+    assert_int_equal (s_commit (w, s_free_gtrid (w, 1)), TXC_OK);
 }
 
 /* --- agents -------------------------------------------------------------------------------- */
@@ -296,7 +300,8 @@ static void registrations_are_checked (void **state)
         snprintf (name, sizeof name, "more-%d", i);
         assert_int_equal (s_hello (w, name, "bank_zz", 0), i < AGENTS_MAX ? TXC_OK : TXC_ENOTA);
     }
-    assert_int_equal (s_hello (w, "other", "bank_xy", 1), TXC_OK); /* it is known already */
+    /* A known agent may register again, although the table is full. */
+    assert_int_equal (s_hello (w, "other", "bank_xy", 1), TXC_OK);
     assert_int_equal (s_status (w).agents, AGENTS_MAX);
 }
 
@@ -421,7 +426,8 @@ static void a_rollback_waits_for_what_had_voted_yes (void **state)
     assert_int_equal (w->codes[commit], TXC_UNKNOWN); /* never "rolled back" */
     assert_int_equal (world_code (w, ask), TXC_PENDING);
     uint64_t question = w->operation;
-    assert_int_equal (world_commit (w, tx), TXC_PENDING); /* it can be waited for */
+    /* The application may call commit again, to wait for the outcome. */
+    assert_int_equal (world_commit (w, tx), TXC_PENDING);
     world_answer (w, WORK_OK);
     assert_int_equal (w->codes[w->operation], TXC_ROLLED_BACK);
     assert_int_equal (w->codes[question], TXC_ROLLED_BACK);
@@ -529,7 +535,8 @@ static void s_keep (world_t *w, uint32_t keep_ms)
     world_open_with (w, &(replica_config_t){.keep_ms = keep_ms});
 }
 
-/* The application knows it, and its mark has passed: whoever else asks is told all the same. */
+/* The application knows the outcome, and its mark has passed the transaction. Other processes must still get
+ * the outcome until keep_ms is over. */
 static void outcomes_are_kept_whatever_the_mark_says (void **state)
 {
     world_t *w = *state;
@@ -614,8 +621,8 @@ static void what_has_not_ended_is_never_forgotten (void **state)
     assert_int_equal (s_query (w, gtrid, 0), TXC_FORGOTTEN);
 }
 
-/* What is on record is a function of the log alone: other replicas know nothing of this one's transactions.
- */
+/* Outcomes must expire according to the log alone, because the other replicas do not know which transactions
+ * the leader is still working on. */
 static void outcomes_grow_old_whatever_their_leader_has_in_flight (void **state)
 {
     world_t *w = *state;
@@ -659,7 +666,8 @@ static void an_agent_that_is_away_holds_back_no_mark (void **state)
     assert_true (w->last[MSG_SESSION_ALIVE].session_alive.low > gtrid.n);
 }
 
-/* It may have seen that such a transaction was committed, in values that the log has lost. */
+/* The absent agent's database may show a commit whose records the log has lost. So the leader must not
+ * presume an abort until that database has accepted the log. */
 static void a_mark_without_all_agents_proves_nothing (void **state)
 {
     world_t *w = *state;
@@ -719,8 +727,8 @@ static void a_log_that_knows_no_agent_presumes_nothing (void **state)
     assert_int_equal (world_count (w, "PHASE2_ROLLBACK"), 0);
 }
 
-/* What began under this leader was not committed by a value that the log has lost: it holds no locks until
- * that agent comes back. */
+/* A branch that began under this leader cannot have been committed by a lost record. It is therefore rolled
+ * back at once, and does not keep its locks until the absent agent returns. */
 static void an_agent_that_is_away_holds_up_no_new_branch (void **state)
 {
     world_t *w = *state;
@@ -746,7 +754,8 @@ static void an_agent_that_is_away_holds_up_no_application (void **state)
     world_forge (w, 'L', commit);
     assert_int_equal (s_status (w).transactions, 1);
     world_pass (w, 10000);
-    assert_int_equal (s_status (w).transactions, 1); /* it may come back in a moment */
+    /* The leader still waits, because the agent may come back soon. */
+    assert_int_equal (s_status (w).transactions, 1);
     world_pass (w, 60000);
     assert_int_equal (s_status (w).transactions, 0);
     assert_int_equal (w->last[MSG_OUTCOME].outcome.code, TXC_UNKNOWN);

@@ -1064,7 +1064,8 @@ static void two_agents_never_serve_one_database (void **state)
     s_request_spare();
     assert_int_equal (s_request_spare()->sweep.standing, STANDING_ACCEPTED);
     assert_int_equal (s_expect (MSG_PHASE2_COMMIT)->route, SPARE);
-    assert_int_equal (s_expect (MSG_DIRECTORY_REPLY)->route, CLIENT); /* nobody has asked for it */
+    /* The client gets the new directory without asking. */
+    assert_int_equal (s_expect (MSG_DIRECTORY_REPLY)->route, CLIENT);
     s_hello();
     assert_int_equal (s_sweep (A)->sweep.standing, STANDING_STANDBY);
     assert_true (s_entry (A).up && s_entry (A).lock == SPARE_LOCK);

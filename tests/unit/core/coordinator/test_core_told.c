@@ -1,6 +1,6 @@
 /*
- * What txc_client_outcome tells another process, for each way in which a transaction can end: seconds, a
- * minute and an hour later.  The manual page has the same table.
+ * The result of txc_client_outcome in another process, for each way in which a transaction can end, after
+ * seconds, a minute and an hour. The manual page has the same table.
  */
 #include "../../test.h"
 
@@ -31,7 +31,7 @@ static uint64_t s_transfer (world_t *w, begin_t how)
     return tx;
 }
 
-/* Ends it, and lets the session's mark pass it. */
+/* Ends the transaction with `op`, expects `code`, and forgets it so that the session's mark can pass it. */
 static gtrid_t s_end (world_t *w, uint64_t tx, op_t op, int code)
 {
     gtrid_t gtrid = world_gtrid (w, tx);
@@ -89,7 +89,8 @@ static gtrid_t s_empty (world_t *w, begin_t how)
     return s_end (w, s_begin (w, how), OP_COMMIT, TXC_OK);
 }
 
-/* The library repeats its request, and the leader answers from its record. */
+/* The answer to the commit of an empty transaction is lost. The library repeats the request, and the leader
+ * answers from the logged outcome. */
 static gtrid_t s_empty_and_answer_lost (world_t *w, begin_t how)
 {
     uint64_t tx = s_begin (w, how);
@@ -296,7 +297,8 @@ static const struct way {
 
 enum { WAYS = sizeof s_ways / sizeof *s_ways };
 
-/* What is on record is forgotten in the end; what never was stays as it is. */
+/* Checks that an outcome query gets the same answer at every age. Only at the last age may the answer also be
+ * TXC_FORGOTTEN. */
 static void s_check (const struct way *way, int mode, int recorded)
 {
     static const uint64_t ages[N_AGES] = {5 * SECOND, MINUTE, 59 * MINUTE, 130 * MINUTE};

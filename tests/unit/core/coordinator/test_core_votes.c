@@ -1,4 +1,4 @@
-/* Paxos Commit: which votes an acceptor takes and keeps, and what they decide. */
+/* Paxos Commit: the votes that an acceptor takes and keeps, and the outcome that follows from them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -67,7 +67,7 @@ static void s_a_final_no_closes_the_other_votes (void **state)
     assert_int_equal (s_held (world), 0);
 }
 
-/* A vote as bank_pg's agent would cast it for a transaction that nobody commits. */
+/* Returns a yes-vote of bank_pg's agent for transaction n, whose commit no application has requested. */
 static msg_t s_cast (world_t *world, branch_ref_t *branches, uint64_t n)
 {
     replica_status_t status;
@@ -150,7 +150,8 @@ static void s_closed_transactions_get_no_votes (void **state)
     assert_int_equal (s_take (world, &vote), TXC_OK);
     assert_int_equal (s_held (world), 1);
     assert_int_equal (world_code (world, (session_event_t){.op = OP_CLOSE}), TXC_OK);
-    assert_int_equal (s_held (world), 0); /* nobody asked to commit it: the session's end decides */
+    /* No commit was requested, so closing the session drops the vote. */
+    assert_int_equal (s_held (world), 0);
 }
 
 static void s_votes_are_bounded (void **state)
@@ -197,7 +198,7 @@ static void s_found_votes_are_committed_by_the_record (void **state)
     uint64_t number = update.entries[update.n_entries - 1].number;
     update_clear (&update);
     event = (event_t){.type = EVENT_DURABLE, .number = number, .now_ms = world->now_ms};
-    replica_step (again, &event, &update); /* its barrier is applied: it leads */
+    replica_step (again, &event, &update); /* The barrier is now applied, so the replica leads. */
     assert_int_equal (update.n_entries, 1);
     assert_int_equal (update.entries[0].kind, REC_COMMIT);
     assert_true (update.entries[0].forced);
@@ -231,7 +232,7 @@ static void s_a_missing_vote_is_asked_for_again (void **state)
     world_pass (world, 3000);
     assert_int_equal (s_held (world), 1);
     world->trace[0] = '\0';
-    world_answer (world, WORK_OK); /* now it votes, in the epoch in which it was asked again */
+    world_answer (world, WORK_OK); /* The branch votes now, in the epoch of the repeated request. */
     world_pass (world, 3000);
     assert_int_equal (world_count (world, "+VOTE"), 1);
     assert_int_equal (world_count (world, "+COMMIT"), 1);
@@ -273,7 +274,8 @@ static void s_members_do_not_change_while_votes_are_open (void **state)
     world_pass (world, 100);
     update_init (&update);
     event = (event_t){.type = EVENT_MEMBER_REMOVE, .replica = 1, .now_ms = world->now_ms};
-    assert_int_equal (replica_step (world->replica, &event, &update), TXC_EINVAL); /* asked for what it was */
+    /* With no votes open, the request is examined, and refused because it would remove the only member. */
+    assert_int_equal (replica_step (world->replica, &event, &update), TXC_EINVAL);
     update_fini (&update);
 }
 

@@ -11,7 +11,7 @@
 
 enum { LEASE = 1000, AGES = 2, ANNA = 7, BEN = 8, PROPOSED_MAX = 8 };
 
-/* A leader's names, with a log that chooses what it is given. */
+/* A leader's nodes and locks, with a log that chooses every proposal at once. */
 typedef struct bench {
     names_t *names;
     names_server_t *server;
@@ -66,7 +66,8 @@ static int s_teardown (void **state)
     return 0;
 }
 
-/* Returns the last message that it causes, or NULL.  A session's number is also its key. */
+/* Delivers a message, and returns the last message sent in response, or NULL. The number of a session also
+ * serves as its key. */
 static const msg_t *s_send (bench_t *self, msg_t message)
 {
     update_clear (&self->update);
@@ -147,7 +148,8 @@ static void a_quota_counts_the_nodes_and_locks_of_one_key (void **state)
     assert_int_equal (s_put (b, ANNA, "/b"), TXC_ELIMIT);
     assert_int_equal (s_put (b, ANNA, "/a"), TXC_OK);
     assert_int_equal (s_put (b, BEN, "/b"), TXC_OK);
-    assert_int_equal (s_put (b, ANNA, "/b"), TXC_ELIMIT); /* it would be hers */
+    /* Overwriting Ben's node would move it to Anna's quota. */
+    assert_int_equal (s_put (b, ANNA, "/b"), TXC_ELIMIT);
     assert_int_equal (s_put (b, BEN, "/a"), TXC_OK);
     assert_int_equal (s_put (b, ANNA, "/c"), TXC_OK);
 }
@@ -262,7 +264,8 @@ static void a_snapshot_has_the_fences (void **state)
     assert_int_equal (s_send (b, ask)->names_reply.code, TXC_PENDING);
     names_ended (b->names, ++b->slot, &(gtrid_t){1, ANNA, 1, MODE_2PC, false});
     assert_int_equal (s_send (b, ask)->names_reply.code, TXC_OK);
-    assert_null (s_change (b, ANNA, NAME_NODE, "/c", 0, 1)); /* it waits for the cache of an earlier leader */
+    /* The change must wait, because a client may still cache the node under a lease of an earlier leader. */
+    assert_null (s_change (b, ANNA, NAME_NODE, "/c", 0, 1));
 }
 
 static bool s_loads (const buffer_t *saved, size_t size)

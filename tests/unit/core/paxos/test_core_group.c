@@ -190,7 +190,7 @@ static void s_start (uint32_t id, uint32_t members)
     s_deliver();
 }
 
-/* It comes back with all that it had written down; it must have had no snapshot of another. */
+/* Restarts a replica from its complete log. This does not work if the replica has installed a snapshot. */
 static void s_restart (uint32_t id, uint32_t members)
 {
     assert_int_equal (s_world.replicas[id]->paxos->installed, 0);
@@ -374,7 +374,7 @@ static void strangers_beyond_number_do_no_harm (void **state)
     assert_int_equal (paxos->n_peers, PAXOS_PEERS_MAX);
 }
 
-/* It would refuse every commit, while others need not. */
+/* A leader with a full log would refuse every commit, so it hands over to a replica that has space. */
 static void leader_without_space_hands_over (void **state)
 {
     (void) state;
@@ -387,17 +387,18 @@ static void leader_without_space_hands_over (void **state)
     s_pass (200);
     assert_int_equal (s_leader(), free);
     assert_true (s_open (free) != 0);
-    /* elected without space: it does not keep it */
+    /* A replica that becomes leader without space hands over again. */
     s_step (free, (event_t){.type = EVENT_TRANSFER, .replica = full});
     s_pass (300);
     assert_int_equal (s_leader(), free);
-    /* nobody has any: leadership does not wander about */
+    /* If no replica has space, the leader stays. */
     s_step (free, low);
     s_pass (1000);
     assert_int_equal (s_leader(), free);
 }
 
-/* The members that it knows may be members no more, and be all who know who is. */
+/* The members that a lagging candidate knows may have been removed, and still be its only source for the new
+ * membership. So the candidate must fetch the log from a replica that refuses its pre-vote. */
 static void candidate_that_is_behind_learns_from_whom_it_asks (void **state)
 {
     (void) state;
@@ -504,7 +505,8 @@ static void group_of_one_grows_to_three_and_survives_the_first (void **state)
     assert_true (s_open (leader) != 0);
 }
 
-/* Whoever was removed last has gone, and only the log can say so. */
+/* The removed replica is gone, so after a restart the last member must learn from its own log that it is
+ * alone. */
 static void group_that_shrank_to_one_leads_itself_after_a_restart (void **state)
 {
     (void) state;
@@ -564,7 +566,7 @@ static void candidate_that_learns_of_a_higher_barrier_gives_up (void **state)
     (void) state;
     uint8_t bytes[RECORD_MAX];
     rec_t barrier = {.type = REC_BARRIER, .epoch = {1u << 30, 2}};
-    s_start (1, 3); /* the others are not there: what they say is forged */
+    s_start (1, 3); /* The other replicas do not run. The test forges their messages. */
     s_pass (2000);
     s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED, .paxos = {.replica = 2, .prevoted.code = TXC_OK}});
     s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED, .paxos = {.replica = 3, .prevoted.code = TXC_OK}});
@@ -612,7 +614,8 @@ static int s_tell_value (uint32_t to, uint32_t leader, msg_type_t type, uint8_t 
     return rc;
 }
 
-/* One that is of another version, say: what it cannot apply a replica must not take, still less log. */
+/* A value can be unreadable, for example if it comes from another version. A replica must neither accept nor
+ * log a value that it could not apply. */
 static void value_that_cannot_be_read_is_refused (void **state)
 {
     (void) state;
@@ -625,7 +628,7 @@ static void value_that_cannot_be_read_is_refused (void **state)
     for (int i = 0; i < 2; i++) {
         assert_int_equal (s_tell_value (other, leader, types[i], REC_COMMIT, garbage, sizeof garbage),
                           TXC_EPROTO);
-        /* it would be applied as the one, and as a member's list as the other */
+        /* The bytes are a valid Noop, but the kind says Members. The two must agree. */
         assert_int_equal (s_tell_value (other, leader, types[i], REC_MEMBERS, bytes, size), TXC_EPROTO);
     }
     assert_true (s_open (leader) != 0);
@@ -707,7 +710,7 @@ static void outcome_of_an_earlier_leadership_tells_nobody_anything (void **state
     uint32_t heard = s_world.heard;
     uint64_t slot = s_status (1).proposed_slot;
     assert_int_equal (slot, s_status (1).applied_slot + 1);
-    /* What is chosen there is an Abort that a leader before this one proposed. */
+    /* Replace the proposed Commit by an Abort from an earlier leader, which is then chosen in this slot. */
     rec_t abort = {.type = REC_ABORT, .epoch = {1, 1}, .abort.several = true};
     abort.gtrid = (gtrid_t){.cluster = s_status (1).cluster, .session = session, .n = 1, .mode = MODE_2PC};
     paxos_slot_set (replica->paxos, slot, REC_ABORT, bytes, (uint32_t) record_codec.encode (&abort, bytes));
@@ -717,7 +720,8 @@ static void outcome_of_an_earlier_leadership_tells_nobody_anything (void **state
     assert_int_equal (s_world.heard, heard);
 }
 
-/* Its folder was emptied, and somebody gave --init once more: it takes itself for a member. */
+/* An operator has emptied a replica's folder and run --init again, so the replica believes that it is a
+ * voter. */
 static void disk_that_was_formatted_again_does_not_vote (void **state)
 {
     (void) state;
@@ -726,7 +730,8 @@ static void disk_that_was_formatted_again_does_not_vote (void **state)
     s_start (lost, 3);
     assert_true (s_status (lost).voter);
     s_pass (5000);
-    assert_int_equal (s_leader(), 0); /* it would be led by one that knows and one that has forgotten */
+    /* The intact follower and the emptied replica must not form a majority. */
+    assert_int_equal (s_leader(), 0);
     s_world.cut[leader] = false;
     s_pass (3000);
     assert_int_not_equal (s_leader(), 0);
@@ -769,7 +774,7 @@ static void leader_without_a_lease_answers_when_a_majority_has_confirmed_it (voi
     s_deliver();
     assert_int_equal (s_status (old).questions, 0);
     assert_int_equal (s_world.heard, heard + 1);
-    /* Nobody confirms it any more. */
+    /* A leader that is cut off gets no confirmation, so it must never answer the query. */
     s_world.cut[old] = true;
     s_forge (old, directory);
     s_deliver();
@@ -796,7 +801,8 @@ static void stamps_follow_causes_not_clocks (void **state)
     assert_true (hlc_seen (5, noon, 0) == noon);
 }
 
-/* Only the one that is to go has heard of it: it sees to its own removal, and leads nobody behind it. */
+/* Only the replica that is to be removed has accepted its removal. As a candidate it must get that value
+ * chosen, and then must not lead. */
 static void candidate_that_finds_its_own_removal_does_not_lead (void **state)
 {
     (void) state;
@@ -818,7 +824,8 @@ static void candidate_that_finds_its_own_removal_does_not_lead (void **state)
     assert_true (s_open (s_leader()) != 0);
 }
 
-/* Nobody can be elected without it, and it does not know that it votes. */
+/* Replica 2 has missed its own addition to the group. No leader can be elected without that vote, so the
+ * replica must learn of the addition from a candidate. */
 static void member_that_does_not_know_it_learns_from_who_stands_for_election (void **state)
 {
     (void) state;
@@ -838,7 +845,8 @@ static void member_that_does_not_know_it_learns_from_who_stands_for_election (vo
     assert_true (s_open (s_leader()) != 0);
 }
 
-/* The one that it follows is gone, and with it whoever it would ask. */
+/* Replica 3 has not heard that it was added, and the leader from which it fetches the log is gone. It must
+ * turn to another replica. */
 static void member_that_does_not_know_it_asks_others_than_its_dead_leader (void **state)
 {
     (void) state;
@@ -860,7 +868,8 @@ static void member_that_does_not_know_it_asks_others_than_its_dead_leader (void 
     assert_int_not_equal (s_leader(), 0);
 }
 
-/* Members of an earlier membership may have elected somebody whom this one has not promised anything. */
+/* A majority of an earlier membership may have elected a leader to which this replica has promised nothing.
+ * The replica must not follow that leader until the lease that it has granted expires. */
 static void lease_that_was_granted_is_not_granted_to_another (void **state)
 {
     (void) state;
@@ -877,18 +886,20 @@ static void lease_that_was_granted_is_not_granted_to_another (void **state)
         message.type = MSG_PAXOS_ACCEPT;
     }
     message.type = MSG_PAXOS_HEARTBEAT;
-    s_world.now_ms += 1000; /* it has lapsed */
+    s_world.now_ms += 1000; /* The granted lease expires. */
     s_forge (grantor, message);
     assert_int_equal (s_status (grantor).leader, other);
-    message.epoch = s_status (leader).epoch; /* whom it had promised: an old word of an earlier leader */
+    /* A late heartbeat of the earlier leader must not take the lease back. */
+    message.epoch = s_status (leader).epoch;
     message.paxos.replica = leader;
     message.paxos.disk = s_status (leader).disk;
     s_forge (grantor, message);
     assert_int_equal (s_status (grantor).leader, other);
 }
 
-/* The one that leads now was elected without the grantor, whose promise is the earlier leader's: what it
- * proposes does not come to the grantor, its heartbeats do.  To the earlier one it is the other way round. */
+/* Hands the leadership from `old` to the third replica, without the grantor's vote, and returns the new
+ * leader. The grantor then receives the new leader's heartbeats but not its proposals. The old leader
+ * receives the proposals but not the heartbeats. */
 static uint32_t s_leads_by_heartbeats (uint32_t old, uint32_t grantor)
 {
     s_world.cut[grantor] = true;
@@ -902,11 +913,11 @@ static uint32_t s_leads_by_heartbeats (uint32_t old, uint32_t grantor)
     assert_int_equal (leader, 6 - old - grantor);
     assert_int_equal (s_status (grantor).leader, leader);
     s_world.lost[grantor] = s_world.lost[old] = 0;
-    s_world.cut[leader] = true; /* it has its lease, and hears nothing any more */
+    s_world.cut[leader] = true; /* The new leader has its lease, and is now cut off. */
     return leader;
 }
 
-/* It leads alone while its lease runs, and another one does later: nobody hears it. */
+/* Checks that the isolated leader stays the only leader while its lease runs, and is replaced afterwards. */
 static void s_expect_no_other_before (uint32_t leader)
 {
     for (int i = 0; i < 20; i++) {
@@ -918,7 +929,8 @@ static void s_expect_no_other_before (uint32_t leader)
     assert_int_not_equal (s_leader(), 0);
 }
 
-/* It does not know to whom, but it has promised that one not less than any earlier one. */
+/* After a restart, a replica does not know which leader has its lease. But its durable promise is at least
+ * that leader's epoch, so it can refuse every earlier leader. */
 static void lease_that_was_granted_before_a_restart_is_not_granted_to_an_earlier_leader (void **state)
 {
     (void) state;
@@ -930,7 +942,8 @@ static void lease_that_was_granted_before_a_restart_is_not_granted_to_an_earlier
     uint32_t leader = s_leads_by_heartbeats (old, grantor);
     s_restart (grantor, 3);
     s_forge (grantor, late);
-    s_world.replicas[old]->paxos->election_due_ms = s_world.now_ms; /* it has waited long enough */
+    /* Let the old leader stand for election at once. */
+    s_world.replicas[old]->paxos->election_due_ms = s_world.now_ms;
     s_expect_no_other_before (leader);
 }
 
@@ -955,7 +968,7 @@ static void lease_is_not_granted_before_the_promise_is_durable (void **state)
     assert_int_equal (paxos->granted_to.replica, other);
 }
 
-/* What the earlier leader had given up it had given up to everybody. */
+/* A late TRANSFER gives up only the lease of its sender. It must not end the lease of a later leader. */
 static void handing_over_that_comes_late_ends_no_later_lease (void **state)
 {
     (void) state;
@@ -967,7 +980,8 @@ static void handing_over_that_comes_late_ends_no_later_lease (void **state)
     s_expect_no_other_before (leader);
 }
 
-/* A membership that the leader before it had only on its own disk may come back in front of its barrier. */
+/* A change of members that only the previous leader has on disk can still be chosen in a slot before the new
+ * leader's barrier. So the new leader must not propose another change until its barrier is chosen. */
 static void leader_changes_no_members_before_its_barrier_is_chosen (void **state)
 {
     (void) state;
@@ -1050,8 +1064,9 @@ static void s_learn (uint32_t n, bool direct)
     assert_int_equal (s_world.accepted, direct ? n * (n - 1) : n - 1);
     assert_true (s_status (leader).applied_slot == before + 1);
     assert_int_equal (s_world.beats, 0);
-    if (!direct) { /* the distinguished learner tells the others with what it sends next, at the latest a beat
-                    */
+    /* Only the leader knows that the value is chosen. It tells the others with its next message, here a
+     * heartbeat. */
+    if (!direct) {
         s_world.now_ms = replica_next_ms (s_world.replicas[leader]);
         s_step (leader, (event_t){.type = EVENT_TICK});
         s_deliver();
