@@ -1,4 +1,4 @@
-"""The demonstration itself; contrib/demo installs, builds and calls it with the build folder."""
+"""The demonstration itself; contrib/demo installs, builds and calls it with the build directory."""
 import argparse
 import os
 import subprocess

@@ -1,5 +1,5 @@
 # The demonstration in containers: PostgreSQL, MariaDB, three replicas, an agent for each database, and the console at
-# http://127.0.0.1:7480/. In this folder:
+# http://127.0.0.1:7480/. In this directory:
 #
 #     docker compose run --rm init     # once: creates the logs
 #     docker compose up -d
@@ -61,7 +61,7 @@ services:
       postgres: {condition: service_healthy}
       mariadb: {condition: service_healthy}
 
-  # A replica never creates its log by itself: an empty folder can also be a volume that was lost.
+  # A replica never creates its log by itself: an empty directory can also be a volume that was lost.
   init:
     <<: *txcoord
     profiles: [tools]

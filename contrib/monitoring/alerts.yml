@@ -75,7 +75,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of replica {{ $labels.replica }} is nearly full, and commits are refused soon"
-          action: "Free space on the disk of log/folder."
+          action: "Free space on the disk of log/directory."
       - alert: TxcoordNoFreeConnection
         expr: txcoord_rm_requests_waiting > 0
         for: 1m

@@ -39,7 +39,7 @@ enum {
  * "rm/?/plugin" says that every section below rm has a key plugin.  REQUIRED below a '?': in each such
  * section; otherwise in the file. */
 typedef struct key {
-    const char *path; /* "log/folder" */
+    const char *path; /* "log/directory" */
     key_type_t type;
     unsigned flags;
     const char *fallback; /* as it would be written in the file; NULL: none */

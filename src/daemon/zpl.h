@@ -13,7 +13,7 @@
 #include "core/common/message.h"
 
 typedef struct zpl_item {
-    char *path;  /* "log/folder" */
+    char *path;  /* "log/directory" */
     char *value; /* "" for a section */
     unsigned line;
     unsigned children;

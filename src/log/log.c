@@ -312,7 +312,7 @@ log_t *log_open (const char *folder, const log_options_t *options, errinfo_t *er
     disk_t *disk = disk_posix_new (folder, 1, &error_number);
     if (!disk) {
         disk_t named = {.folder = folder};
-        disk_error (&named, "open the log's folder", "", -error_number, error);
+        disk_error (&named, "open the log's directory", "", -error_number, error);
         return NULL;
     }
     return log_open_on (disk, options, error);

@@ -153,7 +153,7 @@ int log_dump (const char *folder, const log_dump_visitor_t *visitor, void *arg, 
     disk_t *disk = disk_posix_new (folder, 0, &error_number);
     if (!disk) {
         disk_t named = {.folder = folder};
-        return disk_error (&named, "open the log's folder", "", -error_number, error);
+        return disk_error (&named, "open the log's directory", "", -error_number, error);
     }
     s_dump_t self = {.disk = disk, .visitor = visitor, .arg = arg, .error = error};
     int rc = s_dump (&self);

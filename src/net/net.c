@@ -156,7 +156,7 @@ static int s_bind_error (const char *endpoint, errinfo_t *error)
     case EACCES:
         return error_set (error, TXC_EIO, "%s: no permission to listen on this endpoint", endpoint);
     case ENOENT:
-        return error_set (error, TXC_EIO, "%s: the folder does not exist", endpoint);
+        return error_set (error, TXC_EIO, "%s: the directory does not exist", endpoint);
     default:
         return error_set (error, TXC_EIO, "%s: %s", endpoint, zmq_strerror (errno));
     }

@@ -78,7 +78,7 @@ int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, er
         return TXC_OK;
     for (size_t i = 0, size = 0; (rm = config_child (config, "rm", i)) != NULL && size < sizeof rms; i++)
         size += (size_t) snprintf (rms + size, sizeof rms - size, "%s%.31s", i ? "," : "", rm);
-    const char *journal = config_string (config, "journal/folder");
+    const char *journal = config_string (config, "journal/directory");
     own_key_t key = {.folder = journal ? journal : DEFAULT_JOURNAL,
                      .file = config_string (config, "agent/key"),
                      .keyring = config_string (config, "agent/keyring"),
@@ -218,7 +218,7 @@ static void s_make_agent (agentd_t *self)
 
 static int s_open_journal (agentd_t *self, errinfo_t *error)
 {
-    const char *folder = config_string (self->config, "journal/folder");
+    const char *folder = config_string (self->config, "journal/directory");
     if (!folder)
         return TXC_OK;
     log_options_t options = {.segment_size = (uint64_t) config_int (self->config, "journal/segment_size"),

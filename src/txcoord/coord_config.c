@@ -40,8 +40,8 @@ const config_key_t coord_keys[] = {
     {"group/clock_skew", KEY_INT, 0, "50", 1, 1000, NULL},
     {"group/keep", KEY_SIZE, 0, "64M", 1 << 10, INT64_C (1) << 36, NULL},
     {"group/learn", KEY_CHOICE, 0, "leader", 0, 0, "leader|direct"},
-    {"log/folder", KEY_STRING, KEY_REQUIRED, NULL, 0, 0,
-     "the folder of the log, if possible on its own disk"},
+    {"log/directory", KEY_STRING, KEY_REQUIRED, NULL, 0, 0,
+     "the directory of the log, if possible on its own disk"},
     {"log/segment_size", KEY_SIZE, 0, "16M", 1 << 20, 1 << 30, NULL},
     {"log/max_segments", KEY_INT, 0, "64", 3, LOG_SEGMENTS_MAX, NULL},
     {"log/checkpoint_size", KEY_SIZE, KEY_RELOADABLE, "64M", 64 << 10, INT64_C (1) << 40, NULL},
@@ -273,7 +273,7 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
     if (!s_uses_tcp (config, replica))
         return TXC_OK;
     snprintf (name, sizeof name, "%u", replica->id);
-    own_key_t key = {.folder = config_string (config, "log/folder"),
+    own_key_t key = {.folder = config_string (config, "log/directory"),
                      .file = config_string (config, "coordinator/key"),
                      .keyring = config_string (config, "coordinator/keyring"),
                      .insecure = config_bool (config, "coordinator/insecure"),

@@ -201,7 +201,7 @@ static int s_check_group (const coord_t *self, const char *folder, uint64_t entr
 
 int coord_log_open (coord_t *self, bool init, errinfo_t *error)
 {
-    const char *folder = config_string (self->config, "log/folder");
+    const char *folder = config_string (self->config, "log/directory");
     log_options_t options = {
         .segment_size = (uint64_t) config_int (self->config, "log/segment_size"),
         .max_segments = (uint32_t) config_int (self->config, "log/max_segments"),

@@ -168,7 +168,7 @@ static void s_check_daemon (s_doctor_t *self, const char *who, const json_t *ans
                "copy the same keyring to every machine, and reload the daemons");
     if (tool_admin_bool (answer, "space_low"))
         s_add (self, who, "log_space", "failed", json_string ("the disk of its log is nearly full"),
-               "new commits are refused", "free space on the disk of log/folder");
+               "new commits are refused", "free space on the disk of log/directory");
 }
 
 /* Makes self->status that of the leader.  False: no replica leads. */

@@ -77,7 +77,7 @@ ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words)
     s_dump_t dump = {.options = options};
     errinfo_t error;
     if (strcmp (words[0], "dump") != 0) {
-        fprintf (stderr, "txctl: usage: log dump FOLDER\n");
+        fprintf (stderr, "txctl: usage: log dump DIRECTORY\n");
         return CTL_USAGE;
     }
     int rc = log_dump (words[1], &visitor, &dump, &error);

@@ -168,7 +168,7 @@ class Cluster:
         rms |= self.sections
         plugins = ":".join(os.path.join(self.build, name, ".libs")
                            for name in ("plugins/pgsql", "plugins/mysql", "plugins/xa", "plugins/http", "tests/lib/mem"))
-        journal = f'journal\n    folder = "{self.journal(kind)}"' if self.settings.get("journal", True) else ""
+        journal = f'journal\n    directory = "{self.journal(kind)}"' if self.settings.get("journal", True) else ""
         return f"""agent
     name = agent_{kind}
 {self.agent_listens(kind)}

@@ -37,7 +37,7 @@ txc_cluster_new () {
 coordinator
     listen = "$TXCOORD"
 log
-    folder = "$TXC_CLUSTER/log"
+    directory = "$TXC_CLUSTER/log"
 session
     lease = 60s
 END
@@ -73,7 +73,7 @@ $(echo "$TXCOORD" | tr , '\n' | sed 's/.*/    coordinator = "&"/')
     heartbeat = 200ms
     scan = 500ms
 journal
-    folder = "$TXC_CLUSTER/$name.journal"
+    directory = "$TXC_CLUSTER/$name.journal"
 rm
 END
         for rm in "$@"; do

@@ -61,7 +61,7 @@ class Group:
         return self.cluster.write(f"{self.name(number)}.cfg", "\n".join([
             "coordinator", *(f"    {line}" for line in lines),
             "group", *(f"    {line.strip()}" for line in group),
-            "log", f'    folder = "{self.log(number)}"', settings.get("log", ""),
+            "log", f'    directory = "{self.log(number)}"', settings.get("log", ""),
             "session", f"    lease = {settings.get('lease', '5s')}", settings.get("txcoord", ""), ""]))
 
     def start(self, number, *options, join=False):

@@ -483,7 +483,7 @@ static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t 
     if (id->gtrid.mode == MODE_3PC && !config->codec)
         return error_set (
             error, TXC_EMODE,
-            "three-phase commit needs a journal: set journal/folder in the configuration of agent %s",
+            "three-phase commit needs a journal: set journal/directory in the configuration of agent %s",
             config->name);
     return TXC_OK;
 }

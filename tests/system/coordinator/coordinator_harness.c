@@ -79,7 +79,7 @@ static void s_write_config (const world_t *self)
     assert_non_null (file);
     fprintf (file,
              "coordinator\n    listen = %s\n    drain_timeout = %s\n%s"
-             "log\n    folder = %s\n    segment_size = 1M\n    checkpoint_size = 1M\n%s",
+             "log\n    directory = %s\n    segment_size = 1M\n    checkpoint_size = 1M\n%s",
              self->endpoint, self->drain, self->coordinator, self->log, self->options);
     assert_int_equal (fclose (file), 0);
 }

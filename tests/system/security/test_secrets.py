@@ -114,7 +114,7 @@ def the_key_of_a_daemon(cluster):
 def a_socket_group_that_does_not_exist(cluster):
     expect(cluster, "this group does not exist", agent="socket_group = no-such-group")
     config = cluster.write("txcoord.cfg", f"coordinator\n    listen = ipc://{cluster.path('run/coordinator')}\n"
-                                          f"    socket_group = no-such-group\nlog\n    folder = {cluster.path('log')}\n")
+                                          f"    socket_group = no-such-group\nlog\n    directory = {cluster.path('log')}\n")
     code, _, said = cluster.tool("txcoord", "--config", config, "--check-config")
     check("txcoord refuses it too", code == 78 and "this group does not exist" in said, said)
 

@@ -169,7 +169,7 @@ def daemons_make_their_own_keys(cluster, proto):
     listen = {socket}
     keyring = {keyring}
 log
-    folder = {cluster.path("own_log")}
+    directory = {cluster.path("own_log")}
 """),
         "txagent": cluster.write("own_txagent.cfg", f"""agent
     name = own
@@ -178,7 +178,7 @@ log
     keyring = {keyring}
     plugins = {plugins}
 journal
-    folder = {cluster.path("own_journal")}
+    directory = {cluster.path("own_journal")}
 rm
     own_rm
         plugin = mem

@@ -47,7 +47,7 @@ void world_open (world_t *self, world_config_t config)
         net_endpoint (self->net, 0), TEST_PLUGINS "/mem/.libs", config.agent ? config.agent : "",
         self->folder, config.rm ? config.rm : "");
     if (config.journal)
-        fprintf (file, "journal\n    folder = %s/journal\n", self->folder);
+        fprintf (file, "journal\n    directory = %s/journal\n", self->folder);
     assert_int_equal (fclose (file), 0);
 }
 

@@ -79,7 +79,7 @@ static void test_plugins_keys (void **state)
     FILE *file = fdopen (fd, "w");
     fprintf (file,
              "agent\n    name = a\n    coordinator = tcp://127.0.0.1:7400\n    plugins = %s\njournal\n    "
-             "folder = /x\n"
+             "directory = /x\n"
              "rm\n    one\n        plugin = mem\n        connections = 3\n        fault_commit = retry 2\n",
              TEST_PLUGINS "/mem/.libs");
     assert_int_equal (fclose (file), 0);
@@ -145,10 +145,10 @@ static void test_endpoints_are_checked_before_the_start (void **state)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char path[] = "/tmp/txc-agent-cfg-XXXXXX";
         FILE *file = fdopen (mkstemp (path), "w");
-        fprintf (
-            file,
-            "agent\n    name = a\n    %s\n    coordinator = tcp://127.0.0.1:7400\njournal\n    folder = /x\n",
-            cases[i].lines);
+        fprintf (file,
+                 "agent\n    name = a\n    %s\n    coordinator = tcp://127.0.0.1:7400\njournal\n    "
+                 "directory = /x\n",
+                 cases[i].lines);
         assert_int_equal (fclose (file), 0);
         errinfo_t error = {0};
         config_t *config = config_load (path, agent_keys, &error);

@@ -85,7 +85,7 @@ static config_t *s_group (const char *coordinator, const char *group)
     int fd = mkstemp (path);
     assert_true (fd >= 0);
     FILE *file = fdopen (fd, "w");
-    fprintf (file, "coordinator\n    listen = tcp://*:7400\n%sgroup\n%slog\n    folder = /nowhere\n",
+    fprintf (file, "coordinator\n    listen = tcp://*:7400\n%sgroup\n%slog\n    directory = /nowhere\n",
              coordinator, group);
     assert_int_equal (fclose (file), 0);
     errinfo_t error;
