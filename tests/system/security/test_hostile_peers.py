@@ -230,6 +230,9 @@ def a_replica_of_a_dead_group(*_):
         group = cluster.group
         group.start_all()
         old = group.await_status(group.leader())["cluster"]
+        # The group's first values name the disks of its members. Until replica 3 has learned that they are chosen, it
+        # cannot tell that the others have new disks, and takes part in their election.
+        group.await_caught_up(3)
 
         def format_anew(number):
             group.kill(number)
