@@ -10,6 +10,7 @@ include tests/system/http/local.mk
 include tests/system/names/local.mk
 include tests/system/operations/local.mk
 include tests/system/python/local.mk
+include tests/system/release/local.mk
 include tests/system/replication/local.mk
 include tests/system/security/local.mk
 include tests/system/setup/local.mk
