@@ -60,7 +60,7 @@ def test_a_method_of_authentication_comes_from_the_release(release, loaded, clus
     cluster.mariadb.sql("INSTALL SONAME 'auth_ed25519'; CREATE DATABASE other; "
                         "CREATE USER admin@localhost IDENTIFIED VIA ed25519 USING PASSWORD ('secret'); "
                         "GRANT ALL ON *.* TO admin@localhost WITH GRANT OPTION")
-    url = f"mysql://admin:secret@localhost/other?socket={cluster.mariadb.socket}"
+    url = f"mysql://admin:secret@/other?socket={cluster.mariadb.socket}"
     files = loaded(release / "bin/txctl", "setup", "--dry-run", url)
     assert f"{release}/lib/txcoord/plugins/mariadb/client_ed25519.so" in files
     assert not outside(release, files)
