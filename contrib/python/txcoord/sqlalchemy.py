@@ -22,12 +22,13 @@ from .names import Acquisition
 from .refusals import Replacement, intercept
 from .transaction import Transaction
 
-__all__ = ["begin", "run"]
+__all__ = ["begin", "gtrid", "run"]
 
 Returned = TypeVar("Returned")
 
 # These execution options do not change what a statement does.  So the copies of an engine may differ in them.
 _HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer", "stream_results", "yield_per"}
+_GTRID = "txcoord.gtrid"  # the key in Session.info
 
 
 @contextlib.contextmanager
@@ -56,6 +57,16 @@ def run(client: Client, session: Any, engines: Mapping[Any, str], function: Call
     return run_transaction(client, once, tries=tries, **options)
 
 
+def gtrid(session: Any) -> str:
+    """Returns the id of the global transaction that the session is in.  Each try of run has another one.
+
+    Raises InvalidRequestError outside of a block of begin or run.
+    """
+    if _GTRID not in session.info:
+        raise InvalidRequestError("the session is in no global transaction: call gtrid inside of txcoord.sqlalchemy.begin or run")
+    return str(session.info[_GTRID])
+
+
 class _SessionBlock(Block):
     """Ends the global transaction when the session ends the first of its enlisted connections."""
 
@@ -73,6 +84,8 @@ class _SessionBlock(Block):
         try:
             with self._undo, self._session.begin() as self._root:
                 self._undo.callback(self.close)
+                self._session.info[_GTRID] = self.tx.gtrid
+                self._undo.callback(self._session.info.pop, _GTRID, None)
                 if guard is not None:
                     self.tx.guard(guard)
                 for engine, rm in engines.items():
