@@ -13,11 +13,21 @@ dist_docpages_DATA = doc/README.md doc/architecture.md doc/bank.md doc/benchmark
 	doc/endings.md doc/failures.md doc/found-bugs.md doc/install.md doc/model.md doc/modes.md doc/operations.md doc/protocols.md \
 	doc/python.md doc/releases.md doc/security.md doc/simulator.md doc/topologies.md doc/xopen.md \
 	doc/clients.md doc/http.md doc/names.md doc/sagas.md doc/services.md
+dist_docpages_DATA += doc/glossary.md doc/tutorial.md
 examplesdir = $(docdir)/doc/examples
 dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/join.c doc/examples/last_resource.c \
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \
 	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py \
-	doc/examples/election.py
+	doc/examples/election.py doc/examples/tutorial.py
 httpexamplesdir = $(examplesdir)/http
 dist_httpexamples_DATA = doc/examples/http/order.py doc/examples/http/package.json doc/examples/http/payment_service.py \
 	doc/examples/http/shop.sql doc/examples/http/transfer.mjs doc/examples/http/transfer.sh
+
+# The pages as a web site with search, in doc/html of the build directory.
+EXTRA_DIST += doc/site/build doc/site/mkdocs.yml doc/site/site.css
+.PHONY: site clean-site
+site:
+	$(srcdir)/doc/site/build doc/html
+mostlyclean-local: clean-site
+clean-site:
+	-rm -rf doc/html

@@ -1,4 +1,6 @@
 # These tests run the commands and programs that the documentation prints.
+PLAIN_TESTS += tests/system/documentation/test_site.py
+EXTRA_DIST += tests/system/documentation/test_site.py
 if HAVE_PGSQL
 if HAVE_MYSQL
 PLAIN_TESTS += tests/system/documentation/test_procedures.py tests/system/documentation/test_readme.py
