@@ -4,15 +4,17 @@ TSAN_TESTS =
 EXTRA_DIST += tests/unit/tsan.supp
 
 # For contrib/check.
-.PHONY: print-tsan-tests print-plain-tests print-unit-tests print-unit-programs print-system-programs
+.PHONY: print-tsan-tests print-plain-tests print-quick-tests print-quick-programs print-system-programs
 print-tsan-tests:
 	@echo $(TSAN_TESTS)
 print-plain-tests:
 	@echo $(PLAIN_TESTS)
-print-unit-tests:
-	@echo $(filter tests/unit/%,$(TESTS))
-print-unit-programs:
-	@echo $(filter tests/unit/%,$(check_PROGRAMS))
+# The longest tests come first, so that the short ones run beside them.  test_reference needs doxygen.
+print-quick-tests:
+	@echo tests/system/replication/kills tests/sim/short.sh tests/plugins/contract/plugin_contract \
+		$(filter-out tests/unit/test_reference,$(filter tests/unit/%,$(TESTS)))
+print-quick-programs:
+	@echo tests/sim/txsim tests/bank/bank_load tests/plugins/contract/rm_contract $(filter tests/unit/%,$(check_PROGRAMS))
 print-system-programs:
 	@echo $(filter tests/bank/% tests/plugins/% tests/system/%,$(check_PROGRAMS))
 

@@ -6,7 +6,7 @@ endif
 endif
 TESTS += tests/system/replication/follow_leader tests/system/replication/test_host_names.py
 PLAIN_TESTS += tests/system/replication/test_new_group.py
-EXTRA_DIST += tests/system/replication/group tests/system/replication/group_disks.py \
+EXTRA_DIST += tests/system/replication/kills tests/system/replication/group tests/system/replication/group_disks.py \
 	tests/system/replication/group_crash tests/system/replication/follow_leader \
 	tests/system/replication/test_host_names.py tests/system/replication/test_new_group.py \
 	tests/system/replication/test_left_behind.py

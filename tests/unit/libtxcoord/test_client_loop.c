@@ -74,7 +74,12 @@ static link_t *s_link_new (void)
     pthread_mutex_init (&self->lock, NULL);
     pthread_cond_init (&self->arrived, NULL);
     self->fd = eventfd (0, EFD_NONBLOCK);
+    /* The peer stands for another process, so this process's signals must not reach it. */
+    sigset_t all, before;
+    sigfillset (&all);
+    pthread_sigmask (SIG_BLOCK, &all, &before);
     pthread_create (&self->peer, NULL, s_peer, self);
+    pthread_sigmask (SIG_SETMASK, &before, NULL);
     return self;
 }
 
@@ -488,10 +493,19 @@ static void s_handler (int number)
 static void test_signals (void **state)
 {
     (void) state;
-    s_start (0);
+    s_start (2);
     struct sigaction action = {.sa_handler = s_handler}, before;
     sigaction (SIGUSR1, &action, &before);
+    /* While this thread blocks the signal, the kernel gives it to any other thread that does not. */
+    sigset_t usr1;
+    sigemptyset (&usr1);
+    sigaddset (&usr1, SIGUSR1);
+    pthread_sigmask (SIG_BLOCK, &usr1, NULL);
     kill (getpid(), SIGUSR1);
+    for (int ticks = s_ticks(); s_ticks() < ticks + 5;)
+        poll (NULL, 0, 1);
+    assert_false (s_handled);
+    pthread_sigmask (SIG_UNBLOCK, &usr1, NULL);
     while (!s_handled)
         poll (NULL, 0, 1);
     assert_true (pthread_equal (s_handled_by, pthread_self()));
