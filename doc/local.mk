@@ -31,3 +31,6 @@ site:
 mostlyclean-local: clean-site
 clean-site:
 	-rm -rf doc/html
+
+imagesdir = $(docdir)/doc/images
+dist_images_DATA = doc/images/benchmarks.svg doc/images/commit.svg

@@ -108,7 +108,7 @@ def median_tps(runs):
 
 
 def filesystem(folder):
-    return subprocess.check_output(["stat", "-f", "-c", "%T", folder], text=True).strip()
+    return subprocess.check_output(["findmnt", "--noheadings", "--first-only", "--output", "FSTYPE", "--target", folder], text=True).strip()
 
 
 def header(bench):
@@ -122,7 +122,7 @@ def header(bench):
                             for name in ("fsync", "synchronous_commit"))
         flush = cluster.mariadb.sql("SELECT @@innodb_flush_log_at_trx_commit, @@log_bin", database=None).split()
         print(f"PostgreSQL: {settings}; MariaDB: innodb_flush_log_at_trx_commit={flush[0]} log_bin={flush[1]}")
-    print(f"{'name':24} {'n':>4} {'ours':>9} {'baseline':>9} {'ratio':>6} {'p50 ms':>8} {'p99 ms':>8}  forced/commit")
+    print(f"{'name':24} {'n':>4} {'ours':>9} {'baseline':>9} {'ratio':>6} {'p50 ms':>8} {'p99 ms':>8}  fsyncs/commit")
 
 
 def bench_tables(cluster):

@@ -281,15 +281,38 @@ static bool s_write_times (const options_t *options, const result_t *results)
     return fclose (file) == 0;
 }
 
+static const char *const s_kinds[] = {"threads",  "processes",          "hint",
+                                      "together", "together-processes", "mem",
+#ifdef BENCH_OWN
+                                      "enlisted",
+#endif
+#ifdef BENCH_HTTP
+                                      "http",
+#endif
+                                      NULL};
+
+/* An unknown kind is refused, because its figures would be those of "threads" under another name. */
+static bool s_check_kind (const char *kind)
+{
+    for (const char *const *known = s_kinds; *known; known++)
+        if (strcmp (kind, *known) == 0)
+            return true;
+    fprintf (stderr, "transfers: unknown kind of load '%s': use one of", kind);
+    for (const char *const *known = s_kinds; *known; known++)
+        fprintf (stderr, " %s", *known);
+    fprintf (stderr, "\n");
+    return false;
+}
+
 int main (int argc, char **argv)
 {
     if (argc < 5) {
-        fprintf (stderr, "usage: transfers CLIENTS SECONDS ENDPOINT "
-                         "threads|processes|hint|together|together-processes|mem|enlisted|http[:MODE] "
-                         "[ROWS [TIMES]]\n");
+        fprintf (stderr, "usage: transfers CLIENTS SECONDS ENDPOINT KIND[:MODE] [ROWS [TIMES]]\n");
         return 2;
     }
     char *mode = argv[4], *kind = strsep (&mode, ":");
+    if (!s_check_kind (kind))
+        return 2;
     options_t options = {.clients = atoi (argv[1]),
                          .seconds = atof (argv[2]),
                          .endpoint = argv[3],

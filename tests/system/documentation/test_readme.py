@@ -1,66 +1,64 @@
-#!/usr/bin/python3
-"""README.md and doc/python.md beside the demonstration: their programs run in its shell as they are printed, it says what
-README.md shows of it, and nothing is left when the shell ends.
+"""The demo prints what README.md shows of it, the examples run in its shell as printed, and nothing is left afterwards.
 
-usage: tests/system/documentation/test_readme.py      from the build folder
+The README's own example needs `txcoord dev`, and runs with the tutorial in tests/system/release.
 """
 import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-from cases import check, run  # noqa: E402
+import pytest
+
+from cases import TOP
 
 BALANCE = 'psql -At -c "SELECT \'balance \' || bal FROM acct WHERE id = 1"\n'
-# Its examples listen on a port that another program may have.
+# The examples listen on a port that another program may have.
 ALONE = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"] if os.geteuid() == 0 else []
-
-
-def read(page):
-    with open(os.path.join(TOP, page), encoding="utf-8") as file:
-        return file.read()
-
-
-def programs(page):
-    """Those that say where the coordinator is, and are whole."""
-    blocks = re.findall(r"^```python\n(.*?)^```$", read(page), re.MULTILINE | re.DOTALL)
-    return [block for block in blocks if "tcp://127.0.0.1:7400" in block and "..." not in block]
+README = Path(TOP, "README.md").read_text(encoding="utf-8")
+PROGRAMS = [block for block in re.findall(r"^```python\n(.*?)^```$", Path(TOP, "doc/python.md").read_text(encoding="utf-8"),
+                                          re.MULTILINE | re.DOTALL) if "tcp://127.0.0.1:7400" in block and "..." not in block]
 
 
 def shape(line):
-    """A line without what differs from run to run."""
+    """Returns a line without the parts that differ from run to run."""
     return re.sub(r"\d+", "N", re.sub(r"txc-\S+", "GTRID", re.sub(r"^\[.*?\]", "", line.strip()))).strip()
 
 
-def everything_runs_as_printed():
-    transfers = programs("README.md") + programs("doc/python.md")
-    check("programs", len(transfers) == 3, transfers)
-    script = BALANCE + "".join(f"python3 - <<'END'\n{program}END\n{BALANCE}" for program in transfers)
+@pytest.fixture(scope="module")
+def said():
+    """The output of the demo, and of the examples in its shell."""
+    script = BALANCE + "".join(f"python3 - <<'END'\n{program}END\n{BALANCE}" for program in PROGRAMS)
     script += f"python3 doc/examples/transfer.py\n{BALANCE}sh doc/examples/http/transfer.sh\n{BALANCE}"
     script += "python3 doc/examples/http/order.py A17 1 1 5.10; python3 doc/examples/saga_order.py A18 1 1 5.10 Here; txctl in-doubt\n"
-    done = subprocess.run([*ALONE, sys.executable, os.path.join(TOP, "contrib", "demo.py"), os.getcwd(), "--keep"], input=script,
+    done = subprocess.run([*ALONE, sys.executable, f"{TOP}/contrib/demo.py", os.getcwd(), "--keep"], input=script,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False,
-                          env=os.environ | {"SHELL": "/bin/sh", "PYTHONDONTWRITEBYTECODE": "1"})
-    said = done.stdout
-    check("the demonstration ends well", done.returncode == 0, said)
-    balances = [int(balance) for balance in re.findall(r"^balance (\d+)$", said, re.MULTILINE)]
-    check("each program moves 5", balances == [balances[0] - 5 * number for number in range(len(transfers) + 3)], said)
-    check("the orders", "A17 is booked" in said and "A18 is done" in said, said)
-    check("nothing waits", "nothing is in doubt" in said, said)
+                          env=os.environ | {"SHELL": "/bin/sh"})
+    assert done.returncode == 0, done.stdout
+    return done.stdout
 
-    shown = re.search(r"^((?:    .*\n)+)", read("README.md").partition("## What the demo shows")[2], re.MULTILINE).group(1)
+
+def test_the_readme_is_short():
+    assert len(README.splitlines()) <= 130
+
+
+def test_the_demo_prints_what_the_readme_shows(said):
+    shown = re.search(r"^((?:    .*\n)+)", README.partition("This is what the demo prints")[2], re.MULTILINE)[1]
     seen = {shape(line) for line in said.splitlines()}
-    missing = [line for line in shown.splitlines() if shape(line) not in seen]
-    check("README.md shows what is said", not missing, missing)
-
-    folder = re.search(r"-S (\S+)/my/sock", said).group(1)
-    check("no folder is left", not os.path.exists(folder), folder)
-    left = subprocess.run(["pgrep", "-af", folder], stdout=subprocess.PIPE, text=True, check=False).stdout
-    check("no process is left", not left, left)
+    assert not [line for line in shown.splitlines() if shape(line) not in seen]
 
 
-if __name__ == "__main__":
-    sys.exit(run([everything_runs_as_printed]))
+def test_each_example_moves_five(said):
+    assert len(PROGRAMS) == 2
+    balances = [int(balance) for balance in re.findall(r"^balance (\d+)$", said, re.MULTILINE)]
+    assert balances == [balances[0] - 5 * number for number in range(len(PROGRAMS) + 3)], said
+
+
+def test_the_orders_are_booked_and_nothing_waits(said):
+    assert "A17 is booked" in said and "A18 is done" in said and "nothing is in doubt" in said, said
+
+
+def test_nothing_is_left(said):
+    directory = re.search(r"-S (\S+)/my/sock", said)[1]
+    assert not os.path.exists(directory)
+    assert not subprocess.run(["pgrep", "-af", directory], stdout=subprocess.PIPE, text=True, check=False).stdout
