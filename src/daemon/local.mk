@@ -7,6 +7,7 @@ src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/options.c src/daemon/options.h \
 	src/daemon/report.c src/daemon/report.h \
 	src/daemon/system.c src/daemon/system.h \
+	src/daemon/usage.c src/daemon/usage.h \
 	src/daemon/value.c src/daemon/value.h \
 	src/daemon/zpl.c src/daemon/zpl.h
 src_daemon_libdaemon_la_CFLAGS = $(AM_CFLAGS) $(CZMQ_CFLAGS)

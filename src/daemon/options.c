@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "daemon/report.h"
+#include "daemon/usage.h"
 
 /* The exit codes of sysexits.h, which systemd prints by name. */
 enum { STATUS_USAGE = 2, STATUS_CONFIG = 78 };
@@ -73,7 +74,7 @@ static int s_parse (const daemon_t *daemon, int argc, char **argv, options_t *op
     struct option table[N_COMMON + FLAGS_MAX + 1];
     s_table (daemon, table);
     int option;
-    while ((option = getopt_long (argc, argv, "c:hV", table, NULL)) != -1) {
+    while ((option = usage_next_option (daemon->name, argc, argv, "c:hV", table)) != -1) {
         switch (option) {
         case 'c':
         case OPT_CONFIG:

@@ -40,6 +40,15 @@ static bool s_parse (const char *text, const s_unit_t *units, int64_t *number)
     return false;
 }
 
+bool value_duration (const char *text, uint32_t *ms)
+{
+    int64_t number;
+    if (!s_parse (text, s_times, &number) || number > 24 * 3600000)
+        return false;
+    *ms = (uint32_t) number;
+    return true;
+}
+
 /* A number in the largest unit that it is a whole multiple of. */
 static const char *s_print (int64_t number, const s_unit_t *units, char room[32])
 {

@@ -61,8 +61,8 @@ int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error);
 void cluster_add_replicas (const cluster_t *self, json_t *status);
 
 /* Asks the agents of the resource managers in "rms" that are up.  Adds to each of these the "keyring" of its
- * agent, and its "warnings".  If the agent does not tell them, "warnings" says so, and "refusal" has the
- * agent's reason, if it gave one. */
+ * agent, "n_lost", "n_unsure", and its "warnings".  If the agent does not tell them, "warnings" says so, and
+ * "refusal" has the agent's reason, if it gave one. */
 void cluster_add_warnings (const cluster_t *self, const json_t *status);
 
 /* Returns the element of "rms" with this name, or NULL. */

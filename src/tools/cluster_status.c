@@ -119,7 +119,12 @@ void cluster_add_warnings (const cluster_t *self, const json_t *status)
     json_array_foreach (up, index, rm)
     {
         const json_t *answer = json_array_get (answers, index);
-        json_t *warnings = json_object_get (cluster_find_rm (answer, tool_admin_text (rm, "rm")), "warnings");
+        const json_t *own = cluster_find_rm (answer, tool_admin_text (rm, "rm"));
+        json_t *warnings = json_object_get (own, "warnings");
+        if (own) {
+            json_object_set (rm, "n_lost", json_object_get (own, "n_lost"));
+            json_object_set (rm, "n_unsure", json_object_get (own, "n_unsure"));
+        }
         json_object_set_new (rm, "warnings", warnings ? json_incref (warnings) : s_unknown_warnings (rm));
         json_object_set_new (rm, "keyring", json_string (tool_admin_text (answer, "keyring")));
         if (*tool_admin_text (answer, "error"))
@@ -151,6 +156,7 @@ static json_t *s_replica (const json_t *member, const json_t *answer)
         line, "epoch",
         json_sprintf ("%lld.%lld", tool_admin_int (epoch, "round"), tool_admin_int (epoch, "replica")));
     json_object_set_new (line, "applied_slot", json_integer (tool_admin_int (answer, "applied_slot")));
+    json_object_set_new (line, "space_low", json_boolean (tool_admin_bool (answer, "space_low")));
     json_object_set_new (line, "version", json_string (tool_admin_text (answer, "version")));
     json_object_set_new (line, "keyring", json_string (tool_admin_text (answer, "keyring")));
     return line;
@@ -177,7 +183,8 @@ static void s_set_lags (json_t *replicas)
 
 void cluster_add_replicas (const cluster_t *self, json_t *status)
 {
-    static const char *const best[] = {"rms", "agents", "refused_agents"}; /* that the leader knows */
+    static const char *const best[] = {"rms", "agents", "refused_agents",
+                                       "awaited_rms"}; /* that the leader knows */
     const json_t *members = tool_admin_list (status, "members");
     json_t *request = json_pack ("{s:s}", "command", "status");
     json_t *replicas = json_array(), *one,

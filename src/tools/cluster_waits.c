@@ -4,6 +4,7 @@
 #include "tools/cluster.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "daemon/system.h"
 #include "tools/admin.h"
@@ -54,8 +55,17 @@ static int s_add_clients (const cluster_t *self, json_t *waits, const char *who,
     return rc;
 }
 
-/* For locks of sessions that are not txcoord's.  Plugins begin their description with the session's number.
- */
+/* Returns the SQL that ends a session in the database of this wait, or NULL if its plugin is not known. */
+static json_t *s_ending_statement (const json_t *wait, const char *session)
+{
+    const char *plugin = tool_admin_text (wait, "plugin");
+    if (strcmp (plugin, "pgsql") == 0)
+        return json_sprintf ("SELECT pg_terminate_backend(%s);", session);
+    return strcmp (plugin, "mysql") == 0 ? json_sprintf ("KILL %s;", session) : NULL;
+}
+
+/* Adds a "remedy" and a "command" where a session that is not txcoord's has the lock.  Plugins begin the
+ * description of a session with its number. */
 static void s_add_remedies (json_t *waits)
 {
     json_t *wait;
@@ -63,13 +73,16 @@ static void s_add_remedies (json_t *waits)
     char session[21];
     json_array_foreach (waits, index, wait)
     {
-        if (!*tool_admin_text (wait, "blocker") &&
-            sscanf (tool_admin_text (wait, "blocker_is"), "session %20[0-9]", session) == 1)
-            json_object_set_new (
-                wait, "remedy",
-                json_sprintf ("let that session end its transaction, or end the session: SELECT "
-                              "pg_terminate_backend(%s) in PostgreSQL, KILL %s in MariaDB",
-                              session, session));
+        if (*tool_admin_text (wait, "blocker") ||
+            sscanf (tool_admin_text (wait, "blocker_is"), "session %20[0-9]", session) != 1)
+            continue;
+        json_t *statement = s_ending_statement (wait, session);
+        json_object_set_new (wait, "remedy",
+                             json_sprintf ("let that session end its transaction, or end it in %s%s%s",
+                                           tool_admin_text (wait, "rm"), statement ? ": " : "",
+                                           statement ? json_string_value (statement) : ""));
+        if (statement)
+            json_object_set_new (wait, "command", statement);
     }
 }
 

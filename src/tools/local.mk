@@ -8,5 +8,6 @@ src_tools_libtools_la_SOURCES = \
 	src/tools/history.c src/tools/history.h \
 	src/tools/endpoint.c src/tools/endpoint.h \
 	src/tools/output.c src/tools/output.h \
+	src/tools/terminal.c src/tools/terminal.h \
 	src/tools/table.c src/tools/table.h
 src_tools_libtools_la_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)

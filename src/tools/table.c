@@ -2,6 +2,7 @@
 
 #include "tools/table.h"
 
+#include <jansson.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -10,10 +11,14 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "tools/terminal.h"
+
+enum { WRAPPED_MIN = 20 }; /* a narrower column of wrapped text is hard to read */
 
 struct tool_table {
     size_t n_columns, n_cells, max_cells;
-    char **cells; /* NULL: SQL's NULL */
+    char **cells;     /* NULL: SQL's NULL */
+    bool *is_boolean; /* by column */
 };
 
 tool_table_t *tool_table_new (int n_columns)
@@ -21,6 +26,7 @@ tool_table_t *tool_table_new (int n_columns)
     ASSERT (n_columns > 0);
     tool_table_t *self = mem_calloc (1, sizeof *self);
     self->n_columns = (size_t) n_columns;
+    self->is_boolean = mem_calloc (self->n_columns, sizeof *self->is_boolean);
     return self;
 }
 
@@ -32,6 +38,7 @@ void tool_table_destroy (tool_table_t **self_p)
     for (size_t i = 0; i < self->n_cells; i++)
         free (self->cells[i]);
     free (self->cells);
+    free (self->is_boolean);
     free (self);
     *self_p = NULL;
 }
@@ -53,6 +60,11 @@ void tool_table_addf (tool_table_t *self, const char *format, ...)
     vsnprintf (text, sizeof text, format, args);
     va_end (args);
     tool_table_add (self, text);
+}
+
+void tool_table_set_boolean (tool_table_t *self, int column)
+{
+    self->is_boolean[column] = true;
 }
 
 /* --- aligned ------------------------------------------------------------------- */
@@ -83,12 +95,12 @@ static size_t s_character (const char *text, mbstate_t *state, char shown[MB_LEN
     return size;
 }
 
-/* Prints text, or only measures it if out is NULL.  Returns its width. */
-static size_t s_put (const char *text, FILE *out)
+/* Prints so many bytes of text, or only measures them if out is NULL.  Returns their width. */
+static size_t s_put (const char *text, size_t size, FILE *out)
 {
     mbstate_t state = {0};
     size_t total = 0;
-    while (*text) {
+    for (const char *end = text + size; text < end;) {
         char shown[MB_LEN_MAX + 1];
         size_t width;
         text += s_character (text, &state, shown, &width);
@@ -120,46 +132,136 @@ static bool s_is_numeric (const tool_table_t *self, size_t column)
     return any;
 }
 
-static void s_print_cell (const char *text, size_t width, bool right, bool last, FILE *out)
+typedef struct s_column {
+    size_t width;
+    size_t least; /* the width to which it can be wrapped */
+    bool right;
+    const char *rest; /* the part of the present cell that is not printed yet */
+} s_column_t;
+
+static size_t s_max (size_t a, size_t b)
 {
-    size_t pad = width - s_put (text, NULL);
-    putc (' ', out);
-    if (right)
-        s_pad (pad, ' ', out);
-    s_put (text, out);
-    if (!right && !last)
-        s_pad (pad, ' ', out);
-    fputs (last ? "\n" : " |", out);
+    return a > b ? a : b;
 }
 
-static void s_print_rule (const size_t *widths, size_t n, FILE *out)
+static size_t s_longest_word (const char *text)
+{
+    size_t longest = 0;
+    for (size_t size; *text; text += size + (text[size] == ' ')) {
+        size = strcspn (text, " ");
+        longest = s_max (longest, s_put (text, size, NULL));
+    }
+    return longest;
+}
+
+/* Returns how many bytes of the text fit into the width.  A word is never cut, because the user may have to
+ * copy it. */
+static size_t s_fitting (const char *text, size_t width)
+{
+    size_t size = strcspn (text, " "), used = s_put (text, size, NULL);
+    while (text[size]) {
+        size_t more = 1 + strcspn (text + size + 1, " ");
+        used += s_put (text + size, more, NULL);
+        if (used > width)
+            break;
+        size += more;
+    }
+    return size;
+}
+
+/* Narrows the widest columns until the table fits into the room.  False: it cannot fit. */
+static bool s_fit (s_column_t *columns, size_t n, size_t room)
+{
+    size_t total = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (columns[i].width > room && columns[i].least <= room)
+            columns[i].width = room;
+        total += columns[i].width + 3;
+    }
+    for (total--; total > room; total--) {
+        s_column_t *widest = NULL;
+        for (size_t i = 0; i < n; i++)
+            if (columns[i].width > s_max (columns[i].least, WRAPPED_MIN) &&
+                (!widest || columns[i].width > widest->width))
+                widest = &columns[i];
+        if (!widest)
+            return false;
+        widest->width--;
+    }
+    return true;
+}
+
+/* Prints the next line of the row that the columns have.  Returns true if a cell has more lines. */
+static bool s_print_line (s_column_t *columns, size_t n, bool is_header, FILE *out)
+{
+    bool has_more = false;
+    for (s_column_t *column = columns; column < columns + n; column++) {
+        bool right = column->right && !is_header, last = column == columns + n - 1;
+        size_t size = s_fitting (column->rest, column->width);
+        size_t pad = column->width - s_put (column->rest, size, NULL);
+        s_pad (1 + (right ? pad : 0), ' ', out);
+        fputs (is_header ? tool_colour (out, TOOL_BOLD) : "", out);
+        s_put (column->rest, size, out);
+        fputs (is_header ? tool_colour (out, TOOL_PLAIN) : "", out);
+        s_pad (right || last ? 0 : pad, ' ', out);
+        fputs (last ? "\n" : " |", out);
+        column->rest += size + (column->rest[size] == ' ');
+        has_more |= *column->rest != '\0';
+    }
+    return has_more;
+}
+
+static void s_print_rule (const s_column_t *columns, size_t n, FILE *out)
 {
     for (size_t i = 0; i < n; i++) {
-        s_pad (widths[i] + 2, '-', out);
+        s_pad (columns[i].width + 2, '-', out);
         putc (i + 1 < n ? '+' : '\n', out);
+    }
+}
+
+static const char *s_cell (const tool_table_t *self, size_t index, const char *null)
+{
+    return self->cells[index] ? self->cells[index] : null;
+}
+
+/* Prints each value on a line of its own, behind its heading, and an empty line after each row. */
+static void s_print_records (const tool_table_t *self, const char *null, FILE *out)
+{
+    size_t n = self->n_columns, width = 0;
+    for (size_t i = 0; i < n; i++)
+        width = s_max (width, s_put (s_cell (self, i, null), strlen (s_cell (self, i, null)), NULL));
+    for (size_t i = n; i < self->n_cells; i++) {
+        const char *heading = s_cell (self, i % n, null), *text = s_cell (self, i, null);
+        fputs (tool_colour (out, TOOL_BOLD), out);
+        s_pad (width - s_put (heading, strlen (heading), out), ' ', out);
+        fprintf (out, "%s | ", tool_colour (out, TOOL_PLAIN));
+        s_put (text, strlen (text), out);
+        fputs (i % n == n - 1 ? "\n\n" : "\n", out);
     }
 }
 
 static void s_print_aligned (const tool_table_t *self, const char *null, FILE *out)
 {
-    size_t n = self->n_columns;
-    size_t *widths = mem_calloc (n, sizeof *widths);
-    bool *right = mem_calloc (n, sizeof *right);
+    size_t n = self->n_columns, room = tool_width (out);
+    s_column_t *columns = mem_calloc (n, sizeof *columns);
     for (size_t i = 0; i < self->n_cells; i++) {
-        size_t width = s_put (self->cells[i] ? self->cells[i] : null, NULL);
-        if (width > widths[i % n])
-            widths[i % n] = width;
+        const char *text = s_cell (self, i, null);
+        columns[i % n].width = s_max (columns[i % n].width, s_put (text, strlen (text), NULL));
+        columns[i % n].least = s_max (columns[i % n].least, room ? s_longest_word (text) : 0);
     }
     for (size_t i = 0; i < n; i++)
-        right[i] = s_is_numeric (self, i);
-    for (size_t i = 0; i < self->n_cells; i++) {
-        const char *text = self->cells[i] ? self->cells[i] : null;
-        s_print_cell (text, widths[i % n], i >= n && right[i % n], i % n == n - 1, out);
-        if (i == n - 1)
-            s_print_rule (widths, n, out);
+        columns[i].right = s_is_numeric (self, i);
+    bool fits = !room || s_fit (columns, n, room);
+    if (!fits)
+        s_print_records (self, null, out);
+    for (size_t row = 0; fits && row < self->n_cells / n; row++) {
+        for (size_t i = 0; i < n; i++)
+            columns[i].rest = s_cell (self, row * n + i, null);
+        while (s_print_line (columns, n, row == 0, out)) {}
+        if (row == 0)
+            s_print_rule (columns, n, out);
     }
-    free (widths);
-    free (right);
+    free (columns);
 }
 
 /* --- for programs ------------------------------------------------------------------ */
@@ -206,11 +308,53 @@ static void s_print_plain (const tool_table_t *self, tool_format_t format, FILE 
     }
 }
 
+/* Returns a key for each column.  Columns with the same name get a number, so that no value is lost. */
+static json_t *s_json_keys (const tool_table_t *self)
+{
+    json_t *keys = json_array(), *taken = json_object();
+    for (size_t i = 0; i < self->n_columns; i++) {
+        json_t *name = json_string (self->cells[i]);
+        const char *text = name ? json_string_value (name) : "column"; /* the name is not UTF-8 */
+        json_t *key = json_string (text);
+        for (int number = 2; json_object_get (taken, json_string_value (key)); number++) {
+            json_decref (key);
+            key = json_sprintf ("%s_%d", text, number);
+        }
+        json_object_set_new (taken, json_string_value (key), json_true());
+        json_array_append_new (keys, key);
+        json_decref (name);
+    }
+    json_decref (taken);
+    return keys;
+}
+
+static void s_print_json (const tool_table_t *self, FILE *out)
+{
+    size_t n = self->n_columns;
+    json_t *keys = s_json_keys (self), *rows = json_array(), *row = NULL;
+    for (size_t i = n; i < self->n_cells; i++) {
+        const char *text = self->cells[i];
+        if (i % n == 0)
+            json_array_append_new (rows, row = json_object());
+        json_t *value = !text                     ? json_null()
+                        : self->is_boolean[i % n] ? json_boolean (*text == 't' || *text == '1')
+                                                  : json_string (text);
+        ASSERT (value != NULL);
+        json_object_set_new (row, json_string_value (json_array_get (keys, i % n)), value);
+    }
+    json_dumpf (rows, out, JSON_COMPACT);
+    putc ('\n', out);
+    json_decref (rows);
+    json_decref (keys);
+}
+
 void tool_table_print (const tool_table_t *self, tool_format_t format, const char *null, FILE *out)
 {
     ASSERT (self->n_cells % self->n_columns == 0);
     if (format == TOOL_ALIGNED)
         s_print_aligned (self, null, out);
+    else if (format == TOOL_JSON)
+        s_print_json (self, out);
     else
         s_print_plain (self, format, out);
 }

@@ -2,7 +2,8 @@
  * table.h - text tables of the tools.
  *
  * Aligned by the width that a terminal gives the text, which the process's
- * locale decides.
+ * locale decides.  If a table is too wide for the terminal, its texts are wrapped between words; if that is
+ * not enough, each value gets a line of its own.  A table in a pipe or a file has one line for each row.
  */
 #ifndef TOOLS_TABLE_H
 #define TOOLS_TABLE_H
@@ -13,6 +14,7 @@
 typedef enum tool_format {
     TOOL_ALIGNED, /* with a header, for people */
     TOOL_CSV,     /* RFC 4180 with a header; NULL is an empty field, an empty text "" */
+    TOOL_JSON,    /* an array on one line, with an object for each row; the cells must be UTF-8 */
     TOOL_TUPLES   /* values only, separated by tabs; \t \n \r \\ escaped, NULL is \N */
 } tool_format_t;
 
@@ -25,6 +27,9 @@ void tool_table_destroy (tool_table_t **self_p);
  */
 void tool_table_add (tool_table_t *self, const char *text);
 void tool_table_addf (tool_table_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
+/* Makes JSON print the values of this column as true ("t" or "1") and false, not as strings. */
+void tool_table_set_boolean (tool_table_t *self, int column);
 
 /* Prints it; null is what ALIGNED shows for NULL. */
 void tool_table_print (const tool_table_t *self, tool_format_t format, const char *null, FILE *out);

@@ -373,10 +373,11 @@ static json_t *s_branches (agentd_t *self, const request_t *request)
 
 /* --- waits for locks ------------------------------------------------------------------------ */
 
-static void s_add_waits (json_t *list, const char *rm, const described_t *seen)
+static void s_add_waits (json_t *list, const served_t *rm, const described_t *seen)
 {
     for (uint32_t i = 0; i < seen->n; i++)
-        json_array_append_new (list, json_pack ("{s:s, s:I, s:o, s:o, s:o, s:o}", "rm", rm, "waits_ms",
+        json_array_append_new (list, json_pack ("{s:s, s:s, s:I, s:o, s:o, s:o, s:o}", "rm", rm->target.name,
+                                                "plugin", rm->target.plugin->name, "waits_ms",
                                                 (json_int_t) seen->texts[i].waits_ms, "waiter",
                                                 s_gtrid (&seen->waits[i].waiter.id.gtrid), "waiter_is",
                                                 s_any_text (seen->texts[i].waiter_is), "blocker",
@@ -404,7 +405,7 @@ static json_t *s_lock_waits (agentd_t *self, const request_t *request)
             json_array_append_new (
                 unable, json_pack ("{s:s, s:o}", "rm", rm->target.name, "error", s_any_text (seen.error)));
         looking |= is_old;
-        s_add_waits (list, rm->target.name, &seen);
+        s_add_waits (list, rm, &seen);
     }
     return json_pack ("{s:b, s:b, s:o, s:o}", "ok", 1, "looking", looking, "waits", list, "unable", unable);
 }
@@ -467,6 +468,9 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
     uint32_t index = s_requested_rm (self, request);
     if (index == self->served.n)
         return s_no (TXC_EINVAL, NOT_SERVED);
+    database_view_t view;
+    agent_database (self->agent, index, &view);
+    size_t deleted = markers_count (view.lost) + markers_count (view.unlogged);
     int rc = agentd_step (self, &(agent_event_t){.type = AGENT_REPAIRED, .id.rm = (uint8_t) index});
     if (rc == TXC_EPROTO)
         return s_no (rc,
@@ -476,7 +480,7 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
     report_line (REPORT_WARNING, NULL,
                  "operator %.64s has repaired what was lost in %s: the list begins anew",
                  s_text (request->json, "operator"), self->served.items[index].target.name);
-    return s_lost (self, request);
+    return s_merge (s_lost (self, request), json_pack ("{s:I}", "deleted", (json_int_t) deleted));
 }
 
 /* --- what operators decide -------------------------------------------------------------- */

@@ -15,7 +15,7 @@ typedef enum ctl_status {
     CTL_OK = 0,
     CTL_USAGE = 1,   /* wrong usage, or nobody answered */
     CTL_REFUSED = 2, /* the daemon refused, or there is no such transaction */
-    CTL_FOUND = 3,   /* in-doubt: there is something in doubt; status: the group has no leader */
+    CTL_FOUND = 3,   /* status, doctor, in-doubt, lost: there is a problem */
     /* lock run, which otherwise has the status of its command */
     CTL_NOT_FREE = 124,
     CTL_LOCK_LOST = 125,
@@ -26,7 +26,9 @@ typedef enum ctl_status {
 typedef struct ctl_options {
     char *endpoints;         /* of the coordinators, or of the agent */
     const char *coordinator; /* as -C says it; NULL: it was not given */
-    bool agent, json, yes;
+    const char *agent;       /* the endpoint of --agent, or NULL */
+    bool json, yes, help, version;
+    bool verbose;                          /* status */
     bool anyway;                           /* resolve: against the coordinator's decision */
     bool journal;                          /* log dump: of an agent's journal */
     const char *rm, *token;                /* resolve at an agent; key new: rm */
@@ -56,13 +58,10 @@ txc_client_t *ctl_client (const ctl_options_t *options);
 /* As ctl_told, for a code of the library. */
 ctl_status_t ctl_library_told (int rc);
 
-/* Tells on stderr how a command is written. */
-ctl_status_t ctl_usage (const char *text);
-
 /* Who decides, as the record shows it: user@host. */
 void ctl_operator (char *text, size_t size);
 
-/* True if the operator agrees.  Without a terminal nobody can: --yes is needed. */
+/* True if the operator agrees at a terminal, or has given --yes. */
 bool ctl_confirm (const ctl_options_t *options, const char *question);
 
 /* Prints an answer as it came. */
@@ -137,6 +136,13 @@ ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words);
 /* ctl_status.c */
 ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words);
 
+/* ctl_health.c: adds "healthy" and "problems", a list of sentences, to the answer of "status".  Returns true
+ * if there is no problem. */
+bool ctl_health_judge (json_t *status);
+
+/* Prints the verdict and a summary in at most ten lines, or with all problems. */
+void ctl_health_print (const json_t *status, bool all);
+
 /* ctl_group.c: the replicas of the coordinator. */
 ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words);
@@ -145,7 +151,6 @@ ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words);
 
 /* ctl_history.c */
-enum { CTL_FOLDERS_MAX = 16 };
 ctl_status_t ctl_history (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words);
 

@@ -12,6 +12,7 @@
 #include "base/duration.h"
 #include "daemon/system.h"
 #include "tools/admin.h"
+#include "tools/terminal.h"
 #include "txctl/ctl.h"
 
 enum { CLOCK_MS = 2000 }; /* by how much a clock may differ from that of txctl */
@@ -400,7 +401,13 @@ static void s_print (const s_doctor_t *self)
     json_t *one;
     json_array_foreach (self->checks, index, one)
     {
-        printf ("%-8s  %s: %s: %s\n", tool_admin_text (one, "result"), tool_admin_text (one, "subject"),
+        const char *result = tool_admin_text (one, "result");
+        tool_colour_t colour = strcmp (result, "ok") == 0        ? TOOL_GREEN
+                               : strcmp (result, "failed") == 0  ? TOOL_RED
+                               : strcmp (result, "warning") == 0 ? TOOL_YELLOW
+                                                                 : TOOL_PLAIN;
+        printf ("%s%-8s%s  %s: %s: %s\n", tool_colour (stdout, colour), result,
+                tool_colour (stdout, TOOL_PLAIN), tool_admin_text (one, "subject"),
                 tool_admin_text (one, "check"), tool_admin_text (one, "text"));
         for (size_t i = 0; i < sizeof details / sizeof *details; i++)
             if (*tool_admin_text (one, details[i]))

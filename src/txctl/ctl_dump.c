@@ -76,10 +76,6 @@ ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words)
     static const log_dump_visitor_t visitor = {.entry = s_entry, .note = s_note};
     s_dump_t dump = {.options = options};
     errinfo_t error;
-    if (strcmp (words[0], "dump") != 0) {
-        fprintf (stderr, "txctl: usage: log dump DIRECTORY\n");
-        return CTL_USAGE;
-    }
     int rc = log_dump (words[1], &visitor, &dump, &error);
     if (rc != TXC_OK) {
         fprintf (stderr, "txctl: %s [%s]\n", error.text, txc_code_name (rc));

@@ -10,14 +10,16 @@
 
 enum { REPLICA_MAX = 255 };
 
-/* A replica's number; 0 if it is none. */
+/* Returns the number of a replica, or says on stderr that the word is none, and returns 0. */
 static int s_number (const char *word)
 {
     char *end;
     unsigned long number = strtoul (word, &end, 10);
-    if (*word < '0' || *word > '9' || *end || number > REPLICA_MAX)
-        return 0;
-    return (int) number;
+    if (*word >= '0' && *word <= '9' && !*end && number >= 1 && number <= REPLICA_MAX)
+        return (int) number;
+    fprintf (stderr, "txctl: a replica is a number from 1 to %d, not \"%s\"; see \"txctl member list\"\n",
+             REPLICA_MAX, word);
+    return 0;
 }
 
 /* replica 0: none is named.  endpoint may be NULL. */
@@ -35,8 +37,8 @@ static ctl_status_t s_change (const ctl_options_t *options, const char *command,
 ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words)
 {
     int replica = n == 2 ? s_number (words[1]) : 0;
-    if (strcmp (words[0], "transfer") != 0 || (n == 2 && !replica))
-        return ctl_usage ("leader transfer [REPLICA]");
+    if (n == 2 && !replica)
+        return CTL_USAGE;
     return s_change (options, "leader-transfer", replica, NULL);
 }
 
@@ -83,18 +85,17 @@ static ctl_status_t s_list (const ctl_options_t *options)
 
 ctl_status_t ctl_member (const ctl_options_t *options, int n, char **words)
 {
-    static const struct {
-        const char *name, *command;
-        int min, max; /* words, with the name */
-    } changes[] = {
-        {"add", "member-add", 2, 3}, {"remove", "member-remove", 2, 2}, {"move", "member-move", 3, 3}};
-    if (n == 1 && strcmp (words[0], "list") == 0)
+    if (strcmp (words[0], "list") == 0)
         return s_list (options);
-    int replica = n > 1 ? s_number (words[1]) : 0;
-    for (size_t i = 0; replica && i < sizeof changes / sizeof *changes; i++)
-        if (strcmp (words[0], changes[i].name) == 0 && n >= changes[i].min && n <= changes[i].max)
-            return s_change (options, changes[i].command, replica, n == 3 ? words[2] : NULL);
-    return ctl_usage (
-        "member list, member add REPLICA [ENDPOINT], member remove REPLICA, or member move REPLICA "
-        "ENDPOINT");
+    int replica = s_number (words[1]);
+    if (!replica)
+        return CTL_USAGE;
+    char question[128], command[32];
+    snprintf (question, sizeof question,
+              "This removes replica %d from the group. Its number and its log can never be used again.",
+              replica);
+    if (strcmp (words[0], "remove") == 0 && !ctl_confirm (options, question))
+        return CTL_USAGE;
+    snprintf (command, sizeof command, "member-%s", words[0]);
+    return s_change (options, command, replica, n == 3 ? words[2] : NULL);
 }

@@ -53,10 +53,6 @@ static ctl_status_t s_create (const char *path, const char *whose, const char *l
 ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words)
 {
     char file[AGENT_NAME_MAX + 8], whose[64];
-    if (n < 3 || strcmp (words[0], "new") != 0) {
-        fputs ("txctl: write key new ROLE NAME [FILE]; see --help\n", stderr);
-        return CTL_USAGE;
-    }
     snprintf (file, sizeof file, "%.31s.key", words[2]);
     snprintf (whose, sizeof whose, "%.20s %.31s", words[1], words[2]);
     char *line = s_line (options, words[1], words[2]);

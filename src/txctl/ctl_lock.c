@@ -104,11 +104,10 @@ static ctl_status_t s_break (const ctl_options_t *options, const char *name)
 
 ctl_status_t ctl_lock (const ctl_options_t *options, int n, char **words)
 {
-    if (n == 1 && strcmp (words[0], "list") == 0)
+    (void) n;
+    if (strcmp (words[0], "list") == 0)
         return s_list (options);
-    if (n == 2 && strcmp (words[0], "break") == 0)
+    if (strcmp (words[0], "break") == 0)
         return s_break (options, words[1]);
-    if (n > 2 && strcmp (words[0], "run") == 0)
-        return ctl_lock_run (options, words[1], words + 2);
-    return ctl_usage ("lock list, lock break NAME, or lock run NAME COMMAND...");
+    return ctl_lock_run (options, words[1], words + 2);
 }

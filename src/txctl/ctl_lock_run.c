@@ -28,6 +28,7 @@
 #include <unistd.h>
 
 #include "daemon/system.h"
+#include "tools/terminal.h"
 #include "txctl/ctl.h"
 
 enum {
@@ -275,10 +276,12 @@ static ctl_status_t s_keep (const ctl_options_t *options, s_origin_t *origin, co
     setpgid (0, 0);
     prctl (PR_SET_NAME, "lock-keeper");
     prctl (PR_SET_CHILD_SUBREAPER, 1);
+    tool_progress_start ("waiting for the lock");
     s_request_t request = {.options = options, .client = ctl_client (options), .name = name};
     if (!request.client)
         return ctl_library_told (txc_last_error().code);
     ctl_status_t status = s_await (&request, origin);
+    tool_progress_stop();
     if (status == CTL_OK)
         status = s_run (options, origin, request.lock, name, command);
     s_allow_signals_soon (origin);

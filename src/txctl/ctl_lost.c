@@ -32,13 +32,17 @@ static ctl_status_t s_find_agent (const ctl_options_t *options, const char *rm, 
     return status;
 }
 
-static ctl_status_t s_repair (const ctl_options_t *agent, const char *rm)
+/* Says at once how many entries are deleted, because the next comparison with the log can fail. */
+static ctl_status_t s_repair (const ctl_options_t *agent, const char *rm, long long *deleted)
 {
     char who[160];
     ctl_operator (who, sizeof who);
     json_t *answer,
         *request = json_pack ("{s:s, s:s, s:s}", "command", "repaired", "rm", rm, "operator", who);
     ctl_status_t status = ctl_ask (agent, request, &answer);
+    *deleted = tool_admin_int (answer, "deleted");
+    if (status == CTL_OK && !agent->json)
+        printf ("deleted %lld %s from the list of %s\n", *deleted, *deleted == 1 ? "entry" : "entries", rm);
     json_decref (request);
     json_decref (answer);
     return status;
@@ -175,8 +179,11 @@ static ctl_status_t s_confirm (const ctl_options_t *agent, const char *rm)
 ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words)
 {
     bool repaired = n == 2;
-    if (repaired && strcmp (words[1], "repaired") != 0)
-        return ctl_usage ("lost RM, or lost RM repaired");
+    if (repaired && strcmp (words[1], "repaired") != 0) {
+        fputs ("txctl: usage: lost RM [repaired]\n", stderr);
+        return CTL_USAGE;
+    }
+    long long deleted = 0;
     ctl_options_t agent = *options;
     char *endpoint = NULL;
     json_t *answer = NULL;
@@ -186,9 +193,11 @@ ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words)
     if (status == CTL_OK && repaired)
         status = s_confirm (&agent, words[0]);
     if (status == CTL_OK && repaired)
-        status = s_repair (&agent, words[0]);
+        status = s_repair (&agent, words[0], &deleted);
     if (status == CTL_OK)
         status = s_look (&agent, words[0], &answer);
+    if (status == CTL_OK && repaired)
+        json_object_set_new (answer, "deleted", json_integer (deleted));
     if (status == CTL_OK)
         status = s_tell (options, answer);
     json_decref (answer);

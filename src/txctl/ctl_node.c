@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "tools/terminal.h"
 #include "txctl/ctl.h"
 
 /* --- output ------------------------------------------------------------------------- */
@@ -56,7 +57,9 @@ static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, c
 {
     char input[TXC_NODE_MAX + 1];
     uint64_t version;
+    const char *progress = tool_progress_stop(); /* the user may type the data */
     size_t size = words[1] ? strlen (words[1]) : fread (input, 1, sizeof input, stdin);
+    tool_progress_start (progress);
     if (ferror (stdin)) {
         perror ("txctl: standard input");
         return CTL_USAGE;
@@ -118,15 +121,12 @@ static ctl_status_t s_in_session (const ctl_options_t *options, s_command_fn *co
 
 ctl_status_t ctl_node (const ctl_options_t *options, int n, char **words)
 {
-    static const struct {
-        const char *name;
-        int max; /* words, with the name */
-        s_command_fn *run;
-    } commands[] = {{"get", 2, s_get}, {"put", 3, s_put}, {"delete", 2, s_delete}, {"list", 2, s_list}};
-    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
-        if (strcmp (words[0], commands[i].name) == 0 && n <= commands[i].max)
-            return s_in_session (options, commands[i].run, words + 1);
-    return ctl_usage ("node get NAME, node put NAME [DATA], node delete NAME, or node list PREFIX");
+    (void) n;
+    s_command_fn *command = strcmp (words[0], "get") == 0      ? s_get
+                            : strcmp (words[0], "put") == 0    ? s_put
+                            : strcmp (words[0], "delete") == 0 ? s_delete
+                                                               : s_list;
+    return s_in_session (options, command, words + 1);
 }
 
 /* --- watch -------------------------------------------------------------------------- */

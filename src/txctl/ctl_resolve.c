@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/terminal.h"
 #include "txctl/ctl.h"
 #include "tools/admin.h"
 #include "tools/endpoint.h"
@@ -34,8 +35,13 @@ bool ctl_confirm (const ctl_options_t *options, const char *question)
         return false;
     }
     char answer[16];
+    const char *progress = tool_progress_stop();
     fprintf (stderr, "%s\nType \"yes\" to continue: ", question);
-    return fgets (answer, sizeof answer, stdin) && strcmp (answer, "yes\n") == 0;
+    bool agrees = fgets (answer, sizeof answer, stdin) && strcmp (answer, "yes\n") == 0;
+    if (!agrees)
+        fputs ("txctl: not confirmed, so nothing was changed\n", stderr);
+    tool_progress_start (progress);
+    return agrees;
 }
 
 ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
@@ -141,10 +147,6 @@ ctl_status_t ctl_resolve (const ctl_options_t *options, int n, char **words)
 ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
-    if (strcmp (words[0], "forget") != 0) {
-        fprintf (stderr, "txctl: usage: agent forget NAME\n");
-        return CTL_USAGE;
-    }
     if (!ctl_confirm (
             options,
             "The coordinator will no longer wait for this agent, nor for databases that only this agent\n"

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/terminal.h"
 #include "txctl/ctl.h"
 
 ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
@@ -20,8 +21,10 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     errinfo_t error;
     uint32_t n_tasks;
     int rc = setup_run (&setup, &n_tasks, &error);
+    const char *progress = tool_progress_stop();
     char *password =
         rc == TXC_EPERM && isatty (STDIN_FILENO) ? getpass ("The administrator's password: ") : NULL;
+    tool_progress_start (progress);
     if (password) {
         setup.database.password = password;
         rc = setup_run (&setup, &n_tasks, &error);

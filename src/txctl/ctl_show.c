@@ -263,7 +263,8 @@ ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
         printf ("mode     %s\n", tool_admin_text (transaction, "mode"));
         printf ("state    %s\n", tool_admin_text (transaction, "state"));
         printf ("outcome  %s\n", tool_admin_text (transaction, "outcome"));
-        printf ("age      %lld ms\n\n", tool_admin_int (transaction, "age_ms"));
+        char age[DURATION_SIZE];
+        printf ("age      %s\n\n", duration_format ((uint64_t) tool_admin_int (transaction, "age_ms"), age));
         ctl_print_list (tool_admin_list (transaction, "branches"), s_branch_columns, BRANCH_COLUMNS);
         s_print_terminators (transaction);
     }

@@ -38,7 +38,7 @@ static void s_print_members (const json_t *object, const char *prefix)
 
 /* --- resource managers ------------------------------------------------------------ */
 
-/* Prints the facts about a resource manager that do not fit into its line of the table. */
+/* Prints the facts about a resource manager that are neither problems nor in its line of the table. */
 static void s_print_notes (const json_t *rm)
 {
     const char *name = tool_admin_text (rm, "rm");
@@ -51,34 +51,10 @@ static void s_print_notes (const json_t *rm)
     }
     json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
     {
-        const char *other = tool_admin_text (agent, "agent"), *endpoint = tool_admin_text (agent, "endpoint");
-        if (tool_admin_bool (agent, "misconfigured"))
-            printf ("%s cannot be served by agent %s at %s: %s\n", name, other, endpoint,
-                    tool_admin_text (agent, "error"));
-        else
-            printf ("%s has the standby agent %s at %s\n", name, other, endpoint);
+        if (!tool_admin_bool (agent, "misconfigured"))
+            printf ("%s has the standby agent %s at %s\n", name, tool_admin_text (agent, "agent"),
+                    tool_admin_text (agent, "endpoint"));
     }
-    if (tool_admin_int (rm, "foreign") > 0)
-        printf ("%s has %lld prepared branches of another cluster, which hold locks: see txctl in-doubt\n",
-                name, tool_admin_int (rm, "foreign"));
-    if (tool_admin_bool (rm, "gap"))
-        printf ("%s was restored from a copy that is older than the log's history: see txctl lost %s\n", name,
-                name);
-    long long lost = tool_admin_int (rm, "n_lost") + tool_admin_int (rm, "n_unsure");
-    if (lost > 0)
-        printf ("%s lacks or may lack %lld committed transactions: see txctl lost %s\n", name, lost, name);
-}
-
-/* The table of resource managers shows a silent agent only if the agent serves one. */
-static void s_print_silent_agent (const json_t *answer, const json_t *agent)
-{
-    const char *name = tool_admin_text (agent, "agent");
-    if (!*tool_admin_text (agent, "endpoint"))
-        printf ("agent %s has not been heard since the coordinator started: start it\n", name);
-    else if (tool_admin_int (agent, "silent_ms") > 0 && !cluster_agent_serves (answer, name))
-        printf ("agent %s serves no database, and is unreachable: start it as a standby, or run txctl agent "
-                "forget %s\n",
-                name, name);
 }
 
 static void s_print_rms (const json_t *answer)
@@ -95,10 +71,6 @@ static void s_print_rms (const json_t *answer)
     json_array_foreach (rms, index, one)
     {
         s_print_notes (one);
-    }
-    json_array_foreach (tool_admin_list (answer, "agents"), index, one)
-    {
-        s_print_silent_agent (answer, one);
     }
 }
 
@@ -182,49 +154,36 @@ static void s_compare_keyrings (const json_t *status)
     json_decref (keyrings);
 }
 
-/* A group that nobody leads is worth an exit status of its own. */
-static ctl_status_t s_judge (const json_t *replicas)
+/* --- the whole ------------------------------------------------------------------------- */
+
+/* Returns why a replica refuses to tell its state, if no other one says that it leads; otherwise NULL. */
+static const char *s_refusal (const json_t *replicas)
 {
-    size_t index, n = json_array_size (replicas), answer = 0, lead = 0;
+    size_t index;
     json_t *replica;
     const char *refusal = NULL;
     json_array_foreach (replicas, index, replica)
     {
+        if (tool_admin_bool (replica, "leading"))
+            return NULL;
         if (json_object_get (replica, "error"))
             refusal = tool_admin_text (replica, "error");
-        answer += json_object_get (replica, "applied_slot") != NULL;
-        lead += tool_admin_bool (replica, "leading");
     }
-    if (lead > 0)
-        return CTL_OK;
-    if (refusal) {
-        fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
-        return CTL_REFUSED;
-    }
-    fprintf (stderr,
-             "txctl: no replica leads: %zu of %zu answer, and at least %zu must run and reach each other\n",
-             answer, n, n / 2 + 1);
-    return CTL_FOUND;
+    return refusal;
 }
 
-static void s_print (const json_t *answer)
+static void s_print_details (const json_t *answer)
 {
     static const ctl_column_t replicas[] = {
         {"replica", "replica"},   {"endpoint", "endpoint"}, {"state", "state"},    {"epoch", "epoch"},
         {"slot", "applied_slot"}, {"lag", "lag"},           {"version", "version"}};
+    putchar ('\n');
     s_print_members (answer, "");
     if (json_array_size (tool_admin_list (answer, "replicas")) > 0) {
         putchar ('\n');
         ctl_print_list (tool_admin_list (answer, "replicas"), replicas, sizeof replicas / sizeof *replicas);
     }
     s_print_rms (answer);
-    size_t index;
-    json_t *agent;
-    json_array_foreach (tool_admin_list (answer, "refused_agents"), index, agent)
-    {
-        printf ("agent %s is refused: %s\n", tool_admin_text (agent, "agent"),
-                tool_admin_text (agent, "error"));
-    }
 }
 
 /* Where keys are used, the other daemons do not answer without one. */
@@ -243,23 +202,27 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
     if (status != CTL_OK)
         return status;
     cluster_t cluster = ctl_cluster (options);
-    if (!s_may_ask_others (answer)) {
+    bool asks_others = s_may_ask_others (answer);
+    if (!asks_others)
         fputs ("txctl: this shows one daemon: to ask the others, set TXCOORD_KEY to your key\n", stderr);
-        if (!options->agent && json_is_null (json_object_get (answer, "leader")))
-            status = CTL_FOUND;
-    } else if (json_array_size (tool_admin_list (answer, "members")) > 1) {
+    else if (json_array_size (tool_admin_list (answer, "members")) > 1)
         cluster_add_replicas (&cluster, answer);
-        status = s_judge (tool_admin_list (answer, "replicas"));
-    }
-    if (s_may_ask_others (answer) && !options->agent) {
+    const char *refusal = s_refusal (tool_admin_list (answer, "replicas"));
+    if (refusal)
+        fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
+    if (asks_others && !options->agent) {
         cluster_add_warnings (&cluster, answer);
         s_compare_keyrings (answer);
     }
     cluster_explain_rms (answer);
+    bool is_healthy = ctl_health_judge (answer);
     if (options->json)
         ctl_print_json (answer);
     else
-        s_print (answer);
+        ctl_health_print (answer, options->verbose);
+    if (options->verbose && !options->json)
+        s_print_details (answer);
+    status = refusal ? CTL_REFUSED : is_healthy ? CTL_OK : CTL_FOUND;
     json_decref (answer);
     return status;
 }

@@ -15,6 +15,7 @@
 
 #include "daemon/notify.h"
 #include "daemon/report.h"
+#include "daemon/usage.h"
 #include "tools/endpoint.h"
 #include "txgate/api.h"
 #include "txgate/server.h"
@@ -164,7 +165,7 @@ static bool s_read_options (options_t *self, int argc, char **argv)
         {"remote-console", no_argument, NULL, 'r'}, {"tls-cert", required_argument, NULL, 'c'},
         {"tls-key", required_argument, NULL, 'K'},  {"help", no_argument, NULL, 'h'},
         {"version", no_argument, NULL, 'V'},        {0}};
-    for (int option; (option = getopt_long (argc, argv, "l:C:hV", options, NULL)) >= 0;)
+    for (int option; (option = usage_next_option ("txgate", argc, argv, "l:C:hV", options)) >= 0;)
         if (!s_take_option (self, option, optarg))
             return false;
     if (optind < argc)

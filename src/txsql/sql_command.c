@@ -8,7 +8,11 @@
 #include <txcoord/txc_names.h>
 
 #include "base/mem.h"
+#include "daemon/usage.h"
+#include "daemon/value.h"
 #include "tools/admin.h"
+#include "tools/terminal.h"
+#include "txsql/sql_interrupt.h"
 
 enum { WORDS_MAX = 4, ADMIN_TIMEOUT_MS = 5000 };
 
@@ -19,7 +23,8 @@ typedef struct s_words {
 
 static sql_status_t s_wrong (sql_shell_t *shell, const char *text)
 {
-    fprintf (shell->errors, "error: %s\n", text);
+    fprintf (shell->errors, "%serror:%s %s\n", tool_colour (shell->errors, TOOL_RED),
+             tool_colour (shell->errors, TOOL_PLAIN), text);
     return SQL_FAILED;
 }
 
@@ -52,13 +57,18 @@ static sql_status_t s_outcome_status (int outcome)
 
 sql_status_t sql_command_commit (sql_shell_t *shell)
 {
+    tool_progress_start ("committing, which cannot be canceled");
     int rc = txc_tx_commit (shell->tx);
+    tool_progress_stop();
+    bool is_late = rc >= 0 && sql_interrupt_is_pending();
+    if (is_late)
+        fputs ("\nnot canceled: the commit was already requested\n", shell->errors);
     if (rc < 0) {
         txc_error_info_t error = txc_tx_error (shell->tx);
         sql_shell_tell (shell, &error);
         return SQL_FAILED;
     }
-    if (rc != TXC_OK || !shell->quiet)
+    if (rc != TXC_OK || !shell->quiet || is_late)
         fprintf (rc == TXC_OK ? shell->out : shell->errors, "%s %s\n", txc_tx_gtrid (shell->tx),
                  s_outcome_text (rc));
     txc_error_info_t error = txc_tx_error (shell->tx);
@@ -86,7 +96,9 @@ static sql_status_t s_rollback (sql_shell_t *shell, const s_words_t *words)
     (void) words;
     if (!shell->tx)
         return s_wrong (shell, "no transaction is open; \\begin begins one");
+    tool_progress_start ("rolling back");
     int rc = txc_tx_rollback (shell->tx);
+    tool_progress_stop();
     if (rc != TXC_OK) {
         txc_error_info_t error = txc_tx_error (shell->tx);
         sql_shell_tell (shell, &error);
@@ -114,12 +126,7 @@ static bool s_begin_option (const char *word, txc_tx_options_t *options)
         options->mode = (txc_mode_t) (mode_of_name (word) - MODE_2PC);
         return true;
     }
-    char *end;
-    unsigned long timeout = strtoul (word, &end, 10);
-    if (*word < '0' || *word > '9' || *end || timeout == 0 || timeout > 24ul * 3600 * 1000)
-        return false;
-    options->timeout_ms = (uint32_t) timeout;
-    return true;
+    return value_duration (word, &options->timeout_ms) && options->timeout_ms > 0;
 }
 
 static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
@@ -130,8 +137,8 @@ static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
     for (int i = 1; i < words->n; i++)
         if (!s_begin_option (words->words[i], &options))
             return s_wrong (shell,
-                            "usage: \\begin [TIMEOUT_MS] [read-committed|repeatable-read|serializable] "
-                            "[2pc|3pc|paxos]; the time-out is at most a day");
+                            "usage: \\begin [TIMEOUT] [read-committed|repeatable-read|serializable] "
+                            "[2pc|3pc|paxos]; the time-out needs a unit (500ms, 10s, 5m; at most 24h)");
     shell->tx = txc_tx_begin (shell->client, &options);
     if (!shell->tx) {
         txc_error_info_t error = txc_last_error();
@@ -203,7 +210,9 @@ static sql_status_t s_outcome (sql_shell_t *shell, const s_words_t *words)
 {
     if (words->n != 2)
         return s_wrong (shell, "usage: \\outcome GTRID");
+    tool_progress_start ("asking the coordinator");
     int rc = txc_client_outcome (shell->client, words->words[1], 0);
+    tool_progress_stop();
     if (rc < 0) {
         fprintf (shell->errors, "error: %s: %s [%s]\n", words->words[1], txc_strerror (rc),
                  txc_code_name (rc));
@@ -218,7 +227,9 @@ static json_t *s_ask (sql_shell_t *shell, const char *command)
 {
     errinfo_t error;
     json_t *request = json_pack ("{s:s}", "command", command);
+    tool_progress_start ("asking the coordinator");
     json_t *answer = tool_admin_ask (shell->endpoints, request, ADMIN_TIMEOUT_MS, &error);
+    tool_progress_stop();
     json_decref (request);
     if (!answer)
         fprintf (shell->errors, "error: %s [%s]\n", error.text, txc_code_name (error.code));
@@ -284,7 +295,7 @@ static const struct {
     const char *name, *arguments, *help;
     sql_status_t (*run) (sql_shell_t *shell, const s_words_t *words);
 } s_commands[] = {
-    {"\\begin", "[TIMEOUT_MS] [ISOLATION] [MODE]", "begin a transaction", s_begin},
+    {"\\begin", "[TIMEOUT] [ISOLATION] [MODE]", "begin a transaction", s_begin},
     {"\\commit", "", "commit the transaction", s_commit},
     {"\\rollback", "", "roll the transaction back", s_rollback},
     {"\\guard", "[LOCK SEQUENCER]", "commit only if this lock is still held", s_guard},
@@ -316,6 +327,17 @@ const char *sql_command_name (size_t index)
     return index < COMMANDS ? s_commands[index].name : NULL;
 }
 
+static void s_unknown (sql_shell_t *shell, const char *word)
+{
+    char text[64] = "unknown command; see \\help";
+    usage_guess_t guess = {.word = word};
+    for (size_t i = 0; i < COMMANDS; i++)
+        usage_consider (&guess, s_commands[i].name);
+    if (guess.best)
+        snprintf (text, sizeof text, "unknown command; did you mean %s?", guess.best);
+    s_wrong (shell, text);
+}
+
 sql_status_t sql_command_run (sql_shell_t *shell, const char *text)
 {
     char *copy = mem_strdup (text), *save = NULL;
@@ -332,7 +354,7 @@ sql_status_t sql_command_run (sql_shell_t *shell, const char *text)
     while (i < COMMANDS && (words.n == 0 || strcmp (words.words[0], s_commands[i].name) != 0))
         i++;
     if (i == COMMANDS)
-        s_wrong (shell, "unknown command; see \\help");
+        s_unknown (shell, words.n ? words.words[0] : "");
     else if (too_many || (words.n > 1 && !*s_commands[i].arguments))
         s_wrong (shell, "too many arguments; see \\help");
     else

@@ -13,7 +13,7 @@ sql_prompt_t *sql_prompt_new (void);
 void sql_prompt_destroy (sql_prompt_t **self_p);
 
 /* The next line, without its line break; valid until the next call.  NULL at the end of input, or
- * (*interrupted) because of SIGINT, which ends the process at any other time. */
+ * (*interrupted) because of SIGINT. */
 const char *sql_prompt_read (sql_prompt_t *self, const char *prompt, bool *interrupted);
 
 #endif

@@ -4,12 +4,15 @@
 
 #include <ctype.h>
 #include <inttypes.h>
+#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bounds.h"
 #include "base/mem.h"
+#include "tools/terminal.h"
 #include "txsql/sql_command.h"
+#include "txsql/sql_interrupt.h"
 
 /* Keeps the highest status; returns the one given. */
 static sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
@@ -21,7 +24,8 @@ static sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status)
 
 void sql_shell_tell (sql_shell_t *self, const txc_error_info_t *error)
 {
-    fputs ("error: ", self->errors);
+    fprintf (self->errors, "%serror:%s ", tool_colour (self->errors, TOOL_RED),
+             tool_colour (self->errors, TOOL_PLAIN));
     if (*error->rm)
         fprintf (self->errors, "@%s: ", error->rm);
     fputs (error->text, self->errors);
@@ -38,9 +42,22 @@ void sql_shell_tell (sql_shell_t *self, const txc_error_info_t *error)
 
 /* --- results ----------------------------------------------------------------- */
 
-/* Bytes may be text, too: MariaDB calls CONCAT (@@time_zone, 1) binary. */
-static bool s_is_text (txc_type_t type, const char *value, size_t size)
+static bool s_is_utf8 (const char *value, size_t size)
 {
+    json_t *string = json_stringn (value, size);
+    bool is_valid = string != NULL;
+    json_decref (string);
+    return is_valid;
+}
+
+/* Bytes may be text, too: MariaDB calls CONCAT (@@time_zone, 1) binary.  But in CSV and JSON, a program could
+ * not tell such text from the hexadecimal form. */
+static bool s_is_text (tool_format_t format, txc_type_t type, const char *value, size_t size)
+{
+    if ((format == TOOL_CSV || format == TOOL_JSON) && type == TXC_BYTES)
+        return false;
+    if (format == TOOL_JSON && !s_is_utf8 (value, size))
+        return false;
     for (size_t i = 0; i < size && type == TXC_BYTES; i++)
         if (!isprint ((unsigned char) value[i]) && !isspace ((unsigned char) value[i]))
             return false;
@@ -48,11 +65,12 @@ static bool s_is_text (txc_type_t type, const char *value, size_t size)
 }
 
 /* Cells are text: other bytes are shown as PostgreSQL shows them, "\\x00ff". */
-static void s_add_value (tool_table_t *table, const txc_result_t *result, int row, int column)
+static void s_add_value (tool_table_t *table, tool_format_t format, const txc_result_t *result, int row,
+                         int column)
 {
     size_t size;
     const char *value = txc_result_value (result, row, column, &size);
-    if (!value || s_is_text (txc_result_kind (result, column), value, size)) {
+    if (!value || s_is_text (format, txc_result_kind (result, column), value, size)) {
         tool_table_add (table, value);
         return;
     }
@@ -67,11 +85,14 @@ static void s_print_rows (const sql_shell_t *self, const txc_result_t *result)
 {
     int n_columns = txc_result_columns (result), n_rows = txc_result_rows (result);
     tool_table_t *table = tool_table_new (n_columns);
-    for (int column = 0; column < n_columns; column++)
+    for (int column = 0; column < n_columns; column++) {
         tool_table_add (table, txc_result_name (result, column));
+        if (txc_result_kind (result, column) == TXC_BOOLEAN)
+            tool_table_set_boolean (table, column);
+    }
     for (int row = 0; row < n_rows; row++)
         for (int column = 0; column < n_columns; column++)
-            s_add_value (table, result, row, column);
+            s_add_value (table, self->format, result, row, column);
     tool_table_print (table, self->format, self->null, self->out);
     tool_table_destroy (&table);
     if (self->format == TOOL_ALIGNED)
@@ -111,11 +132,32 @@ static bool s_split (const char *text, char rm[RM_NAME_MAX + 1], const char **sq
     return **sql != '\0';
 }
 
-/* In the open transaction. */
-static sql_status_t s_execute (sql_shell_t *self, const char *rm, const char *sql)
+/* The statement may have finished before the interrupt, but its transaction cannot commit in either case. */
+static sql_status_t s_tell_canceled (sql_shell_t *self, bool is_alone)
+{
+    self->doomed = true;
+    if (is_alone)
+        fputs ("\ncanceled: the statement's transaction is rolled back\n", self->errors);
+    else
+        fprintf (self->errors,
+                 "\ncanceled: nothing of the transaction %s will be committed; end it with \\rollback\n",
+                 txc_tx_gtrid (self->tx));
+    return SQL_FAILED;
+}
+
+/* Runs the statement in the open transaction.  is_alone: the transaction was begun for this statement. */
+static sql_status_t s_execute (sql_shell_t *self, const char *rm, const char *sql, bool is_alone)
 {
     txc_result_t *result = NULL;
+    tool_progress_start ("running the statement");
+    sql_interrupt_watch (self->tx);
     int rc = txc_tx_exec (self->tx, rm, sql, 0, NULL, &result);
+    bool is_canceled = sql_interrupt_unwatch();
+    tool_progress_stop();
+    if (is_canceled) {
+        txc_result_destroy (&result);
+        return s_tell_canceled (self, is_alone);
+    }
     if (rc == TXC_OK) {
         s_print_result (self, result);
         txc_result_destroy (&result);
@@ -136,7 +178,7 @@ static sql_status_t s_execute_alone (sql_shell_t *self, const char *rm, const ch
         sql_shell_tell (self, &error);
         return SQL_FAILED;
     }
-    sql_status_t status = s_execute (self, rm, sql);
+    sql_status_t status = s_execute (self, rm, sql, true);
     if (status == SQL_OK) {
         bool quiet = self->quiet;
         self->quiet = true; /* that it was committed goes without saying */
@@ -159,7 +201,7 @@ sql_status_t sql_shell_run (sql_shell_t *self, const char *text)
         fprintf (self->errors, "error: begin the statement with the name of its resource manager, for "
                                "example @bank_pg SELECT 1; (\\rms lists the names)\n");
     else if (self->tx)
-        status = s_execute (self, rm, sql);
+        status = s_execute (self, rm, sql, false);
     else
         status = s_execute_alone (self, rm, sql);
     return sql_shell_note (self, status);

@@ -11,8 +11,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "daemon/usage.h"
 #include "tools/endpoint.h"
 #include "tools/output.h"
+#include "tools/terminal.h"
+#include "txsql/sql_interrupt.h"
 #include "txsql/sql_prompt.h"
 #include "txsql/sql_shell.h"
 #include "txsql/sql_split.h"
@@ -35,6 +38,7 @@ static const char s_usage[] =
     "  -c, --command TEXT           run this text, not standard input (can be repeated)\n"
     "  -f, --file FILE              run this file, not standard input\n"
     "      --csv                    print results as comma-separated values with a header\n"
+    "      --json                   print each result as a line with an array of objects\n"
     "  -t, --tuples-only            print only the values of results, separated by tabs\n"
     "      --null TEXT              the text for NULL in a table [(null)]\n"
     "  -q, --quiet                  print only results and errors\n"
@@ -44,7 +48,9 @@ static const char s_usage[] =
     "\n"
     "Exit status: 0 success; 1 command line not valid, or no connection; 2 a statement or command failed;\n"
     "3 a commit ended with a rollback; 4 an outcome is unknown, mixed or a hazard.\n"
-    "\\help lists the commands.\n";
+    "\\help lists the commands.\n"
+    "\n"
+    "Example: txsql --json -c '@bank_pg SELECT id, bal FROM acct'\n";
 
 /* --- running ------------------------------------------------------------------- */
 
@@ -56,7 +62,7 @@ static bool s_run_ready (sql_shell_t *shell, sql_split_t *split, bool keep_going
         sql_status_t status = sql_shell_run (shell, text);
         free (text);
         fflush (shell->out);
-        if (shell->quit || (status != SQL_OK && !keep_going))
+        if (shell->quit || sql_interrupt_is_pending() || (status != SQL_OK && !keep_going))
             return false;
     }
     return true;
@@ -102,6 +108,7 @@ static void s_run_terminal (sql_shell_t *shell)
     sql_split_t *split = sql_split_new();
     fprintf (shell->out, "txsql " PACKAGE_VERSION ", connected to %s; \\help lists the commands\n",
              shell->endpoints);
+    sql_interrupt_open();
     while (!shell->quit) {
         const char *text = !shell->tx ? "txsql> " : shell->doomed ? "txsql!> " : "txsql*> ";
         bool interrupted;
@@ -114,8 +121,11 @@ static void s_run_terminal (sql_shell_t *shell)
         if (!line)
             break;
         sql_split_feed (split, line);
-        s_run_ready (shell, split, true);
+        sql_interrupt_forget();
+        if (!s_run_ready (shell, split, true))
+            sql_split_reset (split); /* an interrupt also drops the rest of the line */
     }
+    sql_interrupt_close();
     sql_split_destroy (&split);
     sql_prompt_destroy (&prompt);
 }
@@ -145,12 +155,13 @@ static sql_status_t s_run (sql_shell_t *shell, const s_arguments_t *arguments)
 
 /* --- the command line ------------------------------------------------------------ */
 
-enum { OPTION_CSV = 256, OPTION_NULL };
+enum { OPTION_CSV = 256, OPTION_JSON, OPTION_NULL };
 
 static const struct option s_options[] = {{"coordinator", required_argument, NULL, 'C'},
                                           {"command", required_argument, NULL, 'c'},
                                           {"file", required_argument, NULL, 'f'},
                                           {"csv", no_argument, NULL, OPTION_CSV},
+                                          {"json", no_argument, NULL, OPTION_JSON},
                                           {"tuples-only", no_argument, NULL, 't'},
                                           {"null", required_argument, NULL, OPTION_NULL},
                                           {"quiet", no_argument, NULL, 'q'},
@@ -166,15 +177,19 @@ static bool s_take_option (int option, s_arguments_t *arguments, sql_shell_t *sh
         arguments->coordinator = optarg;
         return true;
     case 'c':
-        if (arguments->n_commands == COMMANDS_MAX)
+        if (arguments->n_commands == COMMANDS_MAX) {
+            fprintf (stderr, "txsql: there are more than %d --command; use --file\n", COMMANDS_MAX);
             return false;
+        }
         arguments->commands[arguments->n_commands++] = optarg;
         return true;
     case 'f':
         arguments->file = optarg;
         return true;
     case OPTION_CSV:
-        shell->format = TOOL_CSV;
+    case OPTION_JSON:
+        shell->format = option == OPTION_CSV ? TOOL_CSV : TOOL_JSON;
+        shell->quiet = true; /* a line such as "committed" would spoil the format */
         return true;
     case 't':
         shell->format = TOOL_TUPLES;
@@ -197,7 +212,7 @@ static bool s_take_option (int option, s_arguments_t *arguments, sql_shell_t *sh
 static bool s_parse (int argc, char **argv, s_arguments_t *arguments, sql_shell_t *shell, int *status)
 {
     int option;
-    while ((option = getopt_long (argc, argv, "C:c:f:tqkhV", s_options, NULL)) >= 0) {
+    while ((option = usage_next_option ("txsql", argc, argv, "C:c:f:tqkhV", s_options)) >= 0) {
         *status = SQL_OK;
         if (option == 'h') {
             fputs (s_usage, stdout);
@@ -208,10 +223,8 @@ static bool s_parse (int argc, char **argv, s_arguments_t *arguments, sql_shell_
             return false;
         }
         *status = SQL_USAGE;
-        if (!s_take_option (option, arguments, shell)) {
-            fputs ("txsql: the command line is not valid; see --help\n", stderr);
+        if (!s_take_option (option, arguments, shell))
             return false;
-        }
     }
     *status = SQL_USAGE;
     if (optind < argc) {
@@ -237,7 +250,9 @@ int main (int argc, char **argv)
         return SQL_USAGE;
     }
     shell.endpoints = endpoints;
+    tool_progress_start ("connecting to the coordinator");
     shell.client = txc_client_new (endpoints, NULL);
+    tool_progress_stop();
     if (!shell.client)
         fprintf (stderr, "txsql: %s\n", txc_last_error().text);
     status = shell.client ? (int) s_run (&shell, &arguments) : SQL_USAGE;

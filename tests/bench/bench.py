@@ -165,4 +165,4 @@ def memory(process):
 
 def status(cluster):
     code, out, _ = cluster.txctl("--json", "status")
-    return json.loads(out) if code == 0 else {}
+    return json.loads(out) if code in (0, 3) else {}

@@ -242,7 +242,7 @@ rm
     def ask_agent(self, kind, *words):
         """An answer of an agent to txctl, parsed; {} if it gives none."""
         code, out, _ = self.txctl("--agent", self.agent_endpoint(kind), "--json", *words)
-        return json.loads(out) if code == 0 else {}
+        return json.loads(out) if code == 0 or (code == 3 and words == ("status",)) else {}
 
     def rms(self):
         """What the leader says about each resource manager, by name; {} while nobody leads."""

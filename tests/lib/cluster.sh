@@ -88,7 +88,7 @@ txc_wait_for () {
     until "$@" >/dev/null 2>&1; do
         if [ $SECONDS -ge $limit ]; then
             echo "never came true: $*" >&2
-            { txctl status; txctl list; txctl branches; tail -n 20 "$TXC_CLUSTER"/*.out; } >&2
+            { txctl status -v; txctl list; txctl branches; tail -n 20 "$TXC_CLUSTER"/*.out; } >&2
             return 1
         fi
         sleep 0.05
@@ -97,7 +97,7 @@ txc_wait_for () {
 
 _txc_is_ready () {
     local rm status
-    status=$(txctl --timeout 500 status) || return 1
+    status=$(txctl --timeout 500ms status -v) || [ $? = 3 ] || return 1
     echo "$status" | grep -q '^leading  *yes' || return 1
     for rm in "$@"; do
         echo "$status" | grep -q "^ $rm  *|.*| up" || return 1

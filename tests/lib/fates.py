@@ -154,7 +154,7 @@ class Seen:
 
 def said(cluster, *words):
     """What txctl says."""
-    _, out, err = cluster.txctl("--timeout", "1000", *words)
+    _, out, err = cluster.txctl("--timeout", "1s", *words)
     return out + err
 
 

@@ -99,10 +99,12 @@ class Group:
         return [number for number in sorted(self.formatted) if self.process(number).running()]
 
     def status(self, number):
-        """What one replica says of itself; {} if it says nothing."""
-        code, out, _ = self.cluster.tool("txctl", "--coordinator", self.socket(number), "--timeout", "1000", "--json",
+        """What one replica says of itself; {} if it says nothing, or if its group has no leader."""
+        code, out, _ = self.cluster.tool("txctl", "--coordinator", self.socket(number), "--timeout", "1s", "--json",
                                          "status")
-        return json.loads(out) if code == 0 else {}
+        status = json.loads(out) if code in (0, 3) else {}  # 3: the cluster has a problem
+        is_leaderless = any(problem.startswith("no replica leads") for problem in status.get("problems", ()))
+        return {} if is_leaderless and len(status["members"]) > 1 else status
 
     def await_status(self, number):
         """The status of a replica that runs, although it may be slow to answer."""
@@ -154,7 +156,7 @@ class Group:
 
     def remove(self, number):
         """A member that is dead; its log and its number are never used again."""
-        self.ask("member", "remove", str(number))
+        self.ask("--yes", "member", "remove", str(number))
         del self.members[number]
         self.formatted.discard(number)
 

@@ -40,7 +40,7 @@ txc_group_start () {
     txc_wait_for txc_follow 3
 }
 
-txc_leader () { txctl status 2>/dev/null | sed -n 's/^ *\([1-9][0-9]*\) | .* | leading .*/\1/p'; }
+txc_leader () { txctl status -v 2>/dev/null | sed -n 's/^ *\([1-9][0-9]*\) | .* | leading .*/\1/p'; }
 txc_leads () { [ "$(txc_leader)" = "$1" ]; }
 txc_is_led () { [ -n "$(txc_leader)" ]; }
-txc_follow () { txc_is_led && [ "$(txctl status 2>/dev/null | grep -c '^ *[1-9][0-9]* | .* | \(leading\|following\) ')" = "$1" ]; }
+txc_follow () { txc_is_led && [ "$(txctl status -v 2>/dev/null | grep -c '^ *[1-9][0-9]* | .* | \(leading\|following\) ')" = "$1" ]; }

@@ -18,7 +18,7 @@ class Transfer:
         self.child = subprocess.Popen([*cluster.outside(), cluster.program("txsql"), "-C", cluster.endpoint], text=True,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                       env=cluster.environment())
-        self._say(f"\\begin {timeout} {mode}\n@bank_pg UPDATE acct SET bal = bal - {AMOUNT} WHERE id = 1;\n"
+        self._say(f"\\begin {timeout}ms {mode}\n@bank_pg UPDATE acct SET bal = bal - {AMOUNT} WHERE id = 1;\n"
                   f"@bank_my UPDATE acct SET bal = bal + {AMOUNT} WHERE id = 1;\n")
         self.gtrid = self.child.stdout.readline().split()[-1]
         if commit:

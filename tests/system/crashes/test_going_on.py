@@ -167,7 +167,7 @@ def another_agent_takes_over(cluster, client):
     cluster.start_agent("spare")
     with open(cluster.path("agent_spare.log"), encoding="utf-8") as log:
         poll(lambda: "is the name of another database" in log.read(), 20, "its data is not that of the first")
-    said = cluster.txctl("status")[1]
+    said = cluster.txctl("status", "-v")[1]
     check("txctl says so", re.search("agent_spare.*mem_a is the name of another", said), said)
     poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_mem_a")[0] == 0, 20, "the first one is forgotten")
     poll(lambda: '"agent_spare"' in cluster.txctl("--json", "status")[1], 20, "the spare agent serves")

@@ -154,7 +154,7 @@ def local_transactions_outlive_the_client(cluster):
     try:
         with subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], stdin=subprocess.PIPE, text=True,
                               stdout=subprocess.DEVNULL, env=cluster.environment()) as later:
-            later.stdin.write("\\begin 60000\n@bank_pg SELECT 1;\n@bank_my SELECT 1;\n")
+            later.stdin.write("\\begin 60s\n@bank_pg SELECT 1;\n@bank_my SELECT 1;\n")
             later.stdin.flush()
             poll(lambda: all(is_active(cluster, kind) for kind in cluster.agents), 30, "the later one has its branches")
             later.kill()

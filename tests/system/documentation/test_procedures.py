@@ -256,7 +256,7 @@ class LogRestore(Procedure):
         poll(lambda: not json.loads(cluster.txctl("--json", "list")[1])["transactions"], 30, "every transaction has ended")
         self.follow("log-accepted")
         for rm in ("bank_pg", "bank_my"):
-            code, out, err = cluster.txctl("--timeout", "30000", "lost", rm)
+            code, out, err = cluster.txctl("--timeout", "30s", "lost", rm)
             check(f"nothing is listed for {rm} any more", code == 0, out + err)
 
     def pay_and_die(self):
@@ -266,7 +266,7 @@ class LogRestore(Procedure):
         program = [self.cluster.program("txsql"), "-C", self.cluster.endpoint]
         with subprocess.Popen(program, stdin=subprocess.PIPE, text=True, stdout=subprocess.DEVNULL,
                               env=self.cluster.environment()) as shell:
-            shell.stdin.write("\\begin 60000\n@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;\n"
+            shell.stdin.write("\\begin 60s\n@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;\n"
                               "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;\n\\commit\n")
             shell.stdin.close()
             poll(lambda: not self.cluster.processes["txcoord"].running(), 30, "the coordinator dies")

@@ -317,8 +317,8 @@ def a_commit_behind_a_backup_of_mariadb_is_not_taken_for_done(cluster, pair):
     code, text = transfer.outcome()
     check("told so", code != 0 and MIXED in text, text)
     poll(lambda: transfer.gtrid in lost(cluster, "bank_my"), 30, "it is named")
-    code, out, err = cluster.txctl("--yes", "--timeout", "30000", "lost", "bank_my", "repaired")
-    check("until an operator has repaired it", code == 0 and out.startswith("0 "), out + err)
+    code, out, err = cluster.txctl("--yes", "--timeout", "30s", "lost", "bank_my", "repaired")
+    check("until an operator has repaired it", code == 0 and out.splitlines()[1].startswith("0 "), out + err)
     serves(cluster)
 
 

@@ -182,7 +182,7 @@ def main():
     with Cluster(settings={"lease": "60s", "connections": 4}) as cluster:
         server = prepare(cluster)
         try:
-            poll(lambda: "bank_other" in cluster.txctl("status")[1], 30, "all are served")
+            poll(lambda: "bank_other" in cluster.txctl("status", "-v")[1], 30, "all are served")
             client = txcoord.Client(cluster.endpoint)
             cases = [another_database_of_postgresql_is_not_enlisted, a_clone_of_mariadb_is_not_enlisted,
                      a_commit_begun_at_a_server_that_was_replaced_proves_nothing,

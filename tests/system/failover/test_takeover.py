@@ -137,7 +137,7 @@ class Site:
         self.bank.stop_load()
         self.bank.check()
         for rm in BANKS:
-            code, out, err = self.cluster.txctl("--timeout", "30000", "lost", rm)
+            code, out, err = self.cluster.txctl("--timeout", "30s", "lost", rm)
             check(f"nothing is called lost in {rm}", code == 0, out + err)
 
     def lists_exactly_what_is_torn(self, rm):
@@ -207,12 +207,12 @@ def lost_commits_are_listed_if_the_agent_dies_with_postgresql(site, _options):
 def lost_commits_are_listed_once_if_the_agent_dies_with_mariadb(site, _options):
     site.fail_over_mariadb(lossless=False, with_agent=True)
     site.lists_exactly_what_is_torn("bank_my")
-    code, out, err = site.cluster.txctl("--yes", "--timeout", "30000", "lost", "bank_my", "repaired")
+    code, out, err = site.cluster.txctl("--yes", "--timeout", "30s", "lost", "bank_my", "repaired")
     check("the list is deleted", code == 0, out + err)
     site.bank.start_load()
     site.fail_over_mariadb(lossless=True)
     site.goes_on()
-    code, out, err = site.cluster.txctl("--timeout", "30000", "lost", "bank_my")
+    code, out, err = site.cluster.txctl("--timeout", "30s", "lost", "bank_my")
     check("the next failover does not bring it back", code == 0, out + err)
 
 

@@ -199,7 +199,7 @@ def a_change_waits_for_a_paused_cache(cluster):
 
 
 def lock_run_passes_arguments_and_the_status_on(cluster):
-    out = txctl(cluster, "lock", "run", "/l/a", "--wait", "5", "sh", "-c", 'echo "$TXCOORD_LOCK $0"; cat', "--json", data=b"in")
+    out = txctl(cluster, "lock", "run", "/l/a", "--wait", "5s", "sh", "-c", 'echo "$TXCOORD_LOCK $0"; cat', "--json", data=b"in")
     check("the command has its options and its input", out == b"/l/a --json\nin", out)
     txctl(cluster, "lock", "run", "/l/a", "--", "sh", "-c", "exit 42", status=42)
     txctl(cluster, "lock", "run", "/l/a", "sh", "-c", "kill -USR1 $$", status=128 + signal.SIGUSR1)
@@ -215,8 +215,8 @@ def a_signal_passes_the_lock_on_in_order(cluster):
     check("the list has the queue", seen == [("holds", "exclusive", sequencer)] + [("waits", "shared", None)] * 2, seen)
     poll(lambda: [re.findall(r"\[(\d+)\]@", one["client"]) for one in queue(cluster, "/l/b")] ==
          [[str(one.keeper())] for one in (holder, *readers)], 30, "and the processes")
-    for seconds in "0", "1":
-        txctl(cluster, "lock", "run", "--wait", seconds, "/l/b", "true", status=124)
+    for wait in "0", "1s":
+        txctl(cluster, "lock", "run", "--wait", wait, "/l/b", "true", status=124)
     check("a signal ends the wait", enqueue(cluster, "/l/b").stop() == 128 + signal.SIGTERM)
     check("and the request has left the queue", len(queue(cluster, "/l/b")) == 3, queue(cluster, "/l/b"))
     check("a holder's lock is not broken", "nothing to break" in txctl(cluster, "-y", "lock", "break", "/l/b", status=2))
@@ -399,7 +399,7 @@ def a_lock_waits_for_a_stopped_agent_until_it_is_broken(cluster):
     released, waits = queue(cluster, "/shop/l")
     check("the lock stays", (released["state"], released["oldest"]["gtrid"], waits["state"]) == ("released", gtrid, "waits"))
     for words in ("waits",), ("lock", "list"):
-        said = txctl(cluster, "--timeout", "1000", *words).decode()
+        said = txctl(cluster, "--timeout", "1s", *words).decode()
         check(f"{words} says why", re.search(f"lock /shop/l .* 1 requests wait.*{gtrid}.*bank_my: its acknowledgement", said, re.S), said)
     now = metrics()
     check("the metrics count it", (now["locks"], now["lock_waiters"], now["locks_obstructed"]) == (1, 1, 1), now)
@@ -410,7 +410,7 @@ def a_lock_waits_for_a_stopped_agent_until_it_is_broken(cluster):
     check("the risk is real", balances(cluster)[1] == before[1])
     check("it is logged", is_logged(cluster, "breaks the lock /shop/l"))
     txctl(cluster, "--yes", "lock", "break", "/shop/l", status=2)
-    said = txctl(cluster, "-C", f"ipc://{cluster.path('nobody')}", "--timeout", "100", "--yes", "lock", "break", "/shop/l", status=1)
+    said = txctl(cluster, "-C", f"ipc://{cluster.path('nobody')}", "--timeout", "100ms", "--yes", "lock", "break", "/shop/l", status=1)
     check("without an answer txctl claims nothing", "may have been broken" in said, said)
     waiter.stop()
     cluster.start_agent("my")

@@ -20,13 +20,13 @@ LEASE = 6  # seconds; a session must outlive the copying of the log, for which t
 BEYOND_LEASE = LEASE + 3
 STATEMENTS = ("@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;", "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;")
 # Another row: the first one may be locked by a branch in doubt.
-TRANSFER = ("\\begin 60000", *(line.replace("id = 1", "id = 2") for line in STATEMENTS), "\\commit")
+TRANSFER = ("\\begin 60s", *(line.replace("id = 1", "id = 2") for line in STATEMENTS), "\\commit")
 
 
 class Application:
     """A transfer in a process of its own that commits when it is told to."""
 
-    def __init__(self, cluster, begin="\\begin 60000"):
+    def __init__(self, cluster, begin="\\begin 60s"):
         self.child = subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint, "-q"], text=True,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                       env=cluster.environment())
@@ -164,7 +164,7 @@ def a_database_whose_agent_is_away_may_know_more(cluster):
     cluster.start_agent("my")
     time.sleep(BEYOND_LEASE)
     check("the branch in MariaDB waits", prepared(cluster) == (0, 1), prepared(cluster))
-    said = cluster.txctl("status")[1]
+    said = cluster.txctl("status", "-v")[1]
     check("status names the database that the coordinator waits for", re.search("awaited_rms .*bank_pg", said), said)
     cluster.start_agent("pg")
     await_rejection(cluster)
@@ -207,7 +207,7 @@ def members_abstain_whose_journal_was_put_back(cluster):
     cluster.processes["agent_my"].kill()
     cluster.start_agent("my", "--crash-at", "work.before.COMMIT")
     cluster.wait_ready()
-    application = Application(cluster, "\\begin 60000 3pc")
+    application = Application(cluster, "\\begin 60s 3pc")
     snapshot(cluster, "agent_my", "journal_my")
     commit_in_postgres(cluster, application)
     put_back(cluster, "journal_my")

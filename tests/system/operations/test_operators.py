@@ -19,7 +19,7 @@ from cluster import Cluster, Failure, poll  # noqa: E402
 from transfer import Transfer  # noqa: E402
 
 KINDS = {"pg": "bank_pg", "my": "bank_my"}
-TRANSFER = ("\\begin 60000", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
+TRANSFER = ("\\begin 60s", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
             "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", "\\commit")
 
 
@@ -331,7 +331,7 @@ def in_doubt_names_branches_of_another_cluster(cluster):
                           "-c", f"PREPARE TRANSACTION '{gtrid}:old_name.00000000000000a1'")
     code, said, _ = cluster.txctl("in-doubt")
     check("in-doubt names the branch at once", code == 3 and gtrid in said and "another cluster" in said, f"{code} {said}")
-    poll(lambda: "bank_pg has 1 prepared branches of another cluster" in cluster.txctl("status")[1], 30, "status tells it, too")
+    poll(lambda: "bank_pg has 1 prepared branches of another cluster" in cluster.txctl("status", "-v")[1], 30, "status tells it, too")
     commands = by_hand(said, "rollback")
     check("one command ends it", len(commands) == 1, said)
     code, out, err = cluster.txctl("--yes", *commands[0])
@@ -343,7 +343,7 @@ def a_standby_agent_puts_nothing_in_doubt(cluster):
     """A standby agent does not search the database.  This is no reason for an alarm, and neither is its death."""
     cluster.sections["spare"] = cluster.agent_config("pg").split("\nrm\n")[1]
     cluster.start_agent("spare")
-    poll(lambda: "bank_pg has the standby agent agent_spare" in cluster.txctl("status")[1], 30, "status names the standby")
+    poll(lambda: "bank_pg has the standby agent agent_spare" in cluster.txctl("status", "-v")[1], 30, "status names the standby")
     code, said, _ = cluster.txctl("in-doubt")
     check("nothing is in doubt", code == 0, said)
     code, said, _ = cluster.txctl("lost", "bank_pg")
@@ -353,7 +353,7 @@ def a_standby_agent_puts_nothing_in_doubt(cluster):
     cluster.processes.pop("agent_spare").kill()
     code, said, _ = cluster.txctl("in-doubt")
     check("nothing is in doubt without the standby", code == 0, said)
-    poll(lambda: "agent_spare serves no database" in cluster.txctl("status")[1], 30, "status misses the standby")
+    poll(lambda: "agent_spare serves no database" in cluster.txctl("status", "-v")[1], 30, "status misses the standby")
     poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_spare")[0] == 0, 30, "the standby is forgotten")
 
 
@@ -376,12 +376,14 @@ def lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster):
     code, said, _ = cluster.txctl("lost", "bank_pg")
     check("and nothing else", code == 3 and "1 committed transaction is lost" in said and "may be" not in said, f"{code} {said}")
     check("and has no doubt about it", "perhaps" not in said, said)
+    check("status knows it", "bank_pg lacks or may lack 1 committed" in cluster.txctl("status", "-v")[1])
     check("the other database lacks nothing", cluster.txctl("lost", "bank_my")[0] == 0)
     code, _, said = cluster.txctl("lost", "bank_pg", "repaired")
     check("repaired asks first", code == 1 and "--yes" in said, said)
     check("and tells how many it would delete, since more can be lost meanwhile", "The list has 1 transactions now" in said, said)
     code, said, err = cluster.txctl("--yes", "lost", "bank_pg", "repaired")
     check("repaired empties the list", code == 0 and cluster.postgres.markers("lost") == 0, said + err)
+    check("and says how many entries it has deleted", "deleted 1 entry from the list of bank_pg" in said, said)
 
 
 def rejects(cluster):
@@ -416,9 +418,9 @@ def an_old_log_is_rejected_until_it_is_accepted(cluster):
     for name in daemons:
         cluster.restart(name)
     poll(lambda: rejects(cluster), 60, "both databases still reject it")
-    listed = json.loads(cluster.txctl("--json", "in-doubt", "--older", "3600")[1])
+    listed = json.loads(cluster.txctl("--json", "in-doubt", "--older", "1h")[1])
     check("in-doubt names both branches at once", sorted(one["rm"] for one in listed["branches"]) == sorted(KINDS.values()), listed)
-    check("status says why", cluster.txctl("status")[1].count("| log rejected") == 2, cluster.txctl("status")[1])
+    check("status says why", cluster.txctl("status", "-v")[1].count("| log rejected") == 2, cluster.txctl("status", "-v")[1])
     poll(lambda: "accept-log" in cluster.tail("agent_pg"), 30, "the agent's log says what to do")
     code, _, said = cluster.txctl("accept-log")
     check("accept-log asks first", code == 1 and "--yes" in said, said)

@@ -105,7 +105,7 @@ def a_read_only_server(cluster):
     transfer = prepared_then(cluster, lambda: cluster.mariadb.sql("SET GLOBAL read_only = 1"))
     cluster.start_agent("my")
     told_everywhere(cluster, transfer, "the server is read-only", "SET GLOBAL read_only=0")
-    states("status says it of the database", output(cluster, "status"), f"bank_my .* down for {DURATION}, since .*read-only")
+    states("status says it of the database", output(cluster, "status", "-v"), f"bank_my .* down for {DURATION}, since .*read-only")
     code, said = transfer.outcome()
     states("the application's commit gives up, and says why", said, "will be committed; it waits for .*read-only")
     check("which is no rollback", code == 4, f"{code} {said}")
@@ -117,7 +117,7 @@ def a_read_only_server(cluster):
 def a_dead_agent(cluster):
     transfer = prepared_then(cluster, lambda: None)
     told_everywhere(cluster, transfer, f"unreachable for {DURATION}", "agent_my does not answer at .* Start it")
-    states("status says it of the agent", output(cluster, "status"), f"bank_my .* agent unreachable for {DURATION}, since ")
+    states("status says it of the agent", output(cluster, "status", "-v"), f"bank_my .* agent unreachable for {DURATION}, since ")
     check("it is not up", not [rm for rm in json.loads(output(cluster, "--json", "status"))["rms"]
                                if rm["rm"] == "bank_my" and rm["up"]])
     code, said = transfer.outcome()
@@ -215,7 +215,7 @@ def a_second_agent_is_a_standby(cluster):
     another_agent(cluster, "second")
     said = "bank_my: this agent waits as a standby: another agent serves this resource manager"
     poll(lambda: said in cluster.tail("second", 1000), 30, f"its log says: {said}")
-    poll(lambda: "bank_my has the standby agent second" in cluster.txctl("status")[1], 30, "txctl status names it")
+    poll(lambda: "bank_my has the standby agent second" in cluster.txctl("status", "-v")[1], 30, "txctl status names it")
     check("the first agent keeps the database", cluster.rms()["bank_my"]["agent"] == "agent_my", cluster.rms())
     cluster.processes.pop("second").kill()
     cluster.wait_ready()
@@ -234,8 +234,8 @@ def an_agent_without_a_coordinator_says_so(cluster):
 
 def a_database_that_refuses_its_agent(cluster):
     another_agent(cluster, "stranger", rm=("    bank_my\n", "    bank_other\n"), user=("user = txagent", "user = nobody_here"))
-    poll(lambda: "bank_other" in cluster.txctl("status")[1], 30, "the agent is registered")
-    code, _, said = cluster.txsql("\\begin 600000", "@bank_other SELECT 1;")
+    poll(lambda: "bank_other" in cluster.txctl("status", "-v")[1], 30, "the agent is registered")
+    code, _, said = cluster.txsql("\\begin 600s", "@bank_other SELECT 1;")
     check("a statement fails long before the time-out, with the reason", code == 3 and "Access denied" in said, said)
     cluster.processes["stranger"].kill()
 
@@ -262,7 +262,7 @@ def a_silent_agent_is_unreachable_for_each_leader(pattern):
             cluster.group.kill(cluster.group.leader())
             after = poll(silent, 30, "so does the next leader")
             check("since the same time", after >= before, f"{before} {after}")
-            states("txctl status says so", cluster.txctl("status")[1], f"mem_a .* agent unreachable for {DURATION}, since ")
+            states("txctl status says so", cluster.txctl("status", "-v")[1], f"mem_a .* agent unreachable for {DURATION}, since ")
     case.__name__ = "a_silent_agent_is_unreachable_for_each_leader"
     return run([case])
 

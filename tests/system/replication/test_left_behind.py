@@ -28,7 +28,7 @@ class Shell:
 
     def begin(self):
         """A transaction that has run its statements; its gtrid."""
-        self.say("\\begin 60000\n@mem_a set alone 1;\n@mem_b set alone 1;\n")
+        self.say("\\begin 60s\n@mem_a set alone 1;\n@mem_b set alone 1;\n")
         return self.child.stdout.readline().split()[-1]
 
     def kill(self):

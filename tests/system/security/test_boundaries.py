@@ -371,8 +371,8 @@ def the_firewall_rule_limits_one_address(*_):
             flood.stdout.readline()
             most = 0
             for _ in range(10):
-                code, _, said = cluster.txctl("status")
-                check("another address is served", code == 0, said)
+                _, out, said = cluster.txctl("status")
+                check("another address is served", " leads;" in out, said)
                 most = max(most, len(os.listdir(f"/proc/{pid}/fd")))
         check("the flood has got connections, but not all", 100 < most < 330, most)
         subprocess.run([*spaces.inside(2), "ip", "addr", "add", "192.0.2.1/32", "dev", "eth"], check=True)

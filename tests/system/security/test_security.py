@@ -220,7 +220,7 @@ rm
 
     def is_served():
         code, out, _ = cluster.tool("txctl", "--coordinator", socket, "--json", "status")
-        return code == 0 and [rm["up"] for rm in json.loads(out)["rms"]] == [True]
+        return code in (0, 3) and [rm["up"] for rm in json.loads(out)["rms"]] == [True]
     poll(is_served, 30, "the agent is registered")
 
 
@@ -308,7 +308,7 @@ def only_operators_give_commands(cluster, proto):
             answer = json.loads(world.peer(who, where).ask("admin", "admin_reply", body=b'{"command":"status"}').body)
             check(f"{who} gets no status of {where}", answer["code"] == EPERM, answer)
     code, out, said = tool(cluster, "txctl", "prometheus", "status")
-    check("a monitor reads", code == 0 and "leading" in out, (code, said))
+    check("a monitor reads", code in (0, 3) and " leads;" in out, (code, said))
     code, out, said = tool(cluster, "txctl", "prometheus", "--yes", "agent", "forget", "agent_mem_a")
     check("a monitor changes nothing", code == 2 and "EPERM" in said, (code, said))
     code, out, said = tool(cluster, "txctl", "anna", "--yes", "leader", "transfer")

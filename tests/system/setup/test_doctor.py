@@ -21,7 +21,7 @@ from network import Loopback  # noqa: E402
 ADDRESS = f"127.2.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"  # the agent takes this for another machine
 
 
-def finds(cluster, *expected, options=("--timeout", "30000")):
+def finds(cluster, *expected, options=("--timeout", "30s")):
     """Waits until doctor finds exactly these problems, each "SUBJECT CHECK".  Returns its report."""
     seen = []
 
@@ -88,7 +88,7 @@ def a_right_installation(cluster):
     wanted = {"leader", "reachability", "versions", "keys", "clocks", "prepared", "served", "version", "rights", "tls",
               "max_prepared_transactions", "fsync", "sync_binlog", "replication"}
     check("it lists what has passed", wanted <= passed, wanted - passed)
-    code, out, _ = cluster.txctl("--timeout", "30000", "doctor")
+    code, out, _ = cluster.txctl("--timeout", "30s", "doctor")
     last = sorted(line.split(",")[0] for line in out.splitlines()[-2:])
     check("it ends with a sentence for each database",
           code == 0 and last == ["bank_my: No replica is connected", "bank_pg: No standby is connected"], out)
@@ -174,7 +174,7 @@ def warnings_reach_status_console_and_metrics(cluster):
 
     def await_all(result, metric):
         text = "the binary log is on, and sync_binlog is not 1"
-        poll(lambda: f"bank_my: {result}: {text}" in cluster.txctl("status")[1], 60, "txctl status has it")
+        poll(lambda: f"bank_my: {result}: {text}" in cluster.txctl("status", "-v")[1], 60, "txctl status has it")
         poll(lambda: f'"result":"{result}","text":"{text}"' in get("/api/cluster"), 60, "the console has it")
         poll(lambda: f'{metric}{{rm="bank_my"}} 1\n' in get("/metrics"), 60, "the metrics have it")
 
@@ -186,7 +186,7 @@ def warnings_reach_status_console_and_metrics(cluster):
         await_all("warning", "txcoord_rm_warnings")
         reload("        accept = tls\n        accept = sync_binlog\n        accept = sink\n")
         await_all("accepted", "txcoord_rm_accepted_warnings")
-        report = finds(cluster, options=("--timeout", "30000", "--accept", "clocks,kyes"))
+        report = finds(cluster, options=("--timeout", "30s", "--accept", "clocks,kyes"))
         notes = {one["text"].split()[-1] for one in report["checks"] if one["check"] == "accept"}
         check("the names of no check are pointed out", notes == {"sink", "kyes"}, notes)
         reload("")
@@ -273,7 +273,7 @@ def insecure_and_missing_daemons(_):
     with Cluster(agents=("mem",), replicas=3, network=Loopback(3)) as cluster:
         cluster.start_daemons()
         finds(cluster, "replica 1 keys", "replica 2 keys", "replica 3 keys", "agent agent_mem keys")
-        options = "--accept", "clocks,keys", "--timeout", "2000"  # doctor waits so long for a daemon that is down
+        options = "--accept", "clocks,keys", "--timeout", "2s"  # doctor waits so long for a daemon that is down
         finds(cluster, options=options)
         cluster.group.process(3).kill()
         report = finds(cluster, *(f"replica {number} reachability" for number in (1, 2, 3)), options=options)

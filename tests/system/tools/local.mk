@@ -1,6 +1,7 @@
 # txsql, txctl and the console.
 if HAVE_PGSQL
 if HAVE_MYSQL
+TESTS += tests/system/tools/test_command_line.py
 if HAVE_MICROHTTPD
 PLAIN_TESTS += tests/system/tools/test_console.py
 endif
@@ -8,6 +9,7 @@ endif
 endif
 TESTS += tests/system/tools/client_tools
 EXTRA_DIST += tests/system/tools/client_tools tests/system/tools/client_terminal tests/system/tools/test_console.py
+EXTRA_DIST += tests/system/tools/test_command_line.py
 
 clean-local: clean-pictures
 clean-pictures:

@@ -18,7 +18,7 @@ AMOUNT = 5
 
 
 def transfer(mode="2pc", amount=AMOUNT):
-    return (f"\\begin 60000 {mode}", f"@bank_pg UPDATE acct SET bal = bal - {amount} WHERE id = 1;",
+    return (f"\\begin 60s {mode}", f"@bank_pg UPDATE acct SET bal = bal - {amount} WHERE id = 1;",
             f"@bank_my UPDATE acct SET bal = bal + {amount} WHERE id = 1;", "\\commit")
 
 
@@ -72,7 +72,7 @@ def a_deferred_constraint_says_no_at_the_very_end(cluster):
     cluster.postgres.psql("-c", "CREATE TABLE IF NOT EXISTS one (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
                                 "TRUNCATE one; INSERT INTO one VALUES (1); GRANT ALL ON one TO txagent")
     before = balances(cluster)
-    code, out, err = cluster.txsql("\\begin 60000", "@bank_pg INSERT INTO one VALUES (1);",
+    code, out, err = cluster.txsql("\\begin 60s", "@bank_pg INSERT INTO one VALUES (1);",
                                    "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", "\\commit")
     check("it is rolled back", code != 0 and "duplicate key" in out + err, out + err)
     check("MariaDB's side, too", balances(cluster) == before, balances(cluster))

@@ -176,7 +176,7 @@ def an_agent_that_was_away_finds_what_is_prepared(cluster, purse):
 
 
 def statements_are_not_run_at_its_agent(cluster, purse):
-    code, out, err = cluster.txsql("\\begin 20000", "@purse SELECT 1;", "\\rollback")
+    code, out, err = cluster.txsql("\\begin 20s", "@purse SELECT 1;", "\\rollback")
     check("it is refused", code != 0 and "cannot run statements at an XA resource manager" in out + err, out + err)
     clean(cluster, purse)
 

@@ -1,0 +1,25 @@
+/*
+ * usage.h - mistakes on a command line, and what the user probably meant.
+ */
+#ifndef DAEMON_USAGE_H
+#define DAEMON_USAGE_H
+
+#include <getopt.h>
+#include <stddef.h>
+
+/* The search for the name that is nearest to a misspelt word.  Begin with {.word = WORD}. */
+typedef struct usage_guess {
+    const char *word;
+    const char *best; /* NULL: no name is near enough */
+    size_t distance;
+} usage_guess_t;
+
+/* Makes the name the best one if it is near to the word, and nearer than the earlier names. */
+void usage_consider (usage_guess_t *self, const char *name);
+
+/* The same as getopt_long.  Before it returns '?', it says on stderr what is wrong, and suggests an option.
+ */
+int usage_next_option (const char *program, int argc, char **argv, const char *letters,
+                       const struct option *options);
+
+#endif

@@ -1,0 +1,33 @@
+/*
+ * terminal.h - colour, width and progress, if a person reads the output at a terminal.
+ *
+ * Output to a pipe or a file never has any of these.
+ */
+#ifndef TOOLS_TERMINAL_H
+#define TOOLS_TERMINAL_H
+
+#include <stddef.h>
+#include <stdio.h>
+
+typedef enum tool_colour { TOOL_PLAIN, TOOL_BOLD, TOOL_RED, TOOL_YELLOW, TOOL_GREEN } tool_colour_t;
+
+/* Returns the escape sequence that switches this stream to the colour.  It is "" if the stream is not a
+ * terminal, if NO_COLOR is set, or if TERM is "dumb". */
+const char *tool_colour (const FILE *stream, tool_colour_t colour);
+
+/* Returns the number of columns of the stream's terminal, or 0 if the stream is not a terminal. */
+size_t tool_width (const FILE *stream);
+
+/* From now on, a line on stderr shows the text and the time whenever the program has been silent for a
+ * second.  The text must stay valid; NULL shows nothing.  The line has its own thread, so stop it before a
+ * fork.  Only one thread may start and stop it. */
+void tool_progress_start (const char *text);
+
+/* Erases the line.  Returns its text, with which it can be started again. */
+const char *tool_progress_stop (void);
+
+/* Replaces stdout and stderr with streams that erase the line before they write, so that the program can
+ * print without stopping the line.  These streams have no fileno.  Call it before any output. */
+void tool_progress_yield_to_output (void);
+
+#endif

@@ -1,0 +1,217 @@
+#include "config.h"
+
+#include "txctl/ctl_commands.h"
+
+#include <string.h>
+
+#include "tools/endpoint.h"
+
+#define LOCAL    true
+#define REMOTE   false
+#define ASKING   "asking the cluster"
+#define CONFIRMS "It asks for confirmation; without a terminal it needs --yes.\n"
+#define GTRID    "txc-2280540898fb8c03.161d4000004f.1"
+
+/* clang-format off */
+const ctl_command_t ctl_commands[] = {
+    {"status", "", REMOTE, ctl_status_show, ASKING,
+     "whether all is well, in at most ten lines",
+     "Exit status: 0 all is well; 3 there is a problem; 1 nobody answered; 2 the key\n"
+     "was refused. Warnings of \"doctor\" are counted, but are not problems.\n",
+     "status --verbose"},
+    {"doctor", "", REMOTE, ctl_doctor, "checking the daemons and the databases",
+     "check the daemons and the databases",
+     "Each problem has its consequence and its remedy. The report ends with what a\n"
+     "failover can lose. Exit status 3: a check has failed, or there is a warning.\n",
+     "doctor --accept clocks --timeout 30s"},
+    {"list", "", REMOTE, ctl_list, ASKING,
+     "running transactions, and open ones, which hold locks", NULL,
+     "list --json"},
+    {"show", "GTRID", REMOTE, ctl_show, ASKING,
+     "one transaction, and what its branches wait for", NULL,
+     "show " GTRID},
+    {"in-doubt", "", REMOTE, ctl_in_doubt, "searching the databases",
+     "transactions and branches that do not end",
+     "It prints the command that ends each branch. Exit status 3: it found something.\n",
+     "in-doubt --older 1m"},
+    {"waits", "", REMOTE, ctl_waits, "asking the databases",
+     "who waits for whose locks, in all databases",
+     "If another program has a lock, it prints the statement that ends this session.\n",
+     "waits"},
+    {"branches", "", REMOTE, ctl_branches, "asking the agents",
+     "the branches of all agents, or of one", NULL,
+     "branches --agent tcp://10.0.0.4:7401"},
+    {"resolve", "GTRID commit|rollback", REMOTE, ctl_resolve, ASKING,
+     "decide a transaction by hand",
+     "This is a heuristic decision. Use it only if a branch must end, and everything\n"
+     "that knew its outcome is gone for good.\n" CONFIRMS,
+     "resolve " GTRID " rollback"},
+    {"lost", "RM [repaired]", REMOTE, ctl_lost, "comparing the database with the log",
+     "commits that this database has lost",
+     "Run it after a failover or a restore. Exit status 3: it found something.\n"
+     "\"repaired\" deletes the list, after you have entered the missing parts again.\n" CONFIRMS,
+     "lost bank_pg"},
+    {"accept-log", "", REMOTE, ctl_accept_log, ASKING,
+     "go on with a log that lacks commits",
+     "Use it if the log was restored from a backup, and a database shows newer\n"
+     "commits. All sessions are closed.\n" CONFIRMS,
+     "accept-log"},
+    {"leader transfer", "[REPLICA]", REMOTE, ctl_leader, "waiting for the new leader",
+     "hand leadership over to this or any replica",
+     "Use it before maintenance, to avoid the pause of an election.\n",
+     "leader transfer 2"},
+    {"member list", "", REMOTE, ctl_member, ASKING,
+     "the replicas of the coordinator", NULL,
+     "member list"},
+    {"member add", "REPLICA [ENDPOINT]", REMOTE, ctl_member, "waiting for the replica to catch up",
+     "make a replica a member of the group",
+     "The replica must run, with group/join = 1 in its configuration.\n",
+     "member add 4 tcp://10.0.0.4:7400 --timeout 1m"},
+    {"member remove", "REPLICA", REMOTE, ctl_member, ASKING,
+     "remove a replica from the group for good",
+     "Its number can never be used again. If it leads, hand leadership over first.\n" CONFIRMS,
+     "member remove 3"},
+    {"member move", "REPLICA ENDPOINT", REMOTE, ctl_member, ASKING,
+     "set the new endpoint of a member that is down", NULL,
+     "member move 3 tcp://10.0.0.9:7400"},
+    {"agent forget", "NAME", REMOTE, ctl_agent, ASKING,
+     "say that an agent is gone for good",
+     "If its databases still exist, start another agent for them instead.\n" CONFIRMS,
+     "agent forget db3"},
+    {"lock list", "", REMOTE, ctl_lock, ASKING,
+     "the holders of named locks, and who waits", NULL,
+     "lock list"},
+    {"lock run", "NAME COMMAND...", REMOTE, ctl_lock, NULL,
+     "run a command while this lock is held",
+     "Options behind the first word of the command belong to the command.\n"
+     "Exit status: that of the command; 124 the lock was not free in time; 125 the\n"
+     "lock may have been lost.\n",
+     "lock run --wait 5m /jobs/billing ./bill --all"},
+    {"lock break", "NAME", REMOTE, ctl_lock, ASKING,
+     "pass on a lock that waits for transactions",
+     "The next holder can then read old rows.\n" CONFIRMS,
+     "lock break /jobs/billing"},
+    {"node get", "NAME", REMOTE, ctl_node, ASKING,
+     "print the data of a node", NULL,
+     "node get /shop/limit"},
+    {"node put", "NAME [DATA]", REMOTE, ctl_node, ASKING,
+     "create or replace a node",
+     "Without DATA, it reads standard input. It prints the new version.\n",
+     "node put /shop/limit 100 --expect 0"},
+    {"node delete", "NAME", REMOTE, ctl_node, ASKING,
+     "delete a node", NULL,
+     "node delete /shop/limit"},
+    {"node list", "PREFIX", REMOTE, ctl_node, ASKING,
+     "the nodes whose names begin with PREFIX", NULL,
+     "node list /shop/"},
+    {"watch", "PREFIX", REMOTE, ctl_watch, "waiting for changes",
+     "print these nodes, and then their changes", NULL,
+     "watch /shop/"},
+    {"log dump", "DIRECTORY", LOCAL, ctl_log, "reading the log",
+     "print a coordinator's log or an agent's journal",
+     "It needs no daemon, and changes nothing.\n",
+     "log dump /var/lib/txcoord/log"},
+    {"history", "DIRECTORY...", LOCAL, ctl_history, "reading the logs",
+     "the decisions in the logs of a group, in order",
+     "It needs no daemon, and changes nothing.\n",
+     "history /var/lib/txcoord/log"},
+    {"key new", "ROLE NAME [FILE]", LOCAL, ctl_key, NULL,
+     "make a key, and print its line for the keyring",
+     "ROLE is replica, agent, client, operator or monitor. The secret key is written\n"
+     "to FILE, by default NAME.key.\n",
+     "key new client shop --rm bank_pg,bank_my"},
+    {"setup", "URL", LOCAL, ctl_setup, "setting the database up",
+     "create an agent's accounts and tables in a database",
+     "URL is postgres://, mariadb:// or mysql://ADMIN@HOST/DATABASE. You can run it\n"
+     "again at any time. Exit status: 2 the server refused a statement; 3 done, but\n"
+     "something is left to do, such as a restart.\n",
+     "setup postgres://admin@db1/bank --passwords /etc/txcoord"},
+    {"help", "[COMMAND]...", LOCAL, ctl_help, NULL,
+     "explain a command, with an example", NULL,
+     "help member remove"},
+    {0}};
+
+#define AT(member) offsetof (ctl_options_t, member)
+
+const ctl_option_t ctl_option_rows[] = {
+    {"verbose", 'v', NULL, CTL_FLAG, AT (verbose), "status",
+     "also print every replica, database and counter"},
+    {"accept", 0, "CHECK,...", CTL_TEXT, AT (accept), "doctor", "accept the warnings of these checks"},
+    {"older", 0, "DURATION", CTL_DURATION, AT (older_ms), "in-doubt,doctor",
+     "leave out what has waited for less [3s]"},
+    {"agent", 'a', "ENDPOINT", CTL_TEXT, AT (agent), "status,branches,resolve,lost",
+     "ask this agent, not the coordinator"},
+    {"rm", 0, "RM", CTL_TEXT, AT (rm), "resolve", "with --agent: the database of the branch"},
+    {"token", 0, "TOKEN", CTL_TEXT, AT (token), "resolve", "with --agent: the token of the branch"},
+    {"anyway", 0, NULL, CTL_FLAG, AT (anyway), "resolve", "also against the coordinator's decision"},
+    {"shared", 0, NULL, CTL_FLAG, AT (shared), "lock run", "allow other shared holders"},
+    {"wait", 0, "DURATION", CTL_DURATION, AT (wait_ms), "lock run",
+     "how long to wait for the lock [no limit]"},
+    {"expect", 0, "VERSION", CTL_NUMBER, AT (expected), "node put,node delete",
+     "only if it has this version; 0: if it is new"},
+    {"journal", 0, NULL, CTL_FLAG, AT (journal), "log dump", "the directory is an agent's journal"},
+    {"rm", 0, "RM,...", CTL_TEXT, AT (rm), "key new", "the databases of an agent or a client"},
+    {"at", 0, "ENDPOINT,...", CTL_TEXT, AT (at), "key new", "where a replica or an agent is reached"},
+    {"names", 0, "PREFIX,...", CTL_TEXT, AT (names), "key new", "the nodes and locks that the key may use"},
+    {"read", 0, "PREFIX,...", CTL_TEXT, AT (read), "key new", "more nodes, which it may only read"},
+    {"quota", 0, "NUMBER", CTL_TEXT, AT (quota), "key new", "how many nodes and locks it may have [1000]"},
+    {"dry-run", 0, NULL, CTL_FLAG, AT (setup.database.dry_run), "setup", "print the SQL, and change nothing"},
+    {"passwords", 0, "DIRECTORY", CTL_TEXT, AT (setup.passwords), "setup",
+     "keep new passwords there [print them]"},
+    {"rm", 0, "NAME", CTL_TEXT, AT (rm), "setup", "the name of the section for txagent.cfg"},
+    {"work", 0, "NAME", CTL_TEXT, AT (setup.database.work), "setup", "the agent's work account [txagent]"},
+    {"recovery", 0, "NAME", CTL_TEXT, AT (setup.database.recovery), "setup",
+     "its recovery account [txagent_recovery]"},
+    {"app", 0, "NAME", CTL_TEXT, AT (setup.database.app), "setup", "an account that may enlist its connections"},
+    {"account", 0, "NAME", CTL_TEXT, AT (setup.database.account), "setup",
+     "the account of one key, not the work account"},
+    {"schemas", 0, "SCHEMA,...", CTL_TEXT, AT (setup.database.schemas), "setup",
+     "grant the tables of these schemas [public]"},
+    {"no-grants", 0, NULL, CTL_FLAG, AT (setup.database.no_grants), "setup",
+     "grant none of the application's tables"},
+    {"kill-procedure", 0, "NAME", CTL_TEXT, AT (setup.database.kill_procedure), "setup",
+     "the procedure that ends a session"},
+    {"plugins", 0, "DIRECTORY:...", CTL_TEXT, AT (setup.plugins), "setup", "where the agent's plugins are"},
+    {"coordinator", 'C', "ENDPOINTS", CTL_TEXT, AT (coordinator), NULL,
+     "replicas, separated by commas; one is enough\n[$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]"},
+    {"timeout", 0, "DURATION", CTL_DURATION, AT (request_ms), NULL,
+     "how long to wait for an answer [5s];\na duration has a unit: 500ms, 10s, 5m, 1h"},
+    {"json", 'j', NULL, CTL_FLAG, AT (json), NULL, "print the answer as JSON"},
+    {"yes", 'y', NULL, CTL_FLAG, AT (yes), NULL, "do not ask for confirmation"},
+    {"help", 'h', NULL, CTL_FLAG, AT (help), NULL, "explain txctl, or the command"},
+    {"version", 'V', NULL, CTL_FLAG, AT (version), NULL, "print the version"},
+    {0}};
+/* clang-format on */
+
+int ctl_command_words (const ctl_command_t *command)
+{
+    return strchr (command->name, ' ') ? 2 : 1;
+}
+
+bool ctl_command_begins (const ctl_command_t *command, const char *word)
+{
+    size_t size = strcspn (command->name, " ");
+    return strlen (word) == size && strncmp (command->name, word, size) == 0;
+}
+
+const ctl_command_t *ctl_command_find (int n, char *const *words)
+{
+    for (const ctl_command_t *command = ctl_commands; n > 0 && command->name; command++) {
+        const char *space = strchr (command->name, ' ');
+        if (ctl_command_begins (command, words[0]) &&
+            (!space || (n > 1 && strcmp (space + 1, words[1]) == 0)))
+            return command;
+    }
+    return NULL;
+}
+
+bool ctl_command_has (const ctl_command_t *command, const ctl_option_t *option)
+{
+    for (const char *list = option->commands; list && *list;) {
+        size_t size = strcspn (list, ",");
+        if (size == strlen (command->name) && strncmp (list, command->name, size) == 0)
+            return true;
+        list += size + (list[size] == ',');
+    }
+    return !option->commands;
+}
