@@ -7,8 +7,9 @@ EXTRA_DIST += tests/unit/tsan.supp
 .PHONY: print-tsan-tests print-plain-tests print-quick-tests print-quick-programs print-system-programs
 print-tsan-tests:
 	@echo $(TSAN_TESTS)
+# The suites "copies" and "group" contain the two tests that are left out here.
 print-plain-tests:
-	@echo $(PLAIN_TESTS)
+	@echo $(filter-out tests/system/failover/copies tests/system/replication/kills,$(PLAIN_TESTS))
 # The longest tests come first, so that the short ones run beside them.  test_reference needs doxygen.
 print-quick-tests:
 	@echo tests/system/replication/kills tests/sim/short.sh tests/plugins/contract/plugin_contract \

@@ -2,6 +2,7 @@
 if HAVE_PGSQL
 if HAVE_MYSQL
 TESTS += tests/system/replication/test_left_behind.py
+PLAIN_TESTS += tests/system/replication/kills
 endif
 endif
 TESTS += tests/system/replication/follow_leader tests/system/replication/test_host_names.py
