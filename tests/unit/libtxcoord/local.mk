@@ -55,8 +55,8 @@ tests_unit_libtxcoord_test_client_leader_LDADD = $(tests_unit_libtxcoord_test_cl
 
 tests_unit_libtxcoord_test_client_pieces_SOURCES = tests/unit/libtxcoord/test_client_pieces.c
 tests_unit_libtxcoord_test_client_pieces_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_libtxcoord_test_client_pieces_LDADD = src/libtxcoord/libclient.la src/tools/libtools.la src/net/libnet.la \
-	src/wire/libwire.la src/base/libbase.la $(CMOCKA_LIBS)
+tests_unit_libtxcoord_test_client_pieces_LDADD = src/libtxcoord/libclient.la src/tools/libtools.la src/daemon/libdaemon.la \
+	src/net/libnet.la src/wire/libwire.la src/base/libbase.la $(JANSSON_LIBS) $(CMOCKA_LIBS)
 
 tests_unit_libtxcoord_test_xa_calls_SOURCES = tests/unit/libtxcoord/test_xa_calls.c
 tests_unit_libtxcoord_test_xa_calls_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib
