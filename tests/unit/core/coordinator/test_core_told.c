@@ -297,8 +297,15 @@ static const struct way {
 
 enum { WAYS = sizeof s_ways / sizeof *s_ways };
 
-/* Checks that an outcome query gets the same answer at every age. Only at the last age may the answer also be
- * TXC_FORGOTTEN. */
+/* The log forgets each outcome that it has recorded, unless it still waits for the answer of a branch. */
+static bool s_is_forgotten_at_last (const struct way *way, int wanted)
+{
+    bool has_record = wanted != UNKNOWN && way->end != s_rolled_back && way->end != s_died_before_commit;
+    bool waits = way->end == s_resolved_as_decided || way->end == s_resolved_otherwise;
+    return has_record && !waits;
+}
+
+/* Checks that an outcome query gets the same answer for an hour, and TXC_FORGOTTEN after two hours. */
 static void s_check (const struct way *way, int mode, int recorded)
 {
     static const uint64_t ages[N_AGES] = {5 * SECOND, MINUTE, 59 * MINUTE, 130 * MINUTE};
@@ -313,7 +320,7 @@ static void s_check (const struct way *way, int mode, int recorded)
             world_pass (&world, SECOND);
         }
         int told = world_ask (&world, &gtrid);
-        if (told != wanted && !(i == N_AGES - 1 && told == TXC_FORGOTTEN))
+        if (told != (i == N_AGES - 1 && s_is_forgotten_at_last (way, wanted) ? TXC_FORGOTTEN : wanted))
             fail_msg ("%s, %s%s: told %d after %d s", way->name, mode_name (s_modes[mode]),
                       recorded ? ", recorded" : "", told, (int) (ages[i] / SECOND));
     }
