@@ -225,11 +225,7 @@ void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
     if (tx->operated && tx->logged == SIM_OUTCOME_COMMIT)
         return; /* the operator can have said that it rolls back; the end of the seed demands a report */
     bool is_committed = sim_check_is_committed (sim, tx) || sim_check_decided (tx) == VOTE_YES;
-    bool is_presumed =
-        !branch->rm->markers && branch->reappeared && sim_reflog_forgotten (sim->reflog, sim, tx);
-    if (is_committed && is_presumed) /* without a cursor, nobody notices that the database has gone back */
-        sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
-    else if (is_committed && sim_check_has_missed_end (sim, branch))
+    if (is_committed && sim_check_has_missed_end (sim, branch))
         sim_waive (sim, tx, SIM_WAIVER_MEMBER_STALE); /* the end of the seed demands a LOST marker */
     else if (is_committed && sim_check_is_listed (tx, branch->token))
         sim_contradiction (sim, tx, "torn", "%s rolls back, its transaction is committed",

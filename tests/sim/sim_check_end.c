@@ -95,6 +95,18 @@ static bool s_is_lost_by_log (const sim_t *sim, const sim_tx_t *tx)
            sim_reflog_session (sim->reflog, session) == SIM_REF_NEVER;
 }
 
+/* True if a restored log has lost a commit of members before any database showed it, and the leader has then
+ * ordered the rollback of every branch that wrote.  The outcome has changed, but nothing is torn. */
+static bool s_is_rolled_back_by_old_log (const sim_tx_t *tx)
+{
+    if (tx->limit != SIM_WAIVER_LOST_DECISION || tx->shown || tx->logged != SIM_OUTCOME_NONE)
+        return false;
+    SIM_EACH_BRANCH (branch, tx)
+        if (branch->wrote && (branch->committed || !branch->told_rollback))
+            return false;
+    return true;
+}
+
 /* The transaction is committed, and the database lacks this branch. */
 static void s_missing (sim_t *sim, sim_branch_t *branch)
 {
@@ -118,6 +130,8 @@ static void s_missing (sim_t *sim, sim_branch_t *branch)
         sim->stats->tears_reported++;
     else if (s_is_lost_by_log (sim, tx) && (branch->rm->went_back || branch->by_hand))
         sim_waive (sim, tx, SIM_WAIVER_LOG_AND_DATA_LOST);
+    else if (s_is_rolled_back_by_old_log (tx))
+        sim_waive (sim, tx, SIM_WAIVER_LOST_DECISION);
     else
         sim_violation (sim, "lost-untold", "%s is missing, and no marker names it", sim_branch_name (branch));
 }

@@ -193,10 +193,6 @@ static sim_waiver_t s_reason (const sim_t *sim, const sim_branch_t *branch, cons
     bool has_waited = is_quarantined || sim->now > sim->healed_at + MEMBER_S * SIM_S;
     if (has_waited && sim_check_has_lost_members (sim, tx))
         return SIM_WAIVER_RESOLVED_MEMBER;
-    /* Without markers no cursor shows a gap, so the answer about a three-phase commit stays "pending". */
-    bool is_back_unnoticed = tx->gtrid.mode == MODE_3PC && !branch->rm->markers && branch->reappeared;
-    if (has_waited && is_back_unnoticed && sim_reflog_forgotten (sim->reflog, sim, tx))
-        return SIM_WAIVER_RESOLVED_FORGOTTEN;
     if (has_waited && s_is_orphan (sim, branch, agent))
         return SIM_WAIVER_RESOLVED_AT_STANDBY;
     return SIM_WAIVER_NONE;

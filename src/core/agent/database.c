@@ -120,8 +120,9 @@ static void s_set_cursor (database_t *self, const cursor_t *cursor)
     }
     self->cursor = *cursor;
 
-    /* A service can return unnoticed to a state in which a confirmed try is open again. */
-    bool is_reliable = !cursor->gap && !self->config->service;
+    /* Without markers the cursor is not stored with the data.  So it does not go back when another copy of
+     * the database has a committed branch prepared. */
+    bool is_reliable = !cursor->gap && self->config->markers;
     self->facts->swept_slot = is_reliable ? cursor->slot : 0;
 }
 

@@ -284,6 +284,31 @@ static bool s_abstains (const replica_t *self, const gtrid_t *gtrid)
            !registry_is_member (&self->registry, gtrid);
 }
 
+/* A terminator knows one agent for each branch: the one that was chosen when it voted.  If that was a
+ * standby, it abstains, and only the agent that has run the branch can refuse.  So the other agents get the
+ * question, too. A refusal reaches the terminator through the log. */
+static void s_pass_on (replica_t *self, const msg_t *question, const branch_ref_t *branch)
+{
+    size_t size = question->member.n_branches * sizeof *branch;
+    LIST_EACH (&self->agents, link)
+    {
+        const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
+        const rm_entry_t *offer = replica_agent_offer (agent, branch->rm);
+        if (!offer || !agent->route || !replica_agent_is_ours (self, agent) ||
+            strcmp (offer->endpoint, branch->endpoint) == 0)
+            continue;
+        msg_t *copy = update_message (self->update, MSG_TERMINATE, agent->route);
+        copy->gtrid = question->gtrid;
+        copy->epoch = self->epoch;
+        copy->token = branch->token;
+        memcpy (copy->rm, branch->rm, sizeof copy->rm);
+        copy->member.number = question->member.number;
+        copy->member.vote = question->member.vote;
+        copy->member.n_branches = question->member.n_branches;
+        copy->member.branches = memcpy (update_alloc (self->update, size), question->member.branches, size);
+    }
+}
+
 /* A branch acts as the terminator.  The log must grant its number first.  The answer follows when the branch
  * repeats its question. */
 static void s_asked (replica_t *self, const msg_t *message)
@@ -301,6 +326,9 @@ static void s_asked (replica_t *self, const msg_t *message)
     reply->member.elected = own.elected;
     reply->member.attempt = own.attempt;
     reply->member.vote = own.kind;
+    for (uint32_t i = 0; i < message->member.n_branches; i++)
+        if (message->member.branches[i].token != message->token)
+            s_pass_on (self, message, &message->member.branches[i]);
 }
 
 static void s_pre_decide (replica_t *self, const msg_t *message)
@@ -335,11 +363,9 @@ static void s_answered (replica_t *self, gtx_t *gtx, const msg_t *message)
     if (place < 0)
         return;
     if (message->member.final && message->type == MSG_MEMBER_STATE) {
-        if (!s_believes (self, gtx, message))
-            return;
-        if (message->member.vote == VOTE_NO)
-            gtx->branches[place].vote = VOTE_NO;
-        s_learn (self, gtx, message->member.vote);
+        /* A final abort is no vote: the branch may be prepared, and must still say how it has ended. */
+        if (s_believes (self, gtx, message))
+            s_learn (self, gtx, message->member.vote);
         return;
     }
     if (message->member.number != gtx->quorum.number)

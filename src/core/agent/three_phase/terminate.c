@@ -11,6 +11,9 @@ enum {
     ATTEMPT_TRIES = 4 /* then the terminator begins a new election */
 };
 
+/* The group is asked again although it has answered, because its leader passes the question on. */
+#define GROUP_BIT UINT64_C (1)
+
 /* Sends a request to every other member whose bit in `done` is not set. */
 static void s_tell (members_t *members, const agent_member_t *member, msg_type_t type, uint64_t done,
                     uint8_t vote)
@@ -123,7 +126,7 @@ void terminate_repeat (members_t *members, agent_member_t *member)
     if (quorum->phase == QUORUM_ELECTING && quorum_is_elected (quorum))
         s_attempt (members, member);
     else if (quorum->phase == QUORUM_ELECTING)
-        s_tell (members, member, MSG_TERMINATE, quorum->heard, member->promise.kind);
+        s_tell (members, member, MSG_TERMINATE, quorum->heard & ~GROUP_BIT, member->promise.kind);
     else if (member->tries <= ATTEMPT_TRIES)
         s_tell (members, member, MSG_PRE_DECIDE, quorum->acked, quorum->kind);
     else /* A branch that has never voted ignores an attempt, but answers an election with its refusal. */

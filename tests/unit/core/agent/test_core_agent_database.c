@@ -325,6 +325,21 @@ static void without_markers_the_cursor_is_kept_in_memory (void **state)
     assert_int_equal (s_view (rig).cursor.slot, 9);
 }
 
+/* Another copy of the database can have a committed branch prepared.  The cursor in the agent's memory does
+ * not go back with it, so the leader must not conclude from this cursor that the branch was never committed.
+ */
+static void without_markers_the_cursor_proves_no_rollback (void **state)
+{
+    rig_t *rig = *state;
+    rig->config.rms[0].markers = false;
+    rig_serve (rig);
+    rig_deliver (rig, s_order (rig, STANDING_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
+    branch_id_t id = rig_id (rig, MODE_2PC);
+    rig_find (rig, &id);
+    rig_pass (rig, 2000);
+    assert_int_equal (rig_expect (rig, MSG_INQUIRY)->inquiry.swept_slot, 0);
+}
+
 static void an_open_enlisted_branch_ends_with_its_application (void **state)
 {
     rig_t *rig = *state;
@@ -440,6 +455,7 @@ int main (void)
         TEST (a_repair_keeps_the_lost_commits_that_did_not_fit_into_the_list),
         TEST (a_new_gap_is_not_repaired_before_its_markers_were_judged),
         TEST (without_markers_the_cursor_is_kept_in_memory),
+        TEST (without_markers_the_cursor_proves_no_rollback),
         TEST (an_open_enlisted_branch_ends_with_its_application),
         TEST (the_leader_is_asked_about_an_old_enlisted_branch),
         TEST (heartbeats_take_turns_with_many_sessions),

@@ -357,6 +357,31 @@ static void a_peer_that_nobody_asks_is_forgotten (void **state)
     assert_null (agent_peer (rig->agent, ROUTE_PEER (0)));
 }
 
+/* The leader passes the question on to agents that the terminator does not know, and that message can be
+ * lost. */
+static void a_terminator_without_a_majority_keeps_asking_the_group (void **state)
+{
+    rig_t *rig = *state;
+    branch_id_t id = rig_active (rig, MODE_3PC);
+    branch_ref_t members[3] = {s_members (&id)[0], s_members (&id)[1], {.rm = "stock", .token = 3}};
+    msg_t prepare = rig_about (rig, MSG_PREPARE, &id);
+    prepare.prepare.branches = members;
+    prepare.prepare.n_branches = 3;
+    rig_deliver (rig, prepare);
+    rig_answer (rig, WORK_PREPARE, WORK_OK);
+    rig_sync (rig);
+    rig_pass (rig, 8000);
+    rig_sync (rig);
+    msg_t granted = rig_about (rig, MSG_MEMBER_STATE, &id);
+    granted.rm[0] = '\0';
+    granted.token = 0;
+    granted.member.number = granted.member.elected = rig_expect (rig, MSG_TERMINATE)->member.number;
+    rig_deliver (rig, granted);
+    rig_drop_messages (rig);
+    rig_pass (rig, 1000);
+    assert_int_equal (rig_expect (rig, MSG_TERMINATE)->route, ROUTE_LEADER);
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, rig_teardown)
@@ -379,6 +404,7 @@ int main (void)
         TEST (an_operators_end_of_a_branch_without_a_member_survives_a_restart),
         TEST (a_full_table_of_peers_makes_room_for_a_new_one),
         TEST (a_peer_that_nobody_asks_is_forgotten),
+        TEST (a_terminator_without_a_majority_keeps_asking_the_group),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -197,9 +197,13 @@ static void s_a_refusal_is_journaled_first_and_stays (void **state)
     world_t *world = *state;
     s_tx_t tx = s_begin (world);
     world->drop = MSG_DECIDED; /* the group does not hear of it */
-    assert_int_equal (s_terminate (world, &tx), 1);
+    world->slow_disk = true;
+    assert_int_equal (s_terminate (world, &tx), 0);
+    assert_int_equal (world_count (world, "!MEMBER"), 1);
+    world->slow_disk = false;
+    world_sync (world);
+    assert_int_equal (world_count (world, "MEMBER_STATE"), 1);
     assert_true (s_refused (world));
-    assert_true (strstr (world->trace, "!MEMBER") < strstr (world->trace, "MEMBER_STATE"));
     for (int life = 0; life < 2; life++) {
         assert_int_equal (s_terminate (world, &tx), 1);
         assert_true (s_refused (world));
@@ -742,6 +746,49 @@ static void s_one_that_is_back_remembers_for_the_others (void **state)
     }
 }
 
+/* The prepare request named a standby for the second branch.  The standby abstains, so the terminator may
+ * have no majority without the agent that has run this branch. */
+static void s_the_leader_passes_a_question_on_to_agents_that_were_not_named (void **state)
+{
+    world_t *world = *state;
+    s_tx_t tx = s_begin (world);
+    world_restart_agent (world, false);
+    world->trace[0] = '\0';
+    s_ask_group (world, &tx);
+    assert_int_equal (world_count (world, "TERMINATE"), 3); /* the terminator reaches this agent by itself */
+
+    strcpy (tx.branches[1].endpoint, "ipc:///standby");
+    s_ask_group (world, &tx);
+    world_pass (world, 3000);
+    assert_int_equal (world_count (world, "+ABORT"), 1);
+}
+
+/* Both branches have voted yes, and an operator commits the first.  The members abort without the leader,
+ * which learns that from the first branch's answer to its PreCommit. */
+static void s_a_members_abort_does_not_say_how_its_branch_has_ended (void **state)
+{
+    world_t *world = *state;
+    uint64_t tx = world_do (world, (session_event_t){.op = OP_BEGIN, .mode = MODE_3PC, .timeout_ms = 5000});
+    assert_int_equal (world_exec (world, tx, "bank_pg", 0), TXC_OK);
+    assert_int_equal (world_exec (world, tx, "bank_my", 0), TXC_OK);
+    branch_id_t first = {.gtrid = world_gtrid (world, tx),
+                         .token = session_token (world->session, tx, "bank_pg")};
+    world->drop = MSG_PRE_DECIDE;
+    assert_int_equal (world_commit (world, tx), TXC_PENDING);
+    uint64_t commit = world->operation;
+    world_agent_event (world, (agent_event_t){.type = AGENT_OPERATOR, .id = first, .vote = VOTE_YES});
+    world_forge (world, 'A',
+                 (msg_t){.type = MSG_DECIDED,
+                         .gtrid = first.gtrid,
+                         .rm = "bank_pg",
+                         .token = first.token,
+                         .member.vote = VOTE_NO});
+    world->drop = 0;
+    world_pass (world, 1500);
+    assert_int_equal (world_count (world, "+ABORT"), 1);
+    assert_int_equal (world->codes[commit], TXC_MIXED);
+}
+
 int main (void)
 {
     static const struct CMUnitTest tests[] = {
@@ -788,6 +835,10 @@ int main (void)
         cmocka_unit_test_setup_teardown (s_what_the_log_does_not_take_is_not_rolled_back, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_who_is_told_the_outcome_again_is_final, world_setup,
+                                         world_teardown),
+        cmocka_unit_test_setup_teardown (s_the_leader_passes_a_question_on_to_agents_that_were_not_named,
+                                         world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (s_a_members_abort_does_not_say_how_its_branch_has_ended, world_setup,
                                          world_teardown),
         cmocka_unit_test (s_a_filled_gap_does_not_count_for_the_earlier_leader),
         cmocka_unit_test (s_what_is_learned_behind_the_horizon_stays_as_long),
