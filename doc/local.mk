@@ -33,4 +33,4 @@ clean-site:
 	-rm -rf doc/html
 
 imagesdir = $(docdir)/doc/images
-dist_images_DATA = doc/images/benchmarks.svg doc/images/commit.svg
+dist_images_DATA = doc/images/benchmarks.svg doc/images/commit.svg doc/images/lock-waits.png doc/images/overview.png

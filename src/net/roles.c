@@ -99,7 +99,7 @@ static const struct {
 /* Commands that change nothing. */
 static const char *const s_readable[] = {"status",   "directory", "member-list", "list",     "show",
                                          "in-doubt", "agents",    "clients",     "branches", "waits",
-                                         "lost",     "lock-list", "examine"};
+                                         "lost",     "lock-list", "examine",     "activity"};
 
 /* --- messages ----------------------------------------------------------------------- */
 

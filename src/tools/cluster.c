@@ -4,6 +4,7 @@
 #include "tools/cluster.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -33,6 +34,52 @@ bool cluster_wait (const cluster_t *self, uint64_t since_ms)
         return false;
     nanosleep (&(struct timespec){.tv_nsec = 50 * 1000000L}, NULL);
     return true;
+}
+
+/* --- keys --------------------------------------------------------------------- */
+
+static bool s_has_key (void)
+{
+    const char *key = getenv ("TXCOORD_KEY");
+    return key && *key;
+}
+
+const char *cluster_key_hint (const char *endpoint)
+{
+    return strncmp (endpoint, "tcp:", 4) != 0 || s_has_key() ? ""
+                                                             : " (if it uses keys, set TXCOORD_KEY to yours)";
+}
+
+/* A daemon that uses keys is silent to a program without a key.  Such silence says nothing about the group.
+ */
+static const char *s_lacks_key (const json_t *status, const errinfo_t *error)
+{
+    if (s_has_key())
+        return NULL;
+    const char *keyring = tool_admin_text (status, "keyring");
+    if (*keyring && strncmp (keyring, "none", 4) != 0)
+        return "the cluster uses keys, and TXCOORD_KEY is not set";
+    if (!*keyring && error && strstr (error->text, "tcp://"))
+        return "TXCOORD_KEY is not set, and the coordinator is silent: it needs a key, or it does not run";
+    return NULL;
+}
+
+const char *cluster_key_problem (const json_t *status, const errinfo_t *error)
+{
+    if (error &&
+        (error->code == TXC_EPERM || error->code == TXC_ECONFIG || strstr (error->text, " refuses the key ")))
+        return error->text;
+    size_t index;
+    json_t *replica;
+    bool is_any_unheard = error != NULL;
+    json_array_foreach (tool_admin_list (status, "replicas"), index, replica)
+    {
+        if (*tool_admin_text (replica, "error"))
+            return tool_admin_text (replica, "error");
+        is_any_unheard |= !json_object_get (replica, "applied_slot") &&
+                          *cluster_key_hint (tool_admin_text (replica, "endpoint"));
+    }
+    return is_any_unheard ? s_lacks_key (status, error) : NULL;
 }
 
 /* --- choosing ----------------------------------------------------------------- */

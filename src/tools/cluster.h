@@ -29,6 +29,15 @@ bool cluster_wait (const cluster_t *self, uint64_t since_ms);
 /* The answer to a command that takes nothing, or a gtrid (NULL: none).  The caller's; NULL: see *error. */
 json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtrid, errinfo_t *error);
 
+/* Returns a remark for a daemon that does not answer at this endpoint, if a missing key can be the cause, or
+ * else "". */
+const char *cluster_key_hint (const char *endpoint);
+
+/* Says why this program's key, or the lack of one, keeps it from asking the replicas.  status: the answer to
+ * "status", or NULL.  error: of a request that has failed, or NULL.  Returns NULL if the key is not the
+ * cause; otherwise a text that is valid as long as the arguments are. */
+const char *cluster_key_problem (const json_t *status, const errinfo_t *error);
+
 typedef enum cluster_which {
     CLUSTER_IN_DOUBT, /* branches that have voted, or are being ended, and wait */
     CLUSTER_OPEN,     /* those that have not voted */
@@ -64,6 +73,13 @@ void cluster_add_replicas (const cluster_t *self, json_t *status);
  * agent, "n_lost", "n_unsure", and its "warnings".  If the agent does not tell them, "warnings" says so, and
  * "refusal" has the agent's reason, if it gave one. */
 void cluster_add_warnings (const cluster_t *self, const json_t *status);
+
+/* Asks the daemons in status, after cluster_add_replicas, about the last ten minutes.  Needs no leader. Adds:
+ *   "activity"   {"now_ms", "step_ms", "latency_bounds_ms", "steps": [{"time_ms", "commits", "rollbacks",
+ *                "latency_sum_ms", "latencies"}]}, oldest first, from the earliest time that a replica knows
+ *   "rollbacks"  the newest ones, first to last: [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate"}]
+ */
+void cluster_add_activity (const cluster_t *self, const json_t *status, json_t *answer);
 
 /* Returns the element of "rms" with this name, or NULL. */
 const json_t *cluster_find_rm (const json_t *answer, const char *rm);

@@ -244,6 +244,7 @@ static int s_start_pools (agentd_t *self, errinfo_t *error)
 agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, errinfo_t *error)
 {
     agentd_t *self = mem_calloc (1, sizeof *self);
+    self->activity = activity_new (clock_wall_ms());
     MAGIC_SET (self, AGENTD_MAGIC);
     self->config = config;
     self->name = config_string (config, "agent/name");
@@ -294,6 +295,7 @@ bool agentd_destroy (agentd_t **self_p)
     free (self->polled);
     served_close (&self->served);
     agent_destroy (&self->agent);
+    activity_destroy (&self->activity);
     update_fini (&self->update);
     config_destroy (&self->config);
     agentd_fini_turns (self);

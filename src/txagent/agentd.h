@@ -21,6 +21,7 @@
 #include "daemon/crash.h"
 #include "net/calls.h"
 #include "txagent/jfile.h"
+#include "listen/activity.h"
 #include "listen/own_key.h"
 #include "txagent/served.h"
 
@@ -48,6 +49,7 @@ typedef struct agentd {
     jfile_t *journal; /* NULL: the agent has no journal */
     agent_t *agent;
     update_t update;
+    activity_t *activity; /* for the console */
     done_queue_t queue;
     int signals;
     uint64_t now_ms; /* of this turn */

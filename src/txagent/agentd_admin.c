@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "daemon/report.h"
 #include "daemon/system.h"
+#include "listen/any_text.h"
 #include "net/roles.h"
 
 /* These limits bound the size of an answer, and the time to read a request. */
@@ -28,20 +29,6 @@ static json_t *s_hex (uint64_t number)
     char text[17];
     snprintf (text, sizeof text, "%016" PRIx64, number);
     return json_string (text);
-}
-
-/* JSON allows only UTF-8, but a database's text can have any encoding, or be cut within a character. */
-static json_t *s_any_text (const char *text)
-{
-    json_t *string = json_string (text);
-    if (string)
-        return string;
-    char copy[2 * TEXT_MAX];
-    copy_text (copy, sizeof copy, text);
-    for (char *c = copy; *c; c++)
-        if ((unsigned char) *c >= 0x80)
-            *c = '?';
-    return json_string (copy);
 }
 
 static const char *s_text (const json_t *request, const char *key)
@@ -93,10 +80,10 @@ static json_t *s_finding (const agentd_t *self, const served_t *rm, const findin
                                           [TXC_RM_NOTE] = "note",
                                           [TXC_RM_WARNING] = "warning",
                                           [TXC_RM_FAILURE] = "failed"};
-    return json_pack ("{s:o, s:s, s:o, s:o, s:o}", "check", s_any_text (finding->check), "result",
+    return json_pack ("{s:o, s:s, s:o, s:o, s:o}", "check", any_text (finding->check), "result",
                       s_is_accepted (self, rm, finding) ? "accepted" : results[finding->result], "text",
-                      s_any_text (finding->text), "consequence", s_any_text (finding->consequence), "remedy",
-                      s_any_text (finding->remedy));
+                      any_text (finding->text), "consequence", any_text (finding->consequence), "remedy",
+                      any_text (finding->remedy));
 }
 
 /* Lists the findings whose result is at least this bad.  If failover is not NULL, it gets the sentence that
@@ -135,7 +122,7 @@ static void s_note_unused_accepts (const agentd_t *self, const served_t *rm, jso
         if (!is_used)
             json_array_append_new (findings,
                                    json_pack ("{s:s, s:s, s:o, s:s, s:s}", "check", "accept", "result",
-                                              "note", "text", s_any_text (text), "consequence", "", "remedy",
+                                              "note", "text", any_text (text), "consequence", "", "remedy",
                                               "correct the name, or remove the line"));
     }
 }
@@ -159,8 +146,8 @@ static json_t *s_examine (agentd_t *self, const request_t *request)
         json_t *findings = s_findings (self, rm, TXC_RM_FINE, &failover);
         s_note_unused_accepts (self, rm, findings);
         json_array_append_new (rms, json_pack ("{s:s, s:b, s:o, s:o, s:o}", "rm", rm->target.name, "looking",
-                                               is_old, "error", s_any_text (seen.error), "findings", findings,
-                                               "failover", s_any_text (failover)));
+                                               is_old, "error", any_text (seen.error), "findings", findings,
+                                               "failover", any_text (failover)));
         if (is_old)
             pool_examine (rm->pool);
     }
@@ -179,7 +166,7 @@ static json_t *s_database (const served_t *rm, const database_view_t *view)
 {
     return json_pack ("{s:s, s:b, s:b, s:s, s:o, s:b, s:I, s:I, s:I, s:I}", "rm", rm->target.name, "markers",
                       rm->target.markers != NULL, "attached", view->attached, "standing",
-                      s_standings[view->standing], "trouble", s_any_text (view->trouble), "gap",
+                      s_standings[view->standing], "trouble", any_text (view->trouble), "gap",
                       view->cursor.gap, "swept_slot", (json_int_t) view->cursor.slot, "n_lost",
                       (json_int_t) watch_count (view->lost, MARKER_LOST), "n_unsure",
                       (json_int_t) watch_count (view->lost, MARKER_UNSURE), "n_unlogged",
@@ -208,7 +195,7 @@ static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation)
                    agent_rm_is_up (self->agent, index), "connections", (int) pool.connections, "pinned",
                    (int) pool.pinned, "waiting", (int) pool.waiting, "lost", (int) pool.lost, "max_branches",
                    (int) rm->max_branches, "foreign", (int) ARRAY_COUNT (listed_t, rm->watch.foreign),
-                   "last_error", s_any_text (pool.last_error), "warnings",
+                   "last_error", any_text (pool.last_error), "warnings",
                    view.attached ? s_findings (self, rm, TXC_RM_WARNING, NULL) : json_array()));
 }
 
@@ -259,6 +246,12 @@ static json_t *s_status (agentd_t *self, const request_t *request)
         (json_int_t) clock_wall_ms());
 }
 
+static json_t *s_activity (agentd_t *self, const request_t *request)
+{
+    (void) request;
+    return activity_answer (self->activity, clock_wall_ms());
+}
+
 /* --- branches ----------------------------------------------------------------------- */
 
 static const char *const s_phases[] = {[BRANCH_ACTIVE] = "active",
@@ -275,7 +268,7 @@ static json_t *s_waits (const branch_view_t *view)
         return json_string (view->waits);
     snprintf (text, sizeof text, "%s, for %s: %s", view->waits, duration_format (view->waits_ms, since),
               view->obstacle);
-    return s_any_text (text);
+    return any_text (text);
 }
 
 /* Returns the server's number for the session that has the branch, or 0. */
@@ -297,9 +290,9 @@ static bool s_list (void *arg, const branch_view_t *view)
         listing->list,
         json_pack ("{s:o, s:I, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:I, s:I, s:I, s:i, s:s, s:b, s:b}",
                    "gtrid", s_gtrid (&view->id.gtrid), "session",
-                   (json_int_t) s_session_of (listing->agentd, view), "label", s_any_text (view->label), "rm",
+                   (json_int_t) s_session_of (listing->agentd, view), "label", any_text (view->label), "rm",
                    view->rm, "token", s_hex (view->id.token), "state", view->state, "phase",
-                   s_phases[view->phase], "waits", s_waits (view), "error", s_any_text (view->obstacle),
+                   s_phases[view->phase], "waits", s_waits (view), "error", any_text (view->obstacle),
                    "error_ms", (json_int_t) (view->obstacle[0] ? view->waits_ms : 0), "age_ms",
                    (json_int_t) view->age_ms, "waits_ms", (json_int_t) view->waits_ms, "statements",
                    (int) view->statements, "vote", vote_name ((vote_t) view->vote), "quarantined",
@@ -336,7 +329,7 @@ static json_t *s_unserved (agentd_t *self, const request_t *request)
         const char *error =
             view.attached ? "the agent is searching it for prepared branches" : rm->watch.scan_error;
         json_array_append_new (list, json_pack ("{s:s, s:o, s:b, s:b}", "rm", rm->target.name, "error",
-                                                s_any_text (error), "looking", view.attached, "standby",
+                                                any_text (error), "looking", view.attached, "standby",
                                                 rm->watch.is_locked_out));
     }
     if (must_look)
@@ -357,7 +350,7 @@ static json_t *s_foreign (const agentd_t *self)
                                               s_gtrid (&branches[k].found.gtrid), "rm", branches[k].rm,
                                               "token", s_hex (branches[k].found.token), "database", watch->rm,
                                               "age_ms", (json_int_t) branches[k].found.age_ms, "command",
-                                              s_any_text (watch_command (watch, &branches[k], command))));
+                                              any_text (watch_command (watch, &branches[k], command))));
     }
     return list;
 }
@@ -380,9 +373,9 @@ static void s_add_waits (json_t *list, const served_t *rm, const described_t *se
                                                 "plugin", rm->target.plugin->name, "waits_ms",
                                                 (json_int_t) seen->texts[i].waits_ms, "waiter",
                                                 s_gtrid (&seen->waits[i].waiter.id.gtrid), "waiter_is",
-                                                s_any_text (seen->texts[i].waiter_is), "blocker",
+                                                any_text (seen->texts[i].waiter_is), "blocker",
                                                 s_gtrid (&seen->waits[i].blocker.id.gtrid), "blocker_is",
-                                                s_any_text (seen->texts[i].blocker_is)));
+                                                any_text (seen->texts[i].blocker_is)));
 }
 
 /* Answers with the waits that were read last.  If they are too old, the database is asked again, and
@@ -403,7 +396,7 @@ static json_t *s_lock_waits (agentd_t *self, const request_t *request)
             pool_describe_waits (rm->pool);
         else if (*seen.error)
             json_array_append_new (
-                unable, json_pack ("{s:s, s:o}", "rm", rm->target.name, "error", s_any_text (seen.error)));
+                unable, json_pack ("{s:s, s:o}", "rm", rm->target.name, "error", any_text (seen.error)));
         looking |= is_old;
         s_add_waits (list, rm, &seen);
     }
@@ -630,7 +623,7 @@ void agentd_foreign_finished (agentd_t *self, const item_t *item)
     s_reply (self, item->route,
              is_ended ? json_pack ("{s:b, s:s}", "ok", 1, "text", text)
                       : json_pack ("{s:b, s:i, s:o}", "ok", 0, "code", item->done.error.code, "error",
-                                   s_any_text (text)));
+                                   any_text (text)));
     s_look (self); /* the next scan removes the branch from the list */
 }
 
@@ -663,9 +656,9 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
 static const struct {
     const char *name;
     json_t *(*answer) (agentd_t *self, const request_t *request);
-} s_commands[] = {{"status", s_status},  {"branches", s_branches}, {"resolve", s_resolve},
-                  {"lost", s_lost},      {"repaired", s_repaired}, {"waits", s_lock_waits},
-                  {"examine", s_examine}};
+} s_commands[] = {{"status", s_status},   {"branches", s_branches}, {"resolve", s_resolve},
+                  {"lost", s_lost},       {"repaired", s_repaired}, {"waits", s_lock_waits},
+                  {"examine", s_examine}, {"activity", s_activity}};
 
 static json_t *s_answer (agentd_t *self, const request_t *request)
 {
@@ -682,8 +675,9 @@ static json_t *s_answer (agentd_t *self, const request_t *request)
     for (size_t i = 0; i < sizeof s_commands / sizeof *s_commands; i++)
         if (strcmp (s_commands[i].name, command) == 0)
             return s_commands[i].answer (self, request);
-    return s_no (TXC_EINVAL,
-                 "the commands of an agent are status, branches, waits, examine, lost, repaired, resolve");
+    return s_no (
+        TXC_EINVAL,
+        "the commands of an agent are status, branches, waits, examine, lost, repaired, resolve, activity");
 }
 
 void agentd_admin (agentd_t *self, const msg_t *message)

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "daemon/report.h"
+#include "daemon/system.h"
 
 /* --- crash points ------------------------------------------------------------------ */
 
@@ -26,6 +27,39 @@ const crash_set_t agent_crash_points[] = {{"journal.before", s_entries},
                                           {"send.before", s_sent},
                                           {"send.after", s_sent},
                                           {NULL, NULL}};
+
+/* --- activity ------------------------------------------------------------------------ */
+
+/* True if the message tells its receiver that the branch is rolled back.  The library repeats a statement
+ * that is refused with TXC_ENOTREADY, and can repeat one for which the agent has no branch. */
+static bool s_reports_rollback (const msg_t *message)
+{
+    switch (message->type) {
+    case MSG_EXEC_REPLY:
+        return message->exec_reply.code != TXC_OK && message->exec_reply.code != TXC_ENOTREADY &&
+               message->exec_reply.code != TXC_ENOTA;
+    case MSG_BRANCH_ENDED:
+        return message->branch_ended.code == TXC_ROLLED_BACK;
+    case MSG_VOTE:
+        return message->vote.vote == VOTE_NO;
+    default:
+        return false;
+    }
+}
+
+/* Notes what the coordinator may never hear of: commits in one phase, and rollbacks with their reasons. */
+static void s_note_activity (agentd_t *self, const agent_event_t *event)
+{
+    if (event->type == AGENT_WORK_DONE && event->done->op == WORK_COMMIT_ONE_PHASE &&
+        event->done->status == WORK_OK)
+        activity_commit (self->activity, clock_wall_ms(), false);
+    for (uint32_t i = 0; i < self->update.n_messages; i++) {
+        const msg_t *message = &self->update.messages[i];
+        if (s_reports_rollback (message))
+            activity_rollback (self->activity, clock_wall_ms(), &message->gtrid,
+                               agent_label (self->agent, &message->gtrid), message->error);
+    }
+}
 
 /* --- updates ------------------------------------------------------------------------- */
 
@@ -118,6 +152,7 @@ int agentd_step (agentd_t *self, agent_event_t *event)
 {
     event->now_ms = self->now_ms;
     int rc = agent_step (self->agent, event, &self->update);
+    s_note_activity (self, event);
     s_carry_out (self);
     return rc;
 }

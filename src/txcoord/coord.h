@@ -7,6 +7,7 @@
  *   coord_peers.c     the other replicas, and the connections to them
  *   coord_loop.c      the main loop: passes events to the core, and carries out its updates
  *   coord_report.c    reports to the system log and to the service manager
+ *   coord_activity.c  recent commits and rollbacks, for the console
  *   coord_stop.c      orderly stop: hands leadership over, or lets transactions end
  *   coord_admin.c     the commands of operators
  *   coord_group.c     the commands that show or change the group
@@ -23,6 +24,7 @@
 #include "core/coordinator/replica.h"
 #include "daemon/options.h"
 #include "log/log.h"
+#include "listen/activity.h"
 #include "listen/own_key.h"
 #include "net/net.h"
 
@@ -62,6 +64,14 @@ typedef struct coord_peer {
     char endpoint[ENDPOINT_MAX + 1];
 } coord_peer_t;
 
+typedef struct coord_activity {
+    activity_t *recent;
+    epoch_t epoch;           /* the leadership whose histogram was read last */
+    latency_t latency;       /* that histogram, as far as it is counted */
+    gtrid_t conditional;     /* a commit with guards or conditions that is not counted yet */
+    uint64_t conditional_ms; /* the time of its record; 0: there is no such commit */
+} coord_activity_t;
+
 enum { COORD_HELD_MAX = 16, COORD_PEERS_MAX = 24 };
 
 typedef struct coord {
@@ -72,6 +82,7 @@ typedef struct coord {
     net_t *net;
     update_t update;
     coord_queue_t queue;
+    coord_activity_t activity;
     coord_held_t held[COORD_HELD_MAX];
     size_t n_held;
     coord_peer_t peers[COORD_PEERS_MAX];
@@ -188,6 +199,17 @@ void coord_carry_out (coord_t *self);
 
 /* Calls coord_feed and coord_carry_out.  Returns the result of the core's step. */
 int coord_step (coord_t *self, event_t *event);
+
+/* --- coord_activity.c */
+
+/* The core calls this for each applied record (replica_config_t.applied); arg is the coord_t. */
+void coord_activity_applied (void *arg, uint64_t slot, const rec_t *record);
+
+/* Notes the rollback that a message of the core reports, if it reports one. */
+void coord_activity_sent (coord_t *self, const msg_t *message);
+
+/* Notes the latencies of a round of the loop. */
+void coord_activity_round (coord_t *self, const replica_status_t *status);
 
 /* --- coord_stop.c */
 

@@ -4,6 +4,7 @@
  *   request                                                            answered by
  *   {"command": "status"}                                              any replica
  *   {"command": "directory"}                                           any replica
+ *   {"command": "activity"}                                            any replica (listen/activity.h)
  *   {"command": "member-list"}                                         any replica
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
@@ -594,6 +595,8 @@ static json_t *s_answer (const coord_t *self, const char *command)
 {
     if (strcmp (command, "status") == 0)
         return s_status (self);
+    if (strcmp (command, "activity") == 0)
+        return activity_answer (self->activity.recent, clock_wall_ms());
     if (strcmp (command, "member-list") == 0)
         return coord_group_list (self);
     if (strcmp (command, "directory") == 0)
@@ -647,7 +650,7 @@ static void s_answer_as_leader (coord_t *self, uint64_t route, const char *comma
             coord_answer_error (TXC_EINVAL,
                                 "the commands are status, list, in-doubt, show, directory, agents, "
                                 "clients, resolve, leader-transfer, member-list, member-add, member-remove, "
-                                "member-move, agent-forget, accept-log, lock-list, lock-break"));
+                                "member-move, agent-forget, accept-log, lock-list, lock-break, activity"));
 }
 
 void coord_admin (coord_t *self, const msg_t *message)

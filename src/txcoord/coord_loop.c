@@ -39,6 +39,7 @@ void coord_carry_out (coord_t *self)
         if (message->type == MSG_NONE)
             continue; /* coord_admin.c has taken this message out of the update */
         coord_report_message (message);
+        coord_activity_sent (self, message);
         crash_send (msg_name (message->type));
         if (s_is_for_replica (message->route))
             coord_peers_send (self, message);
@@ -281,6 +282,7 @@ int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
             coord_peers_advertise (self, &status);
         }
         coord_report_state (self, &status);
+        coord_activity_round (self, &status);
         if (coord_stop_is_over (self, &status))
             return TXC_OK;
     }

@@ -80,9 +80,12 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
                                      .new_cluster = join ? 0 : random64() | 1,
                                      .new_disk = random64() | 1,
                                      .codec = &record_codec,
+                                     .applied = coord_activity_applied,
+                                     .applied_arg = self,
                                      .lock_lost = s_lock_lost};
     coord_config_replica (self->config, &self->group);
     self->settings = coord_config_settings (&self->group);
+    self->activity.recent = activity_new (clock_wall_ms());
     self->replica = replica_new (&self->group);
     int rc = coord_log_open (self, init, error);
     return rc ? rc : s_listen (self, init || force, error);
@@ -115,6 +118,7 @@ static void s_close (coord_t *self)
     coord_log_fini (self);
     update_fini (&self->update);
     replica_destroy (&self->replica);
+    activity_destroy (&self->activity.recent);
     config_destroy (&self->config);
 }
 

@@ -85,10 +85,6 @@ ctl_status_t ctl_look (const ctl_options_t *options, const char *command, const 
 /* ctl_agents.c: prints what cluster_add_branches has added. */
 void ctl_print_branches (const json_t *answer);
 
-/* What to add where an agent does not answer: it answers nobody without a key, if it uses keys.  "" if that
- * is not the cause. */
-const char *ctl_key_hint (const char *endpoint);
-
 /* Prints what else an operator should know of the agents that were asked, and what to do. */
 void ctl_print_agents (const json_t *answer);
 

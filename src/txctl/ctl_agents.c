@@ -2,8 +2,6 @@
 #include "config.h"
 
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "daemon/system.h"
 #include "txctl/ctl.h"
@@ -49,14 +47,6 @@ void ctl_print_branches (const json_t *answer)
     ctl_print_agents (answer);
 }
 
-const char *ctl_key_hint (const char *endpoint)
-{
-    const char *key = getenv ("TXCOORD_KEY");
-    return strncmp (endpoint, "tcp:", 4) != 0 || (key && *key)
-               ? ""
-               : " (if it uses keys, set TXCOORD_KEY to yours)";
-}
-
 static void s_print_silent (const json_t *answer)
 {
     size_t index;
@@ -68,7 +58,7 @@ static void s_print_silent (const json_t *answer)
                 "databases. If the agent and its databases are gone for good:\n"
                 "    txctl agent forget %s\n",
                 name, *endpoint ? "does not answer at " : "has been silent since the coordinator started",
-                endpoint, ctl_key_hint (endpoint), name);
+                endpoint, cluster_key_hint (endpoint), name);
     }
 }
 

@@ -158,7 +158,7 @@ static void s_print_list (const json_t *answer)
     json_array_foreach (tool_admin_list (answer, "silent"), index, agent)
     {
         printf ("%s does not answer%s: its open transactions are not listed\n",
-                tool_admin_text (agent, "agent"), ctl_key_hint (tool_admin_text (agent, "endpoint")));
+                tool_admin_text (agent, "agent"), cluster_key_hint (tool_admin_text (agent, "endpoint")));
     }
 }
 

@@ -38,7 +38,7 @@ static void s_print (const json_t *answer)
     json_array_foreach (tool_admin_list (answer, "silent"), index, one)
     {
         printf ("%s does not answer%s: its databases are not listed\n", tool_admin_text (one, "agent"),
-                ctl_key_hint (tool_admin_text (one, "endpoint")));
+                cluster_key_hint (tool_admin_text (one, "endpoint")));
     }
     ctl_print_obstructed (tool_admin_list (answer, "acquisitions"));
     json_array_foreach (tool_admin_list (answer, "changes"), index, one)

@@ -7,8 +7,14 @@
 
 #include "tools/admin.h"
 #include "tools/cluster.h"
+#include "tools/doctor.h"
 
-enum { ASK_MS = 2000 }; /* for which a coordinator is looked for */
+enum {
+    ASK_MS = 2000,      /* how long txgate looks for a coordinator */
+    WAITS_MS = 500,     /* how long the agents may take to ask their databases about lock waits */
+    DOUBT_MS = 3000,    /* a prepared branch is in doubt after this time, as in txctl */
+    EXAMINE_MS = 300000 /* the console lets a database be examined at most once in this time */
+};
 
 /* --- files -------------------------------------------------------------------------------- */
 
@@ -48,34 +54,43 @@ static char *s_text (json_t *answer, size_t *size)
     return text;
 }
 
-/* False: those who answer say that nobody does, so that no time is lost with looking. */
-static bool s_may_have_leader (const json_t *status)
+/* Returns the endpoints at which the leader is found without a wait for dead replicas.  NULL: no replica that
+ * answers is the leader.  A single replica need not advertise an endpoint. */
+static const char *s_leader (const cluster_t *cluster, const json_t *status)
 {
     const json_t *replicas = tool_admin_list (status, "replicas");
+    if (json_array_size (replicas) < 2)
+        return cluster->endpoints;
     size_t index;
     json_t *replica;
     json_array_foreach (replicas, index, replica)
     {
         if (tool_admin_bool (replica, "leading"))
-            return true;
+            return tool_admin_text (replica, "endpoint");
     }
-    return json_array_size (replicas) < 2;
+    return NULL;
 }
 
 /* Transactions, branches and waits, for which a leader is needed. */
-static int s_add_work (const cluster_t *cluster, json_t *answer, errinfo_t *error)
+static int s_add_work (const cluster_t *group, json_t *answer, errinfo_t *error)
 {
-    if (!s_may_have_leader (json_object_get (answer, "status")))
+    const cluster_t leader = {.endpoints = s_leader (group, json_object_get (answer, "status")),
+                              .timeout_ms = ASK_MS};
+    if (!leader.endpoints)
         return error_set (error, TXC_ENOTLEADER, "A majority of the replicas must run and reach each other.");
-    json_t *list = cluster_ask (cluster, "list", NULL, error);
+    json_t *list = cluster_ask (&leader, "list", NULL, error);
     if (!list)
         return error->code;
     json_object_set (answer, "transactions", json_object_get (list, "transactions"));
     json_decref (list);
-    int rc = cluster_add_open (cluster, answer, error);
+    cluster_t looking = leader;
+    looking.look_ms = WAITS_MS;
+    int rc = cluster_add_open (&leader, answer, error);
     if (rc == TXC_OK)
-        rc = cluster_add_waits (cluster, answer, error);
-    return rc == TXC_OK ? cluster_add_branches (cluster, CLUSTER_EVERY, NULL, 0, answer, error) : rc;
+        rc = cluster_add_waits (&looking, answer, error);
+    if (rc == TXC_OK)
+        rc = cluster_add_clients (&leader, json_object_get (answer, "rollbacks"), error);
+    return rc == TXC_OK ? cluster_add_branches (&leader, CLUSTER_EVERY, NULL, 0, answer, error) : rc;
 }
 
 char *console_state (const char *endpoints, size_t *size)
@@ -83,18 +98,35 @@ char *console_state (const char *endpoints, size_t *size)
     const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
     errinfo_t error;
     json_t *answer =
-        json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[]}", "transactions", "open", "waits",
-                   "unable", "branches", "silent", "rejected", "foreign", "unserved");
+        json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[]}", "transactions", "open",
+                   "waits", "unable", "branches", "silent", "rejected", "foreign", "unserved", "rollbacks");
     json_t *status = cluster_ask (&cluster, "status", NULL, &error);
     if (status) {
         cluster_add_replicas (&cluster, status);
         cluster_add_warnings (&cluster, status);
         cluster_explain_rms (status);
+        cluster_add_activity (&cluster, status, answer);
     }
     json_object_set_new (answer, "status", status ? status : json_object());
-    if (!status || s_add_work (&cluster, answer, &error) != TXC_OK)
+    bool has_failed = !status || s_add_work (&cluster, answer, &error) != TXC_OK;
+    if (has_failed)
         json_object_set_new (answer, "error", json_string (error.text));
+    const char *key_problem = cluster_key_problem (status, has_failed ? &error : NULL);
+    if (key_problem)
+        json_object_set_new (answer, "key_problem", json_string (key_problem));
     return s_text (answer, size);
+}
+
+char *console_doctor (const char *endpoints, size_t *size)
+{
+    const doctor_options_t options = {
+        .cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .look_ms = ASK_MS},
+        .program = "txgate",
+        .older_ms = DOUBT_MS,
+        .reuse_ms = EXAMINE_MS};
+    errinfo_t error;
+    json_t *report = doctor_report (&options, &error);
+    return s_text (report ? report : json_pack ("{s:s}", "error", error.text), size);
 }
 
 char *console_transaction (const char *endpoints, const char *gtrid, size_t *size)

@@ -16,10 +16,14 @@ typedef struct console_file {
 /* NULL: there is none at this path. */
 const console_file_t *console_file (const char *path);
 
-/* What all pages show, in JSON, and its size; the caller's.  "error" says why there is no leader. */
+/* Returns the state that all pages show, in JSON, and its size; the caller frees it.  "error" says why no
+ * leader could be asked, and "key_problem" why the key of txgate is the cause. */
 char *console_state (const char *endpoints, size_t *size);
 
-/* What the coordinator knows of a transaction, as txctl show; the caller's. */
+/* The report of txctl doctor in JSON, or {"error": TEXT}, and its size; the caller's. */
+char *console_doctor (const char *endpoints, size_t *size);
+
+/* Returns the answer of txctl show in JSON, and its size; the caller frees it. */
 char *console_transaction (const char *endpoints, const char *gtrid, size_t *size);
 
 #endif

@@ -520,8 +520,15 @@ char *metrics_text (const char *endpoints, size_t *size)
 
 char *metrics_readiness (const char *endpoints, size_t *size)
 {
-    json_t *answer = s_ask (endpoints, "agents"); /* only a leader answers this */
-    const char *text = answer ? "ok\n" : "no leader serves the group\n";
+    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
+    errinfo_t error;
+    char text[TEXT_MAX + 64] = "ok\n";
+    json_t *answer = cluster_ask (&cluster, "agents", NULL, &error); /* only a leader answers this */
+    const char *key_problem = answer ? NULL : cluster_key_problem (NULL, &error);
+    if (key_problem)
+        snprintf (text, sizeof text, "txgate has no valid monitor key: %s\n", key_problem);
+    else if (!answer)
+        snprintf (text, sizeof text, "no leader serves the group\n");
     json_decref (answer);
     *size = strlen (text);
     return mem_strdup (text);

@@ -15,6 +15,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "daemon/report.h"
+#include "daemon/system.h"
 #include "shared/exact_json.h"
 #include "txgate/api.h"
 #include "txgate/console.h"
@@ -122,8 +123,7 @@ static enum MHD_Result s_answer (struct MHD_Connection *connection, unsigned sta
     MHD_add_response_header (response, "Content-Security-Policy",
                              "default-src 'self'; img-src data:; frame-ancestors 'none'");
     MHD_add_response_header (response, "X-Content-Type-Options", "nosniff");
-    if (status == MHD_HTTP_UNAUTHORIZED &&
-        !MHD_get_response_header (response, MHD_HTTP_HEADER_WWW_AUTHENTICATE))
+    if (status == MHD_HTTP_UNAUTHORIZED)
         MHD_add_response_header (response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Bearer");
     if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
         MHD_add_response_header (response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
@@ -246,7 +246,7 @@ static bool s_console_needs_key (struct MHD_Connection *connection, const char *
     return !s_is_local (connection);
 }
 
-/* A browser sends the key as the password of Basic authentication, and a program as a bearer token. */
+/* The key is a bearer token, or the password of Basic authentication. */
 static bool s_has_console_key (struct MHD_Connection *connection)
 {
     char *password = NULL, *user = MHD_basic_auth_get_username_password (connection, &password);
@@ -259,17 +259,10 @@ static bool s_has_console_key (struct MHD_Connection *connection)
     return may;
 }
 
-static enum MHD_Result s_ask_for_console_key (struct MHD_Connection *connection)
-{
-    static char text[] =
-        "The console needs the key of a monitor or an operator.\n"
-        "Make one with \"txctl key new monitor NAME\", and add the printed line to txgate's keyring.\n"
-        "Then log in with any user name, and the last line of NAME.key as the password.\n";
-    struct MHD_Response *response =
-        MHD_create_response_from_buffer (strlen (text), text, MHD_RESPMEM_PERSISTENT);
-    MHD_add_response_header (response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Basic realm=\"txcoord console\"");
-    return s_answer (connection, MHD_HTTP_UNAUTHORIZED, s_plain, response);
-}
+static const char s_no_console_key[] =
+    "The console needs the key of a monitor or an operator.\n"
+    "Make one with \"txctl key new monitor NAME\", and add the printed line to txgate's keyring.\n"
+    "Then log in with the last line of NAME.key, or send it in the header Authorization: Bearer KEY.\n";
 
 static const char s_other_host[] = "txgate answers to an address, to localhost, to this machine's name, and "
                                    "to the names of --host and --url";
@@ -286,7 +279,9 @@ static answer_t s_malformed (struct MHD_Connection *connection, const char *faul
 /* An answer of the cluster.  Requests that come while it is being asked share the next one. */
 typedef struct shared {
     char *(*ask) (const char *endpoints, size_t *size);
+    uint32_t keep_ms; /* later requests get the same answer for so long */
     pthread_mutex_t asking;
+    uint64_t until_ms;
     _Atomic uint64_t begun; /* how often it was asked */
     char *latest;
     size_t size;
@@ -295,16 +290,19 @@ typedef struct shared {
 static shared_t s_metrics = {.ask = metrics_text, .asking = PTHREAD_MUTEX_INITIALIZER};
 static shared_t s_readiness = {.ask = metrics_readiness, .asking = PTHREAD_MUTEX_INITIALIZER};
 static shared_t s_state = {.ask = console_state, .asking = PTHREAD_MUTEX_INITIALIZER};
+/* The checks let the agents list the prepared branches in their databases. */
+static shared_t s_doctor = {.ask = console_doctor, .keep_ms = 15000, .asking = PTHREAD_MUTEX_INITIALIZER};
 
 /* Its text, which is the caller's. */
 static char *s_share (shared_t *self, size_t *size)
 {
     uint64_t before = self->begun;
     pthread_mutex_lock (&self->asking);
-    if (self->begun == before) {
+    if (self->begun == before && clock_ms() >= self->until_ms) {
         self->begun++;
         free (self->latest);
         self->latest = self->ask (s_config->endpoints, &self->size);
+        self->until_ms = clock_ms() + self->keep_ms;
     }
     char *text = mem_alloc (self->size + 1);
     memcpy (text, self->latest, self->size + 1);
@@ -346,10 +344,10 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
         s_report_refusal (&limit, connection, kind, s_other_host);
         return s_say (connection, MHD_HTTP_MISDIRECTED_REQUEST, s_other_host);
     }
-    if (strcmp (url, "/v1/openapi.json") != 0 && s_console_needs_key (connection, version) &&
-        !s_has_console_key (connection)) {
+    /* The files are the same everywhere, and the page needs them to ask for the key. */
+    if (!file && s_console_needs_key (connection, version) && !s_has_console_key (connection)) {
         s_report_refusal (&limit, connection, kind, "it has no key of a monitor or an operator");
-        return s_ask_for_console_key (connection);
+        return s_say (connection, MHD_HTTP_UNAUTHORIZED, s_no_console_key);
     }
     if (file)
         return s_answer (connection, MHD_HTTP_OK, file->type,
@@ -358,6 +356,10 @@ static enum MHD_Result s_serve_console (struct MHD_Connection *connection, const
                                                           MHD_RESPMEM_PERSISTENT));
     if (strcmp (url, "/api/cluster") == 0) {
         char *text = s_share (&s_state, &size);
+        return s_give (connection, MHD_HTTP_OK, s_json, text, size);
+    }
+    if (strcmp (url, "/api/doctor") == 0) {
+        char *text = s_share (&s_doctor, &size);
         return s_give (connection, MHD_HTTP_OK, s_json, text, size);
     }
     if (strncmp (url, one, strlen (one)) == 0) {

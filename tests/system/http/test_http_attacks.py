@@ -20,7 +20,7 @@ from shop import Gate, read, send  # noqa: E402
 HIDDEN = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 LENGTH = f"Content-Length: {len(HIDDEN)}"
 CHUNKED, NO_CHUNKS = "Transfer-Encoding: chunked", "0\r\n\r\n"
-CONSOLE = ("/", "/console.js", "/api/cluster", "/api/transactions/1")
+CONSOLE = ("/api/cluster", "/api/doctor", "/api/transactions/1")
 PROXY_HEADERS = ("Forwarded", "X-Forwarded-For", "x-forwarded-proto", "X-Forwarded-Host", "Via", "X-Real-IP")
 
 
@@ -61,7 +61,7 @@ def console_answers(gate, status, headers=None, **more):
     for path in CONSOLE:
         answer = send(gate.port, "GET", path, headers=headers, **more)
         check(f"{path} with {headers} {more} gets {status}", answer.status == status, answer.status)
-        check("a browser asks for the key", status != 401 or answer.headers["WWW-Authenticate"].startswith("Basic "))
+        check("the refusal asks for the key", status != 401 or answer.headers["WWW-Authenticate"] == "Bearer")
 
 
 @contextlib.contextmanager
@@ -154,7 +154,7 @@ def with_a_keyring_the_console_needs_a_key(gate):
     check("the log has no key", monitor not in read(gate.cluster.path("txgate.log")))
     gate.cluster.write("txgate.keyring", before)
     console_answers(gate, 401, basic(monitor))
-    for path in ("/healthz", "/metrics", "/v1/openapi.json"):
+    for path in ("/", "/console.js", "/healthz", "/metrics", "/v1/openapi.json"):
         check(f"{path} needs no key", send(gate.port, "GET", path).status == 200)
 
 
@@ -192,7 +192,7 @@ def a_broken_or_lost_keyring_does_not_open_the_console(gate):
 
 def refusals_are_logged_at_a_bounded_rate_with_a_count(gate):
     kinds = {"a malformed request": request(gate, "Content-Length: 0", "Content-Length: 0") + HIDDEN,
-             "a request for the console": "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
+             "a request for the console": "GET /api/cluster HTTP/1.1\r\nHost: localhost\r\n\r\n",
              "a request for a transaction": "GET /v1/transactions HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"}
     file, began = gate.cluster.path("txgate.log"), time.monotonic()
     start = len(read(file))

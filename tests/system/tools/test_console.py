@@ -1,8 +1,5 @@
-#!/usr/bin/env python3
 """The console of txgate in a real browser: each page of a healthy cluster, with locks that are waited for, with a transaction
 in doubt, and with a replica down.
-
-usage: tests/system/tools/test_console.py [PATTERN]   from the build folder
 
 The pictures of all pages are left in tests/system/tools/console.png/ there.
 """
@@ -11,21 +8,17 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import threading
 import urllib.parse
 import urllib.request
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, Process, poll  # noqa: E402
-from databases import free_port  # noqa: E402
-from shop import Gate, listens  # noqa: E402
-from transfer import Transfer  # noqa: E402
+import pytest
+
+import txcoord
+from cluster import Cluster, Failure, Process, poll
+from databases import free_port
+from shop import Gate, listens
+from transfer import Transfer
 
 PICTURES = os.path.abspath("tests/system/tools/console.png")
 PAGES = ("cluster", "transactions", "doubt", "waits")
@@ -35,15 +28,13 @@ UPDATE = "UPDATE acct SET bal = bal + 1 WHERE id = {}"
 
 class Browser:
     def __init__(self, cluster, address, login=""):
+        """login: the beginning of each address's fragment."""
         self.program = shutil.which("chromium") or shutil.which("chromium-browser")
         self.folder = cluster.path("browser")
         self.address, self.login = address, login
 
     def _show(self, *arguments):
-        """Chromium was seen to hang on a busy machine.  It gets another try if txgate answers.
-
-        While the first replica is down, each question of a page takes txgate more than four seconds.
-        """
+        """Chromium was seen to hang on a busy machine.  It gets another try if txgate answers."""
         for _ in range(3):
             try:
                 return subprocess.run(
@@ -60,9 +51,9 @@ class Browser:
         """What a page says, as text; its picture is kept."""
         picture = os.path.join(PICTURES, f"{name}.png")
         done = self._show(f"--window-size={size[0]},{size[1]}", f"--blink-settings=preferredColorScheme={0 if dark else 1}",
-                          "--dump-dom", f"--screenshot={picture}", f"http://{self.login}{self.address}/#{page}")
-        main = re.search(r"<main.*</main>", done.stdout, re.DOTALL)
-        check(f"{page} is shown", main and os.path.exists(picture), done.stderr[-500:] + done.stdout[-500:])
+                          "--dump-dom", f"--screenshot={picture}", f"http://{self.address}/#{self.login}{page}")
+        main = re.search(r'<main id="page" tabindex="-1">.*</main>|<form id="login" class="card">.*</form>', done.stdout, re.DOTALL)
+        assert main and os.path.exists(picture), f"{page} is shown: {done.stderr[-500:] + done.stdout[-500:]}"
         return re.sub(r"\s+", " ", html.unescape(re.sub("<[^>]*>", " ", main.group(0))))
 
 
@@ -79,7 +70,30 @@ def says(browser, page, name, *texts, **more):
         raise Failure(f"{failure}: {seen[-1:]}") from None
 
 
-def a_healthy_cluster(_, browser):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(replicas=3, settings={"lease": "60s", "lock_timeout": "600s"}) as cluster:  # A browser takes its time.
+        cluster.settings["whole_database"] = False  # the agent warns of such a privilege
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def browser(cluster):
+    port = free_port()
+    address = f"127.0.0.1:{port}"
+    program = cluster.program("src/txgate/txgate")
+    cluster.processes["txgate"] = Process([program, "--listen", address, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
+    poll(lambda: listens(port), 30, "txgate listens")
+    os.makedirs(PICTURES, exist_ok=True)
+    browser = Browser(cluster, address)
+    if not browser.program:
+        pytest.skip("there is no chromium")
+    return browser
+
+
+def test_a_healthy_cluster(browser):
     says(browser, "cluster", "healthy-cluster", "All is well", "bank_pg up agent_pg", "bank_my up agent_my", "1 leading|leading", "following")
     says(browser, "transactions", "healthy-transactions", r"Open \(0\)")
     says(browser, "doubt", "healthy-doubt", "Nothing is in doubt")
@@ -87,7 +101,7 @@ def a_healthy_cluster(_, browser):
     says(browser, "cluster", "healthy-phone", "All is well", size=PHONE, dark=True)
 
 
-def a_setting_that_can_lose_branches(cluster, browser):
+def test_a_setting_that_can_lose_branches(cluster, browser):
     cluster.mariadb.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
     poll(lambda: "innodb_flush_log_at_trx_commit is not 1" in cluster.txctl("doctor")[1], 60, "the agent has seen it")
     says(browser, "cluster", "warning-cluster", "problem", "bank_my: innodb_flush_log_at_trx_commit is not 1", "txctl doctor")
@@ -95,13 +109,33 @@ def a_setting_that_can_lose_branches(cluster, browser):
     poll(lambda: cluster.txctl("doctor")[0] == 0, 60, "the warning is gone")
 
 
-def a_browser_logs_in_with_a_monitor_key(cluster, _):
+def test_a_browser_logs_in_with_a_monitor_key(cluster):
     gate = Gate(cluster, name="locked").start()
-    login = f"anna:{urllib.parse.quote(gate.new_key('monitor', 'anna'), safe='')}@"
-    says(Browser(cluster, f"127.0.0.1:{gate.port}", login), "cluster", "login-cluster", "bank_pg up agent_pg")
+    for name, key, text in (("login-refused", gate.key, "Log in"), ("login-cluster", gate.new_key("monitor", "anna"), "bank_pg up agent_pg")):
+        login = f"key={urllib.parse.quote(key, safe='')}&page="
+        says(Browser(cluster, f"127.0.0.1:{gate.port}", login), "cluster", name, text)
 
 
-def locks_that_are_waited_for(cluster, browser):
+def test_commits_and_rollbacks_are_shown_and_found_and_markup_stays_text(cluster, browser):
+    with txcoord.Client(cluster.endpoint) as client:
+        for _ in range(6):
+            with client.begin() as tx:
+                tx.execute("bank_pg", UPDATE.format(3))
+                tx.execute("bank_my", UPDATE.format(3))
+        with pytest.raises(txcoord.Error), client.begin(name="<b>import</b>") as failed:
+            failed.execute("bank_pg", "SELECT '<img src=x>'::int")
+    texts = "<b>import</b>", 'invalid input syntax for type integer: "<img src=x>"'  # see() removes real elements
+    says(browser, "cluster", "activity-cluster", r"Commits 6 in \d+ min", r"Rollbacks 1 in \d+ min", *texts)
+    says(browser, "search/IMPORT", "activity-search", "1 result", *texts)
+    says(browser, f"search/{tx.gtrid}", "activity-committed", f"{tx.gtrid} committed")
+    says(browser, "checks", "activity-checks", "ok cluster leader", "What a failover can lose")
+
+
+def test_a_link_cannot_plant_a_command(browser):
+    says(browser, "tx/x;reboot", "planted", "^(?!.*txctl show).*0 results")
+
+
+def test_locks_that_are_waited_for(cluster, browser):
     with txcoord.Client(cluster.endpoint) as client:
         first, second, third = (client.begin(timeout=600) for _ in range(3))
         first.execute("bank_pg", UPDATE.format(1))
@@ -122,7 +156,7 @@ def locks_that_are_waited_for(cluster, browser):
         third.rollback()
 
 
-def a_transaction_in_doubt(cluster, browser):
+def test_a_transaction_in_doubt(cluster, browser):
     """Decided, and MariaDB is read-only."""
     cluster.processes["agent_my"].stop()
     cluster.start_agent("my", "--crash-at", "work.before.COMMIT")
@@ -144,7 +178,7 @@ def a_transaction_in_doubt(cluster, browser):
     says(browser, f"tx/{transfer.gtrid}", "ended-transaction", "committed")
 
 
-def a_branch_of_another_cluster(cluster, browser):
+def test_a_branch_of_another_cluster(cluster, browser):
     gtrid = "txc-00000000deadbeef.7.1p"
     gid = f"{gtrid}:bank_pg.00000000000000a1"
     cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", f"PREPARE TRANSACTION '{gid}'")
@@ -153,35 +187,10 @@ def a_branch_of_another_cluster(cluster, browser):
     cluster.postgres.psql("-c", f"ROLLBACK PREPARED '{gid}'")
 
 
-def a_replica_that_is_down(cluster, browser):
+def test_a_replica_that_is_down(cluster, browser):
     leader = cluster.group.leader()
     follower = next(number for number in cluster.group.running() if number != leader)
     cluster.group.kill(follower)
     says(browser, "cluster", "replica-cluster", f"Replica {follower} does not answer", f"txctl member remove {follower}")
     cluster.group.kill(leader)
     says(browser, "cluster", "leaderless-cluster", "No leader serves the group", "txctl status")
-
-
-def main():
-    with Cluster(replicas=3, settings={"lease": "60s", "lock_timeout": "600s"}) as cluster:  # A browser takes its time.
-        cluster.settings["whole_database"] = False  # the agent warns of such a privilege
-        cluster.start_databases(rows=10)
-        cluster.start_daemons()
-        port = free_port()
-        address = f"127.0.0.1:{port}"
-        program = cluster.program("src/txgate/txgate")
-        cluster.processes["txgate"] = Process([program, "--listen", address, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
-        poll(lambda: listens(port), 30, "txgate listens")
-        os.makedirs(PICTURES, exist_ok=True)
-        browser = Browser(cluster, address)
-        if not browser.program:
-            print("SKIP: there is no chromium")
-            return 77
-        return run([a_healthy_cluster, a_setting_that_can_lose_branches,
-                    a_browser_logs_in_with_a_monitor_key, locks_that_are_waited_for, a_transaction_in_doubt,
-                    a_branch_of_another_cluster, a_replica_that_is_down], cluster, browser,
-                   pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

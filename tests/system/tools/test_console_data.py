@@ -1,0 +1,160 @@
+"""What the console gets from txgate: commits, rollbacks and their reasons, doctor's checks, and why a key does not work.
+
+test_console.py looks at the pages in a browser.
+"""
+import json
+
+import pytest
+import txcoord
+
+from cluster import Cluster, poll
+from keys import Keyed
+from shop import Gate, send
+
+UPDATE = "UPDATE acct SET bal = bal + 1 WHERE id = 1"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    keys = Keyed(3, {"both": "bank_pg,bank_my"})
+    keys.new("monitor", "txgate")
+    keys.new("client", "app", "--rm", "bank_pg,bank_my")
+    keys.new("monitor", "stranger")
+    del keys.lines["stranger"]
+    keys.write()
+    with Cluster(agents=("both",), replicas=3, network=keys, settings={"lease": "60s", "group": "election = 1s"}) as cluster:
+        cluster.variables = {"TXCOORD_KEY": keys.key("txgate"), "TXCOORD_KEYRING": keys.keyring}
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def gate(cluster):
+    return Gate(cluster, "--local-console").start()
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint, key=cluster.network.key("app"), keyring=cluster.network.keyring) as client:
+        yield client
+
+
+def state(gate):
+    return send(gate.port, "GET", "/api/cluster").body
+
+
+def commit(client, count, rms=("bank_pg", "bank_my")):
+    def work(tx):
+        for rm in rms:
+            tx.execute(rm, UPDATE)
+
+    for _ in range(count):
+        txcoord.run(client, work)
+
+
+def next_step(gate):
+    """Waits until a new step begins, and returns its time."""
+    def now():
+        return poll(lambda: state(gate).get("activity"), 60, "the coordinator answers")
+
+    first = now()
+    begin = (first["now_ms"] // first["step_ms"] + 1) * first["step_ms"]
+    poll(lambda: now()["now_ms"] >= begin, 60, "the next step begins")
+    return begin
+
+
+def steps(gate, since_ms):
+    return [step for step in state(gate).get("activity", {}).get("steps", ()) if step["time_ms"] >= since_ms]
+
+
+def await_total(gate, key, since_ms, expected):
+    """A daemon that answers late is missing from one answer, so the count may need another look."""
+    poll(lambda: sum(step[key] for step in steps(gate, since_ms)) == expected, 60, f"the plot has {expected} {key}")
+
+
+def await_rollback(gate, gtrid, reason):
+    return poll(lambda: next((one for one in state(gate)["rollbacks"] if one["gtrid"] == gtrid and reason in one["reason"]), None),
+                60, f"the rollback is listed with '{reason}'")
+
+
+def test_commits_in_one_and_in_two_databases_count_once_also_for_a_new_txgate(gate, client):
+    since = next_step(gate)
+    commit(client, 6)
+    commit(client, 3, ["bank_my"])
+    gate.kill()
+    gate.start()
+    await_total(gate, "commits", since, 9)
+    poll(lambda: any(any(step["latencies"]) for step in steps(gate, since)), 60, "the commits have latencies")
+
+
+def test_idle_time_has_steps_with_zeros(gate):
+    since = next_step(gate)
+    assert {step["commits"] for step in poll(lambda: steps(gate, since), 60, "there is a step")} == {0}
+
+
+def test_commits_outlive_the_leader_and_do_not_count_again_when_it_returns(cluster, gate, client):
+    since = next_step(gate)
+    commit(client, 5)
+    leader = cluster.group.leader()
+    cluster.group.kill(leader)
+    commit(client, 4)
+    await_total(gate, "commits", since, 9)
+    later = next_step(gate)
+    cluster.group.start(leader)
+    cluster.group.await_caught_up(leader)
+    poll(lambda: all("lag" in one for one in state(gate)["status"].get("replicas", [{}])), 60, "all replicas answer")
+    await_total(gate, "commits", since, 9)
+    await_total(gate, "commits", later, 0)
+    cluster.wait_ready()
+
+
+@pytest.mark.parametrize("last", [False, True], ids=["without the coordinator", "through the log"])
+def test_a_rollback_counts_once_and_has_the_reason_of_the_branch_that_failed(gate, client, last):
+    since = next_step(gate)
+    with pytest.raises(txcoord.Error), client.begin(name="nightly import") as tx:
+        tx.execute("bank_my", UPDATE, last=last)
+        tx.execute("bank_pg", "SELECT 1 / 0", last=last)
+    found = await_rollback(gate, tx.gtrid, "division by zero")
+    assert (found["label"], found["rm"], found["sqlstate"]) == ("nightly import", "bank_pg", "22012")
+    await_total(gate, "rollbacks", since, 1)
+
+
+def test_only_the_newest_rollbacks_are_listed_but_all_are_counted(gate, client):
+    since = next_step(gate)
+    for _ in range(230):
+        tx = client.begin()
+        tx.execute("bank_pg", "SELECT 1")
+        tx.rollback()
+    await_rollback(gate, tx.gtrid, "the application has rolled")
+    poll(lambda: len(state(gate)["rollbacks"]) == 200, 60, "200 rollbacks are listed")
+    await_total(gate, "rollbacks", since, 230)
+
+
+def test_the_checks_are_those_of_txctl_doctor(cluster, gate):
+    def results(report):
+        return [(one["subject"], one["check"], one["result"]) for one in report.get("checks", ())]
+
+    def agree():
+        printed = json.loads(cluster.txctl("--json", "doctor")[1] or "{}")
+        return results(printed) and results(send(gate.port, "GET", "/api/doctor").body) == results(printed)
+
+    poll(agree, 120, "both have the same checks")
+
+
+@pytest.mark.parametrize("key, cause", [(None, "TXCOORD_KEY is not set"), ("stranger", "refuses the key"),
+                                        ("app", "only the keys of operators and monitors")])
+def test_a_txgate_without_a_monitor_key_says_so(cluster, gate, monkeypatch, key, cause):
+    monkeypatch.setitem(cluster.variables, "TXCOORD_KEY", cluster.network.key(key) if key else "")
+    blind = Gate(cluster, "--local-console", name="blind", keys=gate).start()
+    poll(lambda: cause in state(blind).get("key_problem", ""), 60, f"the console says '{cause}'")
+    poll(lambda: b"no valid monitor key" in send(blind.port, "GET", "/readyz").body, 60, "/readyz names the key")
+    blind.kill()
+
+
+def test_a_txgate_without_a_key_beside_a_follower_does_not_claim_that_nobody_leads(cluster, gate, monkeypatch):
+    monkeypatch.setitem(cluster.variables, "TXCOORD_KEY", "")
+    monkeypatch.setattr(cluster, "endpoint", cluster.group.socket(cluster.group.followers()[0]))
+    local = Gate(cluster, "--local-console", name="local", keys=gate).start()
+    poll(lambda: "the cluster uses keys" in state(local).get("key_problem", ""), 60, "the console names the key")
+    local.kill()
