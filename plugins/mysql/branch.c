@@ -58,8 +58,8 @@ static void s_front_init (s_front_t *front, const txc_rm_conn_t *conn, my_kind_t
             front->sqls[front->n++] = front->begin.sqls[i];
         front->start = front->sqls[front->n - 1];
     }
-    /* A procedure may end the branch and start another one of the same name, which no answer of the server
-     * tells; a savepoint ends with its transaction. */
+    /* A procedure can end the branch and start another one with the same XID, and no answer of the server
+     * shows this.  A savepoint disappears with its transaction, so s_guard_check can detect the case. */
     if (kind == MY_CALLS) {
         snprintf (front->savepoint, sizeof front->savepoint, "SAVEPOINT %s", conn->guard);
         front->sqls[front->n++] = front->savepoint;
@@ -118,7 +118,7 @@ static my_outcome_t s_failed (int rc)
     return (my_outcome_t){.rc = rc};
 }
 
-/* Without parameters: as text, behind its front in one round trip. */
+/* Runs a statement without parameters as text, if possible in one round trip with the front. */
 static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front, my_kind_t kind,
                                     const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
                                     txc_rm_error_t *error)
@@ -144,7 +144,7 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front,
     return my_result_text (conn, kind, sink, error);
 }
 
-/* The statement can be sent without a question to the server; else NULL. */
+/* Returns the cached prepared statement if it can be sent together with the front, or else NULL. */
 static MYSQL_STMT *s_ready_to_send (txc_rm_conn_t *conn, my_kind_t kind, const txc_rm_statement_t *statement)
 {
     MYSQL_STMT *stmt = my_cache_find (conn->cache, statement->sql, statement->size);
@@ -155,7 +155,8 @@ static MYSQL_STMT *s_ready_to_send (txc_rm_conn_t *conn, my_kind_t kind, const t
     return ready ? stmt : NULL;
 }
 
-/* Front and statement in one round trip.  0: the statement's answer comes next; a number, MY_LOST. */
+/* Sends the front and the statement in one round trip.  Returns 0 if the statement's answer can be read next,
+ * or else the server's error number or MY_LOST. */
 static int s_send_behind_front (txc_rm_conn_t *conn, const s_front_t *front, MYSQL_STMT *stmt,
                                 const txc_rm_statement_t *statement, txc_rm_error_t *error)
 {
@@ -163,7 +164,7 @@ static int s_send_behind_front (txc_rm_conn_t *conn, const s_front_t *front, MYS
         return MY_LOST;
     int sent = my_send_prepared (conn, stmt, statement, error);
     int rc = sent == MY_LOST ? MY_LOST : s_front_read (conn, front, error);
-    if (rc > 0 && sent == 0) /* the statement ran where it should not have */
+    if (rc > 0 && sent == 0) /* the front has failed, so discard the statement's answer */
         my_skip_prepared (conn, stmt);
     return rc ? rc : sent;
 }
@@ -195,7 +196,8 @@ static my_outcome_t s_execute_prepared (txc_rm_conn_t *conn, const s_front_t *fr
     return outcome;
 }
 
-/* Behind a CALL: is it still the transaction that it was called in?  0, a number, MY_LOST. */
+/* Checks after a CALL that the procedure has not ended the branch.  Returns 0, the server's error number, or
+ * MY_LOST. */
 static int s_guard_check (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     int rc = my_run (conn, error, "RELEASE SAVEPOINT %s", conn->guard);
@@ -228,7 +230,7 @@ static void s_explain_denial (const txc_rm_conn_t *conn, txc_rm_error_t *error)
               cause.text, my_login (conn->rm, conn->account) ? " with --account" : "");
 }
 
-/* Takes the outcome into the branch. */
+/* Updates the branch's state with the outcome of a statement. */
 static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
                                  txc_rm_error_t *error)
 {
@@ -272,7 +274,7 @@ static txc_rm_status_t s_admit (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return TXC_RM_OK;
 }
 
-/* One settled statement; the session is set up for the branch before its first one. */
+/* Runs one statement.  Before the first statement of a branch, also sets the session up. */
 static txc_rm_status_t s_run (txc_rm_conn_t *conn, const my_verdict_t *verdict,
                               const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
                               txc_rm_error_t *error)
@@ -299,7 +301,7 @@ txc_rm_status_t my_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *state
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     if (prepare_status)
-        *prepare_status = TXC_RM_LOST; /* until it was tried nothing is known */
+        *prepare_status = TXC_RM_LOST; /* the vote is unknown until the prepare has run */
     txc_rm_status_t status = s_admit (conn, error);
     if (status != TXC_RM_OK)
         return status;
@@ -307,7 +309,8 @@ txc_rm_status_t my_execute (txc_rm_conn_t *conn, const txc_rm_statement_t *state
     if (verdict.kind == MY_REFUSED)
         return my_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "refused: %s", verdict.why);
     status = s_run (conn, &verdict, statement, sink, error);
-    /* Never pipelined behind the statement: a branch in which one failed can be prepared all the same. */
+    /* XA PREPARE must wait for the statement's answer, because the server would prepare the branch even after
+     * a failed statement. */
     if (status == TXC_RM_OK && prepare_status)
         *prepare_status = my_prepare (conn, NULL, error);
     return status;

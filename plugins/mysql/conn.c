@@ -135,8 +135,10 @@ static int s_infile_error (void *state, char *text, unsigned int size)
     return 2000; /* CR_UNKNOWN_ERROR */
 }
 
-/* Until a session is ready, and for all that is asked about another one, its server answers at once or never.
- * The statements of branches may wait for locks.  MySQL's own client library takes one time-out only. */
+/* While connecting, and on the temporary connections that inspect another session, a healthy server answers
+ * at once, so the short connect time-out applies.  The statements of branches can wait for locks, and get the
+ * read time-out.  MySQL's own client library cannot change a time-out later, so it has the long one from the
+ * start. */
 #ifdef MARIADB_PACKAGE_VERSION
 static uint32_t s_first_timeout_ms (const txc_rm_t *rm)
 {
@@ -380,8 +382,8 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
     ASSERT (conn->phase == MY_IDLE || conn->phase == MY_STARTED);
     if (conn->autocommit == autocommit && conn->lock_timeout_s == lock_timeout_s)
         return 0;
-    /* SET autocommit=1 would commit a transaction that was left open: there is none, and here it could not
-     * matter. */
+    /* SET autocommit=1 would commit an open transaction.  None should be open here, but roll back to be
+     * sure. */
     if (conn->my->server_status & SERVER_STATUS_IN_TRANS) {
         int rc = my_run (conn, error, "ROLLBACK");
         if (rc != 0)
@@ -402,11 +404,11 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
     return rc;
 }
 
-/* Functions, triggers and procedures may change a session as no statement's text tells.  The server reports
- * changes of variables, temporary tables, prepared statements and the role.  Of locks (GET_LOCK),
- * LAST_INSERT_ID and user variables it reports nothing: this takes the first two away, and it fails (EXP is
- * out of range) if there were locks, if there are user variables, or if the reports were turned off.  The
- * session's tag is a lock too, and is taken again. */
+/* Functions, triggers and procedures can change a session in ways that the SQL text does not show.  The
+ * server reports changes of system variables, temporary tables, prepared statements and the role.  It does
+ * not report named locks (GET_LOCK), LAST_INSERT_ID or user variables.  This query releases the locks and
+ * clears LAST_INSERT_ID.  It fails, with EXP out of range, if there were locks, if there are user variables,
+ * or if the reports were turned off.  The session's tag is also a lock, so the query takes it again. */
 #define S_CLEAN                                                                                              \
     "SELECT LAST_INSERT_ID(0), EXP(1000 * (ABS(RELEASE_ALL_LOCKS() - GET_LOCK('%s', 0)) + COUNT(*)%s%s"
 #define S_REPORTS " + 1 - @@session_track_state_change"
@@ -502,7 +504,8 @@ bool my_session_reset (txc_rm_conn_t *conn)
     conn->n_texts = 0;
     conn->doubtful = false;
     my_cache_clear (conn->cache); /* the reset drops them at the server */
-    /* Behind the reset character_set_database is the server's, not that of the database. */
+    /* The reset sets character_set_database to the server's default.  Selecting the database again corrects
+     * this. */
     char *database = conn->my->db ? mem_strdup (conn->my->db) : NULL;
     bool good = mysql_reset_connection (conn->my) == 0;
     if (good && database)
@@ -566,7 +569,7 @@ static bool s_number (MYSQL *my, const char *sql, uint64_t *number)
 
 static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    /* The option file may have turned them on. */
+    /* An option file may have turned multi-statements on. */
     if (mysql_set_server_option (conn->my, MYSQL_OPTION_MULTI_STATEMENTS_OFF) != 0)
         return my_error (conn, "multi-statements off", error);
     int rc = s_session_begin (conn, error);
@@ -604,7 +607,7 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->cache = my_cache_new (rm->statement_cache);
     uint64_t random = 0;
     if (getrandom (&random, sizeof random, 0) != (ssize_t) sizeof random)
-        random = (uint64_t) (uintptr_t) conn; /* no user would guess it by accident either */
+        random = (uint64_t) (uintptr_t) conn; /* unlikely to collide with a user's savepoint */
     snprintf (conn->guard, sizeof conn->guard, "txc_%016" PRIx64, random);
     if (conn->wire < 0)
         my_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
@@ -664,7 +667,7 @@ static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
     MYSQL *my = s_dial (conn->rm, account, &error);
     if (!my)
         return error.code != TXC_ECONFIG; /* with true, the statement runs on until its own time-out */
-    uint64_t start;                       /* of the server: in another run conn's number is somebody else's */
+    uint64_t start; /* after a restart of the server, the session's id can belong to another client */
     if (s_number (my, s_server_start_sql (conn->mariadb), &start) && start == conn->server_start) {
         char sql[64];
         int size = snprintf (sql, sizeof sql, "KILL QUERY %lu", conn->session);
@@ -682,7 +685,8 @@ void my_cancel (txc_rm_conn_t *conn)
         shutdown (conn->wire, SHUT_RDWR);
 }
 
-/* The descriptor stays, since cut_off may be using it, but leads nowhere. */
+/* Releases the socket of a lost connection.  cut_off may be using the descriptor `wire`, so that is not
+ * closed, but redirected to /dev/null. */
 void my_let_go (txc_rm_conn_t *conn)
 {
     int nowhere = conn->wire >= 0 && s_socket (conn->my) < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;

@@ -49,7 +49,7 @@ static bool s_decimal (const txc_rm_param_t *param, MYSQL_BIND *bind)
     return is_number;
 }
 
-/* One that 64 bits cannot hold is a DECIMAL. */
+/* Binds an integer.  A value that does not fit into 64 bits is bound as a DECIMAL. */
 static bool s_integer (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t *value)
 {
     const char *digits = param->value + (*param->value == '-' || *param->value == '+');
@@ -112,7 +112,7 @@ static bool s_date (const char **at, MYSQL_TIME *time)
         !s_part (at, 2, 2, '\0', &time->day))
         return false;
     struct tm there = s_calendar (time);
-    timegm (&there); /* makes a day of the next month of one that this has not */
+    timegm (&there); /* normalizes an invalid day, so the comparison below fails */
     return there.tm_mday == (int) time->day && there.tm_mon == (int) time->month - 1;
 }
 
@@ -157,7 +157,8 @@ static int s_localize (txc_rm_conn_t *conn, int offset, MYSQL_TIME *time, txc_rm
     struct tm utc = s_calendar (time);
     long long moment = (long long) timegm (&utc) - offset;
     char sql[160], local[32] = "";
-    /* In autumn the clock shows an hour twice: the server takes it for one of the two. */
+    /* When clocks are set back, an hour occurs twice, and the server picks one.  The query returns NULL if
+     * that is the wrong one. */
     snprintf (sql, sizeof sql,
               "SELECT IF(UNIX_TIMESTAMP(FROM_UNIXTIME(%lld)) = %lld, FROM_UNIXTIME(%lld), NULL)", moment,
               moment, moment);

@@ -22,9 +22,9 @@ static void s_over (txc_rm_conn_t *conn)
 
 /* --- rolling back -------------------------------------------------------------------- */
 
-/* The session's own transaction is not the branch, or the server refuses to roll the branch back by name:
- * makes sure that neither session nor server has anything of it.  True when that is certain.  A branch that
- * could not be started may be another's that has the same name: that one is left alone. */
+/* Cleans up when the session's transaction is not the branch, or the server has refused XA ROLLBACK.  Returns
+ * true if it is certain that nothing of the branch remains.  If XA START had failed, the XID may belong to
+ * another session's branch, which is left alone. */
 static bool s_sweep (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (my_run (conn, error, "ROLLBACK") != 0)
@@ -61,7 +61,7 @@ static txc_rm_status_t s_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
         good = good || (!conn->lost && s_sweep (conn, error));
     }
     if (!good) {
-        conn->lost = true; /* its end will end the branch */
+        conn->lost = true; /* closing the connection will roll the branch back */
         return TXC_RM_LOST;
     }
     s_over (conn);
@@ -85,11 +85,11 @@ static txc_rm_status_t s_vote_no_for_good (txc_rm_conn_t *conn, txc_rm_error_t *
 
 /* --- did it write? -------------------------------------------------------------------- */
 
-/* Asks the server which tables the branch has opened for writing: setting the variable to another value makes
- * it report the transaction's state, also what statements that returned rows left unreported.  Reports of
- * changes of the session end with the first one, so that it does not report itself; a last one that was still
- * to come comes with it.  It fails (there is no value 2) if a function has turned them off.  0, a number,
- * MY_LOST. */
+/* These two statements ask whether the branch has opened tables for writing.  A change of
+ * session_track_transaction_info makes the server report the transaction's state, including the writes of
+ * statements that returned rows.  The first statement also turns session_track_state_change off, so that it
+ * does not count as a change of the session; a pending report still arrives with its answer.  It fails (2 is
+ * not a valid value) if a function has already turned these reports off. */
 #define S_ASK_FIRST                                                                                          \
     "SET SESSION session_track_state_change=IF(@@session_track_state_change, 0, 2),"                         \
     " session_track_transaction_info='CHARACTERISTICS'"
@@ -108,8 +108,8 @@ static int s_ask_state (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
 typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;
 
-/* No rows reported changed is not enough: triggers and functions write, too.  Where the server does not tell,
- * it counts as changed. */
+/* Finds out whether the branch has written.  A count of zero changed rows is no proof, because triggers and
+ * functions can write too.  If the server does not say, the branch counts as changed. */
 static s_change_t s_change (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (conn->wrote || conn->opened_to_write)
@@ -295,7 +295,8 @@ static void s_see_reason (void *arg, char **values, const unsigned long *sizes)
     *rolled_back |= values[1] && atoi (values[1]) == MY_XA_RBROLLBACK;
 }
 
-/* A commit that is killed names that alone; where it rolled the branch back the server says so behind it. */
+/* The error of a killed commit says only that it was killed.  SHOW WARNINGS tells whether the server has also
+ * rolled the branch back. */
 static bool s_says_rolled_back (txc_rm_conn_t *conn)
 {
     txc_rm_error_t ignored;
@@ -303,8 +304,8 @@ static bool s_says_rolled_back (txc_rm_conn_t *conn)
     return my_query (conn, "SHOW WARNINGS", s_see_reason, &rolled_back, &ignored) == 0 && rolled_back;
 }
 
-/* XA COMMIT ... ONE PHASE.  A refusal that leaves the branch to be rolled back is a no; one that leaves
- * nothing tells nothing, unless the server names a rollback. */
+/* Runs XA COMMIT ... ONE PHASE.  After an error, the branch counts as rolled back only if the server says so,
+ * or if the branch still exists and can be rolled back.  Otherwise the outcome is unknown. */
 static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_error_t *error)
 {
     s_ending_t ending;
@@ -331,8 +332,8 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
     }
     if (s_explain_mark (conn, rc, error))
         return s_give_up (conn, error);
-    /* A commit waits for no lock but the one that a global read lock holds back, before it changes anything.
-     */
+    /* A lock time-out also proves a rollback: a commit waits only for a global read lock, and does so before
+     * it changes anything. */
     bool named = rc == MY_XA_RBROLLBACK || rc == MY_XA_RBTIMEOUT || rc == MY_XA_RBDEADLOCK ||
                  rc == MY_LOCK_WAIT_TIMEOUT || s_says_rolled_back (conn);
     if (named)

@@ -58,8 +58,8 @@ txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *er
     return TXC_RM_RETRY;
 }
 
-/* Errors after which nothing more can be learnt through the connection: those of the client library (a lost
- * server, a protocol that got out of step), and those with which the server takes leave. */
+/* True for errors that make the connection unusable: those of the client library (a lost server, a protocol
+ * out of step), and those after which the server closes the connection. */
 static bool s_is_lost (unsigned int number)
 {
     switch (number) {
@@ -95,8 +95,8 @@ static bool s_ends_branch (const char *sql)
     return false;
 }
 
-/* Why a statement of ours failed, where the server's words do not say what to do.  The end of a branch waits
- * for no lock but those that close the whole server. */
+/* Returns a better text for errors where the server's text does not say what to do.  A statement that ends a
+ * branch waits only for locks on the whole server. */
 static const char *s_explain (unsigned int number, const char *text, const char *context)
 {
     if (number == S_NEW_COLUMNS)
@@ -177,7 +177,7 @@ int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *
     if (!conn->lost && mysql_send_query (conn->my, sql, (unsigned long) size) == 0)
         return 0;
     my_error (conn, "", error);
-    conn->lost = true; /* part of it may have left: whatever the number says, the stream is not usable */
+    conn->lost = true; /* a part of the statement may have been sent, so the connection is unusable */
     return MY_LOST;
 }
 

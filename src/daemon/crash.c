@@ -21,16 +21,16 @@ typedef struct s_point {
     bool seen;
 } s_point_t;
 
-/* A point that strikes. */
+/* A point at which the process is to be killed or stopped. */
 typedef struct s_target {
     char name[NAME_MAX_SIZE];
-    unsigned long count; /* visits of it that are still to go; 0: it does not strike, or not any more */
+    unsigned long count; /* visits that remain until the signal; 0: not armed, or already fired */
     int signal;
 } s_target_t;
 
 bool crash_armed;
 
-static pthread_mutex_t s_lock = PTHREAD_MUTEX_INITIALIZER; /* guards what follows */
+static pthread_mutex_t s_lock = PTHREAD_MUTEX_INITIALIZER; /* protects the next four variables */
 static s_point_t s_points[POINTS_MAX];
 static size_t s_n_points;
 static s_target_t s_stop = {.signal = SIGSTOP}, s_kill = {.signal = SIGKILL};
@@ -125,10 +125,10 @@ static void s_note (const char *where, const char *what, const char *name)
     }
 }
 
-/* One visit.  Who is to stop first dies of nothing before that.  It stops while it holds the lock, so that no
- * other thread comes to the other point before the process sleeps.  The signal goes to this thread: the
- * kernel may give one for the whole process to any other, and this one would go on until that one has run.
- * delay_ns: before it strikes. */
+/* Counts a visit of a point, and raises the signal after delay_ns if the count is reached.  While a stop is
+ * pending, visits of the kill point do not count.  The process stops with the lock held, so that no other
+ * thread reaches the kill point first.  The signal goes to this thread, because with a signal to the process
+ * this thread could run on until another one has handled it. */
 static void s_visit (const char *where, const char *what, long delay_ns)
 {
     char name[NAME_MAX_SIZE];

@@ -49,9 +49,9 @@ static inline void crash_send (const char *type)
         crash_hit_send (type);
 }
 
-/* The points "send.after.TYPE" of everything handed over since the last call, by the same thread; to be
- * called after the flush.  A point that strikes first gives the network's own thread 100 ms to write the
- * bytes out. */
+/* Passes the point "send.after.TYPE" for each type that this thread has sent since the last call.  Call it
+ * after the flush.  Before the process is killed or stopped there, ZeroMQ's thread gets 100 ms to send the
+ * bytes. */
 static inline void crash_sent (void)
 {
     if (__builtin_expect (crash_armed, 0))

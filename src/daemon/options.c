@@ -55,7 +55,7 @@ typedef struct s_command_line {
     const char *file, *crash_at, *stop_at;
 } s_command_line_t;
 
-/* Fills in getopt's table: what every daemon has, then this one's own. */
+/* Fills in the table for getopt_long: first the common options, then those of this daemon. */
 static void s_table (const daemon_t *daemon, struct option table[N_COMMON + FLAGS_MAX + 1])
 {
     memcpy (table, s_common, sizeof s_common);

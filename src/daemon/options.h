@@ -9,12 +9,12 @@
 #include "daemon/settings.h"
 #include "daemon/crash.h"
 
-/* A switch of one daemon's own. */
+/* An option that only one of the daemons has. */
 typedef struct flag {
     const char *name; /* "init" for --init; NULL ends the list */
     const char *help;
     bool *value;           /* set to true; NULL if it takes an argument */
-    const char **argument; /* set to it; NULL if it takes none */
+    const char **argument; /* receives the argument; NULL if the option takes none */
     const char *unit;      /* the argument's name in the help */
 } flag_t;
 

@@ -21,7 +21,7 @@ static const char *s_name = "txcoord";
 static bool s_to_journal;
 static _Atomic int s_level = REPORT_INFO;
 
-/* What is known of a transaction beside its gtrid.  Only the thread that set this may ask. */
+/* Returns a transaction's label.  Only s_label_thread may call this function. */
 static const char *(*s_label) (const gtrid_t *gtrid);
 static pthread_t s_label_thread;
 
@@ -93,7 +93,7 @@ static size_t s_prefix (char *line, size_t size, report_level_t level)
 
 static void s_write (report_level_t level, const gtrid_t *gtrid, const char *format, va_list args)
 {
-    int saved = errno; /* a report must not change what its caller is about to look at */
+    int saved = errno; /* the caller may still need errno */
     char line[LINE_SIZE], suffix[sizeof " gtrid= ()" + GTRID_MAX + LABEL_MAX + 1], text[GTRID_MAX + 1];
     int suffix_size = 0;
     if (gtrid && !gtrid_is_none (gtrid)) {
@@ -113,8 +113,8 @@ static void s_write (report_level_t level, const gtrid_t *gtrid, const char *for
     end += (size_t) suffix_size;
     line[end++] = '\n';
 
-    /* One write a line, so that the lines of several threads do not mix.  Nobody to tell if stderr is closed.
-     */
+    /* Each line is one write, so that the lines of several threads do not mix.  A failure cannot be reported
+     * anywhere. */
     ssize_t written = write (STDERR_FILENO, line, end);
     (void) written;
     errno = saved;

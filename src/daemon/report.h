@@ -27,8 +27,8 @@ typedef enum report_level {
 /* The daemon's name; called once, first. */
 void report_init (const char *name);
 
-/* From now on, lines of this thread that name a transaction also say what label tells of it, which may be "".
- * NULL: no longer. */
+/* From now on, each line of this thread that names a transaction also shows the text that `label` returns for
+ * it.  NULL turns this off. */
 void report_set_label (const char *(*label) (const gtrid_t *gtrid));
 
 void report_set_level (report_level_t level);
@@ -44,8 +44,8 @@ void report_line (report_level_t level, const gtrid_t *gtrid, const char *format
 /* At level debug: a message that was not obeyed (update_refused_fn). */
 void report_refused (void *unused, const msg_t *message, int code, const char *why);
 
-/* Lets through 5 lines in 10 seconds; the next one that passes tells how many did not.  Start with {0}; one
- * per place that a peer can make speak. */
+/* Limits a message to 5 lines in 10 seconds, and later reports how many were left out.  Initialize it with
+ * {0}.  Use one for each message that a peer can trigger. */
 typedef struct report_limit {
     _Atomic uint64_t window_ms;
     _Atomic uint32_t used, hidden;

@@ -28,8 +28,8 @@ static size_t s_name_size (const char *path)
     return strcspn (path, "/");
 }
 
-/* Does path lie on the way that pattern describes?  whole: up to its end; else at a section before its end.
- * A '?' that does not end the pattern stands for a section's name, which has to be valid. */
+/* With `whole`, returns true if path matches all of pattern.  Otherwise returns true if path is a section
+ * that contains pattern.  A '?' in pattern matches any one name. */
 static bool s_matches (const char *pattern, const char *path, bool whole)
 {
     for (;;) {
@@ -326,7 +326,7 @@ static bool s_has_same_values (const zpl_t *a, const zpl_t *b, const char *path)
     }
 }
 
-/* A key may change where its section is known: a new section counts only after a restart. */
+/* True if a reload may change this key.  A key in a new section takes effect only after a restart. */
 static bool s_is_reloadable (const config_t *self, const char *path)
 {
     const config_key_t *key = s_find_key (self->keys, path);

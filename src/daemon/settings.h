@@ -26,7 +26,7 @@ typedef enum key_type {
     KEY_BOOL,     /* 0 or 1 */
     KEY_ENDPOINT, /* tcp://host:port, ipc://path */
     KEY_CHOICE,   /* one of the words in help, "error|warning|info" */
-    KEY_FREE      /* path ends in '?': any other key of that section; somebody else checks it */
+    KEY_FREE      /* the path ends in '?': any other key of this section, which the caller must check */
 } key_type_t;
 
 enum {

@@ -17,8 +17,7 @@ typedef struct usage_guess {
 /* Makes the name the best one if it is near to the word, and nearer than the earlier names. */
 void usage_consider (usage_guess_t *self, const char *name);
 
-/* The same as getopt_long.  Before it returns '?', it says on stderr what is wrong, and suggests an option.
- */
+/* Like getopt_long, but explains a wrong option on stderr and suggests a similar one before returning '?'. */
 int usage_next_option (const char *program, int argc, char **argv, const char *letters,
                        const struct option *options);
 

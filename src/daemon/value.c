@@ -31,7 +31,7 @@ static bool s_parse (const char *text, const s_unit_t *units, int64_t *number)
         *number = *number * 10 + (text[i] - '0');
     const char *unit = text + digits;
     if (*number == 0 && *unit == 0)
-        return true; /* nothing needs no unit */
+        return true; /* zero needs no unit */
     if (*unit == ' ' && unit[1])
         unit++;
     for (; units->name; units++)

@@ -9,8 +9,9 @@
 
 #include "daemon/settings.h"
 
-/* Checks text as a value of key.  number, if not NULL, takes what it means (0 for text).  NULL if it is
- * valid, otherwise what is allowed; room is for that text. */
+/* Checks text as a value of key.  Returns NULL if the value is valid, or else a description of the allowed
+ * values, which may be stored in room.  Unless number is NULL, *number receives the numeric value (0 for a
+ * text). */
 const char *value_check (const config_key_t *key, const char *text, int64_t *number, char room[160]);
 
 /* Reads a number with its unit, such as "500ms", "10s", "5m" or "1h", or "0".  False: the text is anything

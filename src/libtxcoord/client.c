@@ -89,7 +89,7 @@ static int s_open (txc_client_t *self, errinfo_t *error)
     return error->code;
 }
 
-/* The engine of the moment, made if there is none; one reference is the caller's.  NULL, with *error. */
+/* Returns a new reference to the client's engine, and creates the engine if needed.  NULL: see *error. */
 static engine_t *s_acquire (txc_client_t *self, errinfo_t *error)
 {
     fork_lock();
@@ -132,7 +132,7 @@ int client_run (txc_client_t *self, session_event_t *event, engine_answer_t *ans
     if (!engine)
         return error->code;
     int rc = engine_run (engine, event, answer, error);
-    /* The session was closed while the application was away: once more, in a new one. */
+    /* The session has expired, for example while the process was paused.  Try once more in a new session. */
     if (rc == TXC_ESESSION && (rc = s_reopen (self, error)) == TXC_OK)
         rc = engine_run (engine, event, answer, error);
     if (rc == TXC_OK && engine_p)

@@ -7,7 +7,7 @@
 
 #include <txcoord/txc_pg.h>
 
-/* A warning while the library's own statement ran: the wait for a synchronous standby was given up. */
+/* Detects PostgreSQL's warning that it has given up waiting for a synchronous standby. */
 static void s_notice (void *arg, const PGresult *notice)
 {
     const char *file = PQresultErrorField (notice, PG_DIAG_SOURCE_FILE);
@@ -46,7 +46,7 @@ static void s_take (const PGresult *result, txc_sql_reply_t *reply)
         s_copy (reply->values[i], sizeof reply->values[i], PQgetvalue (result, 0, i));
 }
 
-/* Ends a COPY that the application left open; false: that is none. */
+/* Ends a COPY that the application has left open.  Returns false if this is not possible. */
 static bool s_end_copy (PGconn *conn, ExecStatusType status)
 {
     if (status == PGRES_COPY_IN)
@@ -82,7 +82,8 @@ static void s_send (void *arg, const char *sql)
 static void s_receive (void *arg, txc_sql_reply_t *reply)
 {
     PGconn *conn = arg;
-    if (PQpipelineStatus (conn) != PQ_PIPELINE_OFF) { /* answers come behind a PQpipelineSync only */
+    if (PQpipelineStatus (conn) != PQ_PIPELINE_OFF) {
+        /* In pipeline mode the server would answer only after a PQpipelineSync. */
         reply->lost = 0;
         s_refuse (reply, "55000",
                   "the application has put the enlisted connection into pipeline mode: end that "
@@ -94,7 +95,7 @@ static void s_receive (void *arg, txc_sql_reply_t *reply)
     int n = 0;
     for (PGresult *result; (result = PQgetResult (conn)) != NULL;) {
         ExecStatusType status = PQresultStatus (result);
-        s_take (result, reply); /* an error is the last one */
+        s_take (result, reply); /* an error is always the last result */
         n++;
         PQclear (result);
         if (s_is_copy (status))

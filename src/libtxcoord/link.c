@@ -58,7 +58,7 @@ static uint64_t s_agent_route (link_t *self, uint64_t number, const char *endpoi
     return route;
 }
 
-/* The session's number of an agent; 0 if the route is none. */
+/* Returns the session's number for the agent on this route, or 0 if the route does not lead to an agent. */
 static uint64_t s_agent_number (const link_t *self, uint64_t route)
 {
     for (int i = 0; i < self->n_agents; i++)

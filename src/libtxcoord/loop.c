@@ -39,7 +39,8 @@ static void s_end_poll (poller_t *poller)
     poller->polls = false;
 }
 
-/* Tells one call that is done to whoever wants to know. */
+/* Announces that a call is done: signals the call's eventfd, wakes the waiting thread, or frees an orphaned
+ * call. */
 static void s_tell (loop_t *self, call_t *call)
 {
     if (call->background) {
@@ -113,7 +114,7 @@ static void s_leave (loop_t *self)
 
 /* --- polling --------------------------------------------------------------- */
 
-/* One poll, without the lock. */
+/* Polls once.  The lock is released during the wait. */
 static void s_poll (loop_t *self, poller_t *poller)
 {
     struct pollfd fds[POLL_FDS];
@@ -129,7 +130,7 @@ static void s_poll (loop_t *self, poller_t *poller)
         timeout = (int) (poller->until - now_ms);
     poller->polls = true;
     s_leave (self);
-    int rc = poll (fds, (nfds_t) n, timeout); /* EINTR is as good as a message */
+    int rc = poll (fds, (nfds_t) n, timeout); /* the caller treats EINTR like any other wake-up */
     s_enter (self);
     poller->polls = false;
     if (rc < 0)
@@ -151,7 +152,7 @@ static void s_hand_over (loop_t *self)
     }
 }
 
-/* Polls for everybody until the call is done; keeps the role. */
+/* Polls for all threads until this call is done.  The call is still polling_call afterwards. */
 static void s_poll_until_done (loop_t *self, call_t *call)
 {
     self->polling_call = call;
@@ -181,7 +182,7 @@ static call_wait_t s_sleep (loop_t *self, call_t *call)
     return CALL_PROMOTED;
 }
 
-/* With the lock, which it gives back. */
+/* Waits until the call is done.  The caller holds the lock, and this function releases it. */
 static void s_wait (loop_t *self, call_t *call)
 {
     while (!call->done) {
@@ -285,15 +286,15 @@ static void s_keeper_poll (loop_t *self)
     }
 }
 
-/* A caller polls.  The calls of a busy application follow each other closely, so the keeper does not take its
- * place at once: to wake a thread for a moment costs more than the call itself. */
+/* The keeper sleeps while an application's thread polls, and is not woken when that thread stops.  A busy
+ * application makes its next call very soon, and waking the keeper in between would cost more than a call. */
 static void s_keeper_sleep (loop_t *self)
 {
     ASSERT (list_is_empty (&self->pump.done) && list_is_empty (&self->wakes));
     uint64_t next_ms = pump_next_ms (&self->pump), now_ms = pump_now_ms();
     self->keeper_until = next_ms < now_ms + NAP_MS ? next_ms : now_ms + NAP_MS;
     self->keeper_sleeps = true;
-    struct timespec until; /* a condition cannot wait by the session's clock */
+    struct timespec until; /* a condition variable cannot use the session's CLOCK_BOOTTIME */
     clock_gettime (CLOCK_MONOTONIC, &until);
     until.tv_nsec += self->keeper_until > now_ms ? (long) (self->keeper_until - now_ms) * 1000000 : 0;
     until.tv_sec += until.tv_nsec / 1000000000;

@@ -123,8 +123,8 @@ static void s_tick (pump_t *self)
 
 void pump_turn (pump_t *self)
 {
-    /* Receiving comes behind sending, since that may take away the signal of a socket that has something; and
-     * before the tick, so that an answer that is already here is not asked for again. */
+    /* Receive after sending, because a send can clear the signal of a socket that has a message.  Receive
+     * before the tick, so that no request is repeated whose answer has already arrived. */
     do {
         self->unsent = 0;
         link_flush (self->link, pump_now_ms());

@@ -1,4 +1,4 @@
-/* retryable.c - which errors may go away when the transaction is run again. */
+/* retryable.c - decides whether an error can go away when the transaction is run again. */
 #include "config.h"
 
 #include <string.h>
@@ -17,7 +17,7 @@ static int s_sqlstate_is_retryable (const char *sqlstate)
     for (size_t i = 0; i < sizeof list / sizeof *list; i++)
         if (strcmp (sqlstate, list[i]) == 0)
             return 1;
-    /* 08P01 is no lost connection: parameters that a statement has no place for, say. */
+    /* 08P01 is a protocol violation, such as a wrong number of parameters, and not a lost connection. */
     return strncmp (sqlstate, "08", 2) == 0 && strcmp (sqlstate, "08P01") != 0;
 }
 
@@ -34,8 +34,9 @@ static int s_native_is_retryable (int native)
     return 0;
 }
 
-/* MariaDB and MySQL: --read-only, --super-read-only; of other options the same number tells, too.  And libpq,
- * which has no SQLSTATE for it, where target_session_attrs finds standbys only, as before one is promoted. */
+/* True if the server is read-only, as during a failover.  MariaDB and MySQL use 1290 for every option that
+ * prevents a statement, so the text must be checked.  libpq has no SQLSTATE for the case that
+ * target_session_attrs finds only standbys. */
 static int s_is_read_only (const txc_error_info_t *error)
 {
     return error->native == 1836 ||
@@ -43,8 +44,8 @@ static int s_is_read_only (const txc_error_info_t *error)
            (error->text && strstr (error->text, "failed: session is read-only"));
 }
 
-/* PostgreSQL: a driver had prepared the statement before a table was changed, and prepares it anew behind the
- * rollback.  The same SQLSTATE stands for what the server cannot do at all. */
+/* PostgreSQL: true if a table has changed since the driver prepared the statement.  The driver prepares it
+ * again after the rollback.  0A000 also stands for unsupported features, so the text must be checked. */
 static int s_is_old_plan (const txc_error_info_t *error)
 {
     return error->sqlstate && strcmp (error->sqlstate, "0A000") == 0 && error->text &&
@@ -86,10 +87,10 @@ int txc_error_is_retryable (const txc_error_info_t *error)
     case TXC_ENOTLEADER:
     case TXC_ENOTREADY:
     case TXC_ECOUNT:
-    case TXC_ECONFLICT: /* if it reads the node again */
+    case TXC_ECONFLICT: /* the new attempt reads the node's new version */
         return 1;
     default:
-        /* Above all TXC_UNKNOWN, TXC_MIXED, TXC_HAZARD: it may have been committed already. */
+        /* In particular, after TXC_UNKNOWN, TXC_MIXED or TXC_HAZARD, the transaction may have committed. */
         return 0;
     }
 }

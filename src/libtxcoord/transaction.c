@@ -99,7 +99,7 @@ txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options)
     return self;
 }
 
-/* Leaves what is under way to the engine. */
+/* Abandons the running calls.  The loop frees each of them when it is done. */
 static void s_orphan_calls (txc_tx_t *self)
 {
     list_t *node;
@@ -111,8 +111,8 @@ static void s_orphan_calls (txc_tx_t *self)
         loop_orphan (&self->engine->loop, &self->commit);
 }
 
-/* Runs an operation that takes nothing but the transaction, and touches nothing of the handle that changes:
- * another thread may be in a call. */
+/* Runs an operation without arguments, and writes to no field of the handle, because another thread may be
+ * using the transaction. */
 static int s_run_aside (txc_tx_t *self, op_t op)
 {
     session_event_t event = {.op = (uint8_t) op, .tx = self->handle};
@@ -292,8 +292,9 @@ int txc_tx_rollback (txc_tx_t *self)
                           "the transaction cannot be rolled back: it is already committed");
     if (rc != TXC_ROLLED_BACK)
         return rc;
-    if (self->error.code ==
-        TXC_ROLLED_BACK) /* else it says why the transaction could not have been committed */
+    if (self->error.code == TXC_ROLLED_BACK)
+        /* The error only repeats the outcome.  Any other error is kept, because it says why a commit was
+         * impossible. */
         memset (&self->error, 0, sizeof self->error);
     return TXC_OK;
 }

@@ -13,21 +13,21 @@
 #include "net/calls.h"
 
 enum {
-    LOOK_MS = 50,  /* how often connections with keys are looked after */
-    PAUSE_MS = 50, /* before somebody is asked again who had no answer */
+    LOOK_MS = 50,  /* how often to check for failed handshakes of connections with keys */
+    PAUSE_MS = 50, /* the pause before a daemon that has refused is asked again */
     BUDGET = 16
 };
 
 typedef struct s_place {
     char endpoint[ENDPOINT_MAX + 1];
-    uint64_t route; /* 0: not called yet */
-    bool waiting;   /* for its answer */
-    bool arrived;   /* and nobody has looked at it */
-    bool refused;   /* it sent us elsewhere, or asked for patience */
+    uint64_t route; /* 0: not connected yet */
+    bool waiting;   /* the request was sent, and the answer has not come */
+    bool arrived;   /* an answer has come, and s_wait has not returned it yet */
+    bool refused;   /* the daemon has answered that it does not lead, or is not ready */
     json_t *answer; /* the last one; NULL: none, or no JSON */
 } s_place_t;
 
-/* One request, and everybody who was asked.  It is too large for a stack. */
+/* One request, and all daemons that were asked.  This struct is too large for the stack. */
 typedef struct s_asking {
     net_t *net;
     blob_t *body;
@@ -87,7 +87,7 @@ static s_place_t *s_place (s_asking_t *self, const char *endpoint)
     return place;
 }
 
-/* Sends the request, unless the answer to it is still to come: nothing is done twice. */
+/* Sends the request, unless this daemon still owes an answer.  A second copy could run the command twice. */
 static int s_ask (s_asking_t *self, s_place_t *place, errinfo_t *error)
 {
     if (place->waiting)
@@ -122,8 +122,8 @@ static void s_visit (void *arg, const msg_t *message)
     }
 }
 
-/* Sends a request again whose connection was refused, and is made anew with another key: nobody has read it.
- */
+/* Sends the unanswered requests again after a connection was made anew with another key.  This is safe if the
+ * old connection was refused, because no daemon has read the request then. */
 static void s_repeat (s_asking_t *self)
 {
     net_flush (self->net);
@@ -136,7 +136,8 @@ static void s_repeat (s_asking_t *self)
     net_flush (self->net);
 }
 
-/* Takes in what comes until until_ms, or only up to the first answer.  Whose answer; NULL: none came. */
+/* Receives answers until until_ms.  With `first`, returns the place of the first answer at once.  Otherwise,
+ * or if no answer came, returns NULL. */
 static s_place_t *s_wait (s_asking_t *self, uint64_t until_ms, bool first)
 {
     for (;;) {
@@ -156,15 +157,15 @@ static s_place_t *s_wait (s_asking_t *self, uint64_t until_ms, bool first)
 
 /* --- following the leader ------------------------------------------------------------- */
 
-/* True if somebody else is to be asked, or the same one later. */
+/* True if the answer says to ask another replica, or to ask again later. */
 static bool s_is_elsewhere (const json_t *answer)
 {
     long long code = tool_admin_int (answer, "code");
     return answer && !tool_admin_bool (answer, "ok") && (code == TXC_ENOTLEADER || code == TXC_ENOTREADY);
 }
 
-/* Whom to ask after place, which had no answer: who leads as far as it knows, or it again if it is not ready.
- */
+/* Chooses the daemon to ask after `place` has refused: the same one if it is not ready yet, else the leader
+ * that it names, else the next one in the list. */
 static s_place_t *s_next (s_asking_t *self, s_place_t *place)
 {
     const char *endpoint = tool_admin_text (json_object_get (place->answer, "leader"), "endpoint");
@@ -174,7 +175,7 @@ static s_place_t *s_next (s_asking_t *self, s_place_t *place)
     else if (!next || next == place)
         next = &self->places[(uint32_t) (place - self->places + 1) % self->n];
     place->refused = true;
-    if (next->refused) /* all were asked, or two point at each other: an election is under way */
+    if (next->refused) /* that one has refused too, so an election is probably running */
         s_wait (self, s_sooner (self->until_ms, s_now_ms() + PAUSE_MS), false);
     return next;
 }
@@ -192,7 +193,7 @@ static const char *s_forbidden (const s_asking_t *self)
     return NULL;
 }
 
-/* Nobody answered at all. */
+/* Sets the error for the case that no daemon has answered. */
 static void s_set_silent (const s_asking_t *self, errinfo_t *error)
 {
     const char *forbidden = s_forbidden (self);
@@ -215,8 +216,9 @@ static void s_set_silent (const s_asking_t *self, errinfo_t *error)
                keys ? ", and is there a key for it (TXCOORD_KEY)" : "");
 }
 
-/* Asks one after the other until one answers what was asked; whose answer, or the last refusal's, or NULL.
- * Who is silent has its share of the time before another is asked, and may still answer. */
+/* Asks one daemon after the other until one gives a final answer, and returns its place.  After the time-out,
+ * returns the place of the last refusal, or NULL.  A silent daemon gets a share of the time before the next
+ * one is asked, and its late answer still counts. */
 static s_place_t *s_follow (s_asking_t *self, uint32_t timeout_ms, errinfo_t *error)
 {
     s_place_t *place = &self->places[0], *refusal = NULL, *who;
@@ -237,7 +239,7 @@ static s_place_t *s_follow (s_asking_t *self, uint32_t timeout_ms, errinfo_t *er
     return refusal;
 }
 
-/* Nobody answered what was asked: why, as far as the last one that said anything knows. */
+/* Makes the error for a request that no leader has answered, from the last refusal. */
 static int s_explain (const json_t *refusal, errinfo_t *error)
 {
     const json_t *leader = json_object_get (refusal, "leader");
@@ -289,7 +291,7 @@ json_t *tool_admin_ask (const char *endpoints, const json_t *request, uint32_t t
     return answer;
 }
 
-/* Stands for the answer of somebody who cannot be asked because of a key. */
+/* Makes a substitute answer for a daemon that cannot be asked because of a problem with a key. */
 static json_t *s_refusal (const char *why)
 {
     return json_pack ("{s:b, s:s}", "ok", 0, "error", why);
@@ -309,7 +311,7 @@ json_t *tool_admin_hear_all (const json_t *list, const json_t *request, uint32_t
             break;
         places[n] = s_place (asking, tool_admin_text (one, "endpoint"));
         s_place_t *place = places[n++];
-        if (place->waiting) /* some have the same endpoint */
+        if (place->waiting) /* an earlier element of the list has the same endpoint */
             continue;
         int code = s_ask (asking, place, &error);
         waiting += code == TXC_OK;

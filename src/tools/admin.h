@@ -1,6 +1,4 @@
-/*
- * admin.h - asking a daemon, as the tools do: ADMIN messages with JSON bodies.
- */
+/* admin.h - sends the requests of the tools to daemons, as ADMIN messages with JSON bodies. */
 #ifndef TOOLS_ADMIN_H
 #define TOOLS_ADMIN_H
 
@@ -8,21 +6,24 @@
 
 #include "core/common/message.h"
 
-/* Asks the daemons at endpoints (a list with commas) until one answers, and follows a replica that does not
- * lead to the one that does; all within timeout_ms.  The answer is the caller's.  NULL on failure, told in
- * *error: TXC_ECONFIG, no such endpoint; TXC_ECONN, nobody answered; TXC_ENOTLEADER, TXC_ENOTREADY, nobody
- * leads; TXC_EPROTO, no JSON; otherwise what the daemon said when its answer had no "ok":true. */
+/* Asks the daemons at endpoints (separated by commas) until one answers, and follows a redirection to the
+ * leader, all within timeout_ms.  The caller owns the answer.  On failure, returns NULL and sets *error:
+ * TXC_ECONFIG for an invalid endpoint; TXC_ECONN if no daemon answered; TXC_ENOTLEADER or TXC_ENOTREADY if no
+ * leader is ready; TXC_EPROTO if the answer is not JSON; or the daemon's own code if the answer lacks
+ * "ok":true. */
 json_t *tool_admin_ask (const char *endpoints, const json_t *request, uint32_t timeout_ms, errinfo_t *error);
 
-/* Asks all in list at once, at most AGENTS_MAX, each at its member "endpoint".  Returns their answers in the
- * same order, which are the caller's; null where no good one came within timeout_ms. */
+/* Sends the request to the "endpoint" of every element of list at the same time, to at most AGENTS_MAX.
+ * Returns an array of the answers in the same order, which the caller owns.  An element is null if no
+ * successful answer came within timeout_ms. */
 json_t *tool_admin_ask_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
 
 /* The same, but a refusal is returned, too: it has no "ok":true.  If a key problem prevents the request, the
  * answer is a refusal with the reason. */
 json_t *tool_admin_hear_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
 
-/* A member of an answer, with what it is when it is missing or of another type. */
+/* These functions read a member of an answer.  Each returns the default in its comment if the member is
+ * missing or has another type. */
 const char *tool_admin_text (const json_t *object, const char *key);   /* "" */
 long long tool_admin_int (const json_t *object, const char *key);      /* 0 */
 bool tool_admin_bool (const json_t *object, const char *key);          /* false */

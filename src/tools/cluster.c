@@ -1,4 +1,4 @@
-/* cluster.c - asking the coordinator, then the agents: branches, and who is silent. */
+/* cluster.c - collects the branches from all agents that the leader names, and lists the silent agents. */
 #include "config.h"
 
 #include "tools/cluster.h"
@@ -12,7 +12,7 @@
 #include "tools/admin.h"
 
 enum {
-    OTHERS_MS = 1000 /* for which agents and other replicas are waited for */
+    OTHERS_MS = 1000 /* the longest wait for agents and other replicas */
 };
 
 json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtrid, errinfo_t *error)

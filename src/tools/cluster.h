@@ -2,10 +2,9 @@
  * cluster.h - the whole cluster as operators see it, in JSON: txctl prints it,
  * txgate serves it.
  *
- * Each function asks the leader, and then whom that names.  If the coordinator
- * gives no answer, it returns the reason, told in *error, as tool_admin_ask;
- * otherwise TXC_OK.  A silent agent is no error, but named in the answer.  Any
- * thread.
+ * Each function asks the leader, and then the agents or replicas that the leader names.  It returns TXC_OK,
+ * or the error of tool_admin_ask if the coordinator gives no answer.  A silent agent is not an error, but is
+ * listed in the answer.  Any thread may call these functions.
  */
 #ifndef TOOLS_CLUSTER_H
 #define TOOLS_CLUSTER_H
@@ -17,16 +16,16 @@
 typedef struct cluster {
     const char *endpoints; /* of the coordinator's replicas, separated by commas */
     uint32_t timeout_ms;   /* for the coordinator's answer */
-    uint32_t look_ms; /* how long the agents may search their databases first; 0: they tell what they know */
+    uint32_t look_ms;      /* how long the agents may search their databases first; 0: no new search */
 } cluster_t;
 
-/* For how long agents and other replicas are waited for. */
+/* Returns how long to wait for the answers of agents and other replicas. */
 uint32_t cluster_others_ms (const cluster_t *self);
 
-/* An agent has yet to look through its databases: waits for a moment.  False: that took too long already. */
+/* Sleeps briefly before the agents are asked again.  Returns false if look_ms have passed since since_ms. */
 bool cluster_wait (const cluster_t *self, uint64_t since_ms);
 
-/* The answer to a command that takes nothing, or a gtrid (NULL: none).  The caller's; NULL: see *error. */
+/* Sends a command, with a gtrid unless that is NULL.  The caller owns the answer.  NULL: see *error. */
 json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtrid, errinfo_t *error);
 
 /* Returns a remark for a daemon that does not answer at this endpoint, if a missing key can be the cause, or
@@ -62,11 +61,11 @@ int cluster_add_open (const cluster_t *self, json_t *answer, errinfo_t *error);
  * process. */
 int cluster_add_clients (const cluster_t *self, json_t *list, errinfo_t *error);
 
-/* Adds "waits": who waits for whose locks, "unable": resource managers that cannot tell, and "silent". */
+/* Adds "waits" (the waits for locks), "unable" (resource managers that cannot list waits), and "silent". */
 int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error);
 
-/* Adds to the answer to "status" of any replica "replicas": what each one says of itself, and takes what only
- * the leader knows from its answer. */
+/* Asks every replica for its status, and adds the results to `status` as "replicas".  The lists of resource
+ * managers and agents are replaced with the leader's, which are the current ones. */
 void cluster_add_replicas (const cluster_t *self, json_t *status);
 
 /* Asks the agents of the resource managers in "rms" that are up.  Adds to each of these the "keyring" of its

@@ -1,5 +1,5 @@
-/* cluster_open.c - open transactions: only agents know of them, and only the coordinator knows whose they
- * are. */
+/* cluster_open.c - lists the open transactions.  Only the agents know these, and only the coordinator knows
+ * their applications. */
 #include "config.h"
 
 #include "tools/cluster.h"
@@ -80,7 +80,7 @@ static const char *s_session (const json_t *transaction, char text[17])
     return text;
 }
 
-/* Those from the place `from` on, as many as one request takes. */
+/* Adds "client" to the elements of `open` from the index `from` on, to as many as fit into one request. */
 static int s_name_clients (const cluster_t *self, const json_t *open, size_t from, errinfo_t *error)
 {
     char text[17];

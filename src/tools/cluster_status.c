@@ -1,4 +1,4 @@
-/* cluster_status.c - how the replicas and the resource managers are. */
+/* cluster_status.c - the state of the replicas and of the resource managers. */
 #include "config.h"
 
 #include "tools/cluster.h"
@@ -12,7 +12,7 @@
 
 /* --- resource managers ------------------------------------------------------------ */
 
-/* "40 s, since 14:02:11": to be found again in logs, in local time. */
+/* Formats a duration as "40 s, since 14:02:11".  The local time helps to find the beginning in logs. */
 static const char *s_since (long long ms, char *text, size_t size)
 {
     char lasts[DURATION_SIZE], clock[32] = "?";
@@ -137,7 +137,7 @@ void cluster_add_warnings (const cluster_t *self, const json_t *status)
 
 /* --- the group ----------------------------------------------------------------------- */
 
-/* What one replica says of itself, in a line; answer null: it says nothing. */
+/* Summarizes the status of one replica.  answer is JSON's null if the replica has not answered. */
 static json_t *s_replica (const json_t *member, const json_t *answer)
 {
     const json_t *epoch = json_object_get (answer, "epoch");
@@ -162,7 +162,8 @@ static json_t *s_replica (const json_t *member, const json_t *answer)
     return line;
 }
 
-/* How far each that answered is behind the one that has come furthest. */
+/* Sets the "lag" of each replica that has answered: the number of slots by which it trails the most advanced
+ * one. */
 static void s_set_lags (json_t *replicas)
 {
     size_t index;
@@ -183,8 +184,8 @@ static void s_set_lags (json_t *replicas)
 
 void cluster_add_replicas (const cluster_t *self, json_t *status)
 {
-    static const char *const best[] = {"rms", "agents", "refused_agents",
-                                       "awaited_rms"}; /* that the leader knows */
+    /* Only the leader has the current values of these members. */
+    static const char *const best[] = {"rms", "agents", "refused_agents", "awaited_rms"};
     const json_t *members = tool_admin_list (status, "members");
     json_t *request = json_pack ("{s:s}", "command", "status");
     json_t *replicas = json_array(), *one,

@@ -1,4 +1,4 @@
-/* cluster_waits.c - who waits for whose locks, in all databases. */
+/* cluster_waits.c - collects the waits for locks in all databases. */
 #include "config.h"
 
 #include "tools/cluster.h"
@@ -9,8 +9,8 @@
 #include "daemon/system.h"
 #include "tools/admin.h"
 
-/* The agents' answers as one: "waits", "unable", and "silent" as in cluster_add_branches.  True: an agent has
- * yet to ask its database. */
+/* Merges the agents' answers into "waits", "unable" and "silent".  Returns true if an agent is still waiting
+ * for its database, so that the caller should ask again. */
 static bool s_ask (const cluster_t *self, const json_t *agents, uint64_t since_ms, json_t *answer)
 {
     json_t *waits = json_array(), *unable = json_array(), *silent = json_array(), *one;

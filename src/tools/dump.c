@@ -50,7 +50,7 @@ static void s_set_gtrid (json_t *line, const gtrid_t *gtrid)
         json_object_set_new (line, "gtrid", json_string (gtrid_format (gtrid, text)));
 }
 
-/* Milliseconds, and the counter of what was stamped within one. */
+/* Prints a hybrid timestamp: the time in milliseconds, and the counter within this millisecond. */
 static void s_set_stamp (json_t *line, uint64_t stamp)
 {
     char text[32];
@@ -107,7 +107,7 @@ static void s_set_members (json_t *line, const member_t *members, uint32_t n)
 static json_t *s_item (const name_item_t *item)
 {
     static const struct {
-        const char *kind, *number; /* number: what the item's number is */
+        const char *kind, *number; /* number: the JSON key for the item's number */
     } kinds[] = {[NAME_NODE] = {"put", "expected"},
                  [NAME_EPHEMERAL] = {"put-ephemeral", "expected"},
                  [NAME_DELETE] = {"delete", "expected"},

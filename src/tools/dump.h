@@ -9,14 +9,14 @@
 
 #include "core/common/record.h"
 
-/* What an entry of a coordinator's log holds: slot, epoch, and the record with the members that its type
- * uses.  The caller's; NULL if it cannot be read. */
+/* Converts an entry of a coordinator's log: the slot, the epoch, and the fields that the record's type uses.
+ * The caller owns the result.  Returns NULL if the entry cannot be decoded. */
 json_t *tool_dump_record (const void *bytes, size_t size);
 
-/* A value of the log. */
+/* Converts a record that is already decoded. */
 json_t *tool_dump_value (uint64_t slot, const rec_t *record);
 
-/* The same for an entry of an agent's journal. */
+/* Like tool_dump_record, for an entry of an agent's journal. */
 json_t *tool_dump_journal (const void *bytes, size_t size);
 
 #endif

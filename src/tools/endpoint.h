@@ -1,6 +1,4 @@
-/*
- * endpoint.h - where the coordinators are, as far as a tool knows.
- */
+/* endpoint.h - finds the coordinator's endpoints and the key files for a tool. */
 #ifndef TOOLS_ENDPOINT_H
 #define TOOLS_ENDPOINT_H
 

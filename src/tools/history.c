@@ -13,7 +13,7 @@
 #include "tools/dump.h"
 #include "wire/codec.h"
 
-enum { TRIES = 10 /* a log that is in use goes on while it is read */ };
+enum { TRIES = 10 /* a log that is in use can change while it is read */ };
 
 typedef struct s_decision {
     uint64_t slot;
@@ -47,8 +47,8 @@ typedef struct s_read {
     uint64_t next; /* LSN of the next entry */
     size_t base;   /* snapshots up to this one are behind us */
     uint64_t from; /* the first slot that is not known from here */
-    bool again;    /* it has to go on at a snapshot, read->base */
-    char gap[160]; /* where it could not go on */
+    bool again;    /* the replay must restart from the snapshot `base` */
+    char gap[160]; /* describes the gap that has stopped the replay */
 } s_read_t;
 
 /* A Commit whose conditions have failed arrives here as an Abort. */
@@ -127,7 +127,8 @@ static int s_collect (void *arg, const log_dump_entry_t *entry)
 
 /* --- replaying it -------------------------------------------------------------------------- */
 
-/* Begins, or goes on, at a snapshot: what lies between is not in this log. */
+/* Starts or restarts the replay from a snapshot, and reports the slots that are skipped because the log lacks
+ * their entries. */
 static int s_begin_at (s_read_t *read, size_t base)
 {
     const s_snapshot_t *snapshot = &read->snapshots[base];
@@ -149,9 +150,9 @@ static void s_forget (tool_history_t *self, size_t count)
         json_decref (self->decisions[--self->count].line);
 }
 
-/* Whether what hint says is chosen is known by another replica's snapshot only: this log has never got the
- * values of its slots, or holds others there, of ballots that led to nothing.  A snapshot of its own has the
- * digest of what is left here. */
+/* True if the slots up to `hint` cannot be replayed, because this replica got them in another replica's
+ * snapshot.  The log then has no values for these slots, or values that were never chosen.  A snapshot that
+ * this replica took itself is recognized by its digest, which equals that of the replay. */
 static bool s_is_told_by_snapshot (s_read_t *read, uint64_t lsn, const entry_t *hint)
 {
     for (size_t i = read->base; i < read->count; i++) {
@@ -202,8 +203,8 @@ static void s_ignore (void *arg, const char *text)
     (void) text;
 }
 
-/* The next snapshot that is not what the entries before it led to: it came from another replica, or an
- * operator made a new group of this one. */
+/* Finds the next snapshot that does not follow from the entries before it.  Such a snapshot came from another
+ * replica, or from --force-new-group. */
 static bool s_jump (s_read_t *read)
 {
     for (; read->base < read->count; read->base++) {
@@ -221,7 +222,7 @@ static int s_replay_all (s_read_t *read, const char *folder, errinfo_t *error)
     static const log_dump_visitor_t visitor = {.entry = s_replay, .note = s_ignore};
     int rc = TXC_OK;
     size_t base = 0;
-    /* What an older snapshot needs behind it may have been recycled already. */
+    /* Skip each snapshot whose following entries have already been recycled. */
     while (base < read->count && read->snapshots[base].keep < read->first)
         base++;
     if (read->first == 1) {
@@ -229,7 +230,8 @@ static int s_replay_all (s_read_t *read, const char *folder, errinfo_t *error)
         read->next = 1;
     } else if (base < read->count)
         rc = s_begin_at (read, base);
-    else { /* they were recycled while it was read; or it is damaged */
+    else {
+        /* The segments were recycled during the read, or the log is damaged. */
         snprintf (read->gap, sizeof read->gap,
                   "the log has neither its beginning nor a snapshot with all later entries (if no replica "
                   "uses it, it is damaged)");
@@ -270,7 +272,7 @@ static int s_compare (const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* In the order of slots, each once. */
+/* Sorts the decisions by slot, and removes duplicates.  Two different values for one slot are an error. */
 static int s_arrange (tool_history_t *self, const char *folder, errinfo_t *error)
 {
     size_t kept = 0;
@@ -333,7 +335,8 @@ int tool_history_add (tool_history_t *self, const char *folder, void (*note) (vo
                       void *arg, errinfo_t *error)
 {
     int rc = TXC_ENOTREADY;
-    /* Its replica may have recycled a segment between two looks at it; what was read already is kept once. */
+    /* Try again if the replica has recycled a segment during the read.  s_arrange removes the decisions that
+     * were read twice. */
     for (int tries = 0; rc == TXC_ENOTREADY && tries < TRIES; tries++)
         rc = s_add (self, folder, note, arg, error);
     if (rc && !error->text[0])

@@ -1,11 +1,8 @@
-/*
- * history.h - the decisions that the logs of a group's replicas hold, in the order in which they were
- * made.
+/* history.h - reads the decisions of a group from the logs of its replicas, in the order of slots.
  *
- * A log holds what its replica accepted, which need not have been chosen, and
- * what it learned.  Which of it is chosen and valid only the replica's own
- * rules tell: each log is replayed through them (core/coordinator/replica.h).
- */
+ * A log also holds values that its replica accepted and that were never chosen.  Only the replica's rules can
+ * tell the chosen and valid values from the others, so each log is replayed through
+ * core/coordinator/replica.h. */
 #ifndef TOOLS_HISTORY_H
 #define TOOLS_HISTORY_H
 
@@ -19,10 +16,10 @@ typedef struct tool_history tool_history_t;
 tool_history_t *tool_history_new (void);
 void tool_history_destroy (tool_history_t **self_p);
 
-/* Adds what the log in folder holds: commits, aborts, heuristic outcomes, new leaders, new members, and
- * requests about nodes and locks.  The log may be in use.  note (its text: one line) tells of slots that the
- * log does not hold any more.  TXC_OK; TXC_EFOREIGN: it is another group's, or says something else of a slot
- * than those before; TXC_ENOTREADY: it was recycled meanwhile; errors of log_dump. */
+/* Adds the decisions of one log: commits, aborts, heuristic outcomes, new leaders, new members, and requests
+ * about nodes and locks.  The log may be in use.  `note` gets a line of text for each range of slots that the
+ * log no longer has.  Returns TXC_OK; TXC_EFOREIGN if the log belongs to another group or contradicts an
+ * earlier log; TXC_ENOTREADY if segments were recycled during every attempt; or an error of log_dump. */
 int tool_history_add (tool_history_t *self, const char *folder, void (*note) (void *arg, const char *text),
                       void *arg, errinfo_t *error);
 

@@ -1,13 +1,11 @@
-/*
- * output.h - whether what a tool said has arrived.
- */
+/* output.h - checks that a tool's output was written completely. */
 #ifndef TOOLS_OUTPUT_H
 #define TOOLS_OUTPUT_H
 
 #include <stdbool.h>
 
-/* Flushes standard output.  False: not all of it could be written (a full disk, say); that was told on
- * standard error in program's name. */
+/* Flushes standard output.  If some output could not be written, for example to a full disk, prints an error
+ * with the program's name to standard error and returns false. */
 bool tool_output_end (const char *program);
 
 #endif

@@ -69,8 +69,8 @@ void tool_table_set_boolean (tool_table_t *self, int column)
 
 /* --- aligned ------------------------------------------------------------------- */
 
-/* The first character of text, as it is to be shown; what would break the line or the terminal is escaped.
- * Returns its bytes; *width is what it takes on a terminal. */
+/* Writes the first character of text to `shown`, escaped if it would break the line or disturb the terminal.
+ * Returns the number of bytes consumed, and sets *width to the columns on a terminal. */
 static size_t s_character (const char *text, mbstate_t *state, char shown[MB_LEN_MAX + 1], size_t *width)
 {
     wchar_t wide;

@@ -31,7 +31,7 @@ void tool_table_addf (tool_table_t *self, const char *format, ...) __attribute__
 /* Makes JSON print the values of this column as true ("t" or "1") and false, not as strings. */
 void tool_table_set_boolean (tool_table_t *self, int column);
 
-/* Prints it; null is what ALIGNED shows for NULL. */
+/* Prints the table.  `null` is the text that TOOL_ALIGNED shows for SQL's NULL. */
 void tool_table_print (const tool_table_t *self, tool_format_t format, const char *null, FILE *out);
 
 #endif

@@ -23,7 +23,7 @@ size_t tool_width (const FILE *stream);
  * fork.  Only one thread may start and stop it. */
 void tool_progress_start (const char *text);
 
-/* Erases the line.  Returns its text, with which it can be started again. */
+/* Erases the progress line.  Returns the text, which the caller can pass to tool_progress_start again. */
 const char *tool_progress_stop (void);
 
 /* Replaces stdout and stderr with streams that erase the line before they write, so that the program can

@@ -16,8 +16,7 @@
 #include "txcoord/coord.h"
 #include "wire/codec.h"
 
-/* The exit codes are those of sysexits.h.  The systemd unit does not restart the daemon after either of
- * them. */
+/* The exit codes are those of sysexits.h.  The systemd unit does not restart the daemon after EXIT_CONFIG. */
 enum { EXIT_IO = 74, EXIT_CONFIG = 78 };
 
 enum {

@@ -25,7 +25,7 @@ typedef enum ctl_status {
 
 typedef struct ctl_options {
     char *endpoints;         /* of the coordinators, or of the agent */
-    const char *coordinator; /* as -C says it; NULL: it was not given */
+    const char *coordinator; /* the argument of -C; NULL: the option was not given */
     const char *agent;       /* the endpoint of --agent, or NULL */
     bool json, yes, help, version;
     bool verbose;                          /* status */
@@ -40,13 +40,13 @@ typedef struct ctl_options {
     setup_options_t setup;
     uint32_t timeout_ms;
     uint32_t request_ms; /* the same, for the library; 0: it was not given */
-    uint32_t older_ms;   /* in-doubt: what has waited for less is no news */
+    uint32_t older_ms;   /* in-doubt: branches that have waited for less are not shown */
 } ctl_options_t;
 
 /* Asks the daemon and gives *answer to the caller; otherwise tells on stderr why there is none. */
 ctl_status_t ctl_ask (const ctl_options_t *options, json_t *request, json_t **answer);
 
-/* Whom these options ask. */
+/* Returns the cluster that these options name. */
 cluster_t ctl_cluster (const ctl_options_t *options);
 
 /* The status for a code of tool_admin_ask or cluster.h; tells on stderr what went wrong. */
@@ -58,7 +58,7 @@ txc_client_t *ctl_client (const ctl_options_t *options);
 /* As ctl_told, for a code of the library. */
 ctl_status_t ctl_library_told (int rc);
 
-/* Who decides, as the record shows it: user@host. */
+/* Writes user@host, which identifies the operator in the record of a decision. */
 void ctl_operator (char *text, size_t size);
 
 /* True if the operator agrees at a terminal, or has given --yes. */
@@ -67,7 +67,7 @@ bool ctl_confirm (const ctl_options_t *options, const char *question);
 /* Prints an answer as it came. */
 void ctl_print_json (const json_t *answer);
 
-/* Asks the daemon to do something and prints what it says about it. */
+/* Sends a command that changes something, and prints the daemon's description of the result. */
 ctl_status_t ctl_do (const ctl_options_t *options, json_t *request);
 
 /* A column of a table: its heading, and the member that it shows; of those that end with "_ms" as a time. */
@@ -92,7 +92,7 @@ void ctl_print_agents (const json_t *answer);
  * them. The number of branches; -1: the agents could not be asked. */
 int ctl_tell_branches (const ctl_options_t *options, const char *gtrid);
 
-/* ctl_show.c: the commands that look at transactions.  Each takes what stands behind its name. */
+/* ctl_show.c: the commands that show transactions.  Each gets the words after the command's name. */
 ctl_status_t ctl_list (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words);

@@ -13,13 +13,13 @@ typedef struct ctl_command {
     /* Words in capitals stand for values; others are literal.  "[WORD]" is optional, "WORD..." can be
      * repeated, and "a|b" is a choice. */
     const char *arguments;
-    bool is_local; /* it asks no daemon, so it needs no endpoint and no key */
+    bool is_local; /* the command asks no daemon, and so needs no endpoint and no key */
     /* words: all that follow the first word of the name. */
     ctl_status_t (*run) (const ctl_options_t *options, int n, char **words);
-    const char *progress; /* what a terminal shows while the command is slow; NULL: nothing */
+    const char *progress; /* the text that a terminal shows during a slow command, or NULL */
     const char *summary;  /* one line for the list of commands */
     const char *details;  /* lines for the command's own help, or NULL */
-    const char *example;  /* what follows "txctl " */
+    const char *example;  /* a command line for the help, without "txctl " */
 } ctl_command_t;
 
 /* The type of an option's member of ctl_options_t. */

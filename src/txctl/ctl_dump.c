@@ -1,4 +1,4 @@
-/* ctl_dump.c - log dump: what lies in a coordinator's log, or in an agent's journal. */
+/* ctl_dump.c - log dump: prints the entries of a coordinator's log or of an agent's journal. */
 #include "config.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* ctl_history.c - history: the decisions of a group in their order, whoever led it. */
+/* ctl_history.c - history: prints the decisions of a group in order, across all changes of leader. */
 #include "config.h"
 
 #include <stdio.h>
@@ -18,7 +18,7 @@ static const char *s_text (const json_t *line, const char *key)
     return text ? text : "";
 }
 
-/* Whom it is about: resource managers, or replicas. */
+/* Prints the resource managers or the replicas that a decision concerns. */
 static void s_print_parties (const json_t *line)
 {
     size_t i;

@@ -107,7 +107,7 @@ static ctl_status_t s_list (const ctl_options_t *options, txc_client_t *client, 
     return CTL_OK;
 }
 
-/* words: the name, and what follows it; they end with NULL. */
+/* `words` has the node's name and the arguments after the name, and ends with NULL. */
 typedef ctl_status_t (s_command_fn) (const ctl_options_t *options, txc_client_t *client, char **words);
 
 static ctl_status_t s_in_session (const ctl_options_t *options, s_command_fn *command, char **words)

@@ -1,4 +1,4 @@
-/* ctl_resolve.c - resolve, accept-log, agent forget: what an operator decides. */
+/* ctl_resolve.c - resolve, accept-log, agent forget: the commands with which an operator makes a decision. */
 #include "config.h"
 
 #include <stdio.h>
@@ -58,8 +58,9 @@ ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
     return CTL_OK;
 }
 
-/* An agent that nobody asked for a vote hears of the Abort when it asks, which may take ten seconds.  What
- * the coordinator refuses to end may be ended at the agents. */
+/* Resolves a transaction at the coordinator, and then lists the branches that are still open: an agent that
+ * was never asked for a vote learns of the Abort only at its next inquiry, up to ten seconds later.  If the
+ * coordinator refuses, prints how to end the branches at the agents. */
 static ctl_status_t s_resolve (const ctl_options_t *options, json_t *request)
 {
     json_t *answer;
@@ -133,7 +134,8 @@ ctl_status_t ctl_resolve (const ctl_options_t *options, int n, char **words)
               gtrid, verdict);
     if (!ctl_confirm (options, question))
         return CTL_USAGE;
-    if (!options->anyway && s_is_against (options, gtrid, verdict)) /* it may have decided meanwhile */
+    if (!options->anyway && s_is_against (options, gtrid, verdict))
+        /* The coordinator has made another decision while the operator was being asked. */
         return CTL_REFUSED;
     ctl_operator (who, sizeof who);
     json_t *request =

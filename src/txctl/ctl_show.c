@@ -83,7 +83,7 @@ static const ctl_column_t s_branch_columns[] = {
 
 enum { BRANCH_COLUMNS = sizeof s_branch_columns / sizeof *s_branch_columns };
 
-/* What the branches of a transaction wait for, the same reason once. */
+/* Adds one cell that lists each waiting branch of the transaction with the reason. */
 static void s_add_waits (tool_table_t *table, const json_t *transaction)
 {
     char text[2048] = "";
@@ -100,7 +100,7 @@ static void s_add_waits (tool_table_t *table, const json_t *transaction)
     tool_table_add (table, text);
 }
 
-/* Adds to the application's process what it calls the transaction. */
+/* Appends the transaction's label, if there is one, to the name of the client. */
 static void s_add_labels (const json_t *list)
 {
     size_t index;
@@ -223,7 +223,8 @@ ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words)
     return found > 0 ? CTL_FOUND : CTL_OK;
 }
 
-/* Three-phase commit, not decided yet: who can end it. */
+/* For an undecided three-phase commit, prints how many members are needed to end it, and the connected
+ * ones. */
 static void s_print_terminators (const json_t *transaction)
 {
     long long majority = tool_admin_int (transaction, "majority");
@@ -246,7 +247,7 @@ ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
     json_t *answer;
     ctl_status_t status = ctl_look (options, "show", words[0], &answer);
     if (status == CTL_REFUSED && ctl_tell_branches (options, words[0]) > 0)
-        return CTL_OK; /* it is open, or only agents know it */
+        return CTL_OK; /* the transaction is still open, or is known only to agents */
     if (status != CTL_OK)
         return status;
     const json_t *transaction = json_array_get (tool_admin_list (answer, "transactions"), 0);

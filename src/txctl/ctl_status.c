@@ -76,7 +76,8 @@ static void s_print_rms (const json_t *answer)
 
 /* --- keyrings --------------------------------------------------------------------------- */
 
-/* keyrings: who -> the digest of its keyring. */
+/* Adds the digest of a daemon's keyring to `keyrings`, under the name `who`.  Without a digest, prints the
+ * error. */
 static void s_note (json_t *keyrings, const char *who, const json_t *answer, const char *error)
 {
     if (*tool_admin_text (answer, "keyring"))

@@ -1,4 +1,4 @@
-/* ctl_waits.c - waits: who waits for whose locks, in all databases. */
+/* ctl_waits.c - waits: prints the waits for locks in all databases, each with the waiter and the blocker. */
 #include "config.h"
 
 #include <stdio.h>

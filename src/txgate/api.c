@@ -1,4 +1,4 @@
-/* api.c - requests below /v1: which operation is meant. */
+/* api.c - routes each request below /v1 to an operation. */
 #include "config.h"
 
 #include <stdarg.h>
@@ -98,7 +98,8 @@ static const char *s_split_path (const char *path, char id[GTRID_MAX + 1])
     return path + size;
 }
 
-/* rest: what follows the URL of the transaction.  NULL: there is no such operation. */
+/* Finds the operation for a method and for `rest`, the path after the transaction's URL.  NULL: there is
+ * none. */
 static const struct route *s_find_route (const char *method, const char *rest)
 {
     for (const struct route *route = s_routes; route < s_routes + sizeof s_routes / sizeof *s_routes;

@@ -1,7 +1,7 @@
 /*
- * api.h - transactions over HTTP (/v1): what the files of this interface share.
+ * api.h - the internal interface of the files that serve transactions over HTTP (/v1).
  *
- *   api.c           requests: which operation is meant
+ *   api.c           routes each request to an operation
  *   clients.c       keys, and the sessions that txgate opens with them
  *   transactions.c  the table of transactions, and the operations
  *   values.c        parameters and results
@@ -26,13 +26,13 @@ enum { API_VALUES_MAX = 100000 };
 
 typedef struct answer {
     unsigned status;
-    json_t *body; /* its receiver's; NULL: none.  From status 400 on it is a problem (RFC 9457) */
+    json_t *body; /* the receiver owns it; NULL: no body.  From status 400 on, a problem of RFC 9457 */
 } answer_t;
 
-/* What the caller may do after an error. */
+/* After an error, the caller may repeat nothing, the request, or the whole transaction. */
 typedef enum retry { RETRY_NO, RETRY_REQUEST, RETRY_TRANSACTION } retry_t;
 
-/* Who has sent a request. */
+/* The sender of a request. */
 typedef struct caller {
     key_pair_t key;
     principal_t principal; /* without endpoints */
@@ -116,7 +116,7 @@ void transactions_interrupt (void);
 void transactions_stop (void);
 unsigned transactions_open (void);
 
-/* What a request says about a transaction. */
+/* The arguments of an operation on a transaction, as the request has given them. */
 typedef struct operation {
     const caller_t *caller;
     const char *gtrid;

@@ -25,8 +25,8 @@
 #include "txgate/api.h"
 
 enum {
-    /* A session can begin 65,535 transactions after its oldest open one.  So a long transaction stops nobody.
-     */
+    /* A session can begin only 65,535 transactions after its oldest open one.  It is replaced well before
+     * that, so that one long transaction does not block new ones. */
     USES_MAX = 30000,
     IDLE_MS = 600000,
     KEYRING_COPY_MAX = 1 << 30 /* more than keyring_load accepts */

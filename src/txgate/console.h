@@ -23,7 +23,7 @@ char *console_state (const char *endpoints, size_t *size);
 /* The report of txctl doctor in JSON, or {"error": TEXT}, and its size; the caller's. */
 char *console_doctor (const char *endpoints, size_t *size);
 
-/* Returns the answer of txctl show in JSON, and its size; the caller frees it. */
+/* Returns the answer of txctl show in JSON, and sets *size.  The caller frees the text. */
 char *console_transaction (const char *endpoints, const char *gtrid, size_t *size);
 
 #endif

@@ -172,7 +172,7 @@ static json_t *s_print_replicas (FILE *out, const json_t *status)
     return leader;
 }
 
-/* Of the group: what its leader says. */
+/* Prints the metrics of the whole group, from the leader's status. */
 static void s_print_transactions (FILE *out, const json_t *leader)
 {
     static const column_t columns[] = {
@@ -365,7 +365,7 @@ static json_t *s_print_agents (FILE *out, const json_t *leader)
     return reached;
 }
 
-/* What is known of a resource manager's branches.  rms: by name, with the gtrids in doubt. */
+/* Returns the entry of `rms` that counts a resource manager's branches, and creates a missing entry. */
 static json_t *s_branches_of (json_t *rms, const char *rm)
 {
     json_t *one = json_object_get (rms, rm);
@@ -383,7 +383,8 @@ static void s_raise (json_t *object, const char *key, long long value)
         json_object_set_new (object, key, json_integer (value));
 }
 
-/* A branch in doubt; the coordinator and its agent may both know it. */
+/* Counts a branch in doubt.  The gtrid prevents a double count if both the coordinator and the agent report
+ * the branch. */
 static void s_add_in_doubt (json_t *rms, const char *rm, const char *gtrid, long long waits_ms)
 {
     json_t *one = s_branches_of (rms, rm), *gtrids = json_object_get (one, "gtrids");
@@ -392,7 +393,7 @@ static void s_add_in_doubt (json_t *rms, const char *rm, const char *gtrid, long
     s_raise (one, "oldest_ms", waits_ms);
 }
 
-/* As an agent knows them. */
+/* Counts the branches in an agent's answer. */
 static void s_add_branches (json_t *rms, const json_t *answer)
 {
     size_t index;

@@ -10,7 +10,7 @@
  * caller's; with no coordinator it says only that. */
 char *metrics_text (const char *endpoints, size_t *size);
 
-/* "ok\n" if a leader serves, otherwise why not.  Likewise. */
+/* Returns "ok\n" if a leader serves, or else the reason.  The caller frees the text. */
 char *metrics_readiness (const char *endpoints, size_t *size);
 
 #endif

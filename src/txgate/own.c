@@ -58,7 +58,8 @@ static json_t *s_my_list (const my_steps_t *steps)
     return list;
 }
 
-/* The branch marks when it begins, because its marker tells the agent which session holds it. */
+/* Makes the SQL for MariaDB and MySQL.  The branch inserts the marker at the start, because the agent finds
+ * the branch's session through the marker. */
 static json_t *s_mariadb (const own_t *own, const txc_branch_name_t *name, json_t **run)
 {
     char xid[MY_XID_SIZE];

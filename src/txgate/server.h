@@ -10,7 +10,8 @@
 
 enum { SERVER_HOSTS_MAX = 16 };
 
-/* Who sees the console without a key.  A request that shows signs of a proxy always needs one. */
+/* The clients that may see the console without a key.  A request that shows signs of a proxy always needs a
+ * key. */
 typedef enum console_access {
     CONSOLE_DEFAULT, /* as CONSOLE_KEY if there is a keyring, otherwise as CONSOLE_LOCAL */
     CONSOLE_KEY,     /* nobody */

@@ -60,7 +60,7 @@ typedef struct transaction {
     json_t *statement;     /* its request, */
     json_t *result;        /* and its answer */
     json_t *rms;           /* by name: the SQL for a connection of the program, "database" or "service" */
-    json_t *run;           /* by name: what the program runs after the decision */
+    json_t *run;           /* by name: the SQL that the program must run after the decision */
     int outcome;           /* TXC_PENDING until it has one */
     answer_t end;          /* then the answer to its commit */
 } transaction_t;
@@ -179,7 +179,8 @@ static answer_t s_release (transaction_t *self, answer_t answer)
     return answer;
 }
 
-/* Gives the library's transaction up: it goes on by itself if it has not ended. */
+/* Releases the library's transaction and the session.  A commit that is still running continues without
+ * txgate. */
 static void s_drop_tx (transaction_t *self)
 {
     pthread_mutex_lock (&s.lock);

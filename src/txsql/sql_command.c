@@ -160,7 +160,8 @@ static sql_status_t s_guard (sql_shell_t *shell, const s_words_t *words)
     bool valid = lock && number && *number && !number[strspn (number, "0123456789")];
     if (!shell->tx)
         return s_wrong (shell, "no transaction is open; \\begin begins one");
-    /* Also a wrong call dooms the transaction: it must not commit without its guard. */
+    /* Call txc_tx_guard even with invalid arguments, so that the transaction fails instead of committing
+     * without the guard. */
     if (txc_tx_guard (shell->tx, valid ? lock : NULL, valid ? strtoull (number, NULL, 10) : 0) == TXC_OK)
         return SQL_OK;
     shell->doomed = true;

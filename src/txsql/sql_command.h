@@ -9,7 +9,7 @@
 /* Runs one; text begins with the backslash. */
 sql_status_t sql_command_run (sql_shell_t *shell, const char *text);
 
-/* Ends the open transaction and tells what became of it. */
+/* Commits the open transaction, and prints the outcome. */
 sql_status_t sql_command_commit (sql_shell_t *shell);
 
 /* The index-th command's name with its backslash, for completion; NULL behind the last. */

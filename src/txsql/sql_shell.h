@@ -1,6 +1,4 @@
-/*
- * sql_shell.h - what commands and statements do: a client and its transaction of the moment.
- */
+/* sql_shell.h - the state on which commands and statements work: a client and the current transaction. */
 #ifndef TXSQL_SQL_SHELL_H
 #define TXSQL_SQL_SHELL_H
 
@@ -29,7 +27,7 @@ typedef struct sql_shell {
     bool quit;
     bool quiet; /* tells nothing but results and errors */
     tool_format_t format;
-    const char *null; /* what NULL looks like in a table */
+    const char *null; /* the text for NULL in a table */
     FILE *out, *errors;
     sql_status_t status; /* the highest so far */
 } sql_shell_t;

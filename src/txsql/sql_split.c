@@ -7,7 +7,7 @@
 #include "base/mem.h"
 
 struct sql_split {
-    char *text; /* what was fed and not yet taken, lines ended by '\n' */
+    char *text; /* the input that has not been returned yet; each line ends with '\n' */
     size_t size, room;
     size_t searched; /* the search for the end of the first statement continues at this offset */
     bool finished;

@@ -20,7 +20,7 @@ void sql_split_destroy (sql_split_t **self_p);
 /* One more line, without its line break. */
 void sql_split_feed (sql_split_t *self, const char *line);
 
-/* The input is over: what was begun counts as ended. */
+/* Marks the end of the input.  An unfinished statement then counts as complete. */
 void sql_split_finish (sql_split_t *self);
 
 /* The next command (with its backslash) or statement (without its semicolon), from malloc; NULL: more lines
