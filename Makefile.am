@@ -49,6 +49,7 @@ include src/libtxcoord/local.mk
 include src/libtxcoord-tx/local.mk
 include src/tools/local.mk
 include src/txctl/local.mk
+include src/txcoord-dev/local.mk
 include src/txgate/local.mk
 include src/txsql/local.mk
 include plugins/local.mk

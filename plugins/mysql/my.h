@@ -426,8 +426,8 @@ typedef struct my_url {
     char *values[MY_URL_KEYS];
 } my_url_t;
 
-/* False, with error, if the URL is not valid. */
-bool my_url_parse (my_url_t *self, const char *url, txc_rm_error_t *error);
+/* False, with error, if the URL is not valid.  localhost_is_tcp: localhost means 127.0.0.1, as in PyMySQL. */
+bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_rm_error_t *error);
 /* Returns the part of the URL that a key of the plugin names, or that "password" names; NULL if there is
  * none. */
 const char *my_url_value (const my_url_t *self, const char *key);

@@ -275,8 +275,10 @@ static bool s_exists (s_setup_t *self, const s_account_t *account)
 
 /* MariaDB writes CREATE USER into its binary log unchanged, so we send a hash.  But a server that validates
  * passwords refuses hashes.  MySQL hides the password in its logs. */
-static void s_create_account (s_setup_t *self, const s_account_t *account, const char *password)
+static void s_set_password (s_setup_t *self, const s_account_t *account, bool is_new, const char *password)
 {
+    if (self->request->dry_run && !is_new)
+        return;
     if (self->request->dry_run) {
         s_change (self, "CREATE USER %s ACCOUNT LOCK", account->sql);
         s_say (self, TXC_RM_SAY_NOTE,
@@ -284,6 +286,7 @@ static void s_create_account (s_setup_t *self, const s_account_t *account, const
                account->sql);
         return;
     }
+    const char *verb = is_new ? "CREATE USER" : "ALTER USER";
     char escaped[2 * S_NAME_SIZE], hash[64] = "", sql[sizeof account->sql + sizeof escaped + 160];
     ASSERT (strlen (password) < S_NAME_SIZE);
     mysql_real_escape_string (self->conn->my, escaped, password, (unsigned long) strlen (password));
@@ -293,9 +296,9 @@ static void s_create_account (s_setup_t *self, const s_account_t *account, const
               escaped);
     if (self->conn->mariadb)
         my_value (self->conn, sql, hash, sizeof hash, self->error);
-    snprintf (sql, sizeof sql, "CREATE USER %s IDENTIFIED BY %s'%s'", account->sql, *hash ? "PASSWORD " : "",
+    snprintf (sql, sizeof sql, "%s %s IDENTIFIED BY %s'%s'", verb, account->sql, *hash ? "PASSWORD " : "",
               *hash ? hash : escaped);
-    s_send (self, sql, "CREATE USER");
+    s_send (self, sql, verb);
     explicit_bzero (sql, sizeof sql);
     explicit_bzero (escaped, sizeof escaped);
 }
@@ -305,8 +308,8 @@ static void s_login (s_setup_t *self, txc_rm_account_t number, const s_account_t
     const txc_rm_setup_t *request = self->request;
     const char *password =
         s_failed (self) ? NULL : request->login (request->arg, number, account->user, is_new, self->error);
-    if (password && is_new)
-        s_create_account (self, account, password);
+    if (password && (is_new || request->is_development))
+        s_set_password (self, account, is_new, password);
 }
 
 static void s_make_accounts (s_setup_t *self)
@@ -529,10 +532,15 @@ static void s_limit_database (s_setup_t *self)
 static void s_grant_runner (s_setup_t *self)
 {
     const char *runner = self->runner.sql;
-    if (!self->request->no_grants && !s_failed (self))
+    bool has_whole_database = self->request->is_development;
+    if (!has_whole_database && !self->request->no_grants && !s_failed (self))
         my_query (self->conn, s_privileges, s_privilege_row, self, self->error);
     s_change (self, "GRANT EXECUTE ON PROCEDURE txcoord_agent_mark TO %s", runner);
-    s_limit_database (self);
+    if (has_whole_database)
+        s_change (self, "GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON * TO %s",
+                  runner);
+    else
+        s_limit_database (self);
     if (self->conn->mariadb)
         return;
     /* With this privilege the agent sees whether a branch has left user variables in its session. */
@@ -612,13 +620,14 @@ static void s_tell_idle_limit (s_setup_t *self)
             self, TXC_RM_SAY_NOTE,
             "The agent may not end the sessions of the key's account. If an agent's machine fails, the next "
             "agent waits until somebody ends them.");
-    if (self->request->app && idle_s <= MY_IDLE_LIMIT_MAX_S)
+    bool enlists = self->request->app || self->request->is_development;
+    if (enlists && idle_s <= MY_IDLE_LIMIT_MAX_S)
         s_say (
             self, TXC_RM_SAY_NOTE,
             "The agent may not end sessions. An application that stops keeps its locks until the server ends "
             "its idle session, after %u s.",
             idle_s);
-    else if (self->request->app)
+    else if (enlists)
         s_say (self, TXC_RM_SAY_TASK,
                "the agent may not end sessions, so applications cannot enlist yet. Give --kill-procedure, or "
                "set "
@@ -656,7 +665,7 @@ static void s_check_request (s_setup_t *self)
         my_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "--schemas is only for PostgreSQL: leave it out");
     else if (request->kill_procedure && !my_is_procedure_name (request->kill_procedure))
         my_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "--kill-procedure must be DATABASE.PROCEDURE");
-    else if (my_url_parse (&self->url, request->url, self->error))
+    else if (my_url_parse (&self->url, request->url, request->is_development, self->error))
         s_name_accounts (self);
 }
 
@@ -723,7 +732,7 @@ static void s_run (s_setup_t *self)
         s_change (self, "GRANT EXECUTE ON PROCEDURE txcoord_mark TO %s", self->app.sql);
         s_change (self, "GRANT EXECUTE ON PROCEDURE txcoord_one_phase TO %s", self->app.sql);
     }
-    if (request->app || request->account || request->kill_procedure)
+    if (request->app || request->account || request->kill_procedure || request->is_development)
         s_grant_ending (self);
     s_tell_definer (self);
     s_tell_restart (self);

@@ -64,8 +64,11 @@ static bool s_split_parameters (my_url_t *self, char *parameters, txc_rm_error_t
     for (char *key = parameters, *next; key; key = next) {
         next = s_cut (strchr (key, '&'));
         char *value = s_cut (strchr (key, '='));
+        if (strcmp (key, "charset") == 0) /* SQLAlchemy's URLs often have it; the agent always uses utf8mb4 */
+            continue;
+        const char *name = strcmp (key, "unix_socket") == 0 ? "socket" : key;
         int i = S_FIRST_PARAMETER;
-        while (i < MY_URL_KEYS && strcmp (s_keys[i], key) != 0)
+        while (i < MY_URL_KEYS && strcmp (s_keys[i], name) != 0)
             i++;
         if (i == MY_URL_KEYS || !value) {
             my_fail (error, TXC_RM_ERROR, TXC_EINVAL,
@@ -77,7 +80,7 @@ static bool s_split_parameters (my_url_t *self, char *parameters, txc_rm_error_t
     return true;
 }
 
-bool my_url_parse (my_url_t *self, const char *url, txc_rm_error_t *error)
+bool my_url_parse (my_url_t *self, const char *url, bool localhost_is_tcp, txc_rm_error_t *error)
 {
     const char *behind_scheme = strstr (url, "://");
     *self = (my_url_t){.text = mem_strdup (behind_scheme ? behind_scheme + 3 : "")};
@@ -92,8 +95,14 @@ bool my_url_parse (my_url_t *self, const char *url, txc_rm_error_t *error)
                      "the URL has a wrong escape in its %s: write %% as %%25", s_keys[i]);
             return false;
         }
-    /* The client library would use its default socket, which can belong to another server. */
+    static char loopback[] = "127.0.0.1";
     const char *host = my_url_value (self, "host");
+    bool is_localhost = host && strcmp (host, "localhost") == 0;
+    if (is_localhost && my_url_value (self, "socket"))
+        self->values[S_HOST] = NULL;
+    else if (is_localhost && localhost_is_tcp)
+        host = self->values[S_HOST] = loopback;
+    /* The client library would use its default socket, which can belong to another server. */
     if (my_url_value (self, "port") && !my_url_value (self, "socket") &&
         (!host || strcmp (host, "localhost") == 0)) {
         my_fail (error, TXC_RM_ERROR, TXC_EINVAL,

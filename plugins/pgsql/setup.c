@@ -319,7 +319,7 @@ static void s_make_role (s_setup_t *self, txc_rm_account_t account, const s_role
     s_change (self, "%s ROLE %s LOGIN%s", is_new ? "CREATE" : "ALTER", role->sql,
               account == TXC_RM_RECOVERY ? " INHERIT" : "");
     const char *password = s_login (self, account, role->name, is_new);
-    if (password && is_new)
+    if (password && (is_new || self->request->is_development))
         s_set_password (self, role, password);
     s_change (self, "ALTER ROLE %s SET synchronous_commit = %s", role->sql,
               s_has_remote_apply (self, role->name) ? "remote_apply" : "on");
@@ -408,6 +408,23 @@ static bool s_wants_schemas (s_setup_t *self)
            (self->request->schemas || !s_ask (self, has_mark, self->runner.name));
 }
 
+/* Only a superuser can end the session of a superuser.  From version 16, no other role can grant itself. */
+static void s_let_administrator_prepare (s_setup_t *self)
+{
+    if (s_ask (self, "SELECT current_setting('is_superuser')::bool", NULL))
+        s_change (self, "ALTER ROLE %s SUPERUSER", self->recovery.sql);
+    else if (PQserverVersion (self->pg) < 160000) {
+        PGresult *role = s_query (self, "SELECT quote_ident(session_user)", 0, NULL);
+        if (role)
+            s_change (self, "GRANT %s TO %s", PQgetvalue (role, 0, 0), self->recovery.sql);
+        PQclear (role);
+    } else
+        s_say (self, TXC_RM_SAY_TASK,
+               "PostgreSQL does not let this administrator enlist its own connections. Let programs connect "
+               "as %s, as the example does.",
+               self->runner.sql);
+}
+
 static void s_grant (s_setup_t *self)
 {
     if (s_wants_schemas (self))
@@ -418,6 +435,8 @@ static void s_grant (s_setup_t *self)
     s_let_prepare (self, &self->runner);
     if (self->app.name)
         s_let_prepare (self, &self->app);
+    if (self->request->is_development)
+        s_let_administrator_prepare (self);
 }
 
 /* --- what the administrator is told ----------------------------------------------------------- */
@@ -444,6 +463,23 @@ static void s_tell_restart (s_setup_t *self)
             "the primary. A last resource does not need this.",
             slots, S_CONNECTIONS);
     PQclear (result);
+}
+
+/* txcoord dev starts its agent at once, so it cannot leave a restart for later. */
+static void s_require_prepared_transactions (s_setup_t *self)
+{
+    if (!s_ask (self, "SELECT current_setting('max_prepared_transactions') = '0'", NULL))
+        return;
+    s_say (self, TXC_RM_SAY_TASK,
+           "PostgreSQL needs one setting for two-phase commit:\n"
+           "  1. Run this as a superuser, or set the parameter in the console of a managed service:\n"
+           "         ALTER SYSTEM SET max_prepared_transactions = %d;\n"
+           "  2. Restart PostgreSQL (a reload is not enough), for example with one of these commands:\n"
+           "         sudo systemctl restart postgresql\n"
+           "         docker restart CONTAINER\n"
+           "  3. Start txcoord dev again.",
+           S_CONNECTIONS);
+    pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "max_prepared_transactions is 0; nothing was changed");
 }
 
 static void s_add_option (buffer_t *conninfo, const char *keyword, const char *value)
@@ -506,8 +542,23 @@ static void s_tell_conninfo (const s_setup_t *self)
 
 /* --- the run ---------------------------------------------------------------------------------- */
 
+/* libpq's messages quote the faulty part of a URL, or all of it, and so can show the password.  Only the name
+ * of a parameter is safe to show. */
+static void s_check_url (s_setup_t *self)
+{
+    char *why = NULL;
+    PQconninfoFree (PQconninfoParse (self->request->url, &why));
+    bool is_safe = why && strstr (why, "invalid URI query parameter: ") == why;
+    if (why)
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
+                 "the URL is not valid (%.*s%s): write %% as %%25, and an IPv6 address in brackets",
+                 (int) strcspn (why, is_safe ? "\n" : ":\"\n"), why, is_safe ? "" : "...");
+    PQfreemem (why);
+}
+
 static void s_connect (s_setup_t *self)
 {
+    s_check_url (self);
     if (s_failed (self))
         return;
     const char *keywords[] = {"dbname", "password", "client_encoding", "fallback_application_name", NULL};
@@ -547,11 +598,14 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
                  "--kill-procedure is only for MariaDB and MySQL: leave it out");
     s_connect (&self);
     s_begin (&self);
+    if (request->is_development)
+        s_require_prepared_transactions (&self);
     s_make_roles (&self);
     for (size_t i = 0; i < sizeof s_objects / sizeof *s_objects; i++)
         s_change (&self, "%s", s_objects[i]);
     s_grant (&self);
-    s_tell_restart (&self);
+    if (!request->is_development)
+        s_tell_restart (&self);
     s_change (&self, "COMMIT");
     if (!s_failed (&self))
         s_tell_conninfo (&self);

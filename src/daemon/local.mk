@@ -5,6 +5,7 @@ src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/crash.c src/daemon/crash.h \
 	src/daemon/notify.c src/daemon/notify.h \
 	src/daemon/options.c src/daemon/options.h \
+	src/daemon/program.c src/daemon/program.h \
 	src/daemon/report.c src/daemon/report.h \
 	src/daemon/system.c src/daemon/system.h \
 	src/daemon/usage.c src/daemon/usage.h \

@@ -30,11 +30,12 @@ enum { N_COMMON = sizeof s_common / sizeof *s_common };
 static void s_help (const daemon_t *daemon)
 {
     printf ("%s - %s\n\n"
-            "usage: %s [OPTION]...\n\n"
+            "usage: %s [OPTION]...\n%s\n"
             "  -c, --config FILE           the configuration [%s]\n"
             "      --check-config          check the configuration and exit\n"
             "      --log-level LEVEL       error, warning, notice, info or debug\n",
-            daemon->name, daemon->summary, daemon->name, daemon->file);
+            daemon->name, daemon->summary, daemon->name, daemon->more_usage ? daemon->more_usage : "",
+            daemon->file);
     for (const flag_t *flag = daemon->flags; flag && flag->name; flag++) {
         char name[32];
         snprintf (name, sizeof name, "%s%s%s", flag->name, flag->unit ? "=" : "",

@@ -19,9 +19,10 @@ typedef struct flag {
 } flag_t;
 
 typedef struct daemon {
-    const char *name;    /* "txcoord" */
-    const char *summary; /* one line */
-    const char *file;    /* the configuration file if --config is not given */
+    const char *name;       /* "txcoord" */
+    const char *summary;    /* one line */
+    const char *more_usage; /* further lines of the usage; may be NULL */
+    const char *file;       /* the configuration file if --config is not given */
     const config_key_t *keys;
     const crash_set_t *points;
     const flag_t *flags; /* may be NULL */

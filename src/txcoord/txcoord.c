@@ -6,10 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "listen/resources.h"
 #include "daemon/notify.h"
+#include "daemon/program.h"
 #include "daemon/report.h"
 #include "daemon/system.h"
 #include "net/endpoint.h"
@@ -205,8 +207,27 @@ static int s_run (coord_t *self, bool init, const char *force)
     return rc;
 }
 
+/* `txcoord dev` is a program of its own, because it loads the drivers of databases. */
+static int s_run_dev (char **argv)
+{
+    char *program = program_find ("txcoord-dev");
+    if (!program) {
+        fputs ("txcoord: the program txcoord-dev is missing: install it beside txcoord (Debian: "
+               "txcoord-tools)\n",
+               stderr);
+        return EXIT_FAILURE;
+    }
+    argv[0] = program;
+    execv (program, argv);
+    fprintf (stderr, "txcoord: cannot run %s: %s\n", program, strerror (errno));
+    free (program);
+    return EXIT_FAILURE;
+}
+
 int main (int argc, char **argv)
 {
+    if (argc > 1 && strcmp (argv[1], "dev") == 0)
+        return s_run_dev (argv + 1);
     bool init = false;
     const char *force = NULL;
     const flag_t flags[] = {
@@ -216,6 +237,7 @@ int main (int argc, char **argv)
     const daemon_t daemon = {
         .name = "txcoord",
         .summary = "coordinator of distributed transactions",
+        .more_usage = "       txcoord dev URL...     try txcoord on your databases; see txcoord dev --help\n",
         .file = SYSCONF_DIR "/txcoord.cfg",
         .keys = coord_keys,
         .points = coord_crash_points,

@@ -404,6 +404,10 @@ typedef struct txc_rm_setup {
     const char *recovery, *account, *app;
     const char *schemas, *kill_procedure;
     bool no_grants, dry_run;
+    /* The request comes from `txcoord dev`, which owns the agent's accounts.  Existing accounts also get the
+     * passwords that `login` returns, the work account may use tables that are created later, and the
+     * administrator may enlist its own connections. */
+    bool is_development;
 
     void *arg;
     /* Names an account of the agent.  If is_new, the plugin will create it with the password that this

@@ -40,7 +40,7 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.parametrize("program", ["txcoord", "txagent", "txgate", "txctl", "txsql"])
+@pytest.mark.parametrize("program", ["txcoord", "txcoord-dev", "txagent", "txgate", "txctl", "txsql"])
 def test_a_program_loads_only_libraries_of_the_release(release, loaded, program):
     files = loaded(release / "bin" / program, "--version")
     assert any("libzmq" in file for file in files)

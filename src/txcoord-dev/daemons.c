@@ -1,0 +1,207 @@
+/*
+ * daemons.c - starts the coordinator, the agent and txgate, and checks them.
+ */
+#include "config.h"
+
+#include <netinet/in.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <txcoord/txc_rm.h>
+
+#include "daemon/program.h"
+#include "daemon/system.h"
+#include "tools/admin.h"
+#include "tools/cluster.h"
+#include "txcoord-dev/dev.h"
+
+enum {
+    USUAL_PORT = 7480,
+    PORT_TRIES = 5,
+    ASK_MS = 5000,
+    PROGRESS_MS = 2000, /* after this time, the user is told what the start waits for */
+    ERROR_MS = 30000    /* an error that lasts so long ends the start */
+};
+
+/* --- finding the programs ------------------------------------------------------------------- */
+
+/* Takes over a path that may be NULL. */
+static const char *s_keep (char *path)
+{
+    const char *kept = path ? text_of ("%s", path) : NULL;
+    free (path);
+    return kept;
+}
+
+static const char *s_program (const char *name)
+{
+    const char *path = s_keep (program_find (name));
+    if (!path)
+        dev_fail (DEV_FAILED, "the program %s is missing: install it beside txcoord", name);
+    return path;
+}
+
+void daemons_find (instance_t *self)
+{
+    s_program ("txcoord");
+    s_program ("txagent");
+    s_program ("txctl");
+    const char *build = s_keep (program_neighbour ("../../plugins"));
+    if (build && s_keep (program_neighbour ("../../config.status")))
+        self->plugins = text_of ("%s/pgsql/.libs:%s/mysql/.libs", build, build);
+}
+
+/* --- starting ------------------------------------------------------------------------------- */
+
+static const char *s_log (const instance_t *self, const char *name)
+{
+    return text_of ("%s/%s.log", self->shown, name);
+}
+
+static void s_start (const instance_t *self, const char *name)
+{
+    const char *argv[] = {s_program (name), "--config", directory_path (self, text_of ("%s.cfg", name)),
+                          NULL};
+    if (!children_start (name, s_log (self, name), argv))
+        children_fail_start();
+}
+
+/* Returns a port that is free now, or 0. */
+static unsigned s_free_port (void)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl (INADDR_LOOPBACK)};
+    socklen_t size = sizeof address;
+    int fd = socket (AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool is_bound = bind (fd, (struct sockaddr *) &address, size) == 0 &&
+                    getsockname (fd, (struct sockaddr *) &address, &size) == 0;
+    close (fd);
+    return is_bound ? ntohs (address.sin_port) : 0;
+}
+
+/* txgate ends if its port is in use.  Another process can also take a free port before txgate does. */
+static void s_start_gate (instance_t *self)
+{
+    const char *program = s_keep (program_find ("txgate"));
+    if (!program)
+        return;
+    for (int i = 0; i < PORT_TRIES; i++) {
+        self->port = i == 0 ? USUAL_PORT : s_free_port();
+        const char *argv[] = {program,
+                              text_of ("--listen=127.0.0.1:%u", self->port),
+                              text_of ("--coordinator=%s", self->endpoint),
+                              text_of ("--keyring=%s", directory_path (self, "keyring")),
+                              "--local-console",
+                              NULL};
+        if (children_start ("txgate", s_log (self, "txgate"), argv))
+            return;
+    }
+    children_fail_start();
+}
+
+/* --- waiting for the databases -------------------------------------------------------------- */
+
+/* Returns the coordinator's answer, which the caller releases, or NULL. */
+static json_t *s_ask (const instance_t *self, const char *command)
+{
+    errinfo_t error;
+    json_t *request = json_pack ("{s:s, s:s}", "command", command, "agent", AGENT_NAME);
+    json_t *answer = tool_admin_ask (self->endpoint, request, ASK_MS, &error);
+    json_decref (request);
+    return answer;
+}
+
+/* True if the coordinator lets applications use the database.  Otherwise `error` is what the agent reports,
+ * or "" while the agent is still starting. */
+static bool s_is_served (const instance_t *self, const database_t *database, char error[TEXT_MAX + 1])
+{
+    json_t *status = s_ask (self, "status");
+    const json_t *rm = cluster_find_rm (status, database->name);
+    bool is_served = tool_admin_bool (rm, "up") && cluster_has_standing (rm, "accepted");
+    bool is_registered = *tool_admin_text (rm, "endpoint") != '\0';
+    snprintf (error, TEXT_MAX + 1, "%s", is_registered ? tool_admin_text (rm, "error") : "");
+    json_decref (status);
+    return is_served;
+}
+
+/* For an agent that runs, agent-forget releases only the databases that it no longer has. */
+static void s_release_forgotten (const instance_t *self)
+{
+    json_t *status = s_ask (self, "status");
+    if (json_array_size (tool_admin_list (status, "rms")) > self->n_databases)
+        json_decref (s_ask (self, "agent-forget"));
+    json_decref (status);
+}
+
+/* Debian's PostgreSQL lets only system users log in on its Unix socket, so waiting would not help. */
+static void s_refuse_peer_authentication (const database_t *database, const char *why)
+{
+    if (strstr (why, "Peer authentication failed"))
+        dev_fail (
+            DEV_FAILED,
+            "%s: PostgreSQL accepts no passwords on its Unix socket.\n"
+            "Write this line at the top of pg_hba.conf, reload PostgreSQL, and start txcoord dev again:\n"
+            "  local all %s,%s scram-sha-256",
+            database->name, database->accounts[TXC_RM_WORK], database->accounts[TXC_RM_RECOVERY]);
+}
+
+/* A database of an earlier start may be gone for good, so its errors do not stop the start. */
+static void s_await (const instance_t *self, const database_t *database)
+{
+    char why[TEXT_MAX + 1];
+    uint64_t began_ms = clock_ms(), fine_ms = began_ms;
+    bool has_told = false;
+    while (!s_is_served (self, database, why)) {
+        uint64_t now_ms = clock_ms();
+        fine_ms = *why ? fine_ms : now_ms;
+        s_refuse_peer_authentication (database, why);
+        if (!database->url && now_ms - fine_ms > PROGRESS_MS)
+            return;
+        if (now_ms - fine_ms > ERROR_MS)
+            dev_fail (DEV_FAILED, "the agent cannot serve %s: %s", database->name, why);
+        if (!has_told && now_ms - began_ms > PROGRESS_MS) {
+            dev_say ("waiting for %s: %s", database->name,
+                     *why ? why : text_of ("see %s", s_log (self, "txagent")));
+            has_told = true;
+        }
+        children_watch();
+    }
+}
+
+/* The daemons stop in the opposite order.  So the agent still runs while the coordinator finishes its
+ * transactions. */
+void daemons_start (instance_t *self)
+{
+    children_begin (self->daemons_fd);
+    s_start (self, "txagent");
+    s_start (self, "txcoord");
+    s_start_gate (self);
+    for (size_t i = 0; i < self->n_databases; i++)
+        s_await (self, &self->databases[i]);
+    s_release_forgotten (self);
+}
+
+/* --- txctl doctor --------------------------------------------------------------------------- */
+
+void daemons_examine (const instance_t *self)
+{
+    const char *argv[] = {s_program ("txctl"), "--coordinator", self->endpoint, "--json", "doctor", NULL};
+    json_t *report = children_ask (argv), *check;
+    size_t index, n_problems = 0;
+    json_array_foreach (tool_admin_list (report, "checks"), index, check)
+    {
+        const char *result = tool_admin_text (check, "result");
+        if (strcmp (result, "warning") != 0 && strcmp (result, "failed") != 0)
+            continue;
+        printf ("%s%s: %s: %s\n", n_problems++ ? "" : "\n", result, tool_admin_text (check, "subject"),
+                tool_admin_text (check, "text"));
+        printf ("  consequence: %s\n  remedy: %s\n", tool_admin_text (check, "consequence"),
+                tool_admin_text (check, "remedy"));
+    }
+    if (!report)
+        dev_say ("txctl doctor could not check the databases");
+    else if (n_problems == 0)
+        puts ("\ntxctl doctor has found no problem.");
+    json_decref (report);
+}

@@ -1,0 +1,410 @@
+/*
+ * databases.c - sets the databases up, and remembers them.
+ *
+ * The plugins parse the URLs, and tell with their settings where a URL leads.  The directory keeps these
+ * settings, but not the URL, which can have the administrator's password.
+ *
+ * A crash can leave prepared branches in any database.  So a database stays in service even if a later
+ * command line leaves it out, and its name is never given to another database.
+ */
+#include "config.h"
+
+#include <ctype.h>
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/id.h"
+#include "plugin/module.h"
+#include "tools/admin.h"
+#include "txcoord-dev/dev.h"
+
+static bool s_is_postgresql (const database_t *database)
+{
+    return strcmp (database->plugin, "pgsql") == 0;
+}
+
+static database_t *s_append (instance_t *self)
+{
+    if (self->n_databases == RMS_MAX)
+        dev_fail (DEV_USAGE, "an agent serves at most %d databases", RMS_MAX);
+    return &self->databases[self->n_databases++];
+}
+
+/* --- arguments ------------------------------------------------------------------------------ */
+
+/* A parser would take the rest of a password with @, / or ? for a host or a database, and show it in an
+ * error. address: the URL behind "://". */
+static bool s_is_ambiguous (const char *address)
+{
+    const char *last = strrchr (address, '@');
+    return last && last != address + strcspn (address, "@/?");
+}
+
+/* A message must not repeat the argument, which can have a password. */
+void databases_add (instance_t *self, const char *argument)
+{
+    database_t *database = s_append (self);
+    size_t number = self->n_databases, name_size = strcspn (argument, "=:");
+    if (argument[name_size] == '=' && strstr (argument, "://")) {
+        database->name = text_of ("%.*s", (int) name_size, argument);
+        argument += name_size + 1;
+        if (!name_is_valid (database->name))
+            dev_fail (DEV_USAGE, "the NAME of database %zu must have 1 to %d characters of a-z, 0-9, _ and -",
+                      number, RM_NAME_MAX);
+    }
+    const char *address = strstr (argument, "://"), *driver = argument + strcspn (argument, "+:");
+    const char *scheme = text_of ("%.*s", (int) (driver - argument), argument);
+    if (address && (strcmp (scheme, "postgresql") == 0 || strcmp (scheme, "postgres") == 0)) {
+        database->plugin = "pgsql";
+        database->driver =
+            strstr (driver, "+psycopg:") == driver ? "postgresql+psycopg" : "postgresql+psycopg2";
+    } else if (address && (strcmp (scheme, "mysql") == 0 || strcmp (scheme, "mariadb") == 0)) {
+        database->plugin = "mysql";
+        database->driver = strstr (driver, "+mysqldb:") == driver ? "mysql+mysqldb" : "mysql+pymysql";
+    } else
+        dev_fail (
+            DEV_USAGE,
+            "the URL of database %zu must begin with postgresql://, postgres://, mysql:// or mariadb://",
+            number);
+    if (s_is_ambiguous (address + strlen ("://")))
+        dev_fail (
+            DEV_USAGE,
+            "the URL of database %zu is ambiguous: in a name, a password or a parameter, write @ as %%40, "
+            "/ as %%2F and ? as %%3F",
+            number);
+    database->url = text_of ("%s%s", scheme, address);
+}
+
+/* --- where a database is -------------------------------------------------------------------- */
+
+/* Returns the settings as the options of the database's driver, which the caller releases.  The plugin pgsql
+ * has them all in one setting: pairs KEY=VALUE between blanks, with a backslash before special characters. */
+static json_t *s_options (const database_t *database)
+{
+    if (!s_is_postgresql (database))
+        return json_incref (database->settings);
+    json_t *options = json_object();
+    char *from = text_of ("%s", tool_admin_text (database->settings, "conninfo"));
+    for (char *equals; (equals = strchr (from, '='));) {
+        const char *key = from, *value = equals + 1;
+        char *to = equals + 1;
+        *equals = '\0';
+        for (from = to; *from && *from != ' '; *to++ = *from++)
+            from += from[0] == '\\' && from[1];
+        from += *from == ' ';
+        json_object_set_new (options, key, json_stringn (value, (size_t) (to - value)));
+    }
+    return options;
+}
+
+static const char *s_option (const database_t *database, const char *key, const char *fallback)
+{
+    json_t *options = s_options (database);
+    const char *value =
+        *tool_admin_text (options, key) ? text_of ("%s", tool_admin_text (options, key)) : fallback;
+    json_decref (options);
+    return value;
+}
+
+static const char *s_own_name (const database_t *database)
+{
+    return s_option (database, s_is_postgresql (database) ? "dbname" : "database", "");
+}
+
+/* Two URLs of one database must give the same text, also if only one of them has the default port. */
+const char *database_describe (const database_t *database)
+{
+    bool is_postgresql = s_is_postgresql (database);
+    const char *usual_port = is_postgresql ? "5432" : "3306", *port = s_option (database, "port", usual_port);
+    const char *host =
+        s_option (database, "socket",
+                  s_option (database, "hostaddr", s_option (database, "host", "the default socket")));
+    return text_of ("%s, %s at %s%s", is_postgresql ? "PostgreSQL" : "MariaDB or MySQL",
+                    s_own_name (database), strcmp (host, "localhost") == 0 ? "127.0.0.1" : host,
+                    strcmp (port, usual_port) == 0 ? "" : text_of (" port %s", port));
+}
+
+static const char *s_parameter (const database_t *database, const char *name, const char *key)
+{
+    const char *value = s_option (database, key, NULL);
+    return value ? text_of ("&%s=%s", name, text_for_url (value)) : "";
+}
+
+/* Returns SQLAlchemy's URL for the work account.  With it, the example needs none of the user's passwords. */
+static const char *s_example_url (const database_t *database)
+{
+    const char *key, *server = "", *parameters = "";
+    if (s_is_postgresql (database)) {
+        json_t *options = s_options (database), *value;
+        json_object_foreach (options, key, value)
+        {
+            if (strcmp (key, "user") != 0 && strcmp (key, "dbname") != 0)
+                parameters = text_of ("%s%s", parameters, s_parameter (database, key, key));
+        }
+        json_decref (options);
+    } else {
+        const char *host = s_option (database, "host", "localhost");
+        server =
+            text_of (strchr (host, ':') ? "[%s]:%s" : "%s:%s", host, s_option (database, "port", "3306"));
+        parameters = text_of ("%s%s", s_parameter (database, "unix_socket", "socket"),
+                              s_parameter (database, "ssl_ca", "ssl_ca"));
+    }
+    const char *own_name = s_is_postgresql (database) ? "dbname" : "database";
+    return text_of ("%s://%s:%s@%s/?%s%s", database->driver, database->accounts[TXC_RM_WORK],
+                    database->passwords[TXC_RM_WORK], server,
+                    s_parameter (database, own_name, own_name) + strlen ("&"), parameters);
+}
+
+/* --- the plugin's setup --------------------------------------------------------------------- */
+
+typedef struct run {
+    database_t *database;
+    const char *sql;   /* of a dry run */
+    const char *tasks; /* lines for the user */
+    bool has_new_account;
+} run_t;
+
+static const char *s_login (void *arg, txc_rm_account_t account, const char *user, bool is_new,
+                            txc_rm_error_t *error)
+{
+    run_t *run = arg;
+    (void) user, (void) error;
+    ASSERT (account == TXC_RM_WORK || account == TXC_RM_RECOVERY);
+    run->has_new_account |= is_new;
+    return run->database->passwords[account];
+}
+
+static void s_say (void *arg, txc_rm_say_t kind, const char *text)
+{
+    run_t *run = arg;
+    if (kind == TXC_RM_SAY_SQL)
+        run->sql = text_of ("%s%s\n", run->sql, text);
+    else if (kind == TXC_RM_SAY_TASK)
+        run->tasks = text_of ("%s\n%s", run->tasks, text);
+}
+
+static void s_setting (void *arg, const char *key, const char *value)
+{
+    run_t *run = arg;
+    bool is_writable =
+        !(strchr (value, '"') && strchr (value, '\'')) && !strpbrk (value, "\r\n") && !strstr (value, "${");
+    if (!is_writable || json_object_set_new (run->database->settings, key, json_string (value)) != 0)
+        dev_fail (DEV_FAILED, "a configuration file cannot hold the %s of a URL: it has unusual characters",
+                  key);
+}
+
+static const char *s_label (const instance_t *self, const database_t *database)
+{
+    size_t number = (size_t) (database - self->databases) + 1;
+    return database->name ? database->name
+                          : text_of ("database %zu (%s)", number,
+                                     s_is_postgresql (database) ? "PostgreSQL" : "MariaDB or MySQL");
+}
+
+static bool s_ask_password (const instance_t *self, database_t *database)
+{
+    if (database->password || !isatty (STDIN_FILENO))
+        return false;
+    char *password = getpass (text_of ("Password for %s: ", s_label (self, database)));
+    if (!password)
+        return false;
+    database->password = text_of ("%s", password);
+    explicit_bzero (password, strlen (password));
+    return true;
+}
+
+/* The plugin is never unloaded, because drivers register handlers for the end of the process. */
+static run_t s_run_setup (const instance_t *self, database_t *database, bool dry_run)
+{
+    module_t module = {0};
+    errinfo_t problem;
+    if (module_load (&module, self->plugins, database->plugin, &problem) != TXC_OK)
+        dev_fail (DEV_FAILED, "%s", problem.text);
+    for (;;) {
+        run_t run = {.database = database, .sql = "", .tasks = ""};
+        txc_rm_setup_t request = {.url = database->url,
+                                  .password = database->password,
+                                  .work = database->accounts[TXC_RM_WORK],
+                                  .dry_run = dry_run,
+                                  .is_development = true,
+                                  .arg = &run,
+                                  .login = s_login,
+                                  .say = s_say,
+                                  .setting = s_setting};
+        txc_rm_error_t error = {0};
+        if (module.plugin->setup (&request, &error) == TXC_RM_OK)
+            return run;
+        if (error.code != TXC_EPERM || !s_ask_password (self, database))
+            dev_fail (DEV_FAILED, "%s: %s%s", s_label (self, database), error.text, run.tasks);
+    }
+}
+
+/* --- what the directory remembers ----------------------------------------------------------- */
+
+static const char *s_file (const char *name, const char *extension)
+{
+    return text_of ("databases/%s.%s", name, extension);
+}
+
+/* False: no earlier start has served a database with this name. */
+static bool s_recall (const instance_t *self, const char *name, database_t *database)
+{
+    const char *path = directory_path (self, s_file (name, "json")), *plugin, *driver;
+    if (access (path, F_OK) != 0)
+        return false;
+    json_t *settings, *all = json_load_file (path, 0, NULL);
+    if (json_unpack (all, "{s:s, s:s, s:O}", "plugin", &plugin, "driver", &driver, "settings", &settings) !=
+        0)
+        dev_fail (DEV_FAILED, "%s is damaged: delete it, and give the URL of %s again", path, name);
+    *database = (database_t){.name = name,
+                             .plugin = text_of ("%s", plugin),
+                             .driver = text_of ("%s", driver),
+                             .settings = settings};
+    json_decref (all);
+    directory_load_logins (self, database);
+    return true;
+}
+
+static void s_remember (const instance_t *self, const database_t *database)
+{
+    json_t *all = json_pack ("{s:s, s:s, s:O}", "plugin", database->plugin, "driver", database->driver,
+                             "settings", database->settings);
+    char *text = json_dumps (all, JSON_INDENT (2));
+    ASSERT (text);
+    directory_write (self, s_file (database->name, "url"), s_example_url (database));
+    directory_write (self, s_file (database->name, "json"), text_of ("%s\n", text));
+    free (text);
+    json_decref (all);
+}
+
+static database_t *s_find (instance_t *self, const char *name)
+{
+    for (size_t i = 0; i < self->n_databases; i++)
+        if (self->databases[i].name && strcmp (self->databases[i].name, name) == 0)
+            return &self->databases[i];
+    return NULL;
+}
+
+static void s_add_remembered (instance_t *self)
+{
+    struct dirent **files;
+    int n_files = scandir (directory_path (self, "databases"), &files, NULL, alphasort);
+    if (n_files < 0)
+        dev_fail (DEV_FAILED, "cannot read %s/databases: %s", self->shown, strerror (errno));
+    for (int i = 0; i < n_files; i++) {
+        database_t database;
+        const char *name = text_of ("%.*s", (int) strcspn (files[i]->d_name, "."), files[i]->d_name);
+        if (name_is_valid (name) && !s_find (self, name) && s_recall (self, name, &database))
+            *s_append (self) = database;
+        free (files[i]);
+    }
+    free (files);
+}
+
+/* --- the steps ------------------------------------------------------------------------------ */
+
+/* The accounts depend on the name, so this dry run has placeholders for them. */
+static const char *s_default_name (const instance_t *self, database_t *database)
+{
+    database->accounts[TXC_RM_WORK] = "txdev";
+    database->passwords[TXC_RM_WORK] = database->passwords[TXC_RM_RECOVERY] = "";
+    s_run_setup (self, database, true);
+    char *name = text_of ("%.*s", RM_NAME_MAX, s_own_name (database));
+    for (char *at = name; *at; at++)
+        *at = isalnum ((unsigned char) *at) || *at == '-' ? (char) tolower (*at) : '_';
+    return name;
+}
+
+/* Finds out with a dry run where the URL leads, and whether the user must be asked. */
+static void s_inspect (instance_t *self, database_t *database)
+{
+    database->settings = json_object();
+    if (!database->name)
+        database->name = s_default_name (self, database);
+    for (const database_t *other = self->databases; other < database; other++)
+        if (strcmp (other->name, database->name) == 0)
+            dev_fail (DEV_USAGE,
+                      "two databases are named %s: give them different names, as in %s1=URL %s2=URL",
+                      database->name, database->name, database->name);
+    directory_load_logins (self, database);
+    run_t run = s_run_setup (self, database, true);
+    database_t earlier = {0};
+    bool is_known = s_recall (self, database->name, &earlier);
+    const char *place = database_describe (database),
+               *earlier_place = is_known ? database_describe (&earlier) : place;
+    json_decref (earlier.settings);
+    if (strcmp (place, earlier_place) != 0)
+        dev_fail (DEV_FAILED,
+                  "the name %s belongs to another database, which may have unfinished transactions.\n"
+                  "  before: %s\n"
+                  "  now:    %s\n"
+                  "Choose another name (NAME=URL), or another --directory. If the database has moved, or is "
+                  "gone for good:\n"
+                  "  rm %s",
+                  database->name, earlier_place, place,
+                  text_for_shell (text_of ("%s/%s", self->shown, s_file (database->name, "json"))));
+    database->needs_consent = !is_known || run.has_new_account;
+    if (database->needs_consent)
+        directory_write (self, s_file (database->name, "sql"), run.sql);
+}
+
+/* Returns false if no database is new. */
+static bool s_print_plan (const instance_t *self)
+{
+    bool is_first = true;
+    for (size_t i = 0; i < self->n_databases; i++) {
+        const database_t *database = &self->databases[i];
+        if (!database->needs_consent)
+            continue;
+        printf ("%s  %s: %s (account %s)\n", is_first ? "txcoord must set up:\n" : "", database->name,
+                database_describe (database), database->accounts[TXC_RM_WORK]);
+        is_first = false;
+    }
+    if (is_first)
+        return false;
+    printf ("Each database gets:\n"
+            "  - three small tables of txcoord, and the routines that write to them;\n"
+            "  - its account, which may read and change your tables;\n"
+            "  - a second account (..._recovery), which finishes transactions after a crash and may end "
+            "sessions.\n"
+            "    In PostgreSQL it has the rights of the URL's account, so it can be a superuser.\n"
+            "Your data is not changed. The SQL is in %s/databases/NAME.sql.\n",
+            self->shown);
+    return true;
+}
+
+static void s_ask_consent (void)
+{
+    char answer[16];
+    if (!isatty (STDIN_FILENO))
+        dev_fail (DEV_FAILED, "nothing was changed: to agree without a terminal, add --yes");
+    fputs ("Set these databases up? [y/N] ", stderr);
+    if (!fgets (answer, sizeof answer, stdin) ||
+        (strcasecmp (answer, "y\n") != 0 && strcasecmp (answer, "yes\n") != 0))
+        dev_fail (DEV_FAILED, "nothing was changed");
+}
+
+/* The setup runs at each start, because developers often drop a database and create it again. */
+void databases_prepare (instance_t *self)
+{
+    if (mkdirat (self->directory_fd, "databases", 0700) != 0 && errno != EEXIST)
+        dev_fail (DEV_FAILED, "cannot create %s/databases: %s", self->shown, strerror (errno));
+    for (size_t i = 0; i < self->n_databases; i++)
+        s_inspect (self, &self->databases[i]);
+    if (s_print_plan (self) && !self->yes)
+        s_ask_consent();
+    for (size_t i = 0; i < self->n_databases; i++) {
+        database_t *database = &self->databases[i];
+        run_t run = s_run_setup (self, database, false);
+        if (*run.tasks)
+            dev_say ("%s is set up, but note:%s", database->name, run.tasks);
+        s_remember (self, database);
+    }
+    s_add_remembered (self);
+}

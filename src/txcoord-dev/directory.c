@@ -1,0 +1,306 @@
+/*
+ * directory.c - the directory with all state.  txcoord-dev(1) lists its files.
+ */
+#include "config.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <txcoord/txc_rm.h>
+
+#include "base/id.h"
+#include "daemon/system.h"
+#include "secret/secret.h"
+#include "txcoord-dev/dev.h"
+#include "tools/admin.h"
+
+enum {
+    CONNECTIONS = 16, /* so that several databases fit into PostgreSQL's default of 100 connections */
+    LINE_SIZE = 256
+};
+
+static const char s_agent_socket[] = "agent.socket", s_daemons_lock[] = "txcoord-dev.lock";
+
+/* --- files ---------------------------------------------------------------------------------- */
+
+static _Noreturn void s_fail (const char *verb, const char *path)
+{
+    dev_fail (DEV_FAILED, "cannot %s %s: %s", verb, path, strerror (errno));
+}
+
+const char *directory_path (const instance_t *self, const char *name)
+{
+    return text_of ("%s/%s", self->directory, name);
+}
+
+static void s_sync_parent (const char *path)
+{
+    const char *parent = text_of ("%.*s/", (int) (strrchr (path, '/') - path), path);
+    int fd = open (parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0 || fsync (fd) != 0)
+        s_fail ("fsync", parent);
+    close (fd);
+}
+
+void directory_write (const instance_t *self, const char *name, const char *text)
+{
+    const char *path = directory_path (self, name), *draft = text_of ("%s.new", path);
+    int fd = open (draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0 || dprintf (fd, "%s", text) < 0 || fsync (fd) != 0 || rename (draft, path) != 0)
+        s_fail ("write", path);
+    close (fd);
+    s_sync_parent (path);
+}
+
+/* Returns the line in a file.  A file that does not exist yet gets the line `first`. */
+static const char *s_keep (const instance_t *self, const char *name, const char *first)
+{
+    char line[LINE_SIZE];
+    const char *path = directory_path (self, name);
+    if (access (path, F_OK) != 0)
+        directory_write (self, name, text_of ("%s\n", first));
+    const char *why = secret_read_line (path, line, sizeof line);
+    if (why)
+        dev_fail (DEV_FAILED, "cannot read %s: %s", path, why);
+    return text_of ("%s", line);
+}
+
+/* --- opening -------------------------------------------------------------------------------- */
+
+static bool s_is_empty (const char *path)
+{
+    DIR *directory = opendir (path);
+    if (!directory)
+        s_fail ("read", path);
+    size_t n_entries = 0;
+    while (readdir (directory))
+        n_entries++;
+    closedir (directory);
+    return n_entries <= 2; /* "." and ".." */
+}
+
+static void s_claim (instance_t *self)
+{
+    char absolute[PATH_MAX];
+    struct stat status;
+    if (mkdir (self->shown, 0700) != 0 && errno != EEXIST)
+        s_fail ("create the directory", self->shown);
+    self->directory_fd = open (self->shown, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (self->directory_fd < 0 || fstat (self->directory_fd, &status) != 0 ||
+        !realpath (self->shown, absolute))
+        s_fail ("open the directory", self->shown);
+    self->directory = text_of ("%s", absolute);
+    if (status.st_uid != geteuid())
+        dev_fail (DEV_FAILED, "%s belongs to another user: choose another --directory", absolute);
+    if (strpbrk (absolute, "\"\\\n\r\t") || strstr (absolute, "${"))
+        dev_fail (DEV_FAILED, "a configuration file cannot name %s: choose another --directory", absolute);
+    if (flock (self->directory_fd, LOCK_EX | LOCK_NB) != 0) {
+        if (errno != EWOULDBLOCK)
+            s_fail ("lock", absolute);
+        dev_fail (DEV_FAILED,
+                  "another txcoord dev already runs in %s: stop it, or choose another --directory", absolute);
+    }
+    if (access (directory_path (self, s_daemons_lock), F_OK) != 0 && !s_is_empty (absolute))
+        dev_fail (DEV_FAILED, "%s has other files: give --directory a new or empty directory", absolute);
+    if (fchmod (self->directory_fd, 0700) != 0)
+        s_fail ("change the mode of", absolute);
+}
+
+/* The daemons inherit this lock.  After a kill -9 of their parent, they can take a moment longer to end. */
+static void s_await_earlier_daemons (instance_t *self)
+{
+    const char *path = directory_path (self, s_daemons_lock);
+    self->daemons_fd = open (path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (self->daemons_fd < 0)
+        s_fail ("open", path);
+    if (flock (self->daemons_fd, LOCK_EX | LOCK_NB) == 0)
+        return;
+    dev_say ("waiting for the daemons of the last start to end ...");
+    if (flock (self->daemons_fd, LOCK_EX) != 0)
+        s_fail ("lock", path);
+}
+
+/* Returns a number that depends only on the machine, the path and the name.  So a directory that was deleted
+ * and is made again gets the same accounts, which may finish the branches that were left prepared. */
+static uint32_t s_digest (const instance_t *self, const char *name)
+{
+    char host[HOST_NAME_MAX + 1] = "";
+    gethostname (host, sizeof host - 1);
+    const char *place = text_of ("%s:%s:%s", host, self->directory, name);
+    return (uint32_t) (digest64 (0, place, strlen (place)) >> 32);
+}
+
+/* The path of a Unix socket has at most 107 bytes, and an endpoint has no commas or blanks. */
+static bool s_can_hold_sockets (const char *directory)
+{
+    size_t size = strlen (directory) + strlen ("/") + sizeof s_agent_socket;
+    return size <= sizeof ((struct sockaddr_un *) NULL)->sun_path && !strpbrk (directory, ", ");
+}
+
+static const char *s_spare_directory (const instance_t *self)
+{
+    const char *name = text_of ("txcoord-dev.%u.%08" PRIx32, (unsigned) geteuid(), s_digest (self, ""));
+    const char *runtime = getenv ("XDG_RUNTIME_DIR");
+    const char *path = runtime && *runtime == '/' ? text_of ("%s/%s", runtime, name) : NULL;
+    return path && s_can_hold_sockets (path) && access (runtime, W_OK) == 0 ? path
+                                                                            : text_of ("/tmp/%s", name);
+}
+
+static void s_choose_endpoints (instance_t *self)
+{
+    const char *sockets = self->directory;
+    if (!s_can_hold_sockets (sockets)) {
+        struct stat status;
+        sockets = s_spare_directory (self);
+        if ((mkdir (sockets, 0700) != 0 && errno != EEXIST) || lstat (sockets, &status) != 0)
+            s_fail ("create the directory", sockets);
+        if (!S_ISDIR (status.st_mode) || status.st_uid != geteuid() || (status.st_mode & 077))
+            dev_fail (DEV_FAILED,
+                      "%s is not your private directory: remove it, or choose a shorter --directory",
+                      sockets);
+    }
+    self->endpoint = text_of ("ipc://%s/socket", sockets);
+    self->agent_endpoint = text_of ("ipc://%s/%s", sockets, s_agent_socket);
+}
+
+/* The first letters satisfy servers that demand each class of characters. */
+static const char *s_new_password (void)
+{
+    return text_of ("Tx1-%016" PRIx64 "%016" PRIx64, random64(), random64());
+}
+
+void directory_load_logins (const instance_t *self, database_t *database)
+{
+    const char *stem = text_of ("databases/%s", database->name);
+    const char *account = s_keep (self, text_of ("%s.account", stem),
+                                  text_of ("txdev_%08" PRIx32, s_digest (self, database->name)));
+    database->accounts[TXC_RM_WORK] = account;
+    database->accounts[TXC_RM_RECOVERY] = text_of ("%s_recovery", account);
+    database->passwords[TXC_RM_WORK] = s_keep (self, text_of ("%s.password", stem), s_new_password());
+    database->passwords[TXC_RM_RECOVERY] =
+        s_keep (self, text_of ("%s.recovery-password", stem), s_new_password());
+}
+
+static void s_load_key (instance_t *self)
+{
+    errinfo_t error;
+    const char *key = directory_path (self, "http.key");
+    int rc = access (key, F_OK) == 0 ? key_load (key, &self->key, &error)
+                                     : key_create (key, "client dev", &self->key, &error);
+    if (rc != TXC_OK)
+        dev_fail (DEV_FAILED, "%s; delete the file to get a new key", error.text);
+}
+
+void directory_open (instance_t *self)
+{
+    s_claim (self);
+    s_await_earlier_daemons (self);
+    directory_write (self, ".gitignore", "*\n");
+    s_load_key (self);
+    s_choose_endpoints (self);
+}
+
+bool directory_is_deleted (const instance_t *self)
+{
+    struct stat status;
+    return fstat (self->daemons_fd, &status) != 0 || status.st_nlink == 0;
+}
+
+/* The sockets of a deleted directory may already belong to the next instance. */
+void directory_close (const instance_t *self)
+{
+    if (directory_is_deleted (self))
+        return;
+    unlink (self->endpoint + strlen ("ipc://"));
+    unlink (self->agent_endpoint + strlen ("ipc://"));
+    if (!s_can_hold_sockets (self->directory))
+        rmdir (s_spare_directory (self));
+}
+
+/* --- the configuration ---------------------------------------------------------------------- */
+
+static const char s_heading[] = "# txcoord dev writes this file at each start.\n";
+
+static void s_configure_coordinator (const instance_t *self)
+{
+    directory_write (self, "txcoord.cfg",
+                     text_of ("%s"
+                              "coordinator\n"
+                              "    listen = \"%s\"\n"
+                              "    socket_mode = 0600\n"
+                              "    drain_timeout = 3s\n"
+                              "group\n"
+                              "    init = 1\n"
+                              "log\n"
+                              "    directory = \"%s/log\"\n"
+                              "    segment_size = 4M\n",
+                              s_heading, self->endpoint, self->directory));
+}
+
+static const char *s_section (const instance_t *self, const database_t *database)
+{
+    const char *key, *text = text_of ("    %s\n        plugin = %s\n", database->name, database->plugin);
+    json_t *setting;
+    json_object_foreach (database->settings, key, setting)
+    {
+        const char *value = tool_admin_text (database->settings, key),
+                   *quote = strchr (value, '"') ? "'" : "\"";
+        text = text_of ("%s        %s = %s%s%s\n", text, key, quote, value, quote);
+    }
+    const char *stem = text_of ("%s/databases/%s", self->directory, database->name);
+    /* In MariaDB, the work account has the whole database, and so the tables of the markers, too. */
+    return text_of ("%s"
+                    "        password_file = \"%s.password\"\n"
+                    "        recovery_user = %s\n"
+                    "        recovery_password_file = \"%s.recovery-password\"\n"
+                    "        connections = %d\n"
+                    "        accept = work_account\n",
+                    text, stem, database->accounts[TXC_RM_RECOVERY], stem, CONNECTIONS);
+}
+
+static void s_configure_agent (const instance_t *self)
+{
+    const char *text =
+        text_of ("%s"
+                 "agent\n"
+                 "    name = " AGENT_NAME "\n"
+                 "    listen = \"%s\"\n"
+                 "    socket_mode = 0600\n"
+                 "    coordinator = \"%s\"\n"
+                 "    drain_timeout = 1s\n"
+                 "%s"
+                 "journal\n"
+                 "    directory = \"%s/journal\"\n"
+                 "rm\n",
+                 s_heading, self->agent_endpoint, self->endpoint,
+                 self->plugins ? text_of ("    plugins = \"%s\"\n", self->plugins) : "", self->directory);
+    for (size_t i = 0; i < self->n_databases; i++)
+        text = text_of ("%s%s", text, s_section (self, &self->databases[i]));
+    directory_write (self, "txagent.cfg", text);
+}
+
+static void s_write_keyring (const instance_t *self)
+{
+    const char *names = self->databases[0].name;
+    for (size_t i = 1; i < self->n_databases; i++)
+        names = text_of ("%s,%s", names, self->databases[i].name);
+    directory_write (self, "keyring",
+                     text_of ("%s%s client dev rm=%s names=/\n", s_heading, self->key.public_key, names));
+}
+
+void directory_configure (const instance_t *self)
+{
+    s_configure_coordinator (self);
+    s_configure_agent (self);
+    s_write_keyring (self);
+    directory_write (self, "endpoint", text_of ("%s\n", self->endpoint));
+}

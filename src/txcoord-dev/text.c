@@ -1,0 +1,77 @@
+/*
+ * text.c - messages, and texts that live as long as the program.
+ */
+#include "config.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "txcoord-dev/dev.h"
+
+#define S_PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._"
+
+/* The list keeps the texts reachable, so that a leak checker reports only real leaks. */
+static char **s_texts;
+static size_t s_n_texts;
+
+__attribute__ ((format (printf, 1, 0))) static void s_say (const char *format, va_list args)
+{
+    fflush (stdout);
+    fputs ("txcoord dev: ", stderr);
+    vfprintf (stderr, format, args);
+    fputc ('\n', stderr);
+}
+
+void dev_say (const char *format, ...)
+{
+    va_list args;
+    va_start (args, format);
+    s_say (format, args);
+    va_end (args);
+}
+
+void dev_fail (int status, const char *format, ...)
+{
+    va_list args;
+    va_start (args, format);
+    s_say (format, args);
+    va_end (args);
+    children_stop();
+    exit (status);
+}
+
+char *text_of (const char *format, ...)
+{
+    char *text;
+    va_list args;
+    va_start (args, format);
+    int size = vasprintf (&text, format, args);
+    va_end (args);
+    ASSERT (size >= 0);
+    s_texts = mem_realloc (s_texts, (s_n_texts + 1) * sizeof *s_texts);
+    return s_texts[s_n_texts++] = text;
+}
+
+const char *text_for_url (const char *text)
+{
+    char *encoded = text_of ("%*s", (int) (3 * strlen (text)), ""), *at = encoded;
+    for (; *text; text++)
+        at += strchr (S_PLAIN, *text) ? sprintf (at, "%c", *text)
+                                      : sprintf (at, "%%%02X", (unsigned char) *text);
+    *at = '\0';
+    return encoded;
+}
+
+const char *text_for_shell (const char *text)
+{
+    if (!text[strspn (text, S_PLAIN "/:")])
+        return text;
+    char *quoted = text_of ("%*s", (int) (4 * strlen (text) + 2), ""), *at = stpcpy (quoted, "'");
+    for (; *text; text++)
+        at += *text == '\'' ? sprintf (at, "'\\''") : sprintf (at, "%c", *text);
+    strcpy (at, "'");
+    return quoted;
+}

@@ -1,0 +1,93 @@
+/*
+ * txcoord-dev.c - `txcoord dev`: the command line, and the order of the steps.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "daemon/usage.h"
+#include "txcoord-dev/dev.h"
+
+static const char s_usage[] =
+    "usage: txcoord dev [--directory DIR] [--yes] [NAME=]URL...\n"
+    "\n"
+    "Runs a coordinator, an agent and the console for your databases, until you press Ctrl-C.\n"
+    "\n"
+    "  URL                   a database, with an account that may create accounts:\n"
+    "                          postgresql://USER[:PASSWORD]@HOST[:PORT]/DATABASE   (or postgres://)\n"
+    "                          mysql://USER[:PASSWORD]@HOST[:PORT]/DATABASE        (or mariadb://)\n"
+    "                        later starts need no URLs, because the directory remembers the databases\n"
+    "  NAME                  what programs call this database [DATABASE]\n"
+    "  -d, --directory DIR   where the log and all other state are kept [.txcoord]\n"
+    "  -y, --yes             set new databases up without asking\n"
+    "  -h, --help            print this text\n"
+    "  -V, --version         print the version\n"
+    "\n"
+    "Example:\n"
+    "  txcoord dev postgresql://postgres@127.0.0.1/shop mysql://root@127.0.0.1/billing\n";
+
+static instance_t s_instance = {.shown = ".txcoord"};
+
+static void s_read_command_line (instance_t *self, int argc, char **argv)
+{
+    static const struct option options[] = {{"directory", required_argument, NULL, 'd'},
+                                            {"yes", no_argument, NULL, 'y'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {"version", no_argument, NULL, 'V'},
+                                            {0}};
+    for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:yhV", options)) >= 0;) {
+        if (option == 'd')
+            self->shown = optarg;
+        else if (option == 'y')
+            self->yes = true;
+        else if (option == 'h' || option == 'V') {
+            fputs (option == 'h' ? s_usage : "txcoord dev " PACKAGE_VERSION "\n", stdout);
+            exit (EXIT_SUCCESS);
+        } else
+            exit (DEV_USAGE);
+    }
+    if (!*self->shown || strstr (self->shown, "://"))
+        dev_fail (DEV_USAGE, "--directory needs the name of a directory");
+    for (int i = optind; i < argc; i++) {
+        databases_add (self, argv[i]);
+        explicit_bzero (argv[i], strlen (argv[i])); /* every user can read a command line with ps */
+    }
+}
+
+static void s_close (void)
+{
+    directory_close (&s_instance);
+}
+
+int main (int argc, char **argv)
+{
+    instance_t *self = &s_instance;
+    umask (077); /* the sockets need no keys, and some files have passwords */
+    setvbuf (stdout, NULL, _IOLBF, 0);
+    s_read_command_line (self, argc, argv);
+    if (self->n_databases == 0 && access (text_of ("%s/databases", self->shown), F_OK) != 0) {
+        welcome_without_databases();
+        return DEV_USAGE;
+    }
+    daemons_find (self);
+    directory_open (self);
+    atexit (s_close);
+    databases_prepare (self);
+    if (self->n_databases == 0) {
+        welcome_without_databases();
+        return DEV_USAGE;
+    }
+    directory_configure (self);
+    daemons_start (self);
+    daemons_examine (self);
+    children_read_logs (false); /* the checks have just reported what is still wrong */
+    welcome_print (self);
+    while (!directory_is_deleted (self)) {
+        children_watch();
+        children_read_logs (true);
+    }
+    dev_fail (DEV_FAILED, "%s was deleted, so no new decision could be recovered; stopping", self->shown);
+}

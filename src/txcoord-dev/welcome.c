@@ -1,0 +1,120 @@
+/*
+ * welcome.c - tells the user what to do next.
+ */
+#include "config.h"
+
+#include <glob.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "daemon/program.h"
+#include "txcoord-dev/dev.h"
+
+/* The example leaves out the databases of earlier starts, unless there are no others. */
+static bool s_is_in_example (const instance_t *self, size_t i)
+{
+    return i < self->n_databases && (self->databases[i].url || !self->databases[0].url);
+}
+
+/* A release has a wheel in its directory python. */
+static const char *s_python_package (void)
+{
+    glob_t wheels = {0};
+    char *directory = program_neighbour ("../python");
+    bool has_wheel = directory && glob (text_of ("%s/txcoord-*.whl", directory), 0, NULL, &wheels) == 0;
+    const char *package =
+        has_wheel ? text_for_shell (text_of ("%s", wheels.gl_pathv[0])) : "txcoord (doc/python.md)";
+    globfree (&wheels);
+    free (directory);
+    return package;
+}
+
+static void s_print_packages (const instance_t *self)
+{
+    const char *packages = "sqlalchemy";
+    for (size_t i = 0; s_is_in_example (self, i); i++) {
+        const char *driver = strchr (self->databases[i].driver, '+') + 1;
+        const char *package = strcmp (driver, "psycopg2") == 0  ? "psycopg2-binary"
+                              : strcmp (driver, "mysqldb") == 0 ? "mysqlclient"
+                                                                : driver;
+        if (!strstr (text_of ("%s ", packages), text_of (" %s ", package)))
+            packages = text_of ("%s %s", packages, package);
+    }
+    printf ("  Python     needs %s %s\n\n", packages, s_python_package());
+}
+
+static void s_print_databases (const instance_t *self)
+{
+    for (size_t i = 0; i < self->n_databases; i++) {
+        const database_t *database = &self->databases[i];
+        printf ("  %-9s  %s: %s\n", i == 0 ? "Databases" : "", database->name, database_describe (database));
+        if (!s_is_in_example (self, i))
+            printf ("               (from an earlier start; to forget it, delete %s/databases/%s.json)\n",
+                    self->shown, database->name);
+    }
+}
+
+/* Python's prompt needs the empty line that ends the block.  No path has a quote or a backslash, because
+ * directory_open refuses them. */
+static void s_print_example (const instance_t *self)
+{
+    printf ("Paste this into Python. It runs one transaction in all databases:\n\n"
+            "import txcoord, txcoord.sqlalchemy\n"
+            "from pathlib import Path\n"
+            "from sqlalchemy import create_engine, text\n"
+            "from sqlalchemy.orm import Session\n"
+            "urls = Path(\"%s/databases\")\n"
+            "names = {create_engine((urls / f\"{name}.url\").read_text()): name for name in [",
+            self->directory);
+    for (size_t i = 0; s_is_in_example (self, i); i++)
+        printf ("%s\"%s\"", i ? ", " : "", self->databases[i].name);
+    printf (
+        "]}\n"
+        "with txcoord.Client(\"%s\") as client, Session() as session:\n"
+        "    with txcoord.sqlalchemy.begin(client, session, names):\n"
+        "        for engine, name in names.items():\n"
+        "            rows = session.execute(text(\"SELECT version()\"), bind_arguments={\"bind\": engine})\n"
+        "            print(name, rows.scalar())\n"
+        "    print(\"committed\")\n\n",
+        self->endpoint);
+}
+
+void welcome_print (const instance_t *self)
+{
+    printf ("\ntxcoord is ready.\n\n");
+    s_print_databases (self);
+    printf ("  Endpoint   %s\n", self->endpoint);
+    if (self->port)
+        printf ("  Console    http://127.0.0.1:%u/\n"
+                "  HTTP API   http://127.0.0.1:%u/v1 with the header Authorization: Bearer %s\n",
+                self->port, self->port, self->key.secret_key);
+    else
+        puts ("  Console    none, because txgate is not installed");
+    printf ("  Tools      export TXCOORD=%s    # then txsql, or txctl status\n",
+            text_for_shell (self->endpoint));
+    s_print_packages (self);
+    s_print_example (self);
+    printf ("The state and the logs are in %s. Press Ctrl-C to stop.\n", self->shown);
+}
+
+void welcome_without_databases (void)
+{
+    dev_say (
+        "give the URL of each database, with an account that may create accounts:\n"
+        "\n"
+        "  txcoord dev postgresql://postgres:secret@127.0.0.1/shop mysql://root:secret@127.0.0.1/billing\n"
+        "\n"
+        "If you have no databases at hand, these two containers match that command (podman works, too):\n"
+        "\n"
+        "  docker run -d -p 127.0.0.1:5432:5432 -e POSTGRES_PASSWORD=secret -e POSTGRES_DB=shop \\\n"
+        "      postgres:17 -c max_prepared_transactions=64\n"
+        "  docker run -d -p 127.0.0.1:3306:3306 -e MARIADB_ROOT_PASSWORD=secret -e MARIADB_DATABASE=billing "
+        "\\\n"
+        "      mariadb:10.11\n"
+        "\n"
+        "In txcoord's source tree, this command starts two temporary databases, and prints their URLs:\n"
+        "\n"
+        "  contrib/demo --databases\n"
+        "\n"
+        "txcoord dev --help has the options.");
+}
