@@ -59,6 +59,7 @@ static struct {
     pthread_t thread;
     sem_t stop;
     uint64_t started_ms;
+    pid_t job; /* the program's process group at its start, which the keeper of "lock run" leaves; or 0 */
     pthread_mutex_t mutex; /* for the terminal, and for the following members */
     uint64_t written_ms;   /* when the program wrote last */
     bool is_inside_line;   /* the program has written a part of a line, such as a question */
@@ -89,9 +90,7 @@ static void s_draw (void)
 {
     char line[160], lasts[DURATION_SIZE];
     uint64_t now_ms = clock_ms();
-    pid_t foreground = tcgetpgrp (STDERR_FILENO);
-    /* The keeper of "lock run" has a process group of its own, and draws for its parent. */
-    bool is_foreground = foreground == getpgrp() || foreground == getpgid (getppid());
+    bool is_foreground = tcgetpgrp (STDERR_FILENO) == (s_progress.job ? s_progress.job : getpgrp());
     if (!is_foreground || s_progress.is_inside_line || now_ms - s_progress.written_ms < SILENCE_MS)
         return;
     snprintf (line, sizeof line, "%s ... %s", s_progress.text,
@@ -174,6 +173,7 @@ void tool_progress_yield_to_output (void)
 {
     if (!s_is_capable (STDERR_FILENO))
         return;
+    s_progress.job = getpgrp();
     s_replace_stream (&stdout, isatty (STDOUT_FILENO) ? _IOLBF : _IOFBF);
     s_replace_stream (&stderr, _IONBF);
 }

@@ -25,7 +25,7 @@ const ctl_command_t ctl_commands[] = {
      "failover can lose. Exit status 3: a check has failed, or there is a warning.\n",
      "doctor --accept clocks --timeout 30s"},
     {"list", "", REMOTE, ctl_list, ASKING,
-     "running transactions, and open ones, which hold locks", NULL,
+     "running and open transactions", NULL,
      "list --json"},
     {"show", "GTRID", REMOTE, ctl_show, ASKING,
      "one transaction, and what its branches wait for", NULL,
@@ -121,7 +121,7 @@ const ctl_command_t ctl_commands[] = {
      "to FILE, by default NAME.key.\n",
      "key new client shop --rm bank_pg,bank_my"},
     {"setup", "URL", LOCAL, ctl_setup, "setting the database up",
-     "create an agent's accounts and tables in a database",
+     "create an agent's accounts and tables",
      "URL is postgres://, mariadb:// or mysql://ADMIN@HOST/DATABASE. You can run it\n"
      "again at any time. Exit status: 2 the server refused a statement; 3 done, but\n"
      "something is left to do, such as a restart.\n",

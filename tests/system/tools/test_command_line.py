@@ -147,6 +147,13 @@ def test_progress_is_shown_only_at_a_terminal_and_is_erased():
     assert (status, "\n".join(lines)) == (1, run("txctl", *arguments).stderr)
 
 
+def test_a_background_job_shows_no_progress():
+    child = terminal("bash", "--norc", "-ic", f"{path_of('txctl')} -C {NOBODY} list --timeout 1500ms & wait")
+    text = child.read()
+    child.close()
+    assert "does not answer" in text and "asking" not in text
+
+
 def test_an_irreversible_command_asks_at_a_terminal():
     for answer, message in ("no", "nothing was changed"), ("yes", "does not answer"):
         child = terminal(path_of("txctl"), "-C", NOBODY, "member", "remove", "3", "--timeout", "10ms")
