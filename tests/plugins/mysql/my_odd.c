@@ -95,7 +95,7 @@ static void s_attack (s_killer_t *killer, fx_branch_t *branch, bool prepare)
 }
 
 /* KILL QUERY can hit a one-phase commit at any moment. Unless the plugin answers "lost", its answer must
- * agree with the table. */
+ * agree with the table.  In the first round the commit waits for a lock, so a KILL is sure to hit it. */
 static void killed_one_phase_commit_is_never_a_false_no (void **state)
 {
     (void) state;
@@ -106,8 +106,14 @@ static void killed_one_phase_commit_is_never_a_false_no (void **state)
     for (int i = 0; i < 150; i++) {
         long before = s_balance();
         s_attack (&killer, &branch, false);
+        if (i == 0)
+            fx_admin ("FLUSH TABLES WITH READ LOCK");
         txc_rm_status_t status = fx_commit_one_phase (&branch);
         s_cease (&killer);
+        if (i == 0) {
+            fx_admin ("UNLOCK TABLES");
+            assert_int_not_equal (status, TXC_RM_OK);
+        }
         long given = s_balance() - before;
         told[status == TXC_RM_OK]++;
         if (status != TXC_RM_LOST && given != (status == TXC_RM_OK))

@@ -456,7 +456,7 @@ static void test_a_peer_that_is_gone (void **state)
 }
 
 /* If no peer takes the messages, the queue stays bounded and sending never blocks. */
-static void test_a_peer_that_does_not_read (void **state)
+static void test_an_absent_peer (void **state)
 {
     (void) state;
     net_config_t config = {.queue = 4};
@@ -471,8 +471,40 @@ static void test_a_peer_that_does_not_read (void **state)
     net_destroy (&client);
 }
 
+/* The peer is connected.  The frames are far more than both queues and the socket can hold, so most of them
+ * must be dropped.  All others arrive when the peer reads again. */
+static void test_a_peer_that_does_not_read (void **state)
+{
+    (void) state;
+    enum { FRAMES = 200, FRAME_BYTES = 256 << 10 };
+    char endpoint[64];
+    snprintf (endpoint, sizeof endpoint, "ipc:///tmp/txc-net-%d", (int) getpid());
+    net_config_t config = {.queue = 4};
+    s_seen_t server = {.net = s_listen (endpoint, &config)}, client = {.net = net_new (&config)};
+    s_send (client.net, net_connect (client.net, endpoint, NULL), 1);
+    net_flush (client.net);
+    s_await (&server, 1);
+
+    msg_t message = {.type = MSG_EXEC_REPLY, .gtrid = {1, 1, 1, MODE_2PC, false}, .rm = "bank"};
+    message.body = blob_new (NULL, FRAME_BYTES);
+    memset (blob_edit (message.body), 0, FRAME_BYTES);
+    for (int i = 0; i < FRAMES; i++) {
+        assert_int_equal (net_send (server.net, server.last_route, &message), TXC_OK);
+        net_flush (server.net);
+    }
+    net_counters_t counters = s_counters (server.net);
+    assert_in_range (counters.messages_out, 1, FRAMES / 2);
+    assert_int_equal (counters.dropped, FRAMES - counters.messages_out);
+    s_await (&client, (unsigned) counters.messages_out);
+
+    blob_destroy (&message.body);
+    net_destroy (&client.net);
+    net_destroy (&server.net);
+    unlink (endpoint + strlen ("ipc://"));
+}
+
 /* Large frames count by their bytes: 128 MB for all peers, and each may have as much as it leaves free. */
-static void test_a_peer_that_does_not_read_large_frames (void **state)
+static void test_large_frames_for_absent_peers (void **state)
 {
     (void) state;
     net_config_t config = {.queue = 4096};
@@ -690,8 +722,9 @@ int main (void)
         cmocka_unit_test (test_a_frame_that_is_too_large_cuts_its_sender_off),
         cmocka_unit_test (test_a_peer_that_does_not_speak_zeromq),
         cmocka_unit_test (test_a_peer_that_is_gone),
+        cmocka_unit_test (test_an_absent_peer),
         cmocka_unit_test (test_a_peer_that_does_not_read),
-        cmocka_unit_test (test_a_peer_that_does_not_read_large_frames),
+        cmocka_unit_test (test_large_frames_for_absent_peers),
         cmocka_unit_test (test_a_peer_that_fills_the_queue_and_leaves),
         cmocka_unit_test (test_the_table_of_routes_is_bounded),
         cmocka_unit_test (test_routes_by_identity),
