@@ -144,7 +144,7 @@ static int s_check_item (const config_key_t *keys, const char *file, const zpl_t
         return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s: repeated; it is already in line %u",
                           item->path, first->line);
     if (section) {
-        if (*item->value)
+        if (*item->written)
             return zpl_error (error, TXC_ECONFIG, file, item->line,
                               "%.80s: this is a section and cannot have a value", item->path);
         return TXC_OK;
@@ -155,8 +155,8 @@ static int s_check_item (const config_key_t *keys, const char *file, const zpl_t
     char room[ROOM];
     const char *wrong = value_check (key, item->value, NULL, room);
     if (wrong)
-        return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s = %.40s: %s", item->path, item->value,
-                          wrong);
+        return zpl_error (error, TXC_ECONFIG, file, item->line, "%.80s = %.40s: %s", item->path,
+                          item->written, wrong);
     return TXC_OK;
 }
 

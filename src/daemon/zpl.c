@@ -5,6 +5,8 @@
 #include <czmq.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -163,7 +165,8 @@ static int s_visit (zconfig_t *node, void *arg, int level)
     }
     char path[DEPTH_MAX * (LINE_SIZE_MAX + 1) + 1];
     snprintf (path, sizeof path, "%s%s%s", parent, level > 1 ? "/" : "", zconfig_name (node));
-    zpl_append (zpl, &(zpl_item_t){path, zconfig_value (node), walk->lint->named_lines[index], 0});
+    char *value = zconfig_value (node);
+    zpl_append (zpl, &(zpl_item_t){path, value, walk->lint->named_lines[index], 0, value});
     walk->parents[level] = index;
     return 0;
 }
@@ -183,8 +186,81 @@ static int s_build (zpl_t *self, const s_lint_t *lint, const char *text)
 void zpl_append (zpl_t *self, const zpl_item_t *item)
 {
     self->items = mem_realloc (self->items, (self->n_items + 1) * sizeof *self->items);
-    self->items[self->n_items++] =
-        (zpl_item_t){mem_strdup (item->path), mem_strdup (item->value), item->line, item->children};
+    self->items[self->n_items++] = (zpl_item_t){mem_strdup (item->path), mem_strdup (item->value), item->line,
+                                                item->children, mem_strdup (item->written)};
+}
+
+/* --- variables -------------------------------------------------------------- */
+
+/* Returns the length of the name in the "${NAME}" that text begins with, or 0 if it is malformed. */
+static size_t s_variable_size (const char *text)
+{
+    size_t size = strspn (text + 2, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
+    return text[2 + size] == '}' ? size : 0;
+}
+
+/* Returns NULL if the variable is not set.  A set-user-ID program must not take settings from its caller. */
+static const char *s_variable (const char *name, const char *file, char directory[PATH_MAX])
+{
+    if (strcmp (name, "CONFIG_DIR") != 0)
+        return secure_getenv (name);
+    char *copy = mem_strdup (file);
+    const char *found = realpath (dirname (copy), directory);
+    free (copy);
+    return found;
+}
+
+static bool s_has_control_character (const char *text)
+{
+    for (; *text; text++)
+        if ((unsigned char) *text < ' ' && *text != '\t')
+            return true;
+    return false;
+}
+
+/* Writes the value of an item, with its variables replaced.  The text of a variable is not searched again. */
+static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file, errinfo_t *error)
+{
+    for (const char *at = item->written; *at; at++) {
+        if (strncmp (at, "$${", 3) == 0) {
+            fputc (*at++, out);
+            continue;
+        }
+        if (strncmp (at, "${", 2) != 0) {
+            fputc (*at, out);
+            continue;
+        }
+        char name[LINE_SIZE_MAX + 1], directory[PATH_MAX];
+        size_t size = s_variable_size (at);
+        if (size == 0)
+            return zpl_error (
+                error, TXC_ECONFIG, file, item->line,
+                "%.60s: write ${NAME} for a variable of the environment, or $${ for a literal ${",
+                item->path);
+        copy_text (name, size + 1, at + 2);
+        const char *text = s_variable (name, file, directory);
+        if (!text || s_has_control_character (text))
+            return zpl_error (error, TXC_ECONFIG, file, item->line,
+                              "%.50s: the environment variable %.40s %s", item->path, name,
+                              text ? "contains a control character" : "is not set");
+        fputs (text, out);
+        at += size + 2;
+    }
+    return TXC_OK;
+}
+
+static int s_expand (zpl_item_t *item, const char *file, errinfo_t *error)
+{
+    size_t size;
+    free (item->value);
+    FILE *out = open_memstream (&item->value, &size);
+    ASSERT (out != NULL);
+    int rc = s_write_expanded (out, item, file, error);
+    fclose (out);
+    if (rc == TXC_OK && size > LINE_SIZE_MAX)
+        return zpl_error (error, TXC_ECONFIG, file, item->line,
+                          "%.60s: with its variables, the value is longer than 1000 bytes", item->path);
+    return rc;
 }
 
 /* --- the file --------------------------------------------------------------- */
@@ -233,6 +309,8 @@ int zpl_read (zpl_t *self, const char *file, errinfo_t *error)
     int rc = s_check_text (&lint, text);
     if (rc == TXC_OK)
         rc = s_build (self, &lint, text);
+    for (size_t i = 0; rc == TXC_OK && i < self->n_items; i++)
+        rc = s_expand (&self->items[i], file, error);
     if (rc)
         zpl_fini (self);
     free (lint.named_lines);
@@ -245,6 +323,7 @@ void zpl_fini (zpl_t *self)
     for (size_t i = 0; i < self->n_items; i++) {
         free (self->items[i].path);
         free (self->items[i].value);
+        free (self->items[i].written);
     }
     free (self->items);
     memset (self, 0, sizeof *self);

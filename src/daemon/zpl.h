@@ -4,6 +4,10 @@
  * czmq's zconfig reads the file; but it accepts much silently that is hardly
  * ever meant (a line of more than 1,024 bytes is cut, a '#' in a password ends
  * it) and does not tell lines.  So every line is checked before.
+ *
+ * In a value, ${NAME} stands for a variable of the environment, ${CONFIG_DIR}
+ * for the directory of the file, and $${ for "${".  Variables are replaced
+ * after the file is parsed, so their text cannot add a key or end a value.
  */
 #ifndef DAEMON_ZPL_H
 #define DAEMON_ZPL_H
@@ -17,6 +21,7 @@ typedef struct zpl_item {
     char *value; /* "" for a section */
     unsigned line;
     unsigned children;
+    char *written; /* the value as the file has it, for errors: a variable may hold a secret */
 } zpl_item_t;
 
 typedef struct zpl {

@@ -49,6 +49,19 @@ static const char *s_difference (const own_key_t *self, const principal_t *owner
 
 #define ADVICE "%s %s: put this line there, on every machine, and reload the daemons: %s"
 
+/* A replica that has lost its disk comes back at its endpoint with a higher number, and the old number leaves
+ * the keyring.  The configurations of the other replicas may still list the old number. */
+static bool s_is_or_replaces (const keyring_t *keyring, const principal_t *replica, uint32_t number)
+{
+    if (strtoul (replica->name, NULL, 10) <= number)
+        return strtoul (replica->name, NULL, 10) == number;
+    const principal_t *other;
+    for (size_t i = 0; (other = keyring_nth (keyring, i)) != NULL; i++)
+        if (other->role == ROLE_REPLICA && strtoul (other->name, NULL, 10) == number)
+            return false;
+    return true;
+}
+
 static int s_check_peer (const keyring_t *keyring, const char *path, const char *endpoint, uint32_t number,
                          errinfo_t *error)
 {
@@ -58,7 +71,7 @@ static int s_check_peer (const keyring_t *keyring, const char *path, const char 
     if (!owner)
         return error_set (error, TXC_ECONFIG, "%.100s has no line with at=%s: add the line of this replica",
                           path, endpoint);
-    if (owner->role != ROLE_REPLICA || (number && strtoul (owner->name, NULL, 10) != number))
+    if (owner->role != ROLE_REPLICA || (number && !s_is_or_replaces (keyring, owner, number)))
         return error_set (
             error, TXC_ECONFIG,
             "%.60s has at=%s in the line of %s %s, but the configuration has another daemon there", path,
@@ -73,7 +86,8 @@ static int s_check (const own_key_t *self, const char *file, const char *path, e
     if (access (file, F_OK) != 0 && errno == ENOENT)
         return error_set (
             error, TXC_ECONFIG,
-            "TCP needs a key, and %.120s does not exist: --init makes it, and so does the next start", file);
+            "TCP needs a key, and %.100s does not exist: for a new daemon, --init makes it%s", file,
+            self->role == ROLE_REPLICA ? ". If this replica has lost its disk, see doc/cluster.md" : "");
     keyring_t *keyring = key_load (file, &pair, error) == TXC_OK ? keyring_load (path, error) : NULL;
     if (!keyring)
         return error->code = TXC_ECONFIG;

@@ -90,6 +90,8 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
         return is_new ? secret_read_line (login->file, self->password, sizeof self->password) : NULL;
     if (errno != ENOENT)
         return strerror (errno);
+    if (!is_new && options->passwords_as)
+        return "the account exists: write its password into ACCOUNT.password there, or choose another --work";
     if (!is_new) {
         fprintf (options->notes,
                  "The account %s exists, and keeps its password. There is no file %s: write the password "
@@ -99,7 +101,7 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
         return NULL;
     }
     const char *why = s_write_password (login->file, self->password);
-    if (!why)
+    if (!why && !options->passwords_as)
         fprintf (options->notes, "The password of %s is in %s: make the agent's user its owner.\n",
                  login->user, login->file);
     return why;
@@ -140,11 +142,14 @@ static void s_say (void *arg, txc_rm_say_t kind, const char *text)
              kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
 }
 
-/* A configuration file has no escapes, so a value can contain only one kind of quotes. */
+/* A configuration file has an escape only for "${", so a value can contain only one kind of quotes. */
 static void s_print_line (setup_t *self, FILE *to, int depth, const char *key, const char *value)
 {
     const char *quote = strchr (value, '"') ? "'" : strpbrk (value, " #'") ? "\"" : "";
-    fprintf (to, "%*s%s = %s%s%s\n", 4 * depth, "", key, quote, value, quote);
+    fprintf (to, "%*s%s = %s", 4 * depth, "", key, quote);
+    for (const char *at = value; *at; at++)
+        fprintf (to, "%s%c", strncmp (at, "${", 2) == 0 ? "$" : "", *at);
+    fprintf (to, "%s\n", quote);
     if (strchr (value, '"') && strchr (value, '\''))
         s_say (self, TXC_RM_SAY_TASK,
                "txagent.cfg cannot hold a name with both kinds of quotes: use another name.");
@@ -158,7 +163,10 @@ static void s_setting (void *arg, const char *key, const char *value)
 
 static void s_print_password_file (setup_t *self, int depth, const char *key, const login_t *login)
 {
-    if (login->file[0])
+    if (self->options->passwords_as)
+        fprintf (self->options->out, "%*s%s = %s%s\n", 4 * depth, "", key, self->options->passwords_as,
+                 strrchr (login->file, '/'));
+    else if (login->file[0])
         s_print_line (self, self->options->out, depth, key, login->file);
     else
         fprintf (self->options->out, "%*s# %s = FILE\n", 4 * depth, "", key);
@@ -168,7 +176,8 @@ static void s_print_section (setup_t *self, const char *plugin, const char *sett
 {
     const setup_options_t *options = self->options;
     const login_t *recovery = &self->logins[TXC_RM_RECOVERY], *key = &self->logins[TXC_RM_FIRST_KEY];
-    fprintf (options->notes, "These lines belong below \"rm\" in txagent.cfg:\n");
+    if (!options->passwords_as)
+        fprintf (options->notes, "These lines belong below \"rm\" in txagent.cfg:\n");
     fprintf (options->out, "    %s\n        plugin = %s\n%s", options->rm ? options->rm : plugin, plugin,
              settings);
     s_print_password_file (self, 2, "password_file", &self->logins[TXC_RM_WORK]);

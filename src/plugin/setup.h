@@ -18,8 +18,11 @@ typedef struct setup_options {
     const char *plugins;     /* directories, separated by ':'; NULL for the default */
     const char *rm;          /* the name of the section; NULL: the name of the plugin */
     const char *passwords;   /* the directory of the password files; NULL: new passwords go to `notes` */
-    FILE *out;               /* gets the section for txagent.cfg, or the SQL of a dry run */
-    FILE *notes;             /* gets what the administrator should know or do */
+    /* How the section names that directory, if the caller moves the files and installs the section itself.
+     * Every account must then have a file.  NULL: the administrator does both. */
+    const char *passwords_as;
+    FILE *out;   /* gets the section for txagent.cfg, or the SQL of a dry run */
+    FILE *notes; /* gets what the administrator should know or do */
 } setup_options_t;
 
 /* Returns TXC_OK, and in *n_tasks how many things the administrator must still do.  Otherwise sets error:

@@ -8,13 +8,21 @@
 #include "base/mem.h"
 #include "daemon/settings.h"
 
-static const char s_file[] = SYSCONF_DIR "/" TOOL_CONFIG_FILE;
-
 static const config_key_t s_keys[] = {
     {.path = "coordinator", .type = KEY_STRING, .fallback = TOOL_DEFAULT_ENDPOINT},
     {.path = "key", .type = KEY_STRING},
     {.path = "keyring", .type = KEY_STRING},
     {0}};
+
+/* Returns NULL if there is no file.  A file that the user has named must exist. */
+static const char *s_file (void)
+{
+    static const char installed[] = SYSCONF_DIR "/" TOOL_CONFIG_FILE;
+    const char *named = getenv ("TXCOORD_CONFIG");
+    if (named && *named)
+        return named;
+    return access (installed, F_OK) == 0 ? installed : NULL;
+}
 
 char *tool_endpoint_choose (const char *option, errinfo_t *error)
 {
@@ -23,9 +31,9 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
     const char *variable = getenv ("TXCOORD");
     if (variable && *variable)
         return mem_strdup (variable);
-    if (access (s_file, F_OK) != 0)
+    if (!s_file())
         return mem_strdup (TOOL_DEFAULT_ENDPOINT);
-    config_t *config = config_load (s_file, s_keys, error);
+    config_t *config = config_load (s_file(), s_keys, error);
     if (!config)
         return NULL;
     char *endpoints = mem_strdup (config_string (config, "coordinator"));
@@ -35,9 +43,9 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
 
 int tool_endpoint_keys (errinfo_t *error)
 {
-    if (access (s_file, F_OK) != 0)
+    if (!s_file())
         return TXC_OK;
-    config_t *config = config_load (s_file, s_keys, error);
+    config_t *config = config_load (s_file(), s_keys, error);
     if (!config)
         return error->code;
     const char *key = config_string (config, "key"), *keyring = config_string (config, "keyring");

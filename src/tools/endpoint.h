@@ -8,8 +8,8 @@
 #define TOOL_DEFAULT_ENDPOINT "ipc:///run/txcoord/socket"
 
 /* The list of endpoints from, in this order: option (--coordinator, may be NULL), $TXCOORD, the key
- * "coordinator" of client.cfg in the system's configuration folder, the default.  The caller frees it.  NULL
- * on failure, told in *error. */
+ * "coordinator" of the file $TXCOORD_CONFIG or of client.cfg in the system's configuration folder, the
+ * default.  The caller frees it.  NULL on failure, told in *error. */
 char *tool_endpoint_choose (const char *option, errinfo_t *error);
 
 /* Sets $TXCOORD_KEY and $TXCOORD_KEYRING to the values of "key" and "keyring" in client.cfg, unless they are

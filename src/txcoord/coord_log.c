@@ -178,21 +178,18 @@ static int s_replay_entry (void *arg, uint64_t lsn, uint32_t kind, const void *b
 static int s_check_group (const coord_t *self, const char *folder, uint64_t entries, bool init,
                           errinfo_t *error)
 {
-    bool join = config_bool (self->config, "group/join");
-    if (init && join)
-        return error_set (error, TXC_ECONFIG,
-                          "group/join = 1 adds this replica to an existing group: start without --init");
     if (entries > 0 && init)
         return error_set (error, TXC_ECONFIG,
                           "%.120s: the log already belongs to a group: start without --init", folder);
-    if (entries > 0 || init || join || config_bool (self->config, "group/init"))
+    if (entries > 0 || init || config_bool (self->config, "group/init"))
         return TXC_OK;
-    if (self->group.n_members > 1)
-        return error_set (error, TXC_ECONFIG,
-                          "%.60s: the log is empty. New group: run txcoord --init once for each replica. "
-                          "Otherwise this replica has lost its log and must not vote: run txctl member "
-                          "remove %u, then add it with a new number and group/join = 1",
-                          folder, self->group.id);
+    if (self->group.n_members > 1 || config_bool (self->config, "group/join"))
+        return error_set (
+            error, TXC_ECONFIG,
+            "%.60s: the log is empty. If replica %u has never run, run txcoord --init once. "
+            "Otherwise its disk is lost or not mounted. After a loss it needs a new number: run "
+            "txctl replace (doc/cluster.md)",
+            folder, self->group.id);
     return error_set (error, TXC_ECONFIG,
                       "%.100s: the log is empty. For a new coordinator, run txcoord --init once. Otherwise "
                       "the disk of the log is lost or not mounted",

@@ -245,11 +245,11 @@ static int s_round (coord_t *self, errinfo_t *error)
     return TXC_OK;
 }
 
-/* True when --init has done its work: a single replica has become the leader, or a replica of a larger group
- * has made the identity of its disk durable. */
+/* True when --init has done its work: a single replica has become the leader, or a replica that joins or
+ * founds a larger group has made the identity of its disk durable. */
 static bool s_is_formatted (const coord_t *self, const replica_status_t *status)
 {
-    return status->leading || (status->n_members > 1 && self->queue.count == 0);
+    return status->leading || (status->n_members != 1 && self->queue.count == 0);
 }
 
 static const coord_t *s_running; /* for s_label */

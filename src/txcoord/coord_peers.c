@@ -147,7 +147,7 @@ static bool s_counts (const coord_t *self, const msg_t *message)
                         "replica %u belongs to group %016" PRIx64
                         ", and this replica's log was formatted for another group: stop replica %u if its "
                         "group is given up; "
-                        "otherwise this replica has lost its log, and needs a new number (txctl member add)",
+                        "otherwise this replica has lost its log, and needs a new number (txctl replace)",
                         message->paxos.replica, message->paxos.cluster, message->paxos.replica);
         return false;
     }

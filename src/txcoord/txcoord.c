@@ -201,7 +201,7 @@ static int s_run (coord_t *self, bool init, const char *force)
         report_line (REPORT_NOTICE, NULL,
                      force   ? "now start txcoord without --force-new-group"
                      : !init ? "stopped"
-                     : self->group.n_members > 1
+                     : self->group.n_members > 1 || !self->group.new_cluster
                          ? "created the log of this replica; now start txcoord without --init"
                          : "created a new log; now start txcoord without --init");
     return rc;
@@ -231,7 +231,7 @@ int main (int argc, char **argv)
     bool init = false;
     const char *force = NULL;
     const flag_t flags[] = {
-        {"init", "create the log of a new group, and a key, then exit", &init, NULL, NULL},
+        {"init", "create the log of a new replica, and a key, then exit", &init, NULL, NULL},
         {"force-new-group", "go on without a majority of the replicas; see txcoord(8)", NULL, &force, "ID"},
         {0}};
     const daemon_t daemon = {

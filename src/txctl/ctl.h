@@ -37,6 +37,7 @@ typedef struct ctl_options {
     bool shared;                           /* lock run */
     uint32_t wait_ms;                      /* lock run */
     uint64_t expected;                     /* node put, node delete: the version */
+    const char *replicas, *gates;          /* init: hosts, separated by commas */
     setup_options_t setup;
     uint32_t timeout_ms;
     uint32_t request_ms; /* the same, for the library; 0: it was not given */
@@ -105,6 +106,19 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words);
 
 /* ctl_setup.c */
 ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words);
+
+/* Sets up the database of these options, and asks for the administrator's password if the server wants one.
+ */
+ctl_status_t ctl_setup_database (setup_options_t *setup);
+
+/* ctl_init.c */
+ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words);
+
+/* Prints the commands that copy a host's directory to the host, and install it there for the first time. */
+void ctl_print_installation (const char *directory, const char *host, bool is_replica);
+
+/* ctl_replace.c */
+ctl_status_t ctl_replace (const ctl_options_t *options, int n, char **words);
 
 /* ctl_waits.c */
 ctl_status_t ctl_waits (const ctl_options_t *options, int n, char **words);

@@ -9,6 +9,27 @@
 #include "tools/terminal.h"
 #include "txctl/ctl.h"
 
+ctl_status_t ctl_setup_database (setup_options_t *setup)
+{
+    setup->notes = stderr;
+    errinfo_t error;
+    uint32_t n_tasks;
+    int rc = setup_run (setup, &n_tasks, &error);
+    const char *progress = tool_progress_stop();
+    char *password =
+        rc == TXC_EPERM && isatty (STDIN_FILENO) ? getpass ("The administrator's password: ") : NULL;
+    tool_progress_start (progress);
+    if (password) {
+        setup->database.password = password;
+        rc = setup_run (setup, &n_tasks, &error);
+        explicit_bzero (password, strlen (password));
+    }
+    if (rc == TXC_OK)
+        return n_tasks > 0 ? CTL_FOUND : CTL_OK;
+    fprintf (stderr, "txctl: %s\n", error.text);
+    return rc == TXC_ERM ? CTL_REFUSED : CTL_USAGE;
+}
+
 ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
@@ -16,22 +37,5 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     setup.database.url = words[0];
     setup.rm = options->rm;
     setup.out = stdout;
-    setup.notes = stderr;
-
-    errinfo_t error;
-    uint32_t n_tasks;
-    int rc = setup_run (&setup, &n_tasks, &error);
-    const char *progress = tool_progress_stop();
-    char *password =
-        rc == TXC_EPERM && isatty (STDIN_FILENO) ? getpass ("The administrator's password: ") : NULL;
-    tool_progress_start (progress);
-    if (password) {
-        setup.database.password = password;
-        rc = setup_run (&setup, &n_tasks, &error);
-        explicit_bzero (password, strlen (password));
-    }
-    if (rc == TXC_OK)
-        return n_tasks > 0 ? CTL_FOUND : CTL_OK;
-    fprintf (stderr, "txctl: %s\n", error.text);
-    return rc == TXC_ERM ? CTL_REFUSED : CTL_USAGE;
+    return ctl_setup_database (&setup);
 }

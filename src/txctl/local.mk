@@ -5,7 +5,11 @@ src_txctl_txctl_SOURCES = src/txctl/txctl.c src/txctl/ctl.h src/txctl/ctl_agents
 	src/txctl/ctl_group.c src/txctl/ctl_history.c src/txctl/ctl_key.c src/txctl/ctl_lock.c \
 	src/txctl/ctl_lock_run.c src/txctl/ctl_lost.c src/txctl/ctl_node.c src/txctl/ctl_setup.c \
 	src/txctl/ctl_resolve.c src/txctl/ctl_show.c src/txctl/ctl_status.c src/txctl/ctl_waits.c
-src_txctl_txctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
+src_txctl_txctl_SOURCES += src/txctl/ctl_init.c src/txctl/ctl_replace.c src/txctl/files.c src/txctl/files.h \
+	src/txctl/init.h src/txctl/init_write.c
+EXTRA_DIST += src/txctl/install.sh
+src/txctl/txctl-init_write.$(OBJEXT): src/txctl/install.sh
+src_txctl_txctl_CFLAGS = $(AM_CFLAGS) -DINSTALL_SCRIPT='"$(srcdir)/src/txctl/install.sh"' $(JANSSON_CFLAGS)
 # With its own copy of the client library: txctl has the parts below that library anyway.
 src_txctl_txctl_LDADD = src/plugin/libplugin.la \
 	src/tools/libtools.la src/libtxcoord/libclient.la src/daemon/libdaemon.la src/log/liblog.la \

@@ -65,15 +65,14 @@ class Group:
             "session", f"    lease = {settings.get('lease', '5s')}", settings.get("txcoord", ""), ""]))
 
     def start(self, number, *options, join=False):
-        """Starts a replica; a member's empty log is formatted once, on purpose.  join: it asks to become a member."""
+        """Starts a replica; its empty log is formatted once, on purpose.  join: it asks to become a member."""
         name = self.name(number)
         config = self.cluster.path(f"{name}.cfg")
         if number not in self.formatted:
             config = self.config(number, join)
-            if not join:
-                self._run(name, "--config", config, "--init")
-                if self.cluster.processes[name].child.wait(30) != 0:
-                    raise Failure(f"txcoord --init failed:\n{self.cluster.tail(name)}")
+            self._run(name, "--config", config, "--init")
+            if self.cluster.processes[name].child.wait(30) != 0:
+                raise Failure(f"txcoord --init failed:\n{self.cluster.tail(name)}")
             self.formatted.add(number)
         self._run(name, "--config", config, *options)
 

@@ -282,9 +282,11 @@ static void test_a_lost_disk_is_refused_and_replaced (void **state)
     char command[160];
     snprintf (command, sizeof command, "rm -r %s", w[lost].log);
     assert_int_equal (system (command), 0);
-    world_expect_failure (&w[lost], NULL, EXIT_CONFIG, "txctl member remove");
+    world_expect_failure (&w[lost], NULL, EXIT_CONFIG, "txctl replace");
     s_command ("{\"command\":\"member-remove\",\"replica\":%d}", lost + 1);
-    world_start (&w[3], NULL, NULL, NULL);
+    /* A replica that has joined keeps group/join = 1, and can lose its disk, too. */
+    world_expect_failure (&w[3], NULL, EXIT_CONFIG, "the log is empty");
+    world_serve (&w[3]);
     s_command ("{\"command\":\"member-add\",\"replica\":%d}", 4);
     s_await_member (3);
     assert_int_equal (s_count_members (3), 3);
@@ -462,8 +464,7 @@ static void test_a_group_of_one_grows_to_three (void **state)
             size += (size_t) snprintf (group + size, sizeof group - size, "    member = \"%d %s\"\n", k + 1,
                                        w[k].endpoint);
         s_configure (i, true, group);
-        world_start (&w[i], NULL, NULL, NULL);
-        world_await_ready (&w[i]);
+        world_serve (&w[i]);
         s_command ("{\"command\":\"member-add\",\"replica\":%d}", i + 1);
         s_await_member (i);
     }

@@ -8,7 +8,9 @@ if HAVE_PGSQL
 if HAVE_MYSQL
 if HAVE_MICROHTTPD
 PLAIN_TESTS += tests/system/setup/test_doctor.py
+PLAIN_TESTS += tests/system/setup/test_cluster_page.py
 endif
 endif
 endif
 EXTRA_DIST += tests/system/setup/test_doctor.py tests/system/setup/test_setup.py
+EXTRA_DIST += tests/system/setup/test_cluster_page.py tests/lib/machines.py tests/lib/systemctl

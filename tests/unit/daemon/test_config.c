@@ -67,6 +67,45 @@ static void s_refuse_at (const char *text, const char *where, const char *why)
 
 #define GOOD "server\n    listen = tcp://127.0.0.1:1\n"
 
+static void test_variables (void **state)
+{
+    (void) state;
+    setenv ("TEST_PORT", "7400", 1);
+    setenv ("TEST_EMPTY", "", 1);
+    setenv ("CONFIG_DIR", "/not/this", 1);
+    config_t *config = s_load ("server\n"
+                               "    listen = tcp://127.0.0.1:${TEST_PORT}${TEST_EMPTY}\n"
+                               "    listen = ipc://${CONFIG_DIR}/socket # ${TEST_UNSET}\n"
+                               "    note = '$TEST_PORT $$ $${TEST_PORT} $$${x ${TEST_PORT}} $'\n");
+    assert_string_equal (config_nth (config, "server/listen", 0), "tcp://127.0.0.1:7400");
+    assert_string_equal (config_nth (config, "server/listen", 1), "ipc:///tmp/socket");
+    assert_string_equal (config_string (config, "server/note"), "$TEST_PORT $$ ${TEST_PORT} $${x 7400} $");
+    config_destroy (&config);
+
+    s_refuse_at (GOOD "    note = ${TEST_UNSET}\n", ":3: server/note", "TEST_UNSET is not set");
+    s_refuse_at (GOOD "    note = ${TEST_EMPTY}\n", ":3: server/note", "the value is missing");
+    s_refuse_at (GOOD "    note = ${TEST_PORT\n", ":3: server/note", "$${");
+    s_refuse_at (GOOD "    note = ${TEST_PORT:-1}\n", ":3: server/note", "$${");
+    s_refuse_at (GOOD "    note = ${}\n", ":3: server/note", "$${");
+}
+
+static void test_a_variable_is_only_text_and_is_not_shown (void **state)
+{
+    (void) state;
+    static const char text[] = "a\" # 'b' ${TEST_UNSET} open = 1";
+    setenv ("TEST_TEXT", text, 1);
+    config_t *config = s_load (GOOD "    note = \"${TEST_TEXT}\"\n");
+    assert_string_equal (config_string (config, "server/note"), text);
+    config_destroy (&config);
+    s_refuse_at (GOOD "    count = ${TEST_TEXT}\n", ":3: server/count = ${TEST_TEXT}: must", "whole number");
+
+    setenv ("TEST_TEXT", "a\n    open = 1", 1);
+    s_refuse_at (GOOD "    note = ${TEST_TEXT}\n", ":3: server/note", "control character");
+    char large[1002] = "";
+    setenv ("TEST_TEXT", memset (large, 'x', sizeof large - 1), 1);
+    s_refuse_at (GOOD "    note = ${TEST_TEXT}\n", ":3: server/note", "longer than");
+}
+
 static void test_values (void **state)
 {
     (void) state;
@@ -339,6 +378,8 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (test_values),
+        cmocka_unit_test (test_variables),
+        cmocka_unit_test (test_a_variable_is_only_text_and_is_not_shown),
         cmocka_unit_test (test_units),
         cmocka_unit_test (test_wrong_values),
         cmocka_unit_test (test_keys_that_are_not_known),
