@@ -1,16 +1,19 @@
 """A DNS server that can fall silent, for a test that runs in namespaces of its own.  Needs root, unshare and ip."""
+import contextlib
+import ctypes
 import os
 import shutil
 import socket
 import struct
 import subprocess
-import sys
 import tempfile
 import threading
+import unittest.mock
 
 FAMILIES = {1: socket.AF_INET, 28: socket.AF_INET6}  # by the type of a query: A and AAAA
 UNSHARE = ["unshare", "--mount", "--net"]
 NO_SUCH_NAME = 3
+CLONE_FS, CLONE_NEWNS, CLONE_NEWNET = 0x200, 0x20000, 0x40000000  # of <sched.h>
 
 
 def missing():
@@ -24,13 +27,32 @@ def missing():
     return "mount and network namespaces" if probe.returncode else None
 
 
-def isolate():
-    """Runs this program again in new namespaces, where all names are looked up at 127.0.0.1.  Returns there."""
-    if "TXC_OWN_DNS" not in os.environ:
-        os.execvpe(UNSHARE[0], [*UNSHARE, sys.executable, *sys.argv], os.environ | {"TXC_OWN_DNS": "1"})
+def _call(function, *arguments):
+    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments) != 0:
+        raise OSError(ctypes.get_errno(), f"{function}: {os.strerror(ctypes.get_errno())}")
+
+
+@contextlib.contextmanager
+def isolated():
+    """Puts this thread, and what it starts, into new namespaces, where all names are looked up at 127.0.0.1."""
+    directory = os.getcwd()
+    with open("/proc/thread-self/ns/mnt", "rb") as mounts, open("/proc/thread-self/ns/net", "rb") as network:
+        _call("unshare", CLONE_NEWNS | CLONE_NEWNET)
+        try:
+            # A lookup that gets no answer takes 150 s, which is longer than a test waits for anything.
+            with unittest.mock.patch.dict(os.environ, RES_OPTIONS="timeout:30 attempts:5"):
+                _set_up()
+                yield
+        finally:
+            _call("unshare", CLONE_FS)  # setns refuses a thread that shares its directories with another one.
+            _call("setns", mounts.fileno(), CLONE_NEWNS)
+            _call("setns", network.fileno(), CLONE_NEWNET)
+            os.chdir(directory)
+
+
+def _set_up():
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)  # The mounts below must not reach the machine.
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    # A lookup that gets no answer takes 150 s, which is longer than a test waits for anything.
-    os.environ["RES_OPTIONS"] = "timeout:30 attempts:5"
     for path, text in (("/etc/resolv.conf", "nameserver 127.0.0.1\n"), ("/etc/nsswitch.conf", "hosts: dns\n")):
         if os.path.exists(path):  # the defaults are the same
             with tempfile.NamedTemporaryFile("w") as file:

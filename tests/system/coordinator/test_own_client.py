@@ -1,16 +1,9 @@
-#!/usr/bin/python3
-"""A client that knows nothing of txcoord but src/wire/txcoord.proto: it transfers money between both banks.
+"""A client that knows nothing of txcoord but src/wire/txcoord.proto: it transfers money between both banks."""
+import pytest
 
-usage: tests/system/coordinator/test_own_client.py   from the build folder
-"""
-import os
-import sys
-import tempfile
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from wire import Peer, messages_of  # noqa: E402
+from cases import balances
+from cluster import Cluster, poll
+from wire import Peer
 
 
 class Transaction:
@@ -26,7 +19,7 @@ class Transaction:
         reply = Peer(self.proto, entry.endpoint.decode()).ask(
             "exec", "exec_reply", gtrid=self.gtrid, rm=entry.rm, incarnation=entry.incarnation, origin=self.session.session,
             seq=1, low=self.gtrid.n, timeout_ms=30000, flags=self.proto.FLAG_LAST, body=statement.SerializeToString())
-        check(f"{sql}", reply.code == 0, reply.error.text)
+        assert reply.code == 0, f"{sql}: {reply.error.text}"
         self.branches.append(self.proto.BranchRef(rm=entry.rm, token=reply.token, count=reply.count, vote=reply.vote,
                                                   vote_epoch=reply.epoch, lock=reply.lock, marked=reply.marked))
 
@@ -35,29 +28,25 @@ class Transaction:
                                branches=self.branches).code
 
 
-def it_transfers_money(cluster, proto):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "60s"}) as cluster:  # It sends no keepalives.
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_it_transfers_money(cluster, proto):
     before = balances(cluster)
     coordinator = Peer(proto, cluster.endpoint)
     session = coordinator.ask("session_open", "session_opened", nonce=4711)
-    check("a session is open", session.code == 0 and session.session, session)
+    assert session.code == 0 and session.session, f"a session is open: {session}"
     entries = {entry.rm: entry for entry in coordinator.ask("directory", "directory_reply").entries}
     transaction = Transaction(proto, session, 1)
     transaction.execute(entries[b"bank_pg"], "UPDATE acct SET bal = bal - 5 WHERE id = 1")
     transaction.execute(entries[b"bank_my"], "UPDATE acct SET bal = bal + 5 WHERE id = 1")
-    check("it is committed", transaction.commit(coordinator) == 0)
-    check("both sides moved", balances(cluster) == (before[0] - 5, before[1] + 5), balances(cluster))
+    assert transaction.commit(coordinator) == 0, "it is committed"
+    assert balances(cluster) == (before[0] - 5, before[1] + 5), "both sides moved"
     closed = coordinator.ask("session_close", "session_alive", session=session.session, cluster=session.cluster)
-    check("the session is closed", closed.code == -13, closed.code)
+    assert closed.code == -13, "the session is closed"
     poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() == 0, 30, "nothing is left prepared")
-
-
-def main():
-    with tempfile.TemporaryDirectory() as folder, Cluster(settings={"lease": "60s"}) as cluster:  # It sends no keepalives.
-        proto = messages_of(folder)
-        cluster.start_databases(rows=10)
-        cluster.start_daemons()
-        return run([it_transfers_money], cluster, proto)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,7 +1,5 @@
-#!/usr/bin/python3
 """An application that runs for long: a database is lost behind one of its commits, agents move, others take over.
 
-usage: tests/system/crashes/test_going_on.py [PATTERN]      from the build folder
 TXC_TRANSACTIONS says how many the application has behind the commit that waits [200,000], TXC_WRITES of how many one
 writes something [1,000].
 """
@@ -9,18 +7,14 @@ import multiprocessing
 import os
 import re
 import signal
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from txcoord import Code  # noqa: E402
+import pytest
+
+import txcoord
+from cluster import Cluster, Failure, poll
+from txcoord import Code
 
 TRANSACTIONS = int(os.environ.get("TXC_TRANSACTIONS", "200000"))
 WRITES = int(os.environ.get("TXC_WRITES", "1000"))
@@ -51,10 +45,25 @@ def restart(cluster, *kinds, options=()):
         cluster.start_agent(kind, *options)
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(agents=("mem_a", "mem_b")) as cluster:
+        cluster.places = {"mem_a": "a", "mem_b": "b"}
+        cluster.agent_endpoint = lambda kind: f"ipc://{cluster.path(cluster.places.get(kind, kind))}.sock"
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
 # --- cases
 
 
-def a_commit_that_waits_for_ever_stops_nobody(cluster, client):
+def test_a_commit_that_waits_for_ever_stops_nobody(cluster, client):
     restart(cluster, "mem_b", options=("--stop-at", "work.before.COMMIT"))
     cluster.wait_ready()
     told = []
@@ -79,16 +88,16 @@ def a_commit_that_waits_for_ever_stops_nobody(cluster, client):
     print(f"  {TRANSACTIONS:,} transactions behind a commit that waits, {TRANSACTIONS // WRITES:,} of them writing: "
           f"{TRANSACTIONS / (time.monotonic() - began):,.0f} a second", flush=True)
     with txcoord.Client(cluster.endpoint) as another:
-        check("what another process is told", another.outcome(tx.gtrid) == Code.OK)
+        assert another.outcome(tx.gtrid) == Code.OK, "what another process is told"
     waits.join()
-    check("its caller has waited in vain", told == [Code.UNKNOWN], told)
-    check("and is told the decision", client.outcome(tx.gtrid) == Code.OK)
+    assert told == [Code.UNKNOWN], "its caller has waited in vain"
+    assert client.outcome(tx.gtrid) == Code.OK, "and is told the decision"
     cluster.processes["agent_mem_b"].signal(signal.SIGCONT)
     poll(lambda: "add k" not in cluster.txctl("list")[1] and cluster.txctl("in-doubt", "--older", "0")[0] == 0, 20, "nothing is in doubt")
-    check("it is committed there, too", cluster.txsql("@mem_b get k")[1].count("1") > 0)
+    assert cluster.txsql("@mem_b get k")[1].count("1") > 0, "it is committed there, too"
 
 
-def an_application_dies_before_its_commit(cluster, client):
+def test_an_application_dies_before_its_commit(cluster, client):
     """Another process learns what became of its transaction."""
     pipe, theirs = multiprocessing.Pipe()
 
@@ -102,11 +111,11 @@ def an_application_dies_before_its_commit(cluster, client):
     application.start()
     try:
         gtrid = pipe.recv()
-        check("while it lives", client.outcome(gtrid, timeout=0.1) == Code.PENDING)
+        assert client.outcome(gtrid, timeout=0.1) == Code.PENDING, "while it lives"
     finally:
         application.kill()
         application.join()
-    check("once its lease is over", client.outcome(gtrid, timeout=20) == Code.ROLLED_BACK)
+    assert client.outcome(gtrid, timeout=20) == Code.ROLLED_BACK, "once its lease is over"
 
 
 def quickly(client, what):
@@ -117,7 +126,7 @@ def quickly(client, what):
             transfer(client)
             break
         except txcoord.Error as error:
-            check(what, error.retryable and time.monotonic() - began < 10, error)
+            assert error.retryable and time.monotonic() - began < 10, f"{what}: {error}"
     took = time.monotonic() - began
     print(f"  {what}: {took:.1f} s", flush=True)
     return took
@@ -131,14 +140,14 @@ def move(cluster, *kinds):
          "the coordinator has the new endpoints")
 
 
-def an_agent_moves(cluster, client):
+def test_an_agent_moves(cluster, client):
     transfer(client)
     cluster.places["mem_a"] = "elsewhere"
     move(cluster, "mem_a")
-    check("at once", quickly(client, "an agent has another endpoint") < 3)
+    assert quickly(client, "an agent has another endpoint") < 3, "at once"
 
 
-def an_agent_moves_below_an_open_transaction(cluster, client):
+def test_an_agent_moves_below_an_open_transaction(cluster, client):
     with client.begin(timeout=30) as tx:
         tx.execute("mem_a", "add k 0")
         cluster.places["mem_a"] = "third"
@@ -148,19 +157,19 @@ def an_agent_moves_below_an_open_transaction(cluster, client):
             tx.execute("mem_a", "add k 0")
             raise Failure("a statement of a branch that is gone was executed")
         except txcoord.Error as error:
-            check("it may be tried again", error.retryable, error)
-        check("it is told soon", time.monotonic() - began < 5, time.monotonic() - began)
+            assert error.retryable, f"it may be tried again: {error}"
+        assert time.monotonic() - began < 5, "it is told soon"
         tx.rollback()
 
 
-def two_agents_change_places(cluster, client):
+def test_two_agents_change_places(cluster, client):
     transfer(client)
     cluster.places["mem_a"], cluster.places["mem_b"] = cluster.places["mem_b"], cluster.places["mem_a"]
     move(cluster, "mem_a", "mem_b")
-    check("at once", quickly(client, "two agents have changed places") < 3)
+    assert quickly(client, "two agents have changed places") < 3, "at once"
 
 
-def another_agent_takes_over(cluster, client):
+def test_another_agent_takes_over(cluster, client):
     transfer(client)
     cluster.processes.pop("agent_mem_a").kill()
     cluster.sections["spare"] = "    mem_a\n        plugin = mem\n        connections = 8\n"
@@ -168,28 +177,7 @@ def another_agent_takes_over(cluster, client):
     with open(cluster.path("agent_spare.log"), encoding="utf-8") as log:
         poll(lambda: "is the name of another database" in log.read(), 20, "its data is not that of the first")
     said = cluster.txctl("status", "-v")[1]
-    check("txctl says so", re.search("agent_spare.*mem_a is the name of another", said), said)
+    assert re.search("agent_spare.*mem_a is the name of another", said), f"txctl says so: {said}"
     poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_mem_a")[0] == 0, 20, "the first one is forgotten")
     poll(lambda: '"agent_spare"' in cluster.txctl("--json", "status")[1], 20, "the spare agent serves")
-    check("at once", quickly(client, "another agent serves it") < 3)
-
-
-CASES = (a_commit_that_waits_for_ever_stops_nobody, an_application_dies_before_its_commit, an_agent_moves,
-         an_agent_moves_below_an_open_transaction, two_agents_change_places, another_agent_takes_over)
-
-
-def main():
-    with Cluster(agents=("mem_a", "mem_b")) as cluster:
-        cluster.places = {"mem_a": "a", "mem_b": "b"}
-        cluster.agent_endpoint = lambda kind: f"ipc://{cluster.path(cluster.places.get(kind, kind))}.sock"
-        try:
-            cluster.start_daemons()
-            with txcoord.Client(cluster.endpoint) as client:
-                return run(CASES, cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        except Failure as failure:
-            print(f"going_on: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert quickly(client, "another agent serves it") < 3, "at once"

@@ -1,21 +1,16 @@
-#!/usr/bin/env python3
 """Locks end with their owner's session: a program that holds a row in PostgreSQL and one in MariaDB dies or stops, and others
 can update both within the lease of its session and two seconds, whatever its transaction's time-out is.
-
-usage: tests/system/crashes/test_leases.py [PATTERN]   from the build folder
 """
 import os
 import signal
 import subprocess
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from bank import ACCOUNTS, BALANCE  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from enlisted import EnlistBank, accounts, configuration, is_stopped  # noqa: E402
+import pytest
+
+from bank import ACCOUNTS, BALANCE
+from cluster import Cluster, Failure, poll
+from enlisted import EnlistBank, accounts, configuration, is_stopped
 
 LEASE, MARGIN = 3, 2  # seconds
 BUSY = 3  # seconds more for a busy machine: still less than until the next search, or any time-out
@@ -37,10 +32,10 @@ class Holder:
         self.child = subprocess.Popen([real if os.path.exists(real) else program, how, *told], stdin=subprocess.PIPE,
                                       stdout=subprocess.PIPE, text=True, env=environment)
         line = self.child.stdout.readline().split()
-        check("it holds its rows", line and line[0] == "holds", line)
+        assert line and line[0] == "holds", f"it holds its rows: {line}"
         self.gtrid = line[1]
         if how != "reused":  # whose lease is running out already
-            check("nobody else gets them", free(cluster) != {"pg", "my"})
+            assert free(cluster) != {"pg", "my"}, "nobody else gets them"
 
     def is_struck(self):
         """True if it was killed or stopped at its crash point."""
@@ -67,7 +62,7 @@ def free(cluster):
 def await_free(cluster, began):
     poll(lambda: free(cluster) == {"pg", "my"}, 30, "both rows can be had")
     took = time.monotonic() - began
-    check(f"within the lease of {LEASE} s and {MARGIN + BUSY} s", took <= LEASE + MARGIN + BUSY, f"{took:.2f} s")
+    assert took <= LEASE + MARGIN + BUSY, f"within the lease of {LEASE} s and {MARGIN + BUSY} s: {took:.2f} s"
     return took
 
 
@@ -80,20 +75,30 @@ def strike(cluster, how, number):
         holder.end()
 
 
-def executed_killed(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    settings = {"lease": f"{LEASE}s", "heartbeat": "1s", "inquiry": "2s", "scan": "10s"}  # the agents' own defaults
+    with Cluster(settings=settings) as cluster:
+        cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
+        accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_executed_killed(cluster):
     strike(cluster, "executed", signal.SIGKILL)
 
 
-def enlisted_killed(cluster):
+def test_enlisted_killed(cluster):
     strike(cluster, "enlisted", signal.SIGKILL)
 
 
-def enlisted_stopped(cluster):
+def test_enlisted_stopped(cluster):
     """Its connections stay: their sessions are ended by the agents."""
     strike(cluster, "enlisted", signal.SIGSTOP)
 
 
-def sending_stopped(cluster):
+def test_sending_stopped(cluster):
     """Neither server is idle: each waits until it can send the rest of a result."""
     strike(cluster, "sending", signal.SIGSTOP)
 
@@ -113,7 +118,7 @@ def stop_at_once(cluster):
     return holder
 
 
-def reused_stopped(cluster):
+def test_reused_stopped(cluster):
     """The program tells the agents nothing.  They find its branches in the databases."""
     seen = {kind: cluster.tail(f"agent_{kind}", 10000).count(ENDED) for kind in cluster.agents}
     holder = stop_at_once(cluster)
@@ -126,7 +131,7 @@ def reused_stopped(cluster):
              "the agent says what it has ended")
 
 
-def reused_stopped_and_agents_restarted(cluster):
+def test_reused_stopped_and_agents_restarted(cluster):
     holder = stop_at_once(cluster)
     try:
         for kind in cluster.agents:
@@ -137,7 +142,7 @@ def reused_stopped_and_agents_restarted(cluster):
         holder.end()
 
 
-def reused_and_prepared(cluster):
+def test_reused_and_prepared(cluster):
     for crash in ("kill after 2 XA PREPARE", "stop after 2 XA PREPARE"):
         holder = Holder(cluster, "reused", crash)
         try:
@@ -148,7 +153,7 @@ def reused_and_prepared(cluster):
             holder.end()
 
 
-def local_transactions_outlive_the_client(cluster):
+def test_local_transactions_outlive_the_client(cluster):
     """Its connections were enlisted a moment ago.  The agents have dealt with a later session's end before it goes on."""
     holder = Holder(cluster, "local")
     try:
@@ -160,12 +165,12 @@ def local_transactions_outlive_the_client(cluster):
             later.kill()
         poll(lambda: not any(is_active(cluster, kind) for kind in cluster.agents), 30, "its lease is over")
         holder.child.communicate("go on\n", timeout=30)
-        check("it keeps both of its sessions", holder.child.returncode == 0)
+        assert holder.child.returncode == 0, "it keeps both of its sessions"
     finally:
         holder.end()
 
 
-def stopped_while_nobody_is_there(cluster):
+def test_stopped_while_nobody_is_there(cluster):
     """PostgreSQL ends the session by itself; the next agent of MariaDB finds the session by its marker."""
     daemons, seconds = ("txcoord", "agent_pg", "agent_my"), 5
     holder = Holder(cluster, "enlisted", seconds=seconds)
@@ -197,30 +202,12 @@ def all_sessions(cluster, count):
     return poll(complete, 30, f"the application has {count} sessions")
 
 
-def sessions_outlive_their_leaders(cluster):
-    """A new leader sends each agent the commits that the last one had begun.  Their applications have ended most of them, and
-    use the same sessions for others."""
-    bank = EnlistBank(cluster, 8, mix="both")
-    bank.start_load()
-    bank.await_progress(20)
-    before = all_sessions(cluster, 16)
-    for _ in range(5):
-        for name in ("txcoord", "agent_pg"):
-            cluster.processes[name].kill()
-            cluster.restart(name)
-        cluster.wait_ready()
-        bank.await_progress(50)
-    after = all_sessions(cluster, 16)
-    bank.stop_load()
-    check("each thread keeps both of its sessions", before == after, before ^ after)
-
-
-def tx_killed(cluster):
+def test_tx_killed(cluster):
     """<tx.h> knows no time-out unless the program sets one."""
     strike(cluster, "tx", signal.SIGKILL)
 
 
-def tx_stopped(cluster):
+def test_tx_stopped(cluster):
     strike(cluster, "tx", signal.SIGSTOP)
 
 
@@ -237,29 +224,29 @@ def die_while_committing(cluster, how, crash):
         holder.end()
 
 
-def prepared_and_killed(cluster):
+def test_prepared_and_killed(cluster):
     for step in ("PREPARE TRANSACTION", "XA PREPARE"):
         die_while_committing(cluster, "enlisted", f"kill after 1 {step}")
 
 
-def prepared_and_stopped(cluster):
+def test_prepared_and_stopped(cluster):
     for step in ("PREPARE TRANSACTION", "XA PREPARE"):
         die_while_committing(cluster, "enlisted", f"stop after 1 {step}")
 
 
-CASES = (executed_killed, enlisted_killed, enlisted_stopped, sending_stopped, reused_stopped,
-         reused_stopped_and_agents_restarted, reused_and_prepared, local_transactions_outlive_the_client,
-         stopped_while_nobody_is_there, tx_killed, tx_stopped, prepared_and_killed, prepared_and_stopped, sessions_outlive_their_leaders)
-
-
-def main():
-    settings = {"lease": f"{LEASE}s", "heartbeat": "1s", "inquiry": "2s", "scan": "10s"}  # the agents' own defaults
-    with Cluster(settings=settings) as cluster:
-        cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
-        accounts(cluster)
-        cluster.start_daemons()
-        return run(CASES, cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def test_sessions_outlive_their_leaders(cluster):
+    """A new leader sends each agent the commits that the last one had begun.  Their applications have ended most of them, and
+    use the same sessions for others."""
+    bank = EnlistBank(cluster, 8, mix="both")
+    bank.start_load()
+    bank.await_progress(20)
+    before = all_sessions(cluster, 16)
+    for _ in range(5):
+        for name in ("txcoord", "agent_pg"):
+            cluster.processes[name].kill()
+            cluster.restart(name)
+        cluster.wait_ready()
+        bank.await_progress(50)
+    after = all_sessions(cluster, 16)
+    bank.stop_load()
+    assert before == after, f"each thread keeps both of its sessions: {before ^ after}"

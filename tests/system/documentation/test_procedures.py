@@ -1,8 +1,5 @@
-#!/usr/bin/python3
 """The procedures of doc/operations.md for failover, backup and restore: an administrator who follows them to the letter loses
 nothing that they do not name.  The commands are taken from the document.
-
-usage: tests/system/documentation/test_procedures.py [PATTERN]   from the build folder
 
 A small systemctl starts and stops the processes of the test.  Needs root.
 """
@@ -14,15 +11,13 @@ import subprocess
 import sys
 import threading
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from copies import LEASE, Case, Template, lead_to_mariadb, parts_of, play, start  # noqa: E402
-from fates import judge, prepared, worst_of_each  # noqa: E402
-from transfer import balances, transferred  # noqa: E402
+import pytest
+
+from cases import TOP
+from cluster import Cluster, Failure, poll
+from copies import LEASE, Case, Template, lead_to_mariadb, parts_of, play, start
+from fates import judge, prepared, worst_of_each
+from transfer import balances, transferred
 
 MANUAL = os.path.join(TOP, "doc", "operations.md")
 SECONDS = 60  # that a procedure may take
@@ -63,7 +58,7 @@ class Machine:
             try:
                 self._obey(verb, names)
                 status = 0
-            except Failure as failure:
+            except (Failure, AssertionError) as failure:
                 print(failure, file=sys.stderr)
                 status = 1
             with open(self.cluster.path("answered"), "w", encoding="ascii") as file:
@@ -105,7 +100,7 @@ class Machine:
                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=SECONDS, check=False)
         except subprocess.TimeoutExpired as expired:
             raise Failure(f"{name} does not end: {expired.stdout.decode()[-2000:]}") from None
-        check(f"{name} can be followed", done.returncode in (0, FOUND), done.stdout[-2000:])
+        assert done.returncode in (0, FOUND), f"{name} can be followed: {done.stdout[-2000:]}"
         return done.stdout
 
 
@@ -176,7 +171,7 @@ class MariadbFailover(Procedure):
 
 class MariadbSemiSynchronousFailover(MariadbFailover):
     """The replica has acknowledged all transactions after the copy, and has applied none of them.  Nothing may be lost."""
-    title = "mariadb-failover, semi-synchronous"
+    title = "mariadb-failover-semi-synchronous"
     loses = ()
 
     def start_databases(self):
@@ -204,7 +199,7 @@ class MariadbSemiSynchronousFailover(MariadbFailover):
         with subprocess.Popen(primary.client(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
             def is_held():
                 """The statement waits for the replica, or behind another one that does."""
-                check("XA PREPARE has not returned", not select.select([session.stdout], [], [], 0)[0])
+                assert not select.select([session.stdout], [], [], 0)[0], "XA PREPARE has not returned"
                 return self.status("wait_sessions") > 0 and "XA PREPARE 'x'" in primary.sql("SHOW PROCESSLIST")
 
             try:
@@ -212,7 +207,7 @@ class MariadbSemiSynchronousFailover(MariadbFailover):
                 poll(is_held, 60, "XA PREPARE waits for the replica")
             finally:
                 self.replica.sql("START SLAVE IO_THREAD")
-            check("XA PREPARE returns when the replica is back", session.communicate()[0] == "prepared\n")
+            assert session.communicate()[0] == "prepared\n", "XA PREPARE returns when the replica is back"
 
     def put_back(self):
         self.cluster.mariadb.kill()
@@ -245,19 +240,19 @@ class LogRestore(Procedure):
         before = balances(cluster)
         poll(lambda: cluster.postgres.markers("committed") + cluster.mariadb.markers("committed") == 0, 30, "the sweep")
         self.pay_and_die()
-        check("both branches are prepared", [len(found) for found in prepared(cluster)] == [1, 1])
+        assert [len(found) for found in prepared(cluster)] == [1, 1], "both branches are prepared"
         self.follow("log-restore")
         poll(lambda: "rejects the coordinator's log" in cluster.txctl("in-doubt")[1], 30, "a database rejects the log")
         self.follow("log-accept")
         cluster.wait_ready()
-        check("accepting the log rolls nothing back", [len(found) for found in prepared(cluster)] == [1, 1])
+        assert [len(found) for found in prepared(cluster)] == [1, 1], "accepting the log rolls nothing back"
         self.decide()
         poll(lambda: balances(cluster) == transferred(before), 30, "both have committed")
         poll(lambda: not json.loads(cluster.txctl("--json", "list")[1])["transactions"], 30, "every transaction has ended")
         self.follow("log-accepted")
         for rm in ("bank_pg", "bank_my"):
             code, out, err = cluster.txctl("--timeout", "30s", "lost", rm)
-            check(f"nothing is listed for {rm} any more", code == 0, out + err)
+            assert code == 0, f"nothing is listed for {rm} any more: {out + err}"
 
     def pay_and_die(self):
         self.cluster.processes["txcoord"].stop()
@@ -279,7 +274,7 @@ class LogRestore(Procedure):
             for branch in poll(lambda kind=kind: cluster.ask_agent(kind, "branches").get("branches"), 30, "its branches"):
                 code, out, err = cluster.txctl("--agent", cluster.agent_endpoint(kind), "--yes", "--rm", branch["rm"],
                                                "--token", branch["token"], "resolve", branch["gtrid"], "commit")
-                check("it is resolved", code == 0, out + err)
+                assert code == 0, f"it is resolved: {out + err}"
 
 
 class MachineRestore(Procedure):
@@ -289,11 +284,16 @@ class MachineRestore(Procedure):
     all_went_back = True
 
 
-CASES = (PostgresqlFailover, MariadbFailover, MariadbSemiSynchronousFailover, PostgresqlRestore, MariadbRestore, LogRestore,
-         MachineRestore)
+@pytest.fixture(scope="module")
+def template():
+    with Template() as template:
+        yield template
 
 
-def check_procedure(kind, template):
+@pytest.mark.skipif(os.geteuid() != 0, reason="the procedures need root")
+@pytest.mark.parametrize("kind", [PostgresqlFailover, MariadbFailover, MariadbSemiSynchronousFailover, PostgresqlRestore,
+                                  MariadbRestore, LogRestore, MachineRestore], ids=lambda kind: kind.title or kind.restore)
+def test_procedure(kind, template):
     settings = {"scan": "10s", "lease": f"{LEASE}s", "connections": 12, "agent": "    branch_timeout = 20s\n    drain_timeout = 1s"}
     with Cluster(settings=settings, agents=kind.agents) as cluster:
         case = kind(cluster)
@@ -301,27 +301,8 @@ def check_procedure(kind, template):
         payments = play(cluster, case, "old")
         verdicts = judge(cluster, payments, case)
         faults = [found.seen for found in worst_of_each(verdicts).values() if found.text.isupper()]
-        check("nothing is torn or waits unseen", not faults, "\n".join(faults))
+        assert not faults, ("nothing is torn or waits unseen", "\n".join(faults))
         poll(lambda: cluster.txctl("in-doubt")[0] == 0, 30, "nothing is in doubt")  # the agents have just been started anew
         with_money = cluster.txsql("\\begin", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 2;",
                                    "@bank_my UPDATE acct SET bal = bal + 1 WHERE id = 2;", "\\commit")
-        check("transfers run", with_money[0] == 0, with_money)
-
-
-def main():
-    if os.geteuid() != 0:
-        print("SKIP: not without root: procedures")
-        return 0
-    pattern = sys.argv[1] if len(sys.argv) > 1 else None
-    with Template() as template:
-        cases = []
-        for kind in CASES:
-            def case(kind=kind):
-                check_procedure(kind, template)
-            case.__name__ = kind.title or kind.restore
-            cases.append(case)
-        return run(cases, pattern=pattern)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        assert with_money[0] == 0, f"transfers run: {with_money}"

@@ -1,26 +1,19 @@
-#!/usr/bin/python3
 """Enlisted connections through pgbouncer, which gives each transaction a server's session for its time only.
-
-usage: tests/system/enlist/test_pooler.py [PATTERN]      from the build folder
 
 The bank's load, with several times as many connections as the pooler has sessions, while the application dies or stops.
 Then everything must be clean without an operator, and no session may have kept anything of a transaction.
 """
 import contextlib
-import os
 import random
-import sys
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib")]
-import psycopg2  # noqa: E402
-from bank import ACCOUNTS, BALANCE  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from databases import free_port  # noqa: E402
-from enlisted import EnlistBank, accounts, crash  # noqa: E402
-from processes import Process, as_user  # noqa: E402
+import psycopg2
+import pytest
+
+from bank import ACCOUNTS, BALANCE
+from cluster import Cluster, poll
+from databases import free_port
+from enlisted import EnlistBank, accounts, crash
+from processes import Process, as_user
 
 THREADS, SESSIONS = 12, 3
 
@@ -70,15 +63,44 @@ def transfers(bank, pooler, role="app"):
     bank.check()
 
 
-def shared_sessions(bank, pooler, _own):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "3s"}) as cluster:
+        cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
+        accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def bank(cluster):
+    return PooledBank(cluster, THREADS)
+
+
+@pytest.fixture(scope="module")
+def pooler(cluster):
+    pooler = Pooler(cluster, "transaction")
+    yield pooler
+    pooler.process.kill()
+
+
+@pytest.fixture(scope="module")
+def own(cluster):
+    """A pooler that gives each connection a session of its own."""
+    pooler = Pooler(cluster, "session")
+    yield pooler
+    pooler.process.kill()
+
+
+def test_shared_sessions(bank, pooler):
     transfers(bank, pooler)
 
 
-def sessions_of_their_own(bank, _pooler, own):
+def test_sessions_of_their_own(bank, own):
     transfers(bank, own)
 
 
-def no_session_keeps_the_name_or_role_of_a_branch(bank, pooler, _own):
+def test_no_session_keeps_the_name_or_role_of_a_branch(bank, pooler):
     transfers(bank, pooler, "member")
     with contextlib.ExitStack() as stack:
         cursors = [stack.enter_context(contextlib.closing(psycopg2.connect(pooler.conninfo("member")))).cursor()
@@ -86,32 +108,11 @@ def no_session_keeps_the_name_or_role_of_a_branch(bank, pooler, _own):
         for cursor in cursors:  # each in a transaction, which keeps its session
             cursor.execute("SELECT current_setting('role'), starts_with(current_setting('application_name'), 'txc:')")
         found = {cursor.fetchone() for cursor in cursors}
-    check("roles and names", found == {("none", False)}, found)
+    assert found == {("none", False)}, "roles and names"
 
 
-def the_application_dies_or_stops(bank, pooler, _own):
+def test_the_application_dies_or_stops(bank, pooler):
     bank.pooler, bank.role = pooler, "app"
     for cell in ("kill sent PREPARE TRANSACTION", "kill after XA PREPARE", "stop before PREPARE TRANSACTION"):
         crash(bank, cell, random.Random(1))
         bank.check()
-
-
-CASES = [shared_sessions, sessions_of_their_own, no_session_keeps_the_name_or_role_of_a_branch,
-         the_application_dies_or_stops]
-
-
-def main():
-    with Cluster(settings={"lease": "3s"}) as cluster:
-        cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
-        accounts(cluster)
-        cluster.start_daemons()
-        poolers = [Pooler(cluster, mode) for mode in ("transaction", "session")]
-        try:
-            return run(CASES, PooledBank(cluster, THREADS), *poolers, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        finally:
-            for pooler in poolers:
-                pooler.process.kill()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

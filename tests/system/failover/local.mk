@@ -5,6 +5,7 @@ PLAIN_TESTS += tests/system/failover/copies tests/system/failover/test_failover.
 	tests/system/failover/test_other_copies.py tests/system/failover/test_silent_databases.py
 endif
 endif
+EXTRA_DIST += tests/system/failover/prepare_and_wait.py
 EXTRA_DIST += tests/system/failover/copies tests/system/failover/test_failover.py \
 	tests/system/failover/test_other_copies.py tests/system/failover/test_silent_databases.py \
 	tests/system/failover/test_takeover.py tests/system/failover/topologies

@@ -1,8 +1,4 @@
-#!/usr/bin/python3
 """PostgreSQL fails over while transactions are under way: a standby is promoted that has everything, or that lacks the last part.
-(By Debian's Python, whose modules are Debian's.)
-
-usage: tests/system/failover/test_failover.py [PATTERN]   from the build folder
 
 Each case has a standby of its own, made from the server that the case before has left.  No superuser has set PostgreSQL up.
 """
@@ -14,18 +10,16 @@ import signal
 import subprocess
 import sys
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import psycopg2  # noqa: E402
-import pymysql  # noqa: E402
-import txcoord  # noqa: E402
-import txcoord.psycopg2  # noqa: E402
-from address import Address  # noqa: E402
-from cases import check, raised, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from transfer import Transfer, balances, prepared, transferred  # noqa: E402
+import psycopg2
+import pymysql
+import pytest
+
+import txcoord
+import txcoord.psycopg2
+from address import Address
+from cases import PYTHONPATH
+from cluster import Cluster, poll
+from transfer import Transfer, balances, prepared, transferred
 
 SERVERS = 12
 MIXED = "some branches are committed, and some are rolled back"
@@ -92,12 +86,12 @@ def serves(cluster):
     poll(commits, 30, "transfers commit again")
     before = balances(cluster)
     code, text = Transfer(cluster, "2pc").outcome()
-    check("a transfer commits", code == 0 and balances(cluster) == transferred(before), text)
+    assert code == 0 and balances(cluster) == transferred(before), f"a transfer commits: {text}"
 
 
 def commit(cluster):
     transfer = Transfer(cluster, "2pc")
-    check("it commits", transfer.outcome()[0] == 0)
+    assert transfer.outcome()[0] == 0, "it commits"
     return transfer.gtrid
 
 
@@ -106,22 +100,38 @@ def nothing_is_left(cluster):
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 30, "nothing is in doubt")
 
 
-# --- an application that prepares, and dies with its agent
+@pytest.fixture(scope="module")
+def pair():
+    settings = {"connections": 8, "lease": "10s", "mariadb": ["--log-bin", "--server-id=1"], "managed": True}
+    with Cluster(settings=settings) as cluster:
+        cluster.start_databases(rows=10, balance=100000)
+        pair = Pair(cluster)
+        rms = cluster.agent_config("pg").split("\nrm\n")[1]
+        cluster.sections["pg"] = rms.replace(cluster.postgres.conninfo("txagent"), pair.conninfo())
+        rms = cluster.agent_config("my").split("\nrm\n")[1]
+        cluster.sections["my"] = rms.replace(cluster.mariadb.socket, cluster.path("mysock"))
+        cluster.start_daemons()
+        try:
+            yield pair
+        finally:
+            for standby in pair.standbys:
+                standby.kill()
 
-def prepare_and_wait(endpoint):
-    """Both branches are prepared behind their last statements; nobody has asked for the commit."""
-    with txcoord.Client(endpoint) as client:
-        tx = client.begin(timeout=60)
-        tx.execute("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 2", last=True)
-        tx.execute("bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 2", last=True)
-        print(tx.gtrid, flush=True)
-        signal.pause()
+
+@pytest.fixture(scope="module")
+def cluster(pair):
+    return pair.cluster
+
+
+# --- an application that prepares, and dies with its agent
 
 
 def die_behind_the_last_statement(cluster):
-    child = subprocess.Popen([sys.executable, os.path.abspath(__file__), "--prepare", cluster.endpoint], text=True,
-                             stdout=subprocess.PIPE, env=cluster.environment())
-    check("it is prepared", child.stdout.readline() and prepared(cluster) == 2)
+    program = os.path.join(os.path.dirname(__file__), "prepare_and_wait.py")
+    child = subprocess.Popen([sys.executable, program, cluster.endpoint], text=True, stdout=subprocess.PIPE,
+                             env=cluster.environment() | {"PYTHONPATH": PYTHONPATH})
+    assert child.stdout.readline(), "both statements have run"
+    poll(lambda: prepared(cluster) == 2, 30, "it is prepared")
     child.kill()
     child.communicate()
     for kind in ("pg", "my"):
@@ -157,7 +167,8 @@ def begin_enlisted(client, postgres, mariadb):
 
 # --- cases
 
-def a_planned_failover_leaves_everything_as_it_was(cluster, pair):
+
+def test_a_planned_failover_leaves_everything_as_it_was(cluster, pair):
     pair.follow()
     serves(cluster)
     move_enlisted(cluster, pair)
@@ -165,10 +176,10 @@ def a_planned_failover_leaves_everything_as_it_was(cluster, pair):
     serves(cluster)
     die_behind_the_last_statement(cluster)
     nothing_is_left(cluster)
-    check("nothing is lost", lost(cluster) == set())
+    assert lost(cluster) == set(), "nothing is lost"
 
 
-def a_commit_that_the_standby_has_is_no_hazard(cluster, pair):
+def test_a_commit_that_the_standby_has_is_no_hazard(cluster, pair):
     """The primary has committed the branch, and dies before it can say so."""
     pair.follow(synchronous=True)
     serves(cluster)
@@ -178,29 +189,29 @@ def a_commit_that_the_standby_has_is_no_hazard(cluster, pair):
     poll(lambda: pair.door.swallowed and cluster.postgres.prepared() == 0, 30, "the branch is committed")
     pair.fail_over()
     code, text = transfer.outcome()
-    check("told committed", code == 0 and "committed" in text, text)
-    check("both sides", balances(cluster) == transferred(before), balances(cluster))
+    assert code == 0 and "committed" in text, f"told committed: {text}"
+    assert balances(cluster) == transferred(before), "both sides"
     nothing_is_left(cluster)
 
 
-def a_commit_that_the_standby_lacks_is_done_there(cluster, pair):
+def test_a_commit_that_the_standby_lacks_is_done_there(cluster, pair):
     """It has the prepared branch only; the application was told that it is committed."""
     pair.follow()
     serves(cluster)
     before = balances(cluster)
     pair.door.watch = (b"COMMIT PREPARED", pair.cut)
     code, text = Transfer(cluster, "2pc").outcome()
-    check("told committed", code == 0 and balances(cluster) == transferred(before), text)
+    assert code == 0 and balances(cluster) == transferred(before), f"told committed: {text}"
     cluster.processes["agent_pg"].signal(signal.SIGSTOP)
     pair.fail_over()
-    check("the standby has it prepared", cluster.postgres.prepared() == 1)
+    assert cluster.postgres.prepared() == 1, "the standby has it prepared"
     cluster.processes["agent_pg"].signal(signal.SIGCONT)
     poll(lambda: balances(cluster) == transferred(before), 30, "it is committed there, too")
     nothing_is_left(cluster)
-    check("nothing is lost", lost(cluster) == set())
+    assert lost(cluster) == set(), "nothing is lost"
 
 
-def a_part_that_is_lost_is_told(cluster, pair):
+def test_a_part_that_is_lost_is_told(cluster, pair):
     """The standby has nothing of a transaction whose commit is under way."""
     pair.follow()
     serves(cluster)
@@ -211,20 +222,20 @@ def a_part_that_is_lost_is_told(cluster, pair):
     poll(lambda: pair.door.swallowed and cluster.postgres.prepared() == 0, 30, "the branch is committed")
     pair.fail_over()
     code, text = transfer.outcome()
-    check("told so", code != 0 and MIXED in text, text)
-    check("one side only", balances(cluster) == (before[0], before[1] + 5), balances(cluster))
+    assert code != 0 and MIXED in text, f"told so: {text}"
+    assert balances(cluster) == (before[0], before[1] + 5), "one side only"
     poll(lambda: lost(cluster) == {transfer.gtrid}, 30, "it is named")
     nothing_is_left(cluster)
 
 
-def lost_commits_are_named(cluster, pair):
+def test_lost_commits_are_named(cluster, pair):
     """They were committed, and all was told, before the primary died."""
     pair.follow()
     serves(cluster)
     known = lost(cluster)
     pair.cut()
     transfers = [Transfer(cluster, "2pc") for _ in range(3)]
-    check("committed", all(transfer.outcome()[0] == 0 for transfer in transfers))
+    assert all(transfer.outcome()[0] == 0 for transfer in transfers), "committed"
     pair.fail_over()
     expected = known | {transfer.gtrid for transfer in transfers}
     poll(lambda: lost(cluster) == expected, 30, "they are named")
@@ -232,11 +243,11 @@ def lost_commits_are_named(cluster, pair):
     cluster.processes["agent_pg"].kill()
     cluster.start_agent("pg")
     cluster.wait_ready()
-    check("still after a restart", lost(cluster) == expected)
+    assert lost(cluster) == expected, "still after a restart"
     serves(cluster)
 
 
-def what_the_old_primary_has_is_not_called_lost(cluster, pair):
+def test_what_the_old_primary_has_is_not_called_lost(cluster, pair):
     """The promoted standby lacks commits, so the old primary is put back in its place; then it is the other way round."""
     pair.follow()
     serves(cluster)
@@ -252,11 +263,11 @@ def what_the_old_primary_has_is_not_called_lost(cluster, pair):
     cluster.postgres = old
     pair.door = pair.open()
     poll(lambda: at_new in lost(cluster), 30, "the old primary lacks what came later")
-    check("it has the others", not lost(cluster) & at_old, lost(cluster))
+    assert not lost(cluster) & at_old, f"it has the others: {lost(cluster)}"
     cluster.processes["agent_pg"].kill()
     cluster.start_agent("pg")
     cluster.wait_ready()
-    check("still after a restart", at_new in lost(cluster) and not lost(cluster) & at_old, lost(cluster))
+    assert at_new in lost(cluster) and not lost(cluster) & at_old, f"still after a restart: {lost(cluster)}"
 
 
 # --- an earlier state of the same server is put back
@@ -275,7 +286,7 @@ def put_back(server):
     server.start()
 
 
-def commits_behind_a_backup_are_named(cluster, pair):
+def test_commits_behind_a_backup_are_named(cluster, pair):
     pair.follow()
     save(cluster.postgres)
     serves(cluster)
@@ -286,7 +297,7 @@ def commits_behind_a_backup_are_named(cluster, pair):
     serves(cluster)
 
 
-def commits_behind_a_dump_are_named(cluster, pair):
+def test_commits_behind_a_dump_are_named(cluster, pair):
     """It is restored into another database of the same server, which then gets the name of the first one."""
     pair.follow()
     serves(cluster)
@@ -304,7 +315,7 @@ def commits_behind_a_dump_are_named(cluster, pair):
     serves(cluster)
 
 
-def a_commit_behind_a_backup_of_mariadb_is_not_taken_for_done(cluster, pair):
+def test_a_commit_behind_a_backup_of_mariadb_is_not_taken_for_done(cluster, pair):
     """The server has committed the branch, and is replaced by its backup before it can say so."""
     save(cluster.mariadb)
     serves(cluster)
@@ -315,14 +326,14 @@ def a_commit_behind_a_backup_of_mariadb_is_not_taken_for_done(cluster, pair):
     put_back(cluster.mariadb)
     pair.mariadb.move(cluster.mariadb.socket)
     code, text = transfer.outcome()
-    check("told so", code != 0 and MIXED in text, text)
+    assert code != 0 and MIXED in text, f"told so: {text}"
     poll(lambda: transfer.gtrid in lost(cluster, "bank_my"), 30, "it is named")
     code, out, err = cluster.txctl("--yes", "--timeout", "30s", "lost", "bank_my", "repaired")
-    check("until an operator has repaired it", code == 0 and out.splitlines()[1].startswith("0 "), out + err)
+    assert code == 0 and out.splitlines()[1].startswith("0 "), f"until an operator has repaired it: {out + err}"
     serves(cluster)
 
 
-def a_planned_switchover_of_mariadb_takes_prepared_branches_along(cluster, pair):
+def test_a_planned_switchover_of_mariadb_takes_prepared_branches_along(cluster, pair):
     """The old primary lives on, read-only, and so do the agent's connections to it; only new ones lead to the replica."""
     primary = cluster.mariadb
     replica = primary.replica(cluster.path("my2"))
@@ -339,34 +350,12 @@ def a_planned_switchover_of_mariadb_takes_prepared_branches_along(cluster, pair)
         cluster.mariadb = replica
         with contextlib.suppress(txcoord.OutcomeError):  # the balances tell
             tx.commit()
-    check("both sides", balances(cluster) == transferred(before), balances(cluster))
+    assert balances(cluster) == transferred(before), "both sides"
     nothing_is_left(cluster)
     serves(cluster)
 
 
-def no_connection_keeps_a_branch_that_a_read_only_mariadb_cannot_end(cluster, pair):
-    """A switchover begins while the branch is open.  The server then refuses even XA ROLLBACK."""
-    serves(cluster)
-    before = balances(cluster)
-    with txcoord.Client(cluster.endpoint) as client, contextlib.closing(connect_to_postgres(pair)) as postgres, \
-            pymysql.connect(unix_socket=pair.mariadb.path, user="txagent", database="bank") as mariadb:
-        tx = begin_enlisted(client, postgres, mariadb)
-        cluster.mariadb.sql("SET GLOBAL read_only = 1")
-        try:
-            tx.rollback()
-        finally:
-            cluster.mariadb.sql("SET GLOBAL read_only = 0")
-        with contextlib.closing(client.begin()) as again:
-            error = raised(txcoord.Error, again.enlist, "bank_my", mariadb)
-        check("the program may try again on a new connection", error.retryable and "lost" in error.text, error)
-    check("nothing has moved", balances(cluster) == before, balances(cluster))
-    cluster.processes["agent_my"].kill()  # it may be about to give up its database
-    cluster.start_agent("my")
-    cluster.wait_ready()
-    serves(cluster)
-
-
-def an_enlisted_branch_that_the_replica_of_mariadb_lacks_is_told(cluster, pair):
+def test_an_enlisted_branch_that_the_replica_of_mariadb_lacks_is_told(cluster, pair):
     """The application has prepared it, and the primary dies before it hears XA COMMIT."""
     primary = cluster.mariadb
     primary.sql("GRANT CONNECTION ADMIN ON *.* TO txagent_recovery@localhost", database=None)
@@ -387,10 +376,36 @@ def an_enlisted_branch_that_the_replica_of_mariadb_lacks_is_told(cluster, pair):
             pymysql.connect(unix_socket=pair.mariadb.path, user="txagent", database="bank") as mariadb:
         tx = begin_enlisted(client, postgres, mariadb)
         pair.mariadb.watch = (b"XA COMMIT", fail_over)
-        error = raised(txcoord.OutcomeError, tx.commit)
-        check("told so", error.code == txcoord.Code.MIXED, error)
-    check("one side only", balances(cluster) == (before[0] - 5, before[1]), balances(cluster))
+        with pytest.raises(txcoord.OutcomeError) as caught:
+            tx.commit()
+        error = caught.value
+        assert error.code == txcoord.Code.MIXED, f"told so: {error}"
+    assert balances(cluster) == (before[0] - 5, before[1]), "one side only"
     poll(lambda: lost(cluster, "bank_my") == {tx.gtrid}, 30, "it is named")
+    serves(cluster)
+
+
+def test_no_connection_keeps_a_branch_that_a_read_only_mariadb_cannot_end(cluster, pair):
+    """A switchover begins while the branch is open.  The server then refuses even XA ROLLBACK."""
+    serves(cluster)
+    before = balances(cluster)
+    with txcoord.Client(cluster.endpoint) as client, contextlib.closing(connect_to_postgres(pair)) as postgres, \
+            pymysql.connect(unix_socket=pair.mariadb.path, user="txagent", database="bank") as mariadb:
+        tx = begin_enlisted(client, postgres, mariadb)
+        cluster.mariadb.sql("SET GLOBAL read_only = 1")
+        try:
+            tx.rollback()
+        finally:
+            cluster.mariadb.sql("SET GLOBAL read_only = 0")
+        with contextlib.closing(client.begin()) as again:
+            with pytest.raises(txcoord.Error) as caught:
+                again.enlist("bank_my", mariadb)
+            error = caught.value
+        assert error.retryable and "lost" in error.text, f"the program may try again on a new connection: {error}"
+    assert balances(cluster) == before, "nothing has moved"
+    cluster.processes["agent_my"].kill()  # it may be about to give up its database
+    cluster.start_agent("my")
+    cluster.wait_ready()
     serves(cluster)
 
 
@@ -402,38 +417,3 @@ def lost(cluster, rm="bank_pg"):
         return answer.get("served") and not answer["looking"] and answer
 
     return {one["gtrid"] for one in poll(complete, 60, f"txctl lost has a complete list for {rm}")["lost"]}
-
-
-CASES = [a_planned_failover_leaves_everything_as_it_was, a_commit_that_the_standby_has_is_no_hazard,
-         a_commit_that_the_standby_lacks_is_done_there, a_part_that_is_lost_is_told, lost_commits_are_named,
-         what_the_old_primary_has_is_not_called_lost,
-         commits_behind_a_backup_are_named,
-         commits_behind_a_dump_are_named,
-         a_commit_behind_a_backup_of_mariadb_is_not_taken_for_done,
-         a_planned_switchover_of_mariadb_takes_prepared_branches_along,
-         an_enlisted_branch_that_the_replica_of_mariadb_lacks_is_told,
-         no_connection_keeps_a_branch_that_a_read_only_mariadb_cannot_end]
-
-
-def main():
-    if sys.argv[1:2] == ["--prepare"]:
-        prepare_and_wait(sys.argv[2])
-        return 0
-    settings = {"connections": 8, "lease": "10s", "mariadb": ["--log-bin", "--server-id=1"], "managed": True}
-    with Cluster(settings=settings) as cluster:
-        cluster.start_databases(rows=10, balance=100000)
-        pair = Pair(cluster)
-        rms = cluster.agent_config("pg").split("\nrm\n")[1]
-        cluster.sections["pg"] = rms.replace(cluster.postgres.conninfo("txagent"), pair.conninfo())
-        rms = cluster.agent_config("my").split("\nrm\n")[1]
-        cluster.sections["my"] = rms.replace(cluster.mariadb.socket, cluster.path("mysock"))
-        cluster.start_daemons()
-        try:
-            return run(CASES, cluster, pair, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        finally:
-            for standby in pair.standbys:
-                standby.kill()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,27 +1,19 @@
-#!/usr/bin/python3
 """Databases that are not the ones they are taken for: connections enlisted under another's name, and a server that another one
-has replaced behind its address.  (By Debian's Python, whose modules are Debian's.)
-
-usage: tests/system/failover/test_other_copies.py [PATTERN]   from the build folder
+has replaced behind its address.
 """
 import contextlib
 import functools
-import os
-import sys
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import psycopg2  # noqa: E402
-import pymysql  # noqa: E402
-import txcoord  # noqa: E402
-import txcoord.psycopg2  # noqa: E402
-from address import Address  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from databases import twin  # noqa: E402
-from txcoord import Code  # noqa: E402
+import psycopg2
+import pymysql
+import pytest
+
+import txcoord
+import txcoord.psycopg2
+from address import Address
+from cluster import Cluster, Failure, poll
+from databases import twin
+from txcoord import Code
 
 TAKE, GIVE = "UPDATE acct SET bal = bal - 5 WHERE id = 1", "UPDATE acct SET bal = bal + 5 WHERE id = 1"
 
@@ -31,7 +23,7 @@ def refused(code, text, function, *arguments):
     try:
         function(*arguments)
     except txcoord.Error as error:
-        check("which error", error.code == code and text in str(error), error)
+        assert error.code == code and text in str(error), f"which error: {error}"
         return
     raise Failure("it was not refused")
 
@@ -45,10 +37,30 @@ def postgres_balance(cluster, account=1):
 
 
 def nothing_is_open(cluster, server):
-    check("nothing is prepared", cluster.postgres.prepared() + server.prepared() == 0)
+    assert cluster.postgres.prepared() + server.prepared() == 0, "nothing is prepared"
 
 
-def another_database_of_postgresql_is_not_enlisted(cluster, client, server):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "60s", "connections": 4}) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def server(cluster):
+    server = prepare(cluster)
+    yield server
+    server.kill()
+
+
+@pytest.fixture(scope="module")
+def client(cluster, server):
+    poll(lambda: "bank_other" in cluster.rms(), 30, "all are served")
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
+def test_another_database_of_postgresql_is_not_enlisted(cluster, client, server):
     connect = functools.partial(psycopg2.connect, connection_factory=txcoord.psycopg2.Connection)
     with contextlib.closing(connect(cluster.postgres.conninfo("txagent", "other"))) as other, \
             contextlib.closing(connect(cluster.postgres.conninfo("txagent"))) as bank:
@@ -62,10 +74,10 @@ def another_database_of_postgresql_is_not_enlisted(cluster, client, server):
             tx.enlist("bank_other", other)
             bank.cursor().execute(TAKE)
             other.cursor().execute("UPDATE other SET a = a + 5")
-    check("both moved", cluster.postgres.psql("-c", "SELECT a FROM other", database="other") == "5")
+    assert cluster.postgres.psql("-c", "SELECT a FROM other", database="other") == "5", "both moved"
 
 
-def a_clone_of_mariadb_is_not_enlisted(cluster, client, server):
+def test_a_clone_of_mariadb_is_not_enlisted(cluster, client, server):
     with contextlib.closing(pymysql.connect(unix_socket=server.socket, user="txagent", database="bank")) as other, \
             contextlib.closing(pymysql.connect(unix_socket=cluster.mariadb.socket, user="txagent", database="bank")) as bank:
         with client.begin() as tx:
@@ -77,7 +89,7 @@ def a_clone_of_mariadb_is_not_enlisted(cluster, client, server):
             tx.enlist("bank_my", bank)
             tx.execute("bank_pg", TAKE)
             bank.cursor().execute(GIVE)
-        check("moved", balance(cluster.mariadb) == before + 5)
+        assert balance(cluster.mariadb) == before + 5, "moved"
 
 
 def outcome_of(tx):
@@ -97,25 +109,25 @@ def committed(client):
     return outcome_of(tx)
 
 
-def a_commit_begun_at_a_server_that_was_replaced_proves_nothing(cluster, client, server):
-    check("as usual", committed(client) == Code.OK)
+def test_a_commit_begun_at_a_server_that_was_replaced_proves_nothing(cluster, client, server):
+    assert committed(client) == Code.OK, "as usual"
     before = balance(cluster.mariadb), balance(server)
     cluster.address.trap = (b"XA COMMIT", server.socket)
     outcome = committed(client)
-    check("it was replaced", cluster.address.target == server.socket)
-    check("the old one has it prepared still, the new one never had it",
-          (cluster.mariadb.prepared(), server.prepared()) == (1, 0))
-    check("neither committed", (balance(cluster.mariadb), balance(server)) == before)
-    check("told", outcome == Code.MIXED, outcome)
+    assert cluster.address.target == server.socket, "it was replaced"
+    assert (cluster.mariadb.prepared(), server.prepared()) == (1, 0), \
+        "the old one has it prepared still, the new one never had it"
+    assert (balance(cluster.mariadb), balance(server)) == before, "neither committed"
+    assert outcome == Code.MIXED, "told"
 
 
-def what_is_new_runs_at_the_server_that_is_there_now(cluster, client, server):
+def test_what_is_new_runs_at_the_server_that_is_there_now(cluster, client, server):
     before = balance(cluster.mariadb), balance(server)
-    check("committed", committed(client) == Code.OK)
-    check("there", (balance(cluster.mariadb), balance(server)) == (before[0], before[1] + 5))
+    assert committed(client) == Code.OK, "committed"
+    assert (balance(cluster.mariadb), balance(server)) == (before[0], before[1] + 5), "there"
 
 
-def connections_that_lead_to_either_server_are_noticed(cluster, client, server):
+def test_connections_that_lead_to_either_server_are_noticed(cluster, client, server):
     """An address with two servers behind it: the one that is not looked through is not used."""
     in_doubt, told = cluster.mariadb.prepared(), []  # it committed elsewhere, and is found again; first, as it may end now
     before, taken_from = balance(cluster.mariadb), postgres_balance(cluster)
@@ -136,14 +148,14 @@ def connections_that_lead_to_either_server_are_noticed(cluster, client, server):
         return balance(cluster.mariadb) > before + 5 * in_doubt and cluster.mariadb.prepared() == 0
 
     poll(is_served, 30, "the scan has moved on to it")
-    check("what began at the old server is rolled back", outcome_of(left_behind) == Code.ROLLED_BACK)
-    check("everywhere", (postgres_balance(cluster, 2), balance(server, 2), balance(cluster.mariadb, 2)) == (1000,) * 3)
+    assert outcome_of(left_behind) == Code.ROLLED_BACK, "what began at the old server is rolled back"
+    assert (postgres_balance(cluster, 2), balance(server, 2), balance(cluster.mariadb, 2)) == (1000,) * 3, "everywhere"
     # The scan may also have moved on between the statements and the commit of one of the others.
-    check("told", set(told) <= {Code.OK, Code.ROLLED_BACK}, told)
-    check("as they ended", postgres_balance(cluster) == taken_from - 5 * told.count(Code.OK), told)
+    assert set(told) <= {Code.OK, Code.ROLLED_BACK}, f"told: {told}"
+    assert postgres_balance(cluster) == taken_from - 5 * told.count(Code.OK), f"as they ended: {told}"
     money = [balance(cluster.mariadb), balance(server), postgres_balance(cluster),
              int(cluster.postgres.psql("-c", "SELECT a FROM other", database="other"))]
-    check("nothing was lost on the way", sum(money) == 3000, money)
+    assert sum(money) == 3000, f"nothing was lost on the way: {money}"
 
 
 def agent_sessions(server):
@@ -176,21 +188,3 @@ def prepare(cluster):
     server = second_server(cluster)
     cluster.start_daemons()
     return server
-
-
-def main():
-    with Cluster(settings={"lease": "60s", "connections": 4}) as cluster:
-        server = prepare(cluster)
-        try:
-            poll(lambda: "bank_other" in cluster.txctl("status", "-v")[1], 30, "all are served")
-            client = txcoord.Client(cluster.endpoint)
-            cases = [another_database_of_postgresql_is_not_enlisted, a_clone_of_mariadb_is_not_enlisted,
-                     a_commit_begun_at_a_server_that_was_replaced_proves_nothing,
-                     what_is_new_runs_at_the_server_that_is_there_now, connections_that_lead_to_either_server_are_noticed]
-            return run(cases, cluster, client, server, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        finally:
-            server.kill()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

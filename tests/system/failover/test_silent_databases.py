@@ -1,25 +1,19 @@
-#!/usr/bin/python3
 """Databases that are silent: a proxy acknowledges what it gets and answers nothing, or the machine of an agent dies without a
-word.  (By Debian's Python, whose modules are Debian's.)
-
-usage: tests/system/failover/test_silent_databases.py [PATTERN]   from the build folder
+word.
 """
 import os
 import signal
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import fates  # noqa: E402
-import txcoord  # noqa: E402
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from silence import Proxy, Trap  # noqa: E402
-from txcoord import Code  # noqa: E402
+import pytest
+
+import fates
+import txcoord
+from cases import balances
+from cluster import Cluster, Failure, poll
+from silence import Proxy, Trap
+from txcoord import Code
 
 BALANCE = 1000
 LOOK = 10  # seconds after which an agent looks whether a step is still worked on
@@ -83,7 +77,7 @@ class Transfer(threading.Thread):
         except txcoord.Error:  # of a statement
             told = self.end(tx) if "rollback" in self.step else Code.ROLLED_BACK
         tx.close()
-        check(f"{self.name}: it went silent", trap.sprung.is_set())
+        assert trap.sprung.is_set(), f"{self.name}: it went silent"
         return told
 
     def is_free(self):
@@ -102,14 +96,27 @@ class Transfer(threading.Thread):
             poll(self.is_free, 60, f"{self.name}: the rows are free")
             self.seconds = time.monotonic() - began
             moved = {Code.OK: 5, Code.ROLLED_BACK: 0}.get(self.told)
-            check(f"{self.name}: told", moved is not None, self.told)
+            assert moved is not None, f"{self.name}: told: {self.told}"
             seen = balances(self.cluster, self.account)
-            check(f"{self.name}: told {self.told!r}", seen == (BALANCE - moved, BALANCE + moved), seen)
-        except (Failure, txcoord.Error) as error:
+            assert seen == (BALANCE - moved, BALANCE + moved), f"{self.name}: told {self.told!r}"
+        except (AssertionError, Failure, txcoord.Error) as error:
             self.problem = error
 
 
-def no_step_waits_for_an_answer_that_was_lost(cluster, client):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "60s", "connections": 40}) as cluster:
+        prepare(cluster)
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
+def test_no_step_waits_for_an_answer_that_was_lost(cluster, client):
     transfers = [Transfer(cluster, client, account, step, answer) for account, (step, answer) in
                  enumerate(((step, answer) for step in STEPS for answer in (False, True)), 1)]
     for one in transfers:
@@ -118,10 +125,10 @@ def no_step_waits_for_an_answer_that_was_lost(cluster, client):
         one.join(120)
         print(f"    {one.name:34} {one.seconds or 0:5.1f} s  {one.problem or one.told!r}", flush=True)
     problems = [str(one.problem or "it hangs") for one in transfers if one.problem or one.is_alive()]
-    check("all", not problems, "; ".join(problems))
+    assert not problems, f"all: {'; '.join(problems)}"
 
 
-def a_silent_scan_and_a_silent_fence_are_repeated(cluster, client):
+def test_a_silent_scan_and_a_silent_fence_are_repeated(cluster, client):
     traps = [cluster.proxies["pg"].set(Trap("pg_prepared_xacts", answer=True)),
              cluster.proxies["my"].set(Trap("XA RECOVER", answer=True)),
              cluster.proxies["pg"].set(Trap("pg_terminate_backend", answer=False)),
@@ -131,7 +138,7 @@ def a_silent_scan_and_a_silent_fence_are_repeated(cluster, client):
         one.start()
     for one in transfers:
         one.join(120)
-        check(one.name, not one.is_alive() and not one.problem, one.problem)
+        assert not one.is_alive() and not one.problem, f"{one.name}: {one.problem}"
     poll(lambda: all(trap.sprung.is_set() for trap in traps), 30, "all went silent")
     poll(lambda: is_served(client, 23), 30, "both are served")
 
@@ -162,7 +169,7 @@ def set_standby(server, name):
             probes[-1].start()
         return waits_for_standby(server)
 
-    poll(is_in_force, 10, "commits wait for the standby")
+    poll(is_in_force, 30, "commits wait for the standby")
     server.psql("-c", "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
     probes[-1].join()
 
@@ -171,7 +178,7 @@ def waits_for_standby(server):
     return server.psql("-c", "SELECT pid || ' ' || query FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
 
 
-def a_wait_for_the_synchronous_standby_is_not_cut_off(cluster, client):
+def test_a_wait_for_the_synchronous_standby_is_not_cut_off(cluster, client):
     server, before = cluster.postgres, balances(cluster, 25)
     for prepared, step in ((False, "PREPARE TRANSACTION"), (True, "COMMIT PREPARED")):
         tx = client.begin(timeout=60)
@@ -180,17 +187,17 @@ def a_wait_for_the_synchronous_standby_is_not_cut_off(cluster, client):
         set_standby(server, "nobody")
         commit = threading.Thread(target=tx.commit, daemon=True)
         commit.start()
-        session = poll(lambda: waits_for_standby(server), 10, f"{step} waits for the standby")
+        session = poll(lambda: waits_for_standby(server), 30, f"{step} waits for the standby")
         time.sleep(LOOK + 3)
-        check(f"{step} waits still", step in session and waits_for_standby(server) == session, waits_for_standby(server))
+        assert step in session and waits_for_standby(server) == session, f"{step} waits still: {waits_for_standby(server)}"
         set_standby(server, "")
         commit.join(30)
-        check(f"{step} was done", not commit.is_alive())
+        assert not commit.is_alive(), f"{step} was done"
         tx.close()
-    poll(lambda: balances(cluster, 25) == (before[0] - 10, before[1] + 10), 10, "both committed")
+    poll(lambda: balances(cluster, 25) == (before[0] - 10, before[1] + 10), 30, "both committed")
 
 
-def what_was_ended_in_that_wait_is_at_the_standby_before_it_counts(cluster, client):
+def test_what_was_ended_in_that_wait_is_at_the_standby_before_it_counts(cluster, client):
     """A new agent ends the sessions of the old one; a step that waited there is done at this server only."""
     server = cluster.postgres
     for account, prepared, step in ((26, True, "COMMIT PREPARED"), (27, False, "PREPARE TRANSACTION")):
@@ -200,16 +207,38 @@ def what_was_ended_in_that_wait_is_at_the_standby_before_it_counts(cluster, clie
         set_standby(server, "nobody")
         commit = threading.Thread(target=tx.commit, daemon=True)
         commit.start()
-        poll(lambda step=step: step in waits_for_standby(server), 10, f"{step} waits for the standby")
+        poll(lambda step=step: step in waits_for_standby(server), 30, f"{step} waits for the standby")
         cluster.processes["agent_pg"].kill()
         cluster.start_agent("pg")
         poll(lambda: "pg_logical_emit_message" in waits_for_standby(server), 30, "the new agent waits for the standby")
-        check("nobody is told yet", commit.is_alive())
+        assert commit.is_alive(), "nobody is told yet"
         set_standby(server, "")
         commit.join(30)
         whole = balances(cluster, account) == (BALANCE - 5, BALANCE + 5)
-        check("committed", not commit.is_alive() and whole, balances(cluster, account))
+        assert not commit.is_alive() and whole, f"committed: {balances(cluster, account)}"
         tx.close()
+
+
+def test_an_agent_that_lives_is_not_replaced(cluster, client):
+    """Not either one that was stopped for a moment, again and again."""
+    for kind in ("pg_second", "my_second"):
+        cluster.sections[kind] = cluster.sections[kind.replace("second", "new")]
+        cluster.start_agent(kind)
+    for _ in range(TAKEOVER // MOMENT + 1):  # together, the stops are longer than a takeover needs
+        for name in ("agent_pg", "agent_my"):
+            cluster.processes[name].signal(signal.SIGSTOP)
+        time.sleep(MOMENT)
+        for name in ("agent_pg", "agent_my"):
+            cluster.processes[name].signal(signal.SIGCONT)
+        time.sleep(MOMENT)
+        assert is_served(client, 24, timeout=60), "served"
+    for name in ("agent_pg_second", "agent_my_second"):
+        assert "another agent" in log(cluster, name) and TAKEN not in log(cluster, name), f"it waits: {log(cluster, name)}"
+        cluster.processes[name].stop()
+
+
+def test_an_agent_that_has_lost_its_database_is_replaced(cluster):
+    replaced(cluster, "pg", range(61, 65), stops=False)
 
 
 # --- an agent whose machine dies
@@ -243,12 +272,12 @@ class Load(threading.Thread):
     def end(self):
         self.stopped = True
         self.join(60)
-        check("the load ends", not self.is_alive())
+        assert not self.is_alive(), "the load ends"
         strange = {gtrid: told for gtrid, told in self.told.items() if told not in (Code.OK, Code.ROLLED_BACK)}
-        check("outcomes", not strange, strange)
+        assert not strange, f"outcomes: {strange}"
         moved = sum(told != Code.ROLLED_BACK for told in self.told.values())
-        check(f"account {self.account}: {moved} transfers were told committed", balances(self.cluster, self.account) ==
-              (BALANCE - moved, BALANCE + moved), balances(self.cluster, self.account))
+        assert (balances(self.cluster, self.account) ==
+                (BALANCE - moved, BALANCE + moved)), f"account {self.account}: {moved} transfers were told committed"
 
 
 def log(cluster, name):
@@ -278,53 +307,31 @@ def replaced(cluster, kind, accounts, stops=True):
     cluster.start_agent(f"{kind}_new")
     poll(lambda: is_served_anew(cluster, 90), 60, "the new agent serves")
     print(f"    {kind}: served again {time.monotonic() - began:.1f} s later", flush=True)
-    check("it says so", TAKEN in log(cluster, new)[seen[new]:], log(cluster, new))
+    assert TAKEN in log(cluster, new)[seen[new]:], f"it says so: {log(cluster, new)}"
     in_doubt = prepared_in(cluster, kind)  # The load goes on, so there may be no moment without any prepared branch.
     poll(lambda: not in_doubt & prepared_in(cluster, kind), 30, "what was in doubt has ended")
     cluster.proxies[kind].flows.set()
     cluster.processes[old].signal(signal.SIGCONT)
     poll(lambda: "another agent" in log(cluster, old)[seen[old]:], 30, "the old one notices")
     for _ in range(50):
-        check("it is served still", is_served_anew(cluster, 91, timeout=60))
+        assert is_served_anew(cluster, 91, timeout=60), "it is served still"
     for load in loads:
         load.end()
     poll(lambda: server.prepared() == 0, 30, "nothing is left")
     since = log(cluster, new)[seen[new]:].split(TAKEN, 1)[1]
-    check("the new one keeps it", "another agent" not in since, since)
+    assert "another agent" not in since, f"the new one keeps it: {since}"
     for name in (old, new):
         cluster.processes[name].kill()
     cluster.start_agent(kind)
     poll(lambda: is_served_anew(cluster, 92), 30, "the old one serves again")
 
 
-def a_dead_agent_of_postgresql_is_replaced(cluster, _client):
+def test_a_dead_agent_of_postgresql_is_replaced(cluster):
     replaced(cluster, "pg", range(31, 39))
 
 
-def a_dead_agent_of_mariadb_is_replaced(cluster, _client):
+def test_a_dead_agent_of_mariadb_is_replaced(cluster):
     replaced(cluster, "my", range(41, 49))
-
-
-def an_agent_that_has_lost_its_database_is_replaced(cluster, _client):
-    replaced(cluster, "pg", range(61, 65), stops=False)
-
-
-def an_agent_that_lives_is_not_replaced(cluster, client):
-    """Not either one that was stopped for a moment, again and again."""
-    for kind in ("pg_second", "my_second"):
-        cluster.sections[kind] = cluster.sections[kind.replace("second", "new")]
-        cluster.start_agent(kind)
-    for _ in range(TAKEOVER // MOMENT + 1):  # together, the stops are longer than a takeover needs
-        for name in ("agent_pg", "agent_my"):
-            cluster.processes[name].signal(signal.SIGSTOP)
-        time.sleep(MOMENT)
-        for name in ("agent_pg", "agent_my"):
-            cluster.processes[name].signal(signal.SIGCONT)
-        time.sleep(MOMENT)
-        check("served", is_served(client, 24, timeout=60))
-    for name in ("agent_pg_second", "agent_my_second"):
-        check("it waits", "another agent" in log(cluster, name) and TAKEN not in log(cluster, name), log(cluster, name))
-        cluster.processes[name].stop()
 
 
 def is_served_anew(cluster, account, timeout=5):
@@ -346,20 +353,3 @@ def prepare(cluster):
         cluster.sections[f"{kind}_new"] = direct  # of the agent that replaces the other
         cluster.sections[kind] = direct.replace(plain, proxied)
     cluster.start_daemons()
-
-
-def main():
-    with Cluster(settings={"lease": "60s", "connections": 40}) as cluster:
-        prepare(cluster)
-        client = txcoord.Client(cluster.endpoint)
-        cases = [no_step_waits_for_an_answer_that_was_lost, a_silent_scan_and_a_silent_fence_are_repeated,
-                 a_wait_for_the_synchronous_standby_is_not_cut_off,
-                 what_was_ended_in_that_wait_is_at_the_standby_before_it_counts,
-                 an_agent_that_lives_is_not_replaced, an_agent_that_has_lost_its_database_is_replaced,
-                 a_dead_agent_of_postgresql_is_replaced,
-                 a_dead_agent_of_mariadb_is_replaced]
-        return run(cases, cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,34 +1,27 @@
-#!/usr/bin/python3
 """Standby agents that take over, and databases that fail over, under the load of the bank.
-
-usage: tests/system/failover/test_takeover.py [--rounds N] [--seed N] [--keep] [PATTERN]   from the build folder
 
 Two agents without a disk offer both databases, with the default settings.  Each case has an installation of its own.  The
 outages are printed, but only checked against a generous limit, because the machine may be busy.
 """
-import argparse
 import os
 import random
 import shutil
 import signal
-import sys
 import time
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-from bank import ACCOUNTS, BALANCE  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from copies import Template  # noqa: E402
-from enlisted import bank_for  # noqa: E402
-from fates import lost  # noqa: E402
-from history import BANKS, WRITES  # noqa: E402
+import pytest
+
+from bank import ACCOUNTS, BALANCE
+from cluster import Cluster, Failure, poll
+from copies import Template
+from enlisted import bank_for
+from fates import lost
+from history import BANKS, WRITES
 
 AGENTS = ("a", "b")
 BLOCKADE = 60  # seconds without a commit
 THREADS = 4
+ROUNDS = 12  # of restarts and failovers in random order, without --rounds
 DEFAULTS = {"heartbeat": "1s", "inquiry": "2s", "scan": "10s", "journal": False, "connections": 12}
 
 
@@ -138,7 +131,7 @@ class Site:
         self.bank.check()
         for rm in BANKS:
             code, out, err = self.cluster.txctl("--timeout", "30s", "lost", rm)
-            check(f"nothing is called lost in {rm}", code == 0, out + err)
+            assert code == 0, f"nothing is called lost in {rm}: {out + err}"
 
     def lists_exactly_what_is_torn(self, rm):
         """Returns the transfers that this database has lost."""
@@ -147,23 +140,40 @@ class Site:
         poll(lambda: self.bank.prepared() == 0, BLOCKADE, "nothing is prepared any more")
         violations = self.bank.violations()
         torn = {one.gtrid for one in violations if one.kind == "torn"}
-        check("the failover has lost commits", len(torn) >= 40, len(torn))
+        assert len(torn) >= 40, "the failover has lost commits"
         others = [str(one) for one in violations if one.gtrid not in torn]
-        check("all answers about the other transfers are true", not others, "\n".join(others[:5]))
+        assert not others, ("all answers about the other transfers are true", "\n".join(others[:5]))
         poll(lambda: lost(self.cluster, rm) >= torn, BLOCKADE, f"txctl lost lists all {len(torn)} torn transfers")
         # The load also has transactions that write in PostgreSQL, but into no ledger.  Nothing shows if they are lost.
         unseen = {gtrid for gtrid, one in self.bank.history.transactions.items() if one.kind == WRITES and rm == "bank_pg"}
         listed = {name: lost(self.cluster, name) - unseen for name in BANKS}
-        check("it lists no others", listed == {name: torn if name == rm else set() for name in BANKS},
-              (listed[BANKS[0]] | listed[BANKS[1]]) - torn)
+        assert listed == {name: torn if name == rm else set() for name in BANKS}, \
+            f"it lists no others: {(listed[BANKS[0]] | listed[BANKS[1]]) - torn}"
         print(f"    {len(torn)} transfers are torn, and listed", flush=True)
         return torn
+
+
+@pytest.fixture(scope="module")
+def template():
+    with Template(ACCOUNTS, BALANCE) as template:
+        yield template
+
+
+@pytest.fixture
+def site(template, load, pytestconfig):
+    with Cluster(settings=DEFAULTS, agents=AGENTS, keep=pytestconfig.getoption("keep")) as cluster:
+        yield Site(cluster, template, load)
+
+
+# Enlisting applications know only the first address of each database, so the cases with failovers have none.
+mixed_load, executed_load = (pytest.mark.parametrize("load", [load]) for load in ("mixed", "executed"))
 
 
 # --- cases
 
 
-def a_standby_takes_over_from_a_killed_agent(site, _options):
+@mixed_load
+def test_a_standby_takes_over_from_a_killed_agent(site):
     for _ in range(2):
         kind = site.server_of("bank_pg")
         print(f"    outage after kill -9: {site.outage(kind, signal.SIGKILL):.1f} s", flush=True)
@@ -171,7 +181,8 @@ def a_standby_takes_over_from_a_killed_agent(site, _options):
     site.is_whole()
 
 
-def a_standby_takes_over_from_a_frozen_agent(site, _options):
+@mixed_load
+def test_a_standby_takes_over_from_a_frozen_agent(site):
     kind = site.server_of("bank_pg")
     print(f"    outage after SIGSTOP: {site.outage(kind, signal.SIGSTOP):.1f} s", flush=True)
     site.agent(kind).signal(signal.SIGCONT)
@@ -180,7 +191,8 @@ def a_standby_takes_over_from_a_frozen_agent(site, _options):
     site.is_whole()
 
 
-def two_agents_that_each_have_one_database_commit_together(site, _options):
+@mixed_load
+def test_two_agents_that_each_have_one_database_commit_together(site):
     """While the first agent sleeps, only MariaDB is restarted, so that the second one gets the lock there."""
     def each_has_one():
         first = site.server_of("bank_pg")
@@ -199,24 +211,27 @@ def two_agents_that_each_have_one_database_commit_together(site, _options):
     site.is_whole()
 
 
-def lost_commits_are_listed_if_the_agent_dies_with_postgresql(site, _options):
+@executed_load
+def test_lost_commits_are_listed_if_the_agent_dies_with_postgresql(site):
     site.fail_over_postgres(lossless=False, with_agent=True)
     site.lists_exactly_what_is_torn("bank_pg")
 
 
-def lost_commits_are_listed_once_if_the_agent_dies_with_mariadb(site, _options):
+@executed_load
+def test_lost_commits_are_listed_once_if_the_agent_dies_with_mariadb(site):
     site.fail_over_mariadb(lossless=False, with_agent=True)
     site.lists_exactly_what_is_torn("bank_my")
     code, out, err = site.cluster.txctl("--yes", "--timeout", "30s", "lost", "bank_my", "repaired")
-    check("the list is deleted", code == 0, out + err)
+    assert code == 0, f"the list is deleted: {out + err}"
     site.bank.start_load()
     site.fail_over_mariadb(lossless=True)
     site.goes_on()
     code, out, err = site.cluster.txctl("--timeout", "30s", "lost", "bank_my")
-    check("the next failover does not bring it back", code == 0, out + err)
+    assert code == 0, f"the next failover does not bring it back: {out + err}"
 
 
-def lossless_failovers_list_nothing(site, _options):
+@executed_load
+def test_lossless_failovers_list_nothing(site):
     for fail_over in (site.fail_over_mariadb, site.fail_over_postgres, site.fail_over_mariadb):
         fail_over(lossless=True)
         site.goes_on()
@@ -265,48 +280,19 @@ def faults_of(site, rng):
             "MariaDB fails over with its agent": lambda: fail_over_with_agent(site.fail_over_mariadb)}
 
 
-def restarts_and_failovers_in_random_order_block_nothing(site, options):
-    rng = random.Random(options.seed)
+@executed_load
+@pytest.mark.timeout(0)  # --rounds has no limit, and each wait has its own.
+def test_restarts_and_failovers_in_random_order_block_nothing(site, seed, rounds):
+    rng, rounds = random.Random(seed), rounds or ROUNDS
     faults = faults_of(site, rng)
     names, longest = [], (0, "")
-    for number in range(1, options.rounds + 1):
+    for number in range(1, rounds + 1):
         names = names or rng.sample(sorted(faults), len(faults))  # each fault once, before any is repeated
         name = names.pop()
         try:
             faults[name]()
             longest = max(longest, (site.goes_on(), name))
-        except Failure as failure:
-            raise Failure(f"seed {options.seed}, round {number}, {name}: {failure}") from None
-    print(f"    seed {options.seed}, {options.rounds} rounds; longest wait afterwards: {longest[0]:.1f} s, {longest[1]}", flush=True)
+        except (AssertionError, Failure) as failure:
+            raise Failure(f"seed {seed}, round {number}, {name}: {failure}") from failure
+    print(f"    seed {seed}, {rounds} rounds; longest wait afterwards: {longest[0]:.1f} s, {longest[1]}", flush=True)
     site.is_whole()
-
-
-# Enlisting applications know only the first address of each database, so the cases with failovers have none.
-CASES = {a_standby_takes_over_from_a_killed_agent: "mixed", a_standby_takes_over_from_a_frozen_agent: "mixed",
-         two_agents_that_each_have_one_database_commit_together: "mixed",
-         lost_commits_are_listed_if_the_agent_dies_with_postgresql: "executed",
-         lost_commits_are_listed_once_if_the_agent_dies_with_mariadb: "executed", lossless_failovers_list_nothing: "executed",
-         restarts_and_failovers_in_random_order_block_nothing: "executed"}
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=12, help="of restarts and failovers")
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 30), help="of their order")
-    parser.add_argument("--keep", action="store_true", help="the folders of the clusters")
-    parser.add_argument("pattern", nargs="?", help="only cases with it in their names")
-    options = parser.parse_args()
-
-    def installed(case, template):
-        def play():
-            with Cluster(settings=DEFAULTS, agents=AGENTS, keep=options.keep) as cluster:
-                case(Site(cluster, template, CASES[case]), options)
-        play.__name__ = case.__name__
-        return play
-
-    with Template(ACCOUNTS, BALANCE) as template:
-        return run([installed(case, template) for case in CASES], pattern=options.pattern)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

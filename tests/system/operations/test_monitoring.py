@@ -1,27 +1,20 @@
-#!/usr/bin/env python3
-"""txgate's metrics, the alert rules and the dashboard, with a Prometheus server that scrapes a running cluster.
-
-usage: tests/system/operations/test_monitoring.py [PATTERN]   from the build folder
-"""
+"""txgate's metrics, the alert rules and the dashboard, with a Prometheus server that scrapes a running cluster."""
 import contextlib
 import http.client
 import json
 import os
 import re
 import subprocess
-import sys
 import urllib.error
 import urllib.parse
 import urllib.request
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Process, poll  # noqa: E402
-from network import Loopback  # noqa: E402
+import pytest
+
+import txcoord
+from cases import TOP
+from cluster import Cluster, Process, poll
+from network import Loopback
 
 MONITORING = os.path.join(TOP, "contrib", "monitoring")
 
@@ -54,26 +47,67 @@ def transfer(client):
         tx.execute("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1")
 
 
-def the_format_is_valid(_, gate, __):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        cluster.settings["whole_database"] = False  # the agent warns of such a privilege
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def addresses():
+    return [f"127.0.0.1:{port}" for port in Loopback(2).ports.values()]
+
+
+@pytest.fixture(scope="module")
+def gate(cluster, addresses):
+    """The address of a running txgate."""
+    gate, program = addresses[0], cluster.program("txgate")
+    cluster.processes["txgate"] = Process([program, "--listen", gate, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
+    poll(lambda: get(gate, "/healthz")[0] == 200, 60, "txgate is ready")
+    return gate
+
+
+@pytest.fixture(scope="module")
+def prometheus(cluster, gate, addresses):
+    """The address of a Prometheus server that scrapes txgate."""
+    prometheus = addresses[1]
+    cluster.write("prometheus.yml", f"""
+global: {{scrape_interval: 1s, evaluation_interval: 1s}}
+rule_files: ["{MONITORING}/alerts.yml"]
+scrape_configs: [{{job_name: txcoord, static_configs: [{{targets: ["{gate}"]}}]}}]
+""")
+    cluster.processes["prometheus"] = Process(
+        ["prometheus", f"--config.file={cluster.path('prometheus.yml')}", f"--storage.tsdb.path={cluster.path('tsdb')}",
+         f"--web.listen-address={prometheus}"], cluster.path("prometheus.log"))
+    poll(lambda: get(prometheus, "/-/ready")[0] == 200, 60, "Prometheus is ready")
+    return prometheus
+
+
+def test_the_format_is_valid(gate):
     code, text = get(gate, "/metrics")
     done = subprocess.run(["promtool", "check", "metrics"], input=text, text=True, capture_output=True, check=False)
-    check("promtool accepts it", code == 200 and done.returncode == 0, done.stdout + done.stderr)
+    assert code == 200 and done.returncode == 0, f"promtool accepts it: {done.stdout + done.stderr}"
     done = subprocess.run(["promtool", "check", "rules", os.path.join(MONITORING, "alerts.yml")], text=True,
                           capture_output=True, check=False)
-    check("and the alert rules", done.returncode == 0, done.stdout + done.stderr)
+    assert done.returncode == 0, f"and the alert rules: {done.stdout + done.stderr}"
 
 
-def transactions_are_counted(cluster, gate, _):
+@pytest.mark.usefixtures("prometheus")  # The dashboard's rates need samples from before these commits.
+def test_transactions_are_counted(cluster, gate):
     name = 'outcome="committed",mode="2pc"'
     before = await_values(gate, "txcoord_transactions_total")[name]
     with txcoord.Client(cluster.endpoint) as client:
         for _ in range(5):
             transfer(client)
-    check("five more", await_values(gate, "txcoord_transactions_total")[name] == before + 5)
-    check("the leader has won its election", await_values(gate, "txcoord_replica_elections_total") == {'replica="1"': 1})
+    poll(lambda: await_values(gate, "txcoord_transactions_total")[name] >= before + 5, 60, "the commits are counted")
+    assert await_values(gate, "txcoord_transactions_total")[name] == before + 5, "five more"
+    assert await_values(gate, "txcoord_replica_elections_total") == {'replica="1"': 1}, "the leader has won its election"
 
 
-def every_query_has_data(_, gate, prometheus):
+def test_every_query_has_data(gate, prometheus):
     """Those of the dashboard, and of the alert rules, which must be silent."""
     def ask(expression):
         _, text = get(prometheus, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
@@ -85,7 +119,7 @@ def every_query_has_data(_, gate, prometheus):
     with open(os.path.join(MONITORING, "dashboard.json"), encoding="utf-8") as file:
         panels = json.load(file)["panels"]
     queries = [target["expr"] for panel in panels for target in panel["targets"]]
-    check("the dashboard has queries", len(queries) >= 12)
+    assert len(queries) >= 12, "the dashboard has queries"
     for query in queries:
         poll(lambda query=query: ask(query), 60, f"there is data for {query}")
     for name in {name for rule in rules() for name in re.findall(r"txcoord_\w+", rule["query"])}:
@@ -94,7 +128,7 @@ def every_query_has_data(_, gate, prometheus):
     poll(lambda: {(rule["health"], rule["state"]) for rule in rules()} == {("ok", "inactive")}, 60, "no alert is active")
 
 
-def a_database_that_is_away(cluster, gate, prometheus):
+def test_a_database_that_is_away(cluster, gate, prometheus):
     """What is prepared there is in doubt, and an alert says so."""
     agent = cluster.processes["agent_my"]
     agent.stop()
@@ -115,7 +149,7 @@ def a_database_that_is_away(cluster, gate, prometheus):
         poll(lambda: values(gate, "txcoord_rm_branches_in_doubt").get('rm="bank_my"') == 0, 60, "it ends")
 
 
-def a_branch_of_another_cluster_raises_an_alert(cluster, gate, prometheus):
+def test_a_branch_of_another_cluster_raises_an_alert(cluster, gate, prometheus):
     gid = "txc-00000000deadbeef.7.1p:bank_pg.00000000000000a1"
     cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", f"PREPARE TRANSACTION '{gid}'")
     poll(lambda: values(gate, "txcoord_rm_foreign_branches").get('rm="bank_pg"') == 1, 60, "the branch is counted")
@@ -124,47 +158,20 @@ def a_branch_of_another_cluster_raises_an_alert(cluster, gate, prometheus):
     poll(lambda: values(gate, "txcoord_rm_foreign_branches").get('rm="bank_pg"') == 0, 60, "it is no longer counted")
 
 
-def a_standby_agent_does_not_repeat_samples(cluster, gate, _):
+def test_a_standby_agent_does_not_repeat_samples(cluster, gate):
     cluster.sections["spare"] = cluster.agent_config("pg").split("\nrm\n")[1]
     cluster.start_agent("spare")
     poll(lambda: values(gate, "txcoord_rm_standby_agents").get('rm="bank_pg"') == 1, 60, "the standby is counted")
     names = [line.rpartition(" ")[0] for line in get(gate, "/metrics")[1].splitlines() if not line.startswith("#")]
-    check("each sample is there once", len(names) == len(set(names)), names)
+    assert len(names) == len(set(names)), f"each sample is there once: {names}"
     cluster.processes.pop("agent_spare").kill()
 
 
-def a_group_without_a_leader(cluster, gate, _):
+def test_a_group_without_a_leader(cluster, gate):
     poll(lambda: get(gate, "/readyz")[0] == 200, 60, "it is ready")
     cluster.group.process(1).kill()
-    check("it is not ready", get(gate, "/readyz")[0] == 503)
-    check("txgate itself is well", get(gate, "/healthz") == (200, "ok\n"))
-    check("the metrics say it", values(gate, "txcoord_has_leader") == {"": 0})
+    assert get(gate, "/readyz")[0] == 503, "it is not ready"
+    assert get(gate, "/healthz") == (200, "ok\n"), "txgate itself is well"
+    assert values(gate, "txcoord_has_leader") == {"": 0}, "the metrics say it"
     cluster.restart("txcoord")
     poll(lambda: get(gate, "/readyz")[0] == 200, 60, "it is ready again")
-
-
-def main():
-    with Cluster(settings={"lease": "60s"}) as cluster:
-        cluster.settings["whole_database"] = False  # the agent warns of such a privilege
-        cluster.start_databases(rows=10)
-        cluster.start_daemons()
-        ports = Loopback(2).ports
-        gate, prometheus = (f"127.0.0.1:{ports[number]}" for number in (1, 2))
-        program = cluster.program("src/txgate/txgate")
-        cluster.processes["txgate"] = Process([program, "--listen", gate, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
-        cluster.write("prometheus.yml", f"""
-global: {{scrape_interval: 1s, evaluation_interval: 1s}}
-rule_files: ["{MONITORING}/alerts.yml"]
-scrape_configs: [{{job_name: txcoord, static_configs: [{{targets: ["{gate}"]}}]}}]
-""")
-        cluster.processes["prometheus"] = Process(
-            ["prometheus", f"--config.file={cluster.path('prometheus.yml')}", f"--storage.tsdb.path={cluster.path('tsdb')}",
-             f"--web.listen-address={prometheus}"], cluster.path("prometheus.log"))
-        poll(lambda: get(gate, "/healthz")[0] == 200 and get(prometheus, "/-/ready")[0] == 200, 60, "both are ready")
-        return run([the_format_is_valid, transactions_are_counted, every_query_has_data, a_database_that_is_away,
-                    a_branch_of_another_cluster_raises_an_alert, a_standby_agent_does_not_repeat_samples, a_group_without_a_leader],
-                   cluster, gate, prometheus, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

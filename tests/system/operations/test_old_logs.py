@@ -1,19 +1,16 @@
-#!/usr/bin/env python3
-"""A coordinator comes back with an older copy of its log, an agent with an older copy of its journal: on real databases.
-
-usage: tests/system/operations/test_old_logs.py [PATTERN]   from the build folder
-"""
+"""A coordinator comes back with an older copy of its log, an agent with an older copy of its journal: on real databases."""
 import os
 import re
 import shutil
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
+import pytest
+
+from cases import balances
+from cluster import Cluster, poll
+from transfer import is_stopped
 
 KINDS = ("pg", "my")
 LEASE = 6  # seconds; a session must outlive the copying of the log, for which the coordinator is stopped
@@ -65,6 +62,7 @@ def snapshot(cluster, name="txcoord", folder="log"):
     copy = cluster.path(f"{folder}.copy")
     shutil.rmtree(copy, ignore_errors=True)
     cluster.processes[name].signal(signal.SIGSTOP)
+    poll(lambda: is_stopped(cluster.processes[name].pid), 30, f"{name} has stopped")
     shutil.copytree(cluster.path(folder), copy)
     cluster.processes[name].signal(signal.SIGCONT)
 
@@ -105,18 +103,26 @@ def resolve(cluster):
     one = [one for one in cluster.ask_agent("my", "branches")["branches"] if one["state"] == "prepared"][0]
     code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("my"), "--yes", "--rm", one["rm"], "--token",
                                   one["token"], "resolve", one["gtrid"], "commit")
-    check("resolve", code == 0, said)
+    assert code == 0, f"resolve: {said}"
     poll(lambda: prepared(cluster) == (0, 0), 30, "nothing is prepared any more")
 
 
 def accept(cluster):
     code, _, said = cluster.txctl("--yes", "accept-log")
-    check("accept-log", code == 0, said)
+    assert code == 0, f"accept-log: {said}"
     cluster.wait_ready()
-    check("transfers run again", cluster.txsql(*TRANSFER)[0] == 0)
+    assert cluster.txsql(*TRANSFER)[0] == 0, "transfers run again"
 
 
-def a_log_that_lacks_one_decision_is_refused(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": f"{LEASE}s", "log": "    segment_size = 1M\n    checkpoint_size = 1M"}) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_a_log_that_lacks_one_decision_is_refused(cluster):
     before = balances(cluster)
     commit_in_one_database(cluster)
     cluster.start_coordinator()
@@ -124,11 +130,11 @@ def a_log_that_lacks_one_decision_is_refused(cluster):
     await_rejection(cluster)
     poll(lambda: states(cluster, "my") == ["prepared"], 30, "the branch was found again")
     code, said, _ = cluster.txctl("in-doubt")
-    check("in-doubt says what to do", code == 3 and "bank_pg rejects" in said and "txctl accept-log" in said, said)
+    assert code == 3 and "bank_pg rejects" in said and "txctl accept-log" in said, f"in-doubt says what to do: {said}"
     time.sleep(BEYOND_LEASE)
-    check("what was committed in PostgreSQL is not rolled back in MariaDB", prepared(cluster) == (0, 1),
-          f"prepared {prepared(cluster)}, balances {before}, then {balances(cluster)}")
-    check("the log stays rejected", standing(cluster, "pg") == "rejected")
+    assert prepared(cluster) == (0, 1), \
+        f"what was committed in PostgreSQL is not rolled back in MariaDB: prepared {prepared(cluster)}, balances {before}, then {balances(cluster)}"
+    assert standing(cluster, "pg") == "rejected", "the log stays rejected"
     resolve(cluster)
     accept(cluster)
     whole(cluster, before)
@@ -136,10 +142,10 @@ def a_log_that_lacks_one_decision_is_refused(cluster):
 
 def whole(cluster, before):
     after = balances(cluster)
-    check("nothing is torn", before[0] - after[0] == after[1] - before[1] > 0, f"{before} {after}")
+    assert before[0] - after[0] == after[1] - before[1] > 0, f"nothing is torn: {before} {after}"
 
 
-def what_an_accepted_log_lacks_is_not_rolled_back(cluster):
+def test_what_an_accepted_log_lacks_is_not_rolled_back(cluster):
     """Its session is not in the log any more; no other one may get its number, whose end would roll the branch back."""
     before = balances(cluster)
     commit_in_one_database(cluster, before=True)
@@ -148,14 +154,14 @@ def what_an_accepted_log_lacks_is_not_rolled_back(cluster):
     await_rejection(cluster)
     accept(cluster)
     for _ in range(10):
-        check("a transfer", cluster.txsql(*TRANSFER)[0] == 0)
+        assert cluster.txsql(*TRANSFER)[0] == 0, "a transfer"
     time.sleep(BEYOND_LEASE)
-    check("the branch still waits for an operator", prepared(cluster) == (0, 1), prepared(cluster))
+    assert prepared(cluster) == (0, 1), "the branch still waits for an operator"
     resolve(cluster)
     whole(cluster, before)
 
 
-def a_database_whose_agent_is_away_may_know_more(cluster):
+def test_a_database_whose_agent_is_away_may_know_more(cluster):
     """MariaDB shows no commit that the old log lacks.  PostgreSQL does, but its agent is down."""
     before = balances(cluster)
     commit_in_one_database(cluster, where="send.after.VOTE")
@@ -163,19 +169,19 @@ def a_database_whose_agent_is_away_may_know_more(cluster):
     cluster.start_coordinator()
     cluster.start_agent("my")
     time.sleep(BEYOND_LEASE)
-    check("the branch in MariaDB waits", prepared(cluster) == (0, 1), prepared(cluster))
+    assert prepared(cluster) == (0, 1), "the branch in MariaDB waits"
     said = cluster.txctl("status", "-v")[1]
-    check("status names the database that the coordinator waits for", re.search("awaited_rms .*bank_pg", said), said)
+    assert re.search("awaited_rms .*bank_pg", said), f"status names the database that the coordinator waits for: {said}"
     cluster.start_agent("pg")
     await_rejection(cluster)
     accept(cluster)
     time.sleep(BEYOND_LEASE)
-    check("the branch waits for an operator", prepared(cluster) == (0, 1), prepared(cluster))
+    assert prepared(cluster) == (0, 1), "the branch waits for an operator"
     resolve(cluster)
     whole(cluster, before)
 
 
-def an_agent_that_is_gone_can_be_struck(cluster):
+def test_an_agent_that_is_gone_can_be_struck(cluster):
     before = balances(cluster)
     cluster.processes["txcoord"].kill()
     cluster.start_coordinator("--crash-at", "append.before.COMMIT")
@@ -187,21 +193,21 @@ def an_agent_that_is_gone_can_be_struck(cluster):
     cluster.processes["agent_pg"].kill()
     cluster.start_coordinator()
     code, _, said = cluster.txctl("--yes", "agent", "forget", "agent_my")
-    check("an agent that is alive is not struck", code != 0, said)
+    assert code != 0, f"an agent that is alive is not struck: {said}"
     time.sleep(BEYOND_LEASE)  # also more than the five seconds after which an agent is unreachable
-    check("nothing is presumed", prepared(cluster) == (1, 1), prepared(cluster))
+    assert prepared(cluster) == (1, 1), "nothing is presumed"
     said = cluster.txctl("in-doubt")[1]
-    check("in-doubt tells for whom, and what to do", "accepted for bank_pg" in said and "agent forget" in said, said)
+    assert "accepted for bank_pg" in said and "agent forget" in said, f"in-doubt tells for whom, and what to do: {said}"
     code, _, said = cluster.txctl("--yes", "agent", "forget", "agent_pg")
-    check("agent forget", code == 0, said)
+    assert code == 0, f"agent forget: {said}"
     poll(lambda: prepared(cluster) == (1, 0), 30, "the branch in MariaDB is rolled back")
     cluster.start_agent("pg")
     poll(lambda: prepared(cluster) == (0, 0), 30, "and the other one")
     cluster.wait_ready()
-    check("nothing moved", balances(cluster) == before, balances(cluster))
+    assert balances(cluster) == before, "nothing moved"
 
 
-def members_abstain_whose_journal_was_put_back(cluster):
+def test_members_abstain_whose_journal_was_put_back(cluster):
     """Three-phase commit: the copy of the journal lacks the yes-vote, and PostgreSQL has committed."""
     before = balances(cluster)
     cluster.processes["agent_my"].kill()
@@ -215,23 +221,3 @@ def members_abstain_whose_journal_was_put_back(cluster):
     poll(lambda: prepared(cluster) == (0, 0), 30, "the branch in MariaDB ends")
     application.kill()
     whole(cluster, before)
-
-
-CASES = (a_log_that_lacks_one_decision_is_refused, what_an_accepted_log_lacks_is_not_rolled_back,
-         a_database_whose_agent_is_away_may_know_more, an_agent_that_is_gone_can_be_struck,
-         members_abstain_whose_journal_was_put_back)
-
-
-def main():
-    with Cluster(settings={"lease": f"{LEASE}s", "log": "    segment_size = 1M\n    checkpoint_size = 1M"}) as cluster:
-        try:
-            cluster.start_databases(rows=10)
-            cluster.start_daemons()
-            return run(CASES, cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        except Failure as failure:
-            print(f"old_logs: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

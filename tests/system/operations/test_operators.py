@@ -1,8 +1,4 @@
-#!/usr/bin/env python3
-"""What operators do when a coordinator does not come back, or comes back with an old log: on real databases.
-
-usage: tests/system/operations/test_operators.py [PATTERN]   from the build folder
-"""
+"""What operators do when a coordinator does not come back, or comes back with an old log: on real databases."""
 import json
 import os
 import re
@@ -10,13 +6,13 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from transfer import Transfer  # noqa: E402
+import pytest
+
+from cases import balances
+from cluster import Cluster, Failure, poll
+from transfer import Transfer, is_stopped
 
 KINDS = {"pg": "bank_pg", "my": "bank_my"}
 TRANSFER = ("\\begin 60s", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
@@ -53,7 +49,7 @@ def branch(cluster, kind):
         return [one for one in cluster.ask_agent(kind, "branches").get("branches", []) if one["phase"] == "in-doubt"]
 
     found = poll(in_doubt, 30, f"the agent of {kind} knows that its branch is prepared")
-    check(f"one branch is in doubt at {kind}", len(found) == 1, found)
+    assert len(found) == 1, f"one branch is in doubt at {kind}: {found}"
     return found[0]
 
 
@@ -75,7 +71,7 @@ def leave_in_doubt(cluster, where="send.before.PHASE2_COMMIT"):
     cluster.wait_ready()
     application = Application(cluster)
     poll(lambda: not cluster.processes["txcoord"].running(), 30, f"the coordinator dies at {where}")
-    check("both branches are prepared", prepared(cluster) == (1, 1), prepared(cluster))
+    assert prepared(cluster) == (1, 1), "both branches are prepared"
     return application
 
 
@@ -89,84 +85,99 @@ def repair(cluster, rm):
     poll(lambda: cluster.txctl("--yes", "lost", rm, "repaired")[0] == 0, 30, f"nothing is lost in {rm} any more")
 
 
-def what_resolve_refuses(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_what_resolve_refuses(cluster):
     application = leave_in_doubt(cluster)
     one = branch(cluster, "pg")
     code, said = resolve(cluster, "pg", one, "commit")
-    check("nobody is asked without a terminal", code == 1 and "--yes" in said, said)
+    assert code == 1 and "--yes" in said, f"nobody is asked without a terminal: {said}"
     code, said = resolve(cluster, "pg", one, "maybe", "--yes")
-    check("a verdict is commit or rollback", code == 1 and "commit or rollback" in said, said)
+    assert code == 1 and "commit or rollback" in said, f"a verdict is commit or rollback: {said}"
     code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", one["gtrid"], "commit")
-    check("the branch must be named", code == 1 and "--rm and --token" in said, said)
+    assert code == 1 and "--rm and --token" in said, f"the branch must be named: {said}"
     code, said = resolve(cluster, "pg", dict(one, token="1"), "commit", "--yes")
-    check("a branch that is not there", code == 2 and "no such branch" in said, said)
-    check("nothing happened", prepared(cluster) == (1, 1), prepared(cluster))
+    assert code == 2 and "no such branch" in said, f"a branch that is not there: {said}"
+    assert prepared(cluster) == (1, 1), "nothing happened"
     cluster.start_coordinator()
-    check("it commits as decided", application.outcome()[0] == 0)
+    assert application.outcome()[0] == 0, "it commits as decided"
     settled(cluster)
 
 
-def heuristic_commit_as_decided(cluster):
+def test_heuristic_commit_as_decided(cluster):
     before = balances(cluster)
     application = leave_in_doubt(cluster)
     one = branch(cluster, "my")
     code, said = resolve(cluster, "my", one, "commit", "--yes")
-    check("resolve", code == 0, said)
+    assert code == 0, f"resolve: {said}"
     poll(lambda: prepared(cluster) == (1, 0), 30, "the branch in MariaDB is committed")
     await_no_branch(cluster, "my")
     code, said = resolve(cluster, "my", one, "commit", "--yes")
-    check("it is in doubt no longer", code == 2 and "no such branch" in said, said)
+    assert code == 2 and "no such branch" in said, f"it is in doubt no longer: {said}"
     cluster.start_coordinator()
-    check("as decided is no damage", application.outcome()[0] == 0)
+    assert application.outcome()[0] == 0, "as decided is no damage"
     settled(cluster)
-    check("moved once", balances(cluster) == (before[0] - 5, before[1] + 5), balances(cluster))
+    assert balances(cluster) == (before[0] - 5, before[1] + 5), "moved once"
 
 
-def heuristic_rollback_against_the_decision(cluster):
+def test_heuristic_rollback_against_the_decision(cluster):
     before = balances(cluster)
     application = leave_in_doubt(cluster)
     one = branch(cluster, "pg")
     code, said = resolve(cluster, "pg", one, "rollback", "--yes")
-    check("resolve", code == 0, said)
+    assert code == 0, f"resolve: {said}"
     poll(lambda: prepared(cluster) == (0, 1), 30, "the branch in PostgreSQL is rolled back")
-    check("it is told in the agent's log", "by hand: rollback" in cluster.tail("agent_pg"), cluster.tail("agent_pg"))
+    assert "by hand: rollback" in cluster.tail("agent_pg"), f"it is told in the agent's log: {cluster.tail('agent_pg')}"
     cluster.processes["agent_pg"].kill()  # the database still shows that the branch has no marker
     cluster.start_agent("pg")
     cluster.start_coordinator()
     code, said = application.outcome()
-    check("the application is told mixed", code == 4 and "mixed" in said, f"{code} {said}")
+    assert code == 4 and "mixed" in said, f"the application is told mixed: {code} {said}"
     settled(cluster)
-    check("torn, and known to be", balances(cluster) == (before[0], before[1] + 5), balances(cluster))
+    assert balances(cluster) == (before[0], before[1] + 5), "torn, and known to be"
     code, said, _ = cluster.txctl("show", one["gtrid"])
-    check("show tells which branch", code == 0 and "outcome  mixed" in said and "XA_HEURRB" in said, said)
+    assert code == 0 and "outcome  mixed" in said and "XA_HEURRB" in said, f"show tells which branch: {said}"
     cluster.wait_ready()
     poll(lambda: one["gtrid"] in cluster.txctl("lost", "bank_pg")[1], 30, "lost names the transaction")
     repair(cluster, "bank_pg")
 
 
-def heuristic_commit_before_there_is_a_decision(cluster):
+def test_heuristic_commit_before_there_is_a_decision(cluster):
     """Its leader hears of it only when the transaction was rolled back and everybody else has forgotten it."""
     before = balances(cluster)
     application = leave_in_doubt(cluster, "append.before.COMMIT")
     application.kill()
     one = branch(cluster, "pg")
     code, said = resolve(cluster, "pg", one, "commit", "--yes")
-    check("resolve", code == 0, said)
+    assert code == 0, f"resolve: {said}"
     poll(lambda: prepared(cluster) == (0, 1), 30, "the branch in PostgreSQL is committed")
     cluster.processes["agent_pg"].kill()
     cluster.start_coordinator()
     cluster.group.leader()
     code, _, said = cluster.txctl("--yes", "resolve", one["gtrid"], "rollback")
-    check("the transaction is rolled back", code == 0, said)
+    assert code == 0, f"the transaction is rolled back: {said}"
     poll(lambda: prepared(cluster) == (0, 0), 30, "nothing is prepared any more")
     code, said, _ = cluster.txctl("in-doubt")
-    check("who was not heard of may have more", code == 3 and "agent_pg has been silent" in said, f"{code} {said}")
+    assert code == 3 and "agent_pg has been silent" in said, f"who was not heard of may have more: {code} {said}"
     cluster.start_agent("pg")
     poll(lambda: "XA_HEURCOM" in cluster.txctl("show", one["gtrid"])[1], 60, "its coordinator records what was done")
-    check("torn, and known to be", balances(cluster) == (before[0] - 5, before[1]), balances(cluster))
+    assert balances(cluster) == (before[0] - 5, before[1]), "torn, and known to be"
     code, said, _ = cluster.txctl("show", one["gtrid"])
-    check("show tells the outcome", code == 0 and "outcome  mixed" in said, said)
+    assert code == 0 and "outcome  mixed" in said, f"show tells the outcome: {said}"
     cluster.wait_ready()
+
+
+def test_a_rollback_tells_what_an_operator_did(cluster):
+    def commit():
+        code, said = resolve(cluster, "pg", branch(cluster, "pg"), "commit", "--yes")
+        assert code == 0, f"resolve: {said}"
+    commit_before_a_rollback(cluster, commit)
 
 
 def awaited(cluster, transfer):
@@ -175,7 +186,7 @@ def awaited(cluster, transfer):
     return code == 0 and [one["rm"] for one in json.loads(out)["transactions"][0]["branches"] if one["waits"]]
 
 
-def a_resolution_holds_for_a_database_that_is_away(cluster):
+def test_a_resolution_holds_for_a_database_that_is_away(cluster):
     """It is committed, and one database does not hear of it before an operator has answered for it."""
     for verdict, told in (("commit", 0), ("rollback", 4)):
         before = balances(cluster)
@@ -188,16 +199,16 @@ def a_resolution_holds_for_a_database_that_is_away(cluster):
         poll(lambda: awaited(cluster, transfer) == ["bank_my"], 30, "PostgreSQL has acknowledged, so the answer is not for it")
         if verdict == "rollback":
             code, _, said = cluster.txctl("--yes", "resolve", transfer.gtrid, verdict)
-            check("not against the decision", code == 2 and "--anyway" in said, said)
+            assert code == 2 and "--anyway" in said, f"not against the decision: {said}"
         code, _, said = cluster.txctl("--yes", "--anyway", "resolve", transfer.gtrid, verdict)
-        check("resolve", code == 0, said)
+        assert code == 0, f"resolve: {said}"
         code, said = transfer.outcome()
-        check("the application is told", code == told, f"{code} {said}")
+        assert code == told, f"the application is told: {code} {said}"
         cluster.mariadb.start()
         cluster.start_agent("my")
         settled(cluster)
         after = before[0] - 5, before[1] + (5 if verdict == "commit" else 0)
-        check(f"{verdict}, as it was told", balances(cluster) == after, balances(cluster))
+        assert balances(cluster) == after, f"{verdict}, as it was told"
     repair(cluster, "bank_my")
 
 
@@ -214,20 +225,13 @@ def commit_before_a_rollback(cluster, commit):
     cluster.processes["agent_my"].kill()
     cluster.start_agent("my")
     code, said = application.outcome()
-    check("the application is told mixed, not rolled back", code == 4 and "mixed" in said, f"{code} {said}")
-    check("torn, and known to be", balances(cluster) == (before[0] - 5, before[1]), balances(cluster))
+    assert code == 4 and "mixed" in said, f"the application is told mixed, not rolled back: {code} {said}"
+    assert balances(cluster) == (before[0] - 5, before[1]), "torn, and known to be"
     settled(cluster)
     cluster.wait_ready()
 
 
-def a_rollback_tells_what_an_operator_did(cluster):
-    def commit():
-        code, said = resolve(cluster, "pg", branch(cluster, "pg"), "commit", "--yes")
-        check("resolve", code == 0, said)
-    commit_before_a_rollback(cluster, commit)
-
-
-def a_rollback_tells_what_was_committed_in_the_database_itself(cluster):
+def test_a_rollback_tells_what_was_committed_in_the_database_itself(cluster):
     """Without txctl: only the branch's marker shows the commit."""
     def commit():
         branch(cluster, "pg")  # PostgreSQL calls a branch busy until its prepare has ended
@@ -244,30 +248,30 @@ def by_hand(text, verdict):
     return [[*command.split(), verdict] for command in re.findall(r"txctl (--agent .* resolve \S+)", text)]
 
 
-def resolve_frees_an_open_transaction(cluster):
+def test_resolve_frees_an_open_transaction(cluster):
     before = balances(cluster)
     transfer = Transfer(cluster, "2pc", commit=False)
     code, said, _ = cluster.txctl("--yes", "resolve", transfer.gtrid, "rollback")
     commands = by_hand(said, "rollback")
-    check("who holds locks still is told", code == 0 and len(commands) == 2, said)
+    assert code == 0 and len(commands) == 2, f"who holds locks still is told: {said}"
     for command in commands:
         code, said, err = cluster.txctl("--yes", *command)
-        check("a branch that has not voted", code == 0 and "is rolled back" in said, said + err)
+        assert code == 0 and "is rolled back" in said, f"a branch that has not voted: {said + err}"
     for kind in KINDS:
         await_no_branch(cluster, kind)
     cluster.postgres.psql("-c", "SELECT id FROM acct WHERE id = 1 FOR UPDATE NOWAIT")
     cluster.mariadb.sql("SELECT id FROM acct WHERE id = 1 FOR UPDATE NOWAIT")
     transfer.commit()
-    check("it cannot commit any more", transfer.outcome()[0] != 0)
-    check("nothing moved", balances(cluster) == before, balances(cluster))
+    assert transfer.outcome()[0] != 0, "it cannot commit any more"
+    assert balances(cluster) == before, "nothing moved"
     transfer = Transfer(cluster, "2pc", commit=False)
     code, said, _ = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", transfer.gtrid, "rollback")
-    check("all its branches at one agent", code == 0 and "is rolled back" in said, said)
+    assert code == 0 and "is rolled back" in said, f"all its branches at one agent: {said}"
     transfer.commit()
-    check("so the other one is rolled back, too", transfer.outcome()[0] != 0 and balances(cluster) == before)
+    assert transfer.outcome()[0] != 0 and balances(cluster) == before, "so the other one is rolled back, too"
 
 
-def in_doubt_names_what_only_an_agent_knows(cluster):
+def test_in_doubt_names_what_only_an_agent_knows(cluster):
     """A branch of this cluster, from a session that its log never opened: as after a restore of an older copy."""
     cluster_id = cluster.ask_agent("pg", "status")["cluster"]
     gtrid = f"txc-{cluster_id}.ffffffff.1p"
@@ -275,38 +279,39 @@ def in_doubt_names_what_only_an_agent_knows(cluster):
                           "UPDATE acct SET bal = bal WHERE id = 2", "-c",
                           f"PREPARE TRANSACTION '{gtrid}:bank_pg.00000000000000a1'")
     poll(lambda: any(one["quarantined"] for one in cluster.ask_agent("pg", "branches")["branches"]), 30, "it waits")
-    check("in-doubt names the branch at once", gtrid in cluster.txctl("in-doubt")[1])
+    assert gtrid in cluster.txctl("in-doubt")[1], "in-doubt names the branch at once"
     code, said, _ = cluster.txctl("in-doubt")
-    check("and what it waits for", code == 3 and "an operator" in said, f"{code} {said}")
+    assert code == 3 and "an operator" in said, f"and what it waits for: {code} {said}"
     listed = json.loads(cluster.txctl("--json", "in-doubt")[1])
-    check("as JSON, too", [one["gtrid"] for one in listed["branches"]] == [gtrid] and listed["silent"] == [], listed)
+    assert [one["gtrid"] for one in listed["branches"]] == [gtrid] and listed["silent"] == [], f"as JSON, too: {listed}"
     for command in by_hand(said, "rollback"):
-        check("the command ends it", cluster.txctl("--yes", *command)[0] == 0, command)
+        assert cluster.txctl("--yes", *command)[0] == 0, f"the command ends it: {command}"
     settled(cluster)
 
 
-def in_doubt_names_agents_that_do_not_answer(cluster):
+def test_in_doubt_names_agents_that_do_not_answer(cluster):
     cluster.processes["agent_my"].signal(signal.SIGSTOP)
+    poll(lambda: is_stopped(cluster.processes["agent_my"].pid), 30, "the agent has stopped")
     code, said, _ = cluster.txctl("in-doubt")
     cluster.processes["agent_my"].signal(signal.SIGCONT)
-    check("nobody says that nothing is in doubt", code == 3 and "agent_my does not answer" in said, f"{code} {said}")
-    check("and what to do is told", "txctl agent forget agent_my" in said, said)
+    assert code == 3 and "agent_my does not answer" in said, f"nobody says that nothing is in doubt: {code} {said}"
+    assert "txctl agent forget agent_my" in said, f"and what to do is told: {said}"
     settled(cluster)
 
 
-def in_doubt_tells_why_a_branch_cannot_end(cluster):
+def test_in_doubt_tells_why_a_branch_cannot_end(cluster):
     application = leave_in_doubt(cluster)
     cluster.mariadb.sql("SET GLOBAL read_only = 1")
     cluster.start_coordinator()
     reason = "the resource manager, for .*the server is read-only: .*run SET GLOBAL read_only=0"
     poll(lambda: re.search(reason, cluster.txctl("in-doubt")[1]), 30, "in-doubt gives the reason")
     cluster.mariadb.sql("SET GLOBAL read_only = 0")
-    check("it commits", application.outcome()[0] == 0)
+    assert application.outcome()[0] == 0, "it commits"
     settled(cluster)
     cluster.wait_ready()
 
 
-def in_doubt_names_databases_that_are_not_reached(cluster):
+def test_in_doubt_names_databases_that_are_not_reached(cluster):
     """A branch is prepared, and an agent that was started anew may not log in: it has never heard of it."""
     application = leave_in_doubt(cluster, "append.before.COMMIT")
     application.kill()
@@ -316,43 +321,43 @@ def in_doubt_names_databases_that_are_not_reached(cluster):
     cluster.start_coordinator()
     reason = "bank_pg is not served by agent_pg.*not permitted to log in"
     poll(lambda: re.search(reason, cluster.txctl("in-doubt")[1]), 30, "in-doubt names the database and the reason")
-    check("its exit status says so, too", cluster.txctl("in-doubt")[0] == 3)
+    assert cluster.txctl("in-doubt")[0] == 3, "its exit status says so, too"
     cluster.postgres.psql("-c", "ALTER ROLE txagent_recovery LOGIN")
     code, _, said = cluster.txctl("--yes", "resolve", branch(cluster, "my")["gtrid"], "rollback")
-    check("resolve", code == 0, said)
+    assert code == 0, f"resolve: {said}"
     settled(cluster)
     cluster.wait_ready()
 
 
-def in_doubt_names_branches_of_another_cluster(cluster):
+def test_in_doubt_names_branches_of_another_cluster(cluster):
     """Such branches remain if txcoord is installed anew while they are prepared."""
     gtrid = "txc-00000000deadbeef.7.1p"
     cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", "UPDATE acct SET bal = bal WHERE id = 2",
                           "-c", f"PREPARE TRANSACTION '{gtrid}:old_name.00000000000000a1'")
     code, said, _ = cluster.txctl("in-doubt")
-    check("in-doubt names the branch at once", code == 3 and gtrid in said and "another cluster" in said, f"{code} {said}")
+    assert code == 3 and gtrid in said and "another cluster" in said, f"in-doubt names the branch at once: {code} {said}"
     poll(lambda: "bank_pg has 1 prepared branches of another cluster" in cluster.txctl("status", "-v")[1], 30, "status tells it, too")
     commands = by_hand(said, "rollback")
-    check("one command ends it", len(commands) == 1, said)
+    assert len(commands) == 1, f"one command ends it: {said}"
     code, out, err = cluster.txctl("--yes", *commands[0])
-    check("the command succeeds", code == 0, out + err)
+    assert code == 0, f"the command succeeds: {out + err}"
     settled(cluster)
 
 
-def a_standby_agent_puts_nothing_in_doubt(cluster):
+def test_a_standby_agent_puts_nothing_in_doubt(cluster):
     """A standby agent does not search the database.  This is no reason for an alarm, and neither is its death."""
     cluster.sections["spare"] = cluster.agent_config("pg").split("\nrm\n")[1]
     cluster.start_agent("spare")
     poll(lambda: "bank_pg has the standby agent agent_spare" in cluster.txctl("status", "-v")[1], 30, "status names the standby")
     code, said, _ = cluster.txctl("in-doubt")
-    check("nothing is in doubt", code == 0, said)
+    assert code == 0, f"nothing is in doubt: {said}"
     code, said, _ = cluster.txctl("lost", "bank_pg")
-    check("lost asks the agent that serves the database", code == 0, said)
+    assert code == 0, f"lost asks the agent that serves the database: {said}"
     code, said, _ = cluster.txctl("--agent", cluster.agent_endpoint("spare"), "lost", "bank_pg")
-    check("the standby does not claim that nothing is lost", code == 3 and "does not serve" in said, f"{code} {said}")
+    assert code == 3 and "does not serve" in said, f"the standby does not claim that nothing is lost: {code} {said}"
     cluster.processes.pop("agent_spare").kill()
     code, said, _ = cluster.txctl("in-doubt")
-    check("nothing is in doubt without the standby", code == 0, said)
+    assert code == 0, f"nothing is in doubt without the standby: {said}"
     poll(lambda: "agent_spare serves no database" in cluster.txctl("status", "-v")[1], 30, "status misses the standby")
     poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_spare")[0] == 0, 30, "the standby is forgotten")
 
@@ -360,30 +365,31 @@ def a_standby_agent_puts_nothing_in_doubt(cluster):
 # --- restores ------------------------------------------------------------------------------------------------------------
 
 
-def lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster):
+def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster):
     server, backup = cluster.postgres, cluster.path("pg.backup")
     server.stop()
     subprocess.run(["cp", "-a", server.data, backup], check=True)
     server.start()
     poll(lambda: cluster.txctl("lost", "bank_pg")[0] == 0, 30, "the agent serves the database again")
     transfer = Transfer(cluster, "2pc")
-    check("a transfer", transfer.outcome()[0] == 0)
+    assert transfer.outcome()[0] == 0, "a transfer"
     server.stop()
     shutil.rmtree(server.data)
     os.rename(backup, server.data)
     server.start()
     poll(lambda: transfer.gtrid in cluster.txctl("lost", "bank_pg")[1], 30, "lost names the transfer")
     code, said, _ = cluster.txctl("lost", "bank_pg")
-    check("and nothing else", code == 3 and "1 committed transaction is lost" in said and "may be" not in said, f"{code} {said}")
-    check("and has no doubt about it", "perhaps" not in said, said)
-    check("status knows it", "bank_pg lacks or may lack 1 committed" in cluster.txctl("status", "-v")[1])
-    check("the other database lacks nothing", cluster.txctl("lost", "bank_my")[0] == 0)
+    assert code == 3 and "1 committed transaction is lost" in said and "may be" not in said, f"and nothing else: {code} {said}"
+    assert "perhaps" not in said, f"and has no doubt about it: {said}"
+    poll(lambda: "bank_pg lacks or may lack 1 committed" in cluster.txctl("status", "-v")[1], 30, "status knows it")
+    assert cluster.txctl("lost", "bank_my")[0] == 0, "the other database lacks nothing"
     code, _, said = cluster.txctl("lost", "bank_pg", "repaired")
-    check("repaired asks first", code == 1 and "--yes" in said, said)
-    check("and tells how many it would delete, since more can be lost meanwhile", "The list has 1 transactions now" in said, said)
+    assert code == 1 and "--yes" in said, f"repaired asks first: {said}"
+    assert "The list has 1 transactions now" in said, \
+        f"and tells how many it would delete, since more can be lost meanwhile: {said}"
     code, said, err = cluster.txctl("--yes", "lost", "bank_pg", "repaired")
-    check("repaired empties the list", code == 0 and cluster.postgres.markers("lost") == 0, said + err)
-    check("and says how many entries it has deleted", "deleted 1 entry from the list of bank_pg" in said, said)
+    assert code == 0 and cluster.postgres.markers("lost") == 0, f"repaired empties the list: {said + err}"
+    assert "deleted 1 entry from the list of bank_pg" in said, f"and says how many entries it has deleted: {said}"
 
 
 def rejects(cluster):
@@ -397,7 +403,7 @@ def restore_an_old_log(cluster):
     shutil.copytree(log, backup)
     cluster.start_coordinator()
     cluster.wait_ready()
-    check("a transfer", cluster.txsql(*TRANSFER)[0] == 0)
+    assert cluster.txsql(*TRANSFER)[0] == 0, "a transfer"
     poll(lambda: cluster.postgres.markers("committed") + cluster.mariadb.markers("committed") == 0, 60, "the transfer is swept")
     application = leave_in_doubt(cluster)
     application.kill()
@@ -407,11 +413,11 @@ def restore_an_old_log(cluster):
     poll(lambda: rejects(cluster), 60, "both databases reject the old log")
 
 
-def an_old_log_is_rejected_until_it_is_accepted(cluster):
+def test_an_old_log_is_rejected_until_it_is_accepted(cluster):
     before = balances(cluster)
     restore_an_old_log(cluster)
     code, _, said = cluster.txsql(*TRANSFER)
-    check("nothing new runs", code != 0 and "TXC_ELOGLOSS" in said, f"{code} {said}")
+    assert code != 0 and "TXC_ELOGLOSS" in said, f"nothing new runs: {code} {said}"
     daemons = "txcoord", "agent_pg", "agent_my"
     for name in daemons:  # the databases remember
         cluster.processes[name].kill()
@@ -419,25 +425,26 @@ def an_old_log_is_rejected_until_it_is_accepted(cluster):
         cluster.restart(name)
     poll(lambda: rejects(cluster), 60, "both databases still reject it")
     listed = json.loads(cluster.txctl("--json", "in-doubt", "--older", "1h")[1])
-    check("in-doubt names both branches at once", sorted(one["rm"] for one in listed["branches"]) == sorted(KINDS.values()), listed)
-    check("status says why", cluster.txctl("status", "-v")[1].count("| log rejected") == 2, cluster.txctl("status", "-v")[1])
+    assert sorted(one["rm"] for one in listed["branches"]) == sorted(KINDS.values()), \
+        f"in-doubt names both branches at once: {listed}"
+    assert cluster.txctl("status", "-v")[1].count("| log rejected") == 2, f"status says why: {cluster.txctl('status', '-v')[1]}"
     poll(lambda: "accept-log" in cluster.tail("agent_pg"), 30, "the agent's log says what to do")
     code, _, said = cluster.txctl("accept-log")
-    check("accept-log asks first", code == 1 and "--yes" in said, said)
-    check("what was decided is not undone", prepared(cluster) == (1, 1), prepared(cluster))
+    assert code == 1 and "--yes" in said, f"accept-log asks first: {said}"
+    assert prepared(cluster) == (1, 1), "what was decided is not undone"
     for kind in KINDS:  # the operator knows better than the old log
         code, said = resolve(cluster, kind, branch(cluster, kind), "commit", "--yes")
-        check(f"resolve at {kind}", code == 0, said)
+        assert code == 0, f"resolve at {kind}: {said}"
     poll(lambda: prepared(cluster) == (0, 0), 30, "both are committed")
     code, said, _ = cluster.txctl("in-doubt")
-    check("in-doubt tells that the log is still rejected", code == 3 and "txctl accept-log" in said, said)
+    assert code == 3 and "txctl accept-log" in said, f"in-doubt tells that the log is still rejected: {said}"
     code, _, said = cluster.txctl("--yes", "accept-log")
-    check("accept-log", code == 0, said)
+    assert code == 0, f"accept-log: {said}"
     cluster.wait_ready()
-    check("transfers run again", cluster.txsql(*TRANSFER)[0] == 0)
+    assert cluster.txsql(*TRANSFER)[0] == 0, "transfers run again"
     settled(cluster)
     after = balances(cluster)
-    check("nothing is torn", before[0] - after[0] == after[1] - before[1] > 0, f"{before} {after}")
+    assert before[0] - after[0] == after[1] - before[1] > 0, f"nothing is torn: {before} {after}"
 
 
 # --- the agent under a service manager ---------------------------------------------------------------------------------
@@ -465,7 +472,7 @@ class Manager:
         raise Failure(f"no '{text}' but {seen}")
 
 
-def the_agent_tells_its_manager_and_reads_its_file_again(cluster):
+def test_the_agent_tells_its_manager_and_reads_its_file_again(cluster):
     cluster.processes["agent_pg"].stop()
     manager = Manager(cluster.path("notify"))
     cluster.extra_environment = {"NOTIFY_SOCKET": cluster.path("notify"), "WATCHDOG_USEC": "2000000"}
@@ -478,53 +485,28 @@ def the_agent_tells_its_manager_and_reads_its_file_again(cluster):
     good = cluster.agent_config("pg")
     cluster.write("agent_pg.cfg", good + "report\n    level = debug\n")
     agent.signal(signal.SIGHUP)
-    check("the time of the reload is told", "MONOTONIC_USEC=" in manager.expect("RELOADING=1"))
+    assert "MONOTONIC_USEC=" in manager.expect("RELOADING=1"), "the time of the reload is told"
     manager.expect("READY=1")
-    check("a key that can change", "report/level: new value active" in cluster.tail("agent_pg", 10000), cluster.tail("agent_pg"))
+    assert "report/level: new value active" in cluster.tail("agent_pg", 10000), \
+        f"a key that can change: {cluster.tail('agent_pg')}"
 
     cluster.write("agent_pg.cfg", good.replace("lock_timeout = 5s", "lock_timeout = 6s"))
     agent.signal(signal.SIGHUP)
     manager.expect("RELOADING=1")
     manager.expect("READY=1")
-    check("a key that cannot", "the new value needs a restart" in cluster.tail("agent_pg", 10000), cluster.tail("agent_pg"))
+    assert "the new value needs a restart" in cluster.tail("agent_pg", 10000), f"a key that cannot: {cluster.tail('agent_pg')}"
 
     cluster.write("agent_pg.cfg", good + "nonsense\n    x = 1\n")
     agent.signal(signal.SIGHUP)
     manager.expect("RELOADING=1")
     manager.expect("READY=1")
     said = cluster.tail("agent_pg", 100)
-    check("a wrong file", "was not changed" in said and "nonsense" in said, said)
+    assert "was not changed" in said and "nonsense" in said, f"a wrong file: {said}"
     cluster.wait_ready()
-    check("it goes on", cluster.txsql(*TRANSFER)[0] == 0)
+    assert cluster.txsql(*TRANSFER)[0] == 0, "it goes on"
     agent.child.send_signal(signal.SIGTERM)
     manager.expect("STOPPING=1")
-    check("it ends", agent.child.wait(30) == 0)
+    assert agent.child.wait(30) == 0, "it ends"
     cluster.extra_environment = {}
     cluster.start_agent("pg")
     cluster.wait_ready()
-
-
-CASES = (what_resolve_refuses, heuristic_commit_as_decided, heuristic_rollback_against_the_decision,
-         heuristic_commit_before_there_is_a_decision, a_rollback_tells_what_an_operator_did,
-         a_resolution_holds_for_a_database_that_is_away,
-         a_rollback_tells_what_was_committed_in_the_database_itself,
-         resolve_frees_an_open_transaction, in_doubt_names_what_only_an_agent_knows,
-         in_doubt_names_agents_that_do_not_answer, in_doubt_tells_why_a_branch_cannot_end,
-         in_doubt_names_databases_that_are_not_reached, in_doubt_names_branches_of_another_cluster,
-         a_standby_agent_puts_nothing_in_doubt, lost_names_what_a_restored_database_lacks_until_it_is_repaired,
-         an_old_log_is_rejected_until_it_is_accepted, the_agent_tells_its_manager_and_reads_its_file_again)
-
-
-def main():
-    with Cluster(settings={"lease": "60s"}) as cluster:
-        try:
-            cluster.start_databases(rows=10)
-            cluster.start_daemons()
-            return run(CASES, cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        except Failure as failure:
-            print(f"operators: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,29 +1,21 @@
-#!/usr/bin/python3
-"""Prepared branches that an administrator ends by hand, that a former installation has left, or that a rollback overtakes.
-
-usage: tests/system/operations/test_prepared_branches.py [PATTERN]   from the build folder
-"""
+"""Prepared branches that an administrator ends by hand, that a former installation has left, or that a rollback overtakes."""
 import contextlib
-import os
 import re
 import shutil
 import signal
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import psycopg2  # noqa: E402
-import pymysql  # noqa: E402
-import txcoord  # noqa: E402
-import txcoord.psycopg2  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from enlisted import accounts  # noqa: E402
-from transfer import prepared  # noqa: E402
-from txcoord import Code  # noqa: E402
+import psycopg2
+import pymysql
+import pytest
+
+import txcoord
+import txcoord.psycopg2
+from cases import balances
+from cluster import Cluster, poll
+from enlisted import accounts
+from transfer import prepared
+from txcoord import Code
 
 BALANCE = 1000
 CONNECTIONS = 8  # of each agent
@@ -64,6 +56,15 @@ def stopped(process):
         process.signal(signal.SIGCONT)
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "60s", "connections": CONNECTIONS, "inquiry": "2s"}) as cluster:
+        cluster.start_databases(rows=300, balance=BALANCE)
+        accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
 # --- an administrator ends a branch against the decision -----------------------------------------------------------------
 
 
@@ -83,23 +84,24 @@ def commit_prepared(server):
 def is_reported_as_torn(cluster, tx, told, account, expected=(BALANCE - 1, BALANCE)):
     """By default, only PostgreSQL has committed."""
     poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared")
-    check("the transfer is torn", balances(cluster, account) == expected, balances(cluster, account))
-    check("the application is told MIXED", told == Code.MIXED, repr(told))
+    assert balances(cluster, account) == expected, "the transfer is torn"
+    assert told == Code.MIXED, f"the application is told MIXED: {told!r}"
     with txcoord.Client(cluster.endpoint) as other:
         later = other.outcome(tx.gtrid, timeout=30)
-    check("so is another process", later == Code.MIXED, repr(later))
+    assert later == Code.MIXED, f"so is another process: {later!r}"
 
 
-def a_rollback_by_hand_of_an_agents_branch_is_told_mixed(cluster):
+def test_a_rollback_by_hand_of_an_agents_branch_is_told_mixed(cluster):
     with transaction(cluster) as tx:
         tx.execute("bank_pg", TAKE.format(1), last=True)
         session = tx.execute("bank_my", "SELECT CONNECTION_ID()").scalar()
         tx.execute("bank_my", GIVE.format(1), last=True)
+        poll(lambda: prepared(cluster) == 2, 30, "both branches are prepared")
         kill_and_end(cluster.mariadb, session, "ROLLBACK")
         is_reported_as_torn(cluster, tx, commit(tx), 1)
 
 
-def a_rollback_by_hand_of_an_enlisted_branch_is_told_mixed(cluster):
+def test_a_rollback_by_hand_of_an_enlisted_branch_is_told_mixed(cluster):
     """The commit waits for the vote of PostgreSQL's agent meanwhile."""
     with transaction(cluster) as tx, ThreadPoolExecutor() as threads:
         tx.execute("bank_pg", TAKE.format(2))
@@ -112,7 +114,7 @@ def a_rollback_by_hand_of_an_enlisted_branch_is_told_mixed(cluster):
         is_reported_as_torn(cluster, tx, told.result(), 2)
 
 
-def a_commit_by_hand_while_an_agents_branch_fails_is_told_mixed(cluster):
+def test_a_commit_by_hand_while_an_agents_branch_fails_is_told_mixed(cluster):
     with transaction(cluster) as tx, ThreadPoolExecutor() as threads:
         connection = enlist(cluster, tx, "bank_pg", TAKE.format(3))
         tx.execute("bank_my", GIVE.format(3))
@@ -125,7 +127,7 @@ def a_commit_by_hand_while_an_agents_branch_fails_is_told_mixed(cluster):
         connection.close()
 
 
-def a_commit_by_hand_while_an_enlisted_branch_fails_is_told_mixed(cluster):
+def test_a_commit_by_hand_while_an_enlisted_branch_fails_is_told_mixed(cluster):
     """PostgreSQL's prepare checks a deferred constraint.  It waits for another session, and fails when that commits."""
     cluster.postgres.psql("-c", "CREATE TABLE late (id int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON late TO app")
     with transaction(cluster) as tx, ThreadPoolExecutor() as threads, \
@@ -151,28 +153,32 @@ def overdraw(client, account, slow=False):
         tx.commit()
 
 
-def an_overdraft_leaves_nothing_prepared(cluster):
+def test_an_overdraft_leaves_nothing_prepared(cluster):
     """Each account is used once, so that no transfer waits for the locks of an earlier one."""
     with txcoord.Client(cluster.endpoint) as client, \
             contextlib.closing(pymysql.connect(unix_socket=cluster.mariadb.socket, user="root")) as observer:
         for account in range(100, 200):
-            error = raised(txcoord.RolledBack, overdraw, client, account, slow=account % 10 == 0)
-            check("the constraint is the reason", "acct_bal_check" in str(error), error)
-            check("nothing is prepared when the application is told", observer.cursor().execute("XA RECOVER") == 0, account)
-    check("no money has moved", cluster.mariadb.sql(f"SELECT count(*) FROM acct WHERE id >= 100 AND bal <> {BALANCE}") == "0")
+            with pytest.raises(txcoord.RolledBack) as caught:
+                overdraw(client, account, slow=account % 10 == 0)
+            error = caught.value
+            assert "acct_bal_check" in str(error), f"the constraint is the reason: {error}"
+            assert observer.cursor().execute("XA RECOVER") == 0, f"nothing is prepared when the application is told: {account}"
+    assert cluster.mariadb.sql(f"SELECT count(*) FROM acct WHERE id >= 100 AND bal <> {BALANCE}") == "0", "no money has moved"
 
 
-def overdrafts_do_not_use_up_the_connections(cluster):
+def test_overdrafts_do_not_use_up_the_connections(cluster):
     """A branch that stays prepared in MariaDB keeps one of its agent's few connections."""
     with txcoord.Client(cluster.endpoint) as client:
         for account in range(200, 300):
-            error = raised(txcoord.Error, overdraw, client, account)
-            check("the constraint is the reason", "acct_bal_check" in str(error), error)
-        check("no connection still holds an overdraft", cluster.mariadb.prepared() == 0, cluster.mariadb.prepared())
+            with pytest.raises(txcoord.Error) as caught:
+                overdraw(client, account)
+            error = caught.value
+            assert "acct_bal_check" in str(error), f"the constraint is the reason: {error}"
+        assert cluster.mariadb.prepared() == 0, "no connection still holds an overdraft"
         with client.begin(timeout=60) as tx:
             tx.execute("bank_pg", TAKE.format(5))
             tx.execute("bank_my", GIVE.format(5))
-    check("a transfer commits afterwards", balances(cluster, 5) == (BALANCE - 1, BALANCE + 1), balances(cluster, 5))
+    assert balances(cluster, 5) == (BALANCE - 1, BALANCE + 1), "a transfer commits afterwards"
 
 
 # --- txcoord is installed anew -------------------------------------------------------------------------------------------
@@ -200,6 +206,7 @@ def old_branches_are_reported_and_ended(cluster, agents, account):
             tx.execute("bank_pg", TAKE.format(row), last=True)
             tx.execute("bank_my", GIVE.format(row), last=True)
             verdicts[tx.gtrid] = verdict
+        poll(lambda: prepared(cluster) == 4, 30, "all branches are prepared")
         install_anew(cluster, agents)
 
         for kind in cluster.agents:
@@ -208,14 +215,14 @@ def old_branches_are_reported_and_ended(cluster, agents, account):
             poll(lambda said=said, kind=kind: said in cluster.tail(f"agent_{kind}", 20), 30, f"the agent's log says: {said}")
         code, said, _ = cluster.txctl("in-doubt")
         commands = re.findall(r"txctl (--agent .* resolve (\S+))", said)
-        check("in-doubt has a command for each branch", code == 3 and len(commands) == 4, f"{code} {said}")
-        check("the new cluster has ended none of them", prepared(cluster) == 4, prepared(cluster))
+        assert code == 3 and len(commands) == 4, f"in-doubt has a command for each branch: {code} {said}"
+        assert prepared(cluster) == 4, "the new cluster has ended none of them"
         for command, gtrid in commands:
             code, out, err = cluster.txctl("--yes", *command.split(), verdicts[gtrid])
-            check(f"{command} succeeds", code == 0, out + err)
-    check("nothing is prepared", prepared(cluster) == 0, prepared(cluster))
+            assert code == 0, f"{command} succeeds: {out + err}"
+    poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared")  # An agent ends a branch after it has answered.
     seen = balances(cluster, account), balances(cluster, account + 1)
-    check("each transfer has ended as ordered", seen == ((BALANCE - 1, BALANCE + 1), (BALANCE, BALANCE)), seen)
+    assert seen == ((BALANCE - 1, BALANCE + 1), (BALANCE, BALANCE)), "each transfer has ended as ordered"
     poll(lambda: cluster.txctl("in-doubt", "--older", "0")[0] == 0, 30, "nothing is in doubt")
 
     cluster.restart("txcoord")  # Each new leader lets the databases check its log against their markers.
@@ -223,32 +230,13 @@ def old_branches_are_reported_and_ended(cluster, agents, account):
     with transaction(cluster) as tx:
         tx.execute("bank_pg", TAKE.format(account))
         tx.execute("bank_my", GIVE.format(account))
-        check("the new cluster can change the same rows", commit(tx) == Code.OK)
+        assert commit(tx) == Code.OK, "the new cluster can change the same rows"
 
 
-def a_new_installation_reports_the_branches_of_the_old_one(cluster):
+def test_a_new_installation_reports_the_branches_of_the_old_one(cluster):
     old_branches_are_reported_and_ended(cluster, cluster.agents, 10)
 
 
-def agents_that_outlive_their_cluster_report_its_branches(cluster):
+def test_agents_that_outlive_their_cluster_report_its_branches(cluster):
     """MariaDB's agent still has the sessions that have prepared the branches."""
     old_branches_are_reported_and_ended(cluster, (), 12)
-
-
-CASES = (a_rollback_by_hand_of_an_agents_branch_is_told_mixed, a_rollback_by_hand_of_an_enlisted_branch_is_told_mixed,
-         a_commit_by_hand_while_an_agents_branch_fails_is_told_mixed,
-         a_commit_by_hand_while_an_enlisted_branch_fails_is_told_mixed,
-         an_overdraft_leaves_nothing_prepared, overdrafts_do_not_use_up_the_connections,
-         a_new_installation_reports_the_branches_of_the_old_one, agents_that_outlive_their_cluster_report_its_branches)
-
-
-def main():
-    with Cluster(settings={"lease": "60s", "connections": CONNECTIONS, "inquiry": "2s"}) as cluster:
-        cluster.start_databases(rows=300, balance=BALANCE)
-        accounts(cluster)
-        cluster.start_daemons()
-        return run(CASES, cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

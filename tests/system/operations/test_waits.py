@@ -1,35 +1,27 @@
-#!/usr/bin/env python3
-"""What operators and applications are told of transactions that cannot end: the cause, for how long, and what to do.
-
-usage: tests/system/operations/test_waits.py [PATTERN]   from the build folder
-"""
-import contextlib
+"""What operators and applications are told of transactions that cannot end: the cause, for how long, and what to do."""
 import json
 import os
 import re
 import subprocess
-import sys
 import threading
 
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import check, raised, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from transfer import Transfer  # noqa: E402
+import pytest
+
+import txcoord
+from cluster import Cluster, poll
+from transfer import Transfer
 
 DURATION = r"\d+(\.\d)? (ms|s|min)"
 
 
 def states(what, text, pattern):
     """The text must have it, wherever its lines break."""
-    check(what, re.search(pattern, text), text)
+    assert re.search(pattern, text), f"{what}: {text}"
 
 
 def output(cluster, *words):
     code, out, err = cluster.txctl(*words)
-    check(f"txctl {words[0]} answers", code in (0, 3), f"{code} {err}")
+    assert code in (0, 3), f"txctl {words[0]} answers: {code} {err}"
     return out
 
 
@@ -57,13 +49,22 @@ def told_everywhere(cluster, transfer, cause, remedy):
     states("in-doubt says what to do", output(cluster, *in_doubt), remedy)
     branch = json.loads(output(cluster, "--json", "list"))["transactions"][0]["branches"]
     branch = next(one for one in branch if one["rm"] == "bank_my")
-    check("the same as fields", branch["endpoint"] == cluster.agent_endpoint("my") and
-          (branch["silent_ms"] > 0 or re.search(cause, branch["error"]) and branch["error_ms"] >= 0), branch)
+    assert (branch["endpoint"] == cluster.agent_endpoint("my") and
+            (branch["silent_ms"] > 0 or re.search(cause, branch["error"]) and branch["error_ms"] >= 0)), \
+        f"the same as fields: {branch}"
     poll(lambda: re.search(f"has waited {DURATION} for bank_my: .*{cause}.*{transfer.gtrid}", cluster.tail("txcoord", 1000)),
          60, "the coordinator's log says it")
 
 
-def locks_of_others(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lock_timeout": "60s"}) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_locks_of_others(cluster):
     """Of a session that has no global transaction, of a prepared branch, and of another transaction."""
     update = "UPDATE acct SET bal = bal + 1 WHERE id = {}"
     cluster.postgres.psql("-c", f"BEGIN; {update.format(2)}; PREPARE TRANSACTION 'by hand'")
@@ -71,7 +72,7 @@ def locks_of_others(cluster):
                                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     stranger.stdin.write(f"SET application_name = 'report';\nBEGIN;\n{update.format(1)};\n\\echo ready\n")
     stranger.stdin.flush()
-    check("the stranger has its lock", stranger.stdout.readline().strip() == "ready")
+    assert stranger.stdout.readline().strip() == "ready", "the stranger has its lock"
     with txcoord.Client(cluster.endpoint) as client:
         first, second, third = (client.begin(timeout=60) for _ in range(3))
         first.execute("bank_my", update.format(1))
@@ -88,7 +89,7 @@ def locks_of_others(cluster):
         states("so is a prepared branch", said, rf"waits: +{third.gtrid} {process}.*id = 2\n +has the lock: prepared transaction by hand")
         sessions = {branch["gtrid"]: branch["session"] for branch in json.loads(output(cluster, "--json", "branches"))["branches"]}
         names = cluster.postgres.psql("-c", f"SELECT application_name FROM pg_stat_activity WHERE pid = {sessions[third.gtrid]}")
-        check("PostgreSQL's list of sessions names the transaction", names.split()[-1] == third.gtrid.split(".", 1)[1], names)
+        assert names.split()[-1] == third.gtrid.split(".", 1)[1], f"PostgreSQL's list of sessions names the transaction: {names}"
         states("so is another transaction", said,
                rf"bank_my, for {DURATION}\n +waits: +{second.gtrid} {process}.*id = 1\n +has the lock: {first.gtrid} {process}")
         stranger.communicate("ROLLBACK;\n")
@@ -101,28 +102,28 @@ def locks_of_others(cluster):
     poll(lambda: "0 waits for locks" in output(cluster, "waits"), 30, "nobody waits any more")
 
 
-def a_read_only_server(cluster):
+def test_a_read_only_server(cluster):
     transfer = prepared_then(cluster, lambda: cluster.mariadb.sql("SET GLOBAL read_only = 1"))
     cluster.start_agent("my")
     told_everywhere(cluster, transfer, "the server is read-only", "SET GLOBAL read_only=0")
     states("status says it of the database", output(cluster, "status", "-v"), f"bank_my .* down for {DURATION}, since .*read-only")
     code, said = transfer.outcome()
     states("the application's commit gives up, and says why", said, "will be committed; it waits for .*read-only")
-    check("which is no rollback", code == 4, f"{code} {said}")
+    assert code == 4, f"which is no rollback: {code} {said}"
     cluster.mariadb.sql("SET GLOBAL read_only = 0")
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 60, "it ends")
     cluster.wait_ready()
 
 
-def a_dead_agent(cluster):
+def test_a_dead_agent(cluster):
     transfer = prepared_then(cluster, lambda: None)
     told_everywhere(cluster, transfer, f"unreachable for {DURATION}", "agent_my does not answer at .* Start it")
     states("status says it of the agent", output(cluster, "status", "-v"), f"bank_my .* agent unreachable for {DURATION}, since ")
-    check("it is not up", not [rm for rm in json.loads(output(cluster, "--json", "status"))["rms"]
-                               if rm["rm"] == "bank_my" and rm["up"]])
+    assert not [rm for rm in json.loads(output(cluster, "--json", "status"))["rms"]
+                if rm["rm"] == "bank_my" and rm["up"]], "it is not up"
     code, said = transfer.outcome()
     states("the application's commit gives up, and says why", said, "will be committed; it waits for .*unreachable")
-    check("which is no rollback", code == 4, f"{code} {said}")
+    assert code == 4, f"which is no rollback: {code} {said}"
     cluster.start_agent("my")
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 60, "it ends")
     cluster.wait_ready()
@@ -135,7 +136,7 @@ class Backup:
         self.child = subprocess.Popen(server.client(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.child.stdin.write("FLUSH TABLES WITH READ LOCK;\nSELECT 'locked';\n")
         self.child.stdin.flush()
-        check("a backup holds the lock", self.child.stdout.readline() == "locked\n")
+        assert self.child.stdout.readline() == "locked\n", "a backup holds the lock"
 
     def end(self):
         self.child.stdin.close()
@@ -143,7 +144,7 @@ class Backup:
         self.child.stdout.close()
 
 
-def a_backup(cluster):
+def test_a_backup(cluster):
     backups = []
     transfer = prepared_then(cluster, lambda: backups.append(Backup(cluster.mariadb)))
     cluster.start_agent("my")
@@ -158,7 +159,7 @@ def a_backup(cluster):
 # --- open transactions ---------------------------------------------------------------------------------------------------
 
 
-def an_open_transaction_is_listed(cluster):
+def test_an_open_transaction_is_listed(cluster):
     transfer = Transfer(cluster, "2pc", commit=False)
     pid = transfer.child.pid
     poll(lambda: f"[{pid}]@" in cluster.txctl("list")[1], 30, "list names its process")
@@ -166,33 +167,36 @@ def an_open_transaction_is_listed(cluster):
     states("list has its age and its statements", said,
            rf"{transfer.gtrid} +\| txsql\[{pid}\]@\S+ +\| {DURATION} +\| +2 \| bank_..: the application; bank_..: the app")
     one = json.loads(output(cluster, "--json", "list"))["open"]
-    check("the same as fields", [(each["gtrid"], each["statements"], len(each["branches"])) for each in one] ==
-          [(transfer.gtrid, 2, 2)], one)
+    assert ([(each["gtrid"], each["statements"], len(each["branches"])) for each in one] ==
+            [(transfer.gtrid, 2, 2)]), f"the same as fields: {one}"
     states("show has its branches", output(cluster, "show", transfer.gtrid), "bank_my.* active .*the application")
     states("branches asks all agents", output(cluster, "branches"), f"{transfer.gtrid}.* bank_pg")
     code, out, err = cluster.txctl("--yes", "resolve", transfer.gtrid, "commit")
-    check("it cannot be committed", code == 2 and "not every branch has voted yes" in err, err)
+    assert code == 2 and "not every branch has voted yes" in err, f"it cannot be committed: {err}"
     commands = re.findall(r"txctl (--agent .* resolve \S+ rollback)", out)
-    check("what ends its branches is told", len(commands) == 2, out)
+    assert len(commands) == 2, f"what ends its branches is told: {out}"
     for command in commands:
-        check("and works", cluster.txctl("--yes", *command.split())[0] == 0, command)
+        assert cluster.txctl("--yes", *command.split())[0] == 0, f"and works: {command}"
     transfer.commit()
-    check("it is rolled back", transfer.outcome()[0] == 3)
+    assert transfer.outcome()[0] == 3, "it is rolled back"
 
 
-def a_trace_leads_to_its_transaction(cluster):
+def test_a_trace_leads_to_its_transaction(cluster):
     """An application's name for it, and its trace, are where the gtrid is."""
     trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
     with txcoord.Client(cluster.endpoint) as client:
         for wrong in (trace.upper(), trace[:-1], trace + "-00", trace.replace("4bf92f3577b34da6a3ce929d0e0e4736", "0" * 32), ""):
-            check("another form is refused", "traceparent" in str(raised(txcoord.Error, client.begin, traceparent=wrong)))
-        check("so is a long name", "name" in str(raised(txcoord.Error, client.begin, name="x" * 33)))
+            with pytest.raises(txcoord.Error, match="traceparent"):
+                client.begin(traceparent=wrong)
+        with pytest.raises(txcoord.Error, match="name"):
+            client.begin(name="x" * 33)
         tx = client.begin(timeout=10, name="checkout", traceparent=trace)
         tx.execute("bank_pg", "UPDATE acct SET bal = bal + 0 WHERE id = 1")
         tx.execute("bank_my", "UPDATE acct SET bal = bal + 0 WHERE id = 1")
         states("list has both", output(cluster, "list"), rf"{tx.gtrid}.*\(checkout trace={trace}\)")
         cluster.processes["agent_my"].kill()
-        raised(txcoord.Error, tx.commit)
+        with pytest.raises(txcoord.Error):
+            tx.commit()
     poll(lambda: re.search(rf"gtrid={tx.gtrid} \(checkout trace={trace}\)", cluster.tail("txcoord", 1000) + cluster.tail("agent_pg", 1000)),
          60, "so does a log")
     cluster.start_agent("my")
@@ -206,22 +210,22 @@ def another_agent(cluster, name, **changes):
     """Started with the configuration of MariaDB's agent, but for these texts."""
     text = cluster.agent_config("my").replace("agent_my", name).replace("journal_my", f"journal_{name}")
     for old, new in changes.values():
-        check(f"the configuration has {old}", old in text)
+        assert old in text, f"the configuration has {old}"
         text = text.replace(old, new)
     cluster.start_daemon(name, ["--config", cluster.write(f"{name}.cfg", text)], program="txagent")
 
 
-def a_second_agent_is_a_standby(cluster):
+def test_a_second_agent_is_a_standby(cluster):
     another_agent(cluster, "second")
     said = "bank_my: this agent waits as a standby: another agent serves this resource manager"
     poll(lambda: said in cluster.tail("second", 1000), 30, f"its log says: {said}")
     poll(lambda: "bank_my has the standby agent second" in cluster.txctl("status", "-v")[1], 30, "txctl status names it")
-    check("the first agent keeps the database", cluster.rms()["bank_my"]["agent"] == "agent_my", cluster.rms())
+    assert cluster.rms()["bank_my"]["agent"] == "agent_my", f"the first agent keeps the database: {cluster.rms()}"
     cluster.processes.pop("second").kill()
     cluster.wait_ready()
 
 
-def an_agent_without_a_coordinator_says_so(cluster):
+def test_an_agent_without_a_coordinator_says_so(cluster):
     """Also one that had one before."""
     cluster.processes["txcoord"].stop()
     said = ("no coordinator that leads has answered for 10 s: check that it is running, and that agent/coordinator "
@@ -232,53 +236,25 @@ def an_agent_without_a_coordinator_says_so(cluster):
     cluster.wait_ready()
 
 
-def a_database_that_refuses_its_agent(cluster):
+def test_a_database_that_refuses_its_agent(cluster):
     another_agent(cluster, "stranger", rm=("    bank_my\n", "    bank_other\n"), user=("user = txagent", "user = nobody_here"))
     poll(lambda: "bank_other" in cluster.txctl("status", "-v")[1], 30, "the agent is registered")
     code, _, said = cluster.txsql("\\begin 600s", "@bank_other SELECT 1;")
-    check("a statement fails long before the time-out, with the reason", code == 3 and "Access denied" in said, said)
+    assert code == 3 and "Access denied" in said, f"a statement fails long before the time-out, with the reason: {said}"
     cluster.processes["stranger"].kill()
 
 
-CASES = (locks_of_others, a_read_only_server, a_dead_agent, a_backup, an_open_transaction_is_listed, a_trace_leads_to_its_transaction,
-         a_second_agent_is_a_standby, an_agent_without_a_coordinator_says_so,
-         a_database_that_refuses_its_agent)
-
-
-def a_silent_agent_is_unreachable_for_each_leader(pattern):
+def test_a_silent_agent_is_unreachable_for_each_leader():
     """Those that follow have heard it, too, and know since when it is silent."""
-    if pattern and pattern not in "a_silent_agent_is_unreachable_for_each_leader":
-        return 0
+    def silent():
+        status = cluster.group.status(cluster.group.leader())
+        return next((rm["silent_ms"] for rm in status.get("rms", ()) if rm["rm"] == "mem_a"), None)
 
-    def case():
-        def silent():
-            status = cluster.group.status(cluster.group.leader())
-            return next((rm["silent_ms"] for rm in status.get("rms", ()) if rm["rm"] == "mem_a"), None)
-
-        with Cluster(agents=("mem_a",), replicas=3) as cluster:
-            cluster.start_daemons()
-            cluster.processes["agent_mem_a"].kill()
-            before = poll(silent, 30, "the leader says that the agent is silent")
-            cluster.group.kill(cluster.group.leader())
-            after = poll(silent, 30, "so does the next leader")
-            check("since the same time", after >= before, f"{before} {after}")
-            states("txctl status says so", cluster.txctl("status", "-v")[1], f"mem_a .* agent unreachable for {DURATION}, since ")
-    case.__name__ = "a_silent_agent_is_unreachable_for_each_leader"
-    return run([case])
-
-
-def main():
-    pattern = sys.argv[1] if len(sys.argv) > 1 else None
-    failed = a_silent_agent_is_unreachable_for_each_leader(pattern)
-    with Cluster(settings={"lock_timeout": "60s"}) as cluster:
-        try:
-            cluster.start_databases(rows=10)
-            cluster.start_daemons()
-            return run(CASES, cluster, pattern=pattern) or failed
-        except Failure as failure:
-            print(f"waits: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    with Cluster(agents=("mem_a",), replicas=3) as cluster:
+        cluster.start_daemons()
+        cluster.processes["agent_mem_a"].kill()
+        before = poll(silent, 30, "the leader says that the agent is silent")
+        cluster.group.kill(cluster.group.leader())
+        after = poll(silent, 30, "so does the next leader")
+        assert after >= before, f"since the same time: {before} {after}"
+        states("txctl status says so", cluster.txctl("status", "-v")[1], f"mem_a .* agent unreachable for {DURATION}, since ")

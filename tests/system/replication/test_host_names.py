@@ -1,23 +1,14 @@
-#!/usr/bin/python3
-"""Endpoints with host names: three replicas, an agent and an application, while DNS is silent or changes its answers.
-
-usage: tests/system/replication/test_host_names.py [PATTERN]   from the build folder, as root
-"""
+"""Endpoints with host names: three replicas, an agent and an application, while DNS is silent or changes its answers."""
 import contextlib
-import os
 import socket
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-import name_server  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from keys import Keyed  # noqa: E402
+import pytest
 
-SKIP = 77
+import name_server
+from cluster import Cluster, poll
+from keys import Keyed
+
 PORT = 7400  # the test has a network of its own
 PATIENCE = 60
 
@@ -85,7 +76,7 @@ class Application:
     def end(self):
         self.child.stdin.close()
         poll(lambda: self.child.poll() is not None, PATIENCE, "the application ends")
-        check("txsql has one of its own exit codes", self.child.returncode in (0, 2, 3, 4), self.said())
+        assert self.child.returncode in (0, 2, 3, 4), f"txsql has one of its own exit codes: {self.said()}"
 
 
 @contextlib.contextmanager
@@ -120,7 +111,15 @@ def introduce_all_replicas(cluster, application):
         poll(lambda number=number: has_led(number), PATIENCE, f"replica {number} leads during a commit")
 
 
-def commits_go_on_while_a_replica_is_down_and_dns_is_silent(dns):
+@pytest.fixture(scope="module")
+def dns():
+    if lack := name_server.missing():
+        pytest.skip(f"a DNS server of its own needs {lack}")
+    with name_server.isolated():
+        yield name_server.Dns()
+
+
+def test_commits_go_on_while_a_replica_is_down_and_dns_is_silent(dns):
     with installation(dns) as (cluster, application):
         group = cluster.group
         introduce_all_replicas(cluster, application)
@@ -137,7 +136,7 @@ def commits_go_on_while_a_replica_is_down_and_dns_is_silent(dns):
 
         application.end()
         for name, process in sorted(cluster.processes.items()):
-            check(f"{name} ends while its lookup waits", process.stop(PATIENCE) == 0, cluster.tail(name))
+            assert process.stop(PATIENCE) == 0, f"{name} ends while its lookup waits: {cluster.tail(name)}"
 
 
 def has_ipv6():
@@ -169,43 +168,29 @@ def move_everybody(cluster, application):
     application.end()
 
 
-def new_addresses_are_followed(dns):
+def test_new_addresses_are_followed(dns):
     with installation(dns) as (cluster, application):
         move_everybody(cluster, application)
 
 
-def new_addresses_are_followed_without_keys(dns):
+def test_new_addresses_are_followed_without_keys(dns):
     with installation(dns, has_keys=False) as (cluster, application):
         move_everybody(cluster, application)
 
 
-def txctl_waits_for_dns_and_names_it_as_the_cause(dns):
+def test_txctl_waits_for_dns_and_names_it_as_the_cause(dns):
     with installation(dns) as (cluster, _):
         dns.silence([host("mem")])
         status = [cluster.program("txctl"), "--agent", cluster.network.endpoint("mem"), "status", "--timeout"]
         with subprocess.Popen([*status, f"{PATIENCE}s"], stdout=subprocess.DEVNULL, env=cluster.environment()) as txctl:
             poll(lambda: dns.waiting(host("mem")), PATIENCE, "txctl asks DNS")
             dns.silence(())
-            check("the request, which txctl sends only once, has waited for the address", txctl.wait() in (0, 3))
+            assert txctl.wait() in (0, 3), "the request, which txctl sends only once, has waited for the address"
 
         dns.silence([host("mem")])
         code, _, said = cluster.tool("txctl", *status[1:], "2s")
-        check("txctl ends, and says why", code != 0 and f"no address for {host('mem')}" in said, said)
+        assert code != 0 and f"no address for {host('mem')}" in said, f"txctl ends, and says why: {said}"
 
         del dns.addresses[host(1)]
         cluster.group.kill(1)
         poll(lambda: f"cannot look up {host(1)}" in cluster.tail("txcoord_2", 1000), PATIENCE, "a replica logs the failure")
-
-
-def main():
-    if lack := name_server.missing():
-        print(f"SKIP: a DNS server of its own needs {lack}")
-        return SKIP
-    name_server.isolate()
-    return run([commits_go_on_while_a_replica_is_down_and_dns_is_silent, new_addresses_are_followed,
-                new_addresses_are_followed_without_keys, txctl_waits_for_dns_and_names_it_as_the_cause],
-               name_server.Dns(), pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

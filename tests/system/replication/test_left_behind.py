@@ -1,16 +1,11 @@
-#!/usr/bin/env python3
 """txctl history of a replica that led, whose last values nobody else has got, and that comes back so late that it is given a
 snapshot: what its log holds in their slots was never chosen.
-
-usage: tests/system/replication/test_left_behind.py   from the build folder
 """
-import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
+import pytest
+
+from cluster import Cluster, poll
 
 LEASE = "3s"  # long enough for the leader to go on for a while without the others
 
@@ -39,7 +34,7 @@ class Shell:
 def transfers(cluster, count):
     lines = "\\begin\n@mem_a set k 2;\n@mem_b set k 2;\n\\commit\n" * count
     code, out, err = cluster.txsql(*lines.splitlines())
-    check("they commit", code == 0 and out.count(" committed") == count, f"{code} {out} {err}")
+    assert code == 0 and out.count(" committed") == count, f"they commit: {code} {out} {err}"
 
 
 def commits(cluster):
@@ -76,7 +71,15 @@ def has_commit(cluster, number, gtrid):
     return any(" COMMIT " in line and f" gtrid {gtrid} " in line for line in dump.splitlines())
 
 
-def values_that_were_never_chosen_are_no_history(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    settings = {"group": f"keep = 1K\nelection = {LEASE}"}
+    with Cluster(agents=("mem",), settings=settings, replicas=3) as cluster:
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_values_that_were_never_chosen_are_no_history(cluster):
     group = cluster.group
     leader = group.leader()
     transfers(cluster, 3)
@@ -85,21 +88,10 @@ def values_that_were_never_chosen_are_no_history(cluster):
     transfers(cluster, 40)
     group.start(leader)
     group.await_caught_up(leader)
-    check("it got a snapshot", "a snapshot from another replica" in cluster.tail(group.name(leader), 1000))
+    assert "a snapshot from another replica" in cluster.tail(group.name(leader), 1000), "it got a snapshot"
     transfers(cluster, 200)  # its log says again what is chosen
     seen = commits(cluster)
-    check("all that was committed, as far as the logs go back", len(seen) >= 200 and len(set(seen)) == len(seen), len(seen))
+    assert len(seen) >= 200 and len(set(seen)) == len(seen), f"all that was committed, as far as the logs go back: {len(seen)}"
     code, out, said = cluster.tool("txctl", "--json", "history", group.log(leader))
-    check("its log alone can be read", code == 0, said)
-    check("what it proposed last was not committed", gtrid not in out and gtrid not in seen, gtrid)
-
-
-def main():
-    settings = {"group": f"keep = 1K\nelection = {LEASE}"}
-    with Cluster(agents=("mem",), settings=settings, replicas=3) as cluster:
-        cluster.start_daemons()
-        return run([values_that_were_never_chosen_are_no_history], cluster)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert code == 0, f"its log alone can be read: {said}"
+    assert gtrid not in out and gtrid not in seen, f"what it proposed last was not committed: {gtrid}"

@@ -1,19 +1,10 @@
-#!/usr/bin/python3
-"""txcoord --force-new-group gives the log another cluster id, while the databases keep markers for the old one.
-
-usage: tests/system/replication/test_new_group.py        from the build folder
-"""
-import os
+"""txcoord --force-new-group gives the log another cluster id, while the databases keep markers for the old one."""
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import check, raised, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
+import pytest
+
+import txcoord
+from cluster import Cluster, poll
 
 RMS = ("mem_a", "mem_b")
 TRANSFERS = 5
@@ -34,7 +25,16 @@ def force_new_group(cluster):
     cluster.restart(cluster.group.name(1))
 
 
-def known_commits_end_and_none_is_called_lost(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(agents=RMS) as cluster:
+        for rm in RMS:
+            cluster.sections[rm] = f'    {rm}\n        plugin = mem\n        file = "{cluster.path(rm)}.store"\n'
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_known_commits_end_and_none_is_called_lost(cluster):
     old = txcoord.Client(cluster.endpoint)
     for _ in range(TRANSFERS):
         with transfer(old):
@@ -45,7 +45,8 @@ def known_commits_end_and_none_is_called_lost(cluster):
     cluster.restart("agent_mem_b", "--crash-at", "work.before.COMMIT")
     cluster.wait_ready()
     decided = transfer(old)
-    raised(txcoord.OutcomeUnknown, decided.commit, wait=2)
+    with pytest.raises(txcoord.OutcomeUnknown):
+        decided.commit(wait=2)
     poll(lambda: cluster.group.status(1)["counters"]["commits"] == TRANSFERS + 1, 30, "the last commit is decided")
 
     force_new_group(cluster)
@@ -57,22 +58,10 @@ def known_commits_end_and_none_is_called_lost(cluster):
             pass
         with client.begin() as tx:
             money = [int(tx.execute(rm, "get money").rows[0][-1]) for rm in RMS]
-    check("both resource managers have every transfer", money == [-TRANSFERS - 2, TRANSFERS + 2], money)
+    assert money == [-TRANSFERS - 2, TRANSFERS + 2], "both resource managers have every transfer"
     for rm in RMS:
         code, out, said = cluster.txctl("--json", "lost", rm)
-        check(f"{rm} has lost nothing", code == 0, out + said)
+        assert code == 0, f"{rm} has lost nothing: {out + said}"
     listed = cluster.txctl("in-doubt", "--older", "0")[1]
-    check("the undecided branch is shown", undecided.gtrid in listed and "another cluster" in listed, listed)
-    check("the known commit is not", decided.gtrid not in listed, listed)
-
-
-def main():
-    with Cluster(agents=RMS) as cluster:
-        for rm in RMS:
-            cluster.sections[rm] = f'    {rm}\n        plugin = mem\n        file = "{cluster.path(rm)}.store"\n'
-        cluster.start_daemons()
-        return run([known_commits_end_and_none_is_called_lost], cluster)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert undecided.gtrid in listed and "another cluster" in listed, f"the undecided branch is shown: {listed}"
+    assert decided.gtrid not in listed, f"the known commit is not: {listed}"

@@ -1,28 +1,22 @@
-#!/usr/bin/python3
 """The database's accounts are the boundary between clients: keys on TCP, real databases, and a client that runs any SQL.
 
 The keys shop, mallory and anna have their own accounts.  The keys alice and eve share the work account.  The attacks that the
 screen of SQL would refuse log in to the database directly, with the account of the attacker's key.
-
-usage: tests/system/security/test_accounts.py [PATTERN]   from the build folder
 """
 import contextlib
 import os
 import signal
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import psycopg2  # noqa: E402
-import pymysql  # noqa: E402
-import txcoord  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from databases import set_up  # noqa: E402
-from keys import Keyed  # noqa: E402
+import psycopg2
+import pymysql
+import pytest
+
+import txcoord
+from cases import TOP, balances
+from cluster import Cluster, Failure, poll
+from databases import set_up
+from keys import Keyed
 
 BALANCE = 1000
 CONNECTIONS = 3  # of each agent
@@ -128,18 +122,22 @@ def marker_of(bank, session):
 
 
 def pg_denies(connection, sql):
-    error = raised(psycopg2.Error, connection.cursor().execute, sql)
-    check(f"PostgreSQL denies {sql}", error.pgcode == "42501", error)
+    with pytest.raises(psycopg2.Error) as caught:
+        connection.cursor().execute(sql)
+    error = caught.value
+    assert error.pgcode == "42501", f"PostgreSQL denies {sql}: {error}"
 
 
 def my_denies(connection, sql, numbers=DENIED):
-    error = raised(pymysql.Error, connection.cursor().execute, sql)
-    check(f"MariaDB denies {sql}", error.args[0] in numbers, error)
+    with pytest.raises(pymysql.Error) as caught:
+        connection.cursor().execute(sql)
+    error = caught.value
+    assert error.args[0] in numbers, f"MariaDB denies {sql}: {error}"
 
 
 def is_moved(bank, account, amount):
     poll(lambda: bank.postgres.prepared() + bank.mariadb.prepared() == 0, 30, "nothing is prepared")
-    check(f"{amount} has moved", balances(bank, account) == (BALANCE - amount, BALANCE + amount), balances(bank, account))
+    assert balances(bank, account) == (BALANCE - amount, BALANCE + amount), f"{amount} has moved"
 
 
 # --- pooled sessions -----------------------------------------------------------------------------------------------------
@@ -158,7 +156,20 @@ REPLACE_STATEMENTS = """DO $$ DECLARE one record; BEGIN
 END $$"""
 
 
-def a_client_cannot_replace_the_cached_statements_of_another(bank):
+@pytest.fixture(scope="module")
+def bank():
+    keys = Keyed(1, {"pg": "bank_pg", "my": "bank_my"})
+    for name in ("shop", "mallory", "anna", "alice", "eve"):
+        keys.new("operator" if name == "anna" else "client", name, "--rm", "bank_pg,bank_my")
+    keys.write()
+    settings = {"lease": "60s", "lock_timeout": "60s", "connections": CONNECTIONS, "whole_database": False}
+    with Bank(network=keys, settings=settings) as bank:
+        bank.start_databases()
+        bank.start_daemons()
+        yield bank
+
+
+def test_a_client_cannot_replace_the_cached_statements_of_another(bank):
     with bank.client("alice") as alice, bank.client("eve") as eve:
         for _ in range(3):
             ask(alice, "bank_pg", "SELECT 1")
@@ -170,48 +181,48 @@ def a_client_cannot_replace_the_cached_statements_of_another(bank):
     is_moved(bank, 1, 8)
 
 
-def a_client_finds_nothing_of_another_in_its_session(bank):
+def test_a_client_finds_nothing_of_another_in_its_session(bank):
     """PostgreSQL has no statement that forgets the name of a setting."""
     with bank.client("alice") as alice, bank.client("eve") as eve:
         ask(alice, "bank_pg", "SELECT set_config('secret.name', 'x', false)")
-        check("the name is unknown", ask(eve, "bank_pg", "SELECT current_setting('secret.name', true)") is None)
+        assert ask(eve, "bank_pg", "SELECT current_setting('secret.name', true)") is None, "the name is unknown"
         ask(alice, "bank_pg", "SELECT 'a secret' || '!'")
         seen = ask(eve, "bank_pg", "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE '%a sec' || 'ret%'")
-        check("the texts of the statements are unknown", seen == 0, seen)
+        assert seen == 0, "the texts of the statements are unknown"
 
 
-def no_session_serves_two_keys(bank):
+def test_no_session_serves_two_keys(bank):
     """There are more keys than connections.  So this also rules out temporary objects, variables and locks of another key."""
     for rm, sql in SESSION.items():
         owners = {}
         for name in ("alice", "eve", "shop", "mallory", "anna", "eve", "alice", "shop"):
             with bank.client(name) as client:
                 first, second = ask(client, rm, sql), ask(client, rm, sql)
-            check("a key uses its session again", first == second, (rm, name))
-            check("the session has served no other key", owners.setdefault(first, name) == name, (rm, name, owners))
+            assert first == second, f"a key uses its session again: {(rm, name)}"
+            assert owners.setdefault(first, name) == name, f"the session has served no other key: {(rm, name, owners)}"
 
 
-def the_session_that_was_idle_longest_makes_room(bank):
+def test_the_session_that_was_idle_longest_makes_room(bank):
     for rm, sql in SESSION.items():
         sessions = []
         for name in ("alice", "eve", "shop", "alice", "mallory", "alice", "shop"):
             with bank.client(name) as client:
                 sessions.append(ask(client, rm, sql))
-        check("alice and shop keep their sessions", sessions[0] == sessions[3] == sessions[5] and sessions[2] == sessions[6],
-              sessions)
+        assert sessions[0] == sessions[3] == sessions[5] and sessions[2] == sessions[6], \
+            f"alice and shop keep their sessions: {sessions}"
 
 
-def a_branch_is_not_finished_in_the_session_of_another_key(bank):
+def test_a_branch_is_not_finished_in_the_session_of_another_key(bank):
     """The session of eve is the one that was used last when alice commits."""
     with prepared_transfer(bank, "alice", 2) as (tx, _), bank.client("eve") as eve:
         session = ask(eve, "bank_pg", SESSION["bank_pg"])
         tx.commit(wait=30)
     is_moved(bank, 2, 1)
     last = bank.postgres.psql("-c", f"SELECT query FROM pg_stat_activity WHERE pid = {session}")
-    check("her session has not committed the branch", "COMMIT PREPARED" not in last, last)
+    assert "COMMIT PREPARED" not in last, f"her session has not committed the branch: {last}"
 
 
-def keys_take_turns_on_few_connections(bank):
+def test_keys_take_turns_on_few_connections(bank):
     def transfers(name, account):
         with bank.client(name) as client:
             for _ in range(20):
@@ -228,19 +239,19 @@ def keys_take_turns_on_few_connections(bank):
 # --- an account for each key ---------------------------------------------------------------------------------------------
 
 
-def each_key_runs_with_its_account(bank):
+def test_each_key_runs_with_its_account(bank):
     for name in (*OWN_ACCOUNT, "alice"):
         with bank.client(name) as client:
             for rm, sql in USER.items():
                 user = ask(client, rm, sql)
-                check(f"{name} has its account in {rm}", user == (f"txagent_{name}" if name in OWN_ACCOUNT else "txagent"), user)
+                assert user == (f"txagent_{name}" if name in OWN_ACCOUNT else "txagent"), f"{name} has its account in {rm}"
 
 
-def a_client_cannot_touch_the_recovery_account(bank):
+def test_a_client_cannot_touch_the_recovery_account(bank):
     """One of the sessions of this account holds the agent's lock."""
     pids = bank.postgres.rows("SELECT pid FROM pg_stat_activity WHERE usename = 'txagent_recovery'")
     ids = bank.mariadb.rows("SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'txagent_recovery'")
-    check("the agents have such sessions", pids and ids)
+    assert pids and ids, "the agents have such sessions"
     for user in ATTACKERS:
         with bank.pg_login(user) as pg, bank.my_login(user) as my:
             for sql in (*(f"SELECT pg_{verb}_backend({pid})" for pid, in pids for verb in ("terminate", "cancel")),
@@ -252,7 +263,7 @@ def a_client_cannot_touch_the_recovery_account(bank):
                 my_denies(my, sql)
 
 
-def a_client_cannot_touch_the_branch_of_a_key_with_its_own_account(bank):
+def test_a_client_cannot_touch_the_branch_of_a_key_with_its_own_account(bank):
     with prepared_transfer(bank, "shop", 3) as (tx, sessions):
         gid = bank.postgres.psql("-c", "SELECT gid FROM pg_prepared_xacts")
         for user in ATTACKERS:
@@ -267,27 +278,7 @@ def a_client_cannot_touch_the_branch_of_a_key_with_its_own_account(bank):
     is_moved(bank, 3, 1)
 
 
-def a_new_agent_ends_the_sessions_and_branches_of_a_keys_account(bank):
-    """The old agents are only stopped, so their sessions live on."""
-    with prepared_transfer(bank, "shop", 4) as (tx, sessions):
-        for kind in bank.agents:
-            old = bank.processes.pop(f"agent_{kind}")
-            bank.others.append(old)
-            old.signal(signal.SIGSTOP)
-        bank.postgres.end_sessions("txagent_recovery")
-        bank.mariadb.end_sessions("USER = 'txagent_recovery'")
-        bank.others += [bank.start_standby(kind) for kind in bank.agents]
-        poll(lambda: not bank.postgres.rows(f"SELECT 1 FROM pg_stat_activity WHERE pid = {sessions['bank_pg']}") and
-             not bank.mariadb.rows(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {sessions['bank_my']}"),
-             30, "the sessions of the old agents end")
-        for process in bank.others:
-            process.kill()
-        bank.restart_agents()
-        tx.commit(wait=30)
-    is_moved(bank, 4, 1)
-
-
-def a_deadlock_between_two_accounts_is_broken(bank):
+def test_a_deadlock_between_two_accounts_is_broken(bank):
     """The agent must see the waits of these accounts, and cancel the victim's statement."""
     def finish(tx, rm, sql):
         try:
@@ -302,33 +293,11 @@ def a_deadlock_between_two_accounts_is_broken(bank):
         one.execute("bank_pg", TAKE, (1, 5))
         other.execute("bank_my", GIVE, (1, 5))
         ends = sorted(threads.map(finish, (one, other), ("bank_my", "bank_pg"), (GIVE, TAKE)))
-    check("one of the two commits", ends == ["committed", "deadlock"], ends)
+    assert ends == ["committed", "deadlock"], "one of the two commits"
     is_moved(bank, 5, 1)
 
 
-def a_client_that_ruins_its_account_stops_only_itself(bank):
-    """Every account may change its own password and settings."""
-    with bank.pg_login("txagent_mallory") as pg, bank.my_login("txagent_mallory") as my:
-        pg.cursor().execute("ALTER ROLE txagent_mallory SET synchronous_commit = off")
-        my.cursor().execute("SET PASSWORD = 'x'" if os.environ.get("TXC_MYSQLD") else "SET PASSWORD = PASSWORD('x')")
-    try:
-        bank.restart_agents()
-        for kind in bank.agents:
-            log = bank.tail(f"agent_{kind}", 20)
-            check("the agent warns at its start", "key mallory" in log and "txctl setup" in log, log)
-        with bank.client("mallory") as mallory, bank.client("alice") as alice:
-            for rm in SESSION:
-                for _ in range(4):
-                    error = raised(txcoord.Error, ask, mallory, rm, "SELECT 1")
-                check("the error says what to run", "txctl setup" in str(error), error)
-                check("another key gets a new connection at once", ask(alice, rm, "SELECT 1") == 1)
-    finally:
-        bank.postgres.install(account="txagent_mallory")
-        bank.mariadb.sql(f"ALTER USER txagent_mallory@localhost IDENTIFIED BY '{PASSWORD}'")
-        bank.restart_agents()
-
-
-def a_statement_is_cancelled_although_its_account_is_locked(bank):
+def test_a_statement_is_cancelled_although_its_account_is_locked(bank):
     """The agent usually cancels on a second connection with the same account."""
     def is_running():
         return (bank.postgres.rows("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'") +
@@ -348,7 +317,7 @@ def a_statement_is_cancelled_although_its_account_is_locked(bank):
             bank.mariadb.sql("ALTER USER txagent_mallory@localhost ACCOUNT UNLOCK")
 
 
-def wrong_accounts_are_refused_by_the_check_of_the_configuration(bank):
+def test_wrong_accounts_are_refused_by_the_check_of_the_configuration(bank):
     for kind, old, new, says in (("pg", "user = txagent_shop", "user = txagent_recovery", "is the recovery account"),
                                  ("my", "user = txagent_shop", "user = txagent_recovery", "is the recovery account"),
                                  ("pg", "user = txagent_shop", "", "accounts/shop/user is missing"),
@@ -356,13 +325,13 @@ def wrong_accounts_are_refused_by_the_check_of_the_configuration(bank):
                                  ("pg", "    inquiry =", "    insecure = 1\n    inquiry =", "insecure = 1")):
         config = bank.write("wrong.cfg", bank.agent_config(kind).replace(old, new))
         code, out, said = bank.tool("txagent", "--config", config, "--check-config")
-        check(f"the agent says: {says}", code != 0 and says in said, (code, out, said))
+        assert code != 0 and says in said, f"the agent says: {says}: {(code, out, said)}"
 
 
 # --- markers -------------------------------------------------------------------------------------------------------------
 
 
-def a_client_cannot_change_markers(bank):
+def test_a_client_cannot_change_markers(bank):
     for user in ATTACKERS:
         with bank.pg_login(user) as pg, bank.my_login(user) as my:
             for table, column in (("branch", "n"), ("swept", "slot"), ("identity", "database")):
@@ -374,7 +343,7 @@ def a_client_cannot_change_markers(bank):
                     my_denies(my, sql.format(f"txcoord_{table}"))
 
 
-def a_client_cannot_name_a_stranger_as_the_holder_of_a_branch(bank):
+def test_a_client_cannot_name_a_stranger_as_the_holder_of_a_branch(bank):
     """The agent ends the holder of an open marker whose application has no session at the coordinator."""
     with bank.my_login("root") as stranger:
         rm = poll(lambda: bank.mariadb.sql("SELECT rm FROM txcoord_swept"), 30, "the agent has swept")
@@ -386,19 +355,63 @@ def a_client_cannot_name_a_stranger_as_the_holder_of_a_branch(bank):
         stranger.ping(reconnect=False)
 
 
-def a_temporary_table_hides_no_marker_of_another_key(bank):
+def test_a_temporary_table_hides_no_marker_of_another_key(bank):
     """In MariaDB, a procedure finds the temporary tables of its caller."""
     with bank.client("eve") as eve, bank.client("alice") as alice:
         with contextlib.suppress(txcoord.Error), eve.begin(timeout=30) as tx:  # MySQL may refuse temporary tables.
             tx.execute("bank_my", "CALL hide_markers ()")
         with prepared_transfer(bank, "alice", 6) as (tx, sessions):
-            check("the branch of alice has its marker", marker_of(bank, sessions["bank_my"]))
+            assert marker_of(bank, sessions["bank_my"]), "the branch of alice has its marker"
             tx.commit(wait=30)
         transfer(alice, 6)
     is_moved(bank, 6, 2)
 
 
-def the_script_grants_new_tables_and_revokes_the_whole_database(bank):
+def test_a_new_agent_ends_the_sessions_and_branches_of_a_keys_account(bank):
+    """The old agents are only stopped, so their sessions live on."""
+    with prepared_transfer(bank, "shop", 4) as (tx, sessions):
+        for kind in bank.agents:
+            old = bank.processes.pop(f"agent_{kind}")
+            bank.others.append(old)
+            old.signal(signal.SIGSTOP)
+        bank.postgres.end_sessions("txagent_recovery")
+        bank.mariadb.end_sessions("USER = 'txagent_recovery'")
+        bank.others += [bank.start_standby(kind) for kind in bank.agents]
+        poll(lambda: not bank.postgres.rows(f"SELECT 1 FROM pg_stat_activity WHERE pid = {sessions['bank_pg']}") and
+             not bank.mariadb.rows(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {sessions['bank_my']}"),
+             30, "the sessions of the old agents end")
+        for process in bank.others:
+            process.kill()
+        bank.restart_agents()
+        tx.commit(wait=30)
+    is_moved(bank, 4, 1)
+
+
+def test_a_client_that_ruins_its_account_stops_only_itself(bank):
+    """Every account may change its own password and settings."""
+    with bank.pg_login("txagent_mallory") as pg, bank.my_login("txagent_mallory") as my:
+        pg.cursor().execute("ALTER ROLE txagent_mallory SET synchronous_commit = off")
+        my.cursor().execute("SET PASSWORD = 'x'" if os.environ.get("TXC_MYSQLD") else "SET PASSWORD = PASSWORD('x')")
+    try:
+        bank.restart_agents()
+        for kind in bank.agents:
+            log = bank.tail(f"agent_{kind}", 20)
+            assert "key mallory" in log and "txctl setup" in log, f"the agent warns at its start: {log}"
+        with bank.client("mallory") as mallory, bank.client("alice") as alice:
+            for rm in SESSION:
+                for _ in range(4):
+                    with pytest.raises(txcoord.Error) as caught:
+                        ask(mallory, rm, "SELECT 1")
+                    error = caught.value
+                assert "txctl setup" in str(error), f"the error says what to run: {error}"
+                assert ask(alice, rm, "SELECT 1") == 1, "another key gets a new connection at once"
+    finally:
+        bank.postgres.install(account="txagent_mallory")
+        bank.mariadb.sql(f"ALTER USER txagent_mallory@localhost IDENTIFIED BY '{PASSWORD}'")
+        bank.restart_agents()
+
+
+def test_the_script_grants_new_tables_and_revokes_the_whole_database(bank):
     bank.mariadb.sql("CREATE TABLE `new ``one` (id INT); CREATE VIEW seen AS SELECT 7; "
                      "CREATE FUNCTION seven () RETURNS INT NO SQL RETURN 7")
     with open(os.path.join(TOP, "sql/mariadb/saga.sql"), encoding="utf-8") as file:
@@ -406,26 +419,41 @@ def the_script_grants_new_tables_and_revokes_the_whole_database(bank):
     statements = "SELECT count(*) FROM `new ``one`", "SELECT * FROM seen", "SELECT seven()", "SELECT count(*) FROM txcoord_saga"
     with bank.client("alice") as alice:
         for sql in statements:
-            error = raised(txcoord.Error, ask, alice, "bank_my", sql)
-            check("the error says what to run", "txctl setup again" in str(error), error)
+            with pytest.raises(txcoord.Error) as caught:
+                ask(alice, "bank_my", sql)
+            error = caught.value
+            assert "txctl setup again" in str(error), f"the error says what to run: {error}"
     warning = "may use the tables of the markers"
-    check("the agent has not warned", warning not in bank.tail("agent_my", 1000))
+    assert warning not in bank.tail("agent_my", 1000), "the agent has not warned"
     bank.mariadb.sql("GRANT ALL ON bank.* TO txagent@localhost")
     bank.restart_agents()
-    check("the agent warns of a privilege on the whole database", warning in bank.tail("agent_my", 20), bank.tail("agent_my", 20))
+    assert warning in bank.tail("agent_my", 20), \
+        f"the agent warns of a privilege on the whole database: {bank.tail('agent_my', 20)}"
     bank.mariadb.install(whole_database=False)
     bank.restart_agents()
     with bank.client("alice") as alice:
-        check("the new objects are granted", [ask(alice, "bank_my", sql) for sql in statements] == [0, 7, 7, 0])
-    a_client_cannot_change_markers(bank)
+        assert [ask(alice, "bank_my", sql) for sql in statements] == [0, 7, 7, 0], "the new objects are granted"
+    test_a_client_cannot_change_markers(bank)
 
 
-def the_script_for_a_key_creates_no_second_recovery_account(bank):
+def test_the_script_for_a_key_creates_no_second_recovery_account(bank):
     """The administrator forgets the variables of the first run, or gives others."""
-    error = raised(Failure, bank.postgres.install, agent="other", account="txagent_new")
-    check("PostgreSQL says why", "as in the first run" in str(error), error)
-    error = raised(Failure, set_up, bank.mariadb.url(), work="other", account="txagent_new")
-    check("MariaDB says why", "as in the first run" in str(error), error)
+    with pytest.raises(Failure) as caught:
+        bank.postgres.install(agent="other", account="txagent_new")
+    error = caught.value
+    assert "as in the first run" in str(error), f"PostgreSQL says why: {error}"
+    with pytest.raises(Failure) as caught:
+        set_up(bank.mariadb.url(), work="other", account="txagent_new")
+    error = caught.value
+    assert "as in the first run" in str(error), f"MariaDB says why: {error}"
+
+
+def test_a_new_agent_trusts_the_markers_of_the_old_one(bank):
+    with prepared_transfer(bank, "shop", 9) as (tx, sessions), bank.my_login("root") as my:
+        end_as_stranger(bank, my, sessions["bank_my"], "COMMIT")
+        bank.restart_agents()
+        tx.commit(wait=30)
+    is_moved(bank, 9, 1)
 
 
 def end_as_stranger(bank, connection, session, verb):
@@ -435,14 +463,15 @@ def end_as_stranger(bank, connection, session, verb):
     connection.cursor().execute(f"XA {verb} {prepared_xid(bank)}")
 
 
-def a_rollback_by_another_account_is_told_mixed(bank):
+def test_a_rollback_by_another_account_is_told_mixed(bank):
     with prepared_transfer(bank, "shop", 7) as (tx, sessions), bank.my_login("txagent_mallory") as my:
         end_as_stranger(bank, my, sessions["bank_my"], "ROLLBACK")
-        raised(txcoord.Mixed, tx.commit, wait=30)
-    check("the transfer is torn", balances(bank, 7) == (BALANCE - 1, BALANCE), balances(bank, 7))
+        with pytest.raises(txcoord.Mixed):
+            tx.commit(wait=30)
+    assert balances(bank, 7) == (BALANCE - 1, BALANCE), "the transfer is torn"
 
 
-def a_forged_marker_does_not_hide_a_rollback(bank):
+def test_a_forged_marker_does_not_hide_a_rollback(bank):
     """XA RECOVER tells every account the key of a prepared branch's marker.  The attacker tries each procedure that inserts one."""
     with prepared_transfer(bank, "shop", 8) as (tx, sessions), bank.my_login("txagent_mallory") as my:
         key = marker_of(bank, sessions["bank_my"])
@@ -452,44 +481,7 @@ def a_forged_marker_does_not_hide_a_rollback(bank):
                      "txcoord_agent_mark (0, 1, {}, 'p', 0, 0)"):
             with contextlib.suppress(pymysql.Error):
                 my.cursor().execute("CALL " + call.format(key))
-        check("the marker is there", bank.mariadb.rows(f"SELECT 1 FROM txcoord_branch WHERE (rm, session, n, token) = ({key})"))
-        raised(txcoord.Mixed, tx.commit, wait=30)
-    check("the transfer is torn", balances(bank, 8) == (BALANCE - 1, BALANCE), balances(bank, 8))
-
-
-def a_new_agent_trusts_the_markers_of_the_old_one(bank):
-    with prepared_transfer(bank, "shop", 9) as (tx, sessions), bank.my_login("root") as my:
-        end_as_stranger(bank, my, sessions["bank_my"], "COMMIT")
-        bank.restart_agents()
-        tx.commit(wait=30)
-    is_moved(bank, 9, 1)
-
-
-CASES = (a_client_cannot_replace_the_cached_statements_of_another, a_client_finds_nothing_of_another_in_its_session,
-         no_session_serves_two_keys, the_session_that_was_idle_longest_makes_room,
-         a_branch_is_not_finished_in_the_session_of_another_key, keys_take_turns_on_few_connections,
-         each_key_runs_with_its_account, a_client_cannot_touch_the_recovery_account,
-         a_client_cannot_touch_the_branch_of_a_key_with_its_own_account, a_deadlock_between_two_accounts_is_broken,
-         a_statement_is_cancelled_although_its_account_is_locked,
-         wrong_accounts_are_refused_by_the_check_of_the_configuration, a_client_cannot_change_markers,
-         a_client_cannot_name_a_stranger_as_the_holder_of_a_branch, a_temporary_table_hides_no_marker_of_another_key,
-         a_new_agent_ends_the_sessions_and_branches_of_a_keys_account, a_client_that_ruins_its_account_stops_only_itself,
-         the_script_grants_new_tables_and_revokes_the_whole_database,
-         the_script_for_a_key_creates_no_second_recovery_account, a_new_agent_trusts_the_markers_of_the_old_one,
-         a_rollback_by_another_account_is_told_mixed, a_forged_marker_does_not_hide_a_rollback)
-
-
-def main():
-    keys = Keyed(1, {"pg": "bank_pg", "my": "bank_my"})
-    for name in ("shop", "mallory", "anna", "alice", "eve"):
-        keys.new("operator" if name == "anna" else "client", name, "--rm", "bank_pg,bank_my")
-    keys.write()
-    settings = {"lease": "60s", "lock_timeout": "60s", "connections": CONNECTIONS, "whole_database": False}
-    with Bank(network=keys, settings=settings) as bank:
-        bank.start_databases()
-        bank.start_daemons()
-        return run(CASES, bank, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        assert bank.mariadb.rows(f"SELECT 1 FROM txcoord_branch WHERE (rm, session, n, token) = ({key})"), "the marker is there"
+        with pytest.raises(txcoord.Mixed):
+            tx.commit(wait=30)
+    assert balances(bank, 8) == (BALANCE - 1, BALANCE), "the transfer is torn"

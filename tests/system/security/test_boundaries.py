@@ -1,8 +1,4 @@
-#!/usr/bin/python3
-"""Peers with keys that want more than their lines grant, and peers without keys: on TCP, with real databases.
-
-usage: tests/system/security/test_boundaries.py [PATTERN]   from the build folder
-"""
+"""Peers with keys that want more than their lines grant, and peers without keys: on TCP, with real databases."""
 import contextlib
 import ctypes.util
 import json
@@ -15,23 +11,19 @@ import socket
 import struct
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
+import pytest
 import zmq
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import network  # noqa: E402
-import txcoord  # noqa: E402
-from cases import check, raised, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from curve import RawCurve  # noqa: E402
-from keys import Keyed, KeyedPeer  # noqa: E402
-from wire import VERSION, Peer, messages_of  # noqa: E402
+import network
+import txcoord
+from cases import TOP
+from cluster import Cluster, poll
+from curve import RawCurve
+from keys import Keyed, KeyedPeer
+from wire import VERSION, Peer
 
 EPERM = -30
 CONNECTIONS = 8  # of the agent to each database
@@ -80,7 +72,7 @@ def restart(cluster, *names):
 
 def check_running(cluster):
     for name in DAEMONS:
-        check(f"{name} runs", cluster.processes[name].running(), cluster.tail(name))
+        assert cluster.processes[name].running(), f"{name} runs: {cluster.tail(name)}"
 
 
 def log_of(cluster, name):
@@ -113,10 +105,25 @@ def generated_id(number):
     return b"\0" + (FIRST_ID + number).to_bytes(4, "big")
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    keys = Keyed(1, {"both": "bank_pg,bank_my"})
+    for role, name, *options in (("client", "shop", "--rm", "bank_pg,bank_my"), ("client", "few", "--rm", "bank_pg,bank_my"),
+                                 ("client", "nobody"), ("client", "stranger"), ("operator", "anna")):
+        keys.new(role, name, *options)
+    del keys.lines["stranger"]
+    keys.lines["few"] = keys.lines["few"].rstrip() + " connections=3\n"
+    keys.write()
+    with Cluster(agents=("both",), network=keys, settings={"connections": CONNECTIONS, "lease": "10s"}) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
 # --- rights come from the key
 
 
-def a_chosen_routing_id_gives_no_rights(cluster, proto):
+def test_a_chosen_routing_id_gives_no_rights(cluster, proto):
     """Local users have had the first ids that libzmq generates, and were gone again."""
     restart(cluster, *DAEMONS)
     with busy_processors():
@@ -132,12 +139,12 @@ def a_chosen_routing_id_gives_no_rights(cluster, proto):
                 peer.socket.settimeout(0.5)
                 with contextlib.suppress(TimeoutError):
                     answer = json.loads(proto.Frame.FromString(peer.receive()).messages[0].admin_reply.body)
-                    check(f"{name} refuses the command", answer.get("code") == EPERM, f"connection {number + 1}")
+                    assert answer.get("code") == EPERM, f"{name} refuses the command: connection {number + 1}"
                 peer.close()
     check_running(cluster)
 
 
-def claiming_the_ids_of_libzmq_ends_no_daemon(cluster, proto):
+def test_claiming_the_ids_of_libzmq_ends_no_daemon(cluster, proto):
     """libzmq 4.3.4 aborts when it generates an id that a peer has."""
     restart(cluster, *DAEMONS)
     for name in DAEMONS:
@@ -153,13 +160,13 @@ def claiming_the_ids_of_libzmq_ends_no_daemon(cluster, proto):
             claim.close()
 
 
-def a_peer_cannot_name_another_key_in_its_metadata(cluster, proto):
+def test_a_peer_cannot_name_another_key_in_its_metadata(cluster, proto):
     for name in DAEMONS:
         for claim in (cluster.network.public["anna"].encode(), b""):
             peer = raw_of(cluster, "nobody", name, {"User-Id": claim})
             peer.send(command(proto))
             answer = json.loads(proto.Frame.FromString(peer.receive()).messages[0].admin_reply.body)
-            check(f"{name} refuses the command", answer.get("code") == EPERM, answer)
+            assert answer.get("code") == EPERM, f"{name} refuses the command: {answer}"
             peer.close()
 
 
@@ -176,15 +183,15 @@ def refusals(cluster):
     return cluster.group.await_status(1)["counters"]["messages_refused"]
 
 
-def no_answer_goes_to_an_id_that_another_peer_can_guess(cluster, proto):
+def test_no_answer_goes_to_an_id_that_another_peer_can_guess(cluster, proto):
     """A peer with a key could connect under this id later, and would get the answers that are still due."""
     before, peer = refusals(cluster), choosing(cluster, proto, "txcoord", b"backup-job")
     peer.say("admin", body=STATUS)
     poll(lambda: refusals(cluster) > before or peer.socket.poll(0), 30, "the message has arrived")
-    check("it has no answer", not peer.socket.poll(0))
+    assert not peer.socket.poll(0), "it has no answer"
 
 
-def a_long_routing_id_ends_no_daemon(cluster, proto):
+def test_a_long_routing_id_ends_no_daemon(cluster, proto):
     """libzmq sends at most 255 bytes as its own id, but takes any size from a peer."""
     ready = b"\x05READY\x0bSocket-Type\0\0\0\x06DEALER\x08Identity" + (1000).to_bytes(4, "big") + b"x" * 1000
     before = refusals(cluster)
@@ -200,7 +207,7 @@ def a_long_routing_id_ends_no_daemon(cluster, proto):
              30, "its message is refused")
 
 
-def pings_in_a_full_queue_end_no_daemon(cluster, proto):
+def test_pings_in_a_full_queue_end_no_daemon(cluster, proto):
     """libzmq 4.3.4 aborts if it finds a PING among what it has read but not queued, and the connection was reset meanwhile."""
     for name in DAEMONS:
         for _ in range(5):
@@ -218,24 +225,25 @@ def pings_in_a_full_queue_end_no_daemon(cluster, proto):
     check_running(cluster)
 
 
-def a_key_has_a_limit_of_connections(cluster, proto):
+def test_a_key_has_a_limit_of_connections(cluster, proto):
     """Connections that stay silent count, too, and closed ones do not."""
     held = []
     while len(held) < 30 and (peer := raw_of(cluster, "few", "txcoord")).is_accepted:
         held.append(peer)
     # A connection that has lost the race for its id counts only from its first message on.
-    check("about three are accepted", 3 <= len(held) < 30, len(held))
-    check("another key connects", peer_of(cluster, proto, "shop", "txcoord").ask("directory", "directory_reply").entries)
-    error = raised(txcoord.Error, txcoord.Client, cluster.endpoint, key=cluster.network.key("few"),
-                   keyring=cluster.network.keyring)
-    check("the library says why", "too many connections (connections=" in str(error), error)
+    assert 3 <= len(held) < 30, f"about three are accepted: {len(held)}"
+    assert peer_of(cluster, proto, "shop", "txcoord").ask("directory", "directory_reply").entries, "another key connects"
+    with pytest.raises(txcoord.Error) as caught:
+        txcoord.Client(cluster.endpoint, key=cluster.network.key("few"), keyring=cluster.network.keyring)
+    error = caught.value
+    assert "too many connections (connections=" in str(error), f"the library says why: {error}"
     for peer in held:
         peer.close()
     with client_of(cluster, "few") as client:
         transfer(client)
 
 
-def a_message_without_end_is_logged_with_the_keys_that_are_connected(cluster, _):
+def test_a_message_without_end_is_logged_with_the_keys_that_are_connected(cluster):
     """ZeroMQ has no limit for the parts of a message, so only the system's limit of memory ends this."""
     restart(cluster, "txcoord")
     peer, part, began = raw_of(cluster, "nobody", "txcoord"), bytes(1 << 20), time.monotonic()
@@ -247,16 +255,29 @@ def a_message_without_end_is_logged_with_the_keys_that_are_connected(cluster, _)
     restart(cluster, "txcoord")
 
 
+def test_the_daemons_define_no_function_of_libc(cluster):
+    def functions(path):
+        lines = subprocess.run(["nm", "-D", "--defined-only", path], capture_output=True, text=True, check=True).stdout
+        return {words[2].partition("@")[0] for words in map(str.split, lines.splitlines()) if words[1] in "TWi"}
+
+    with open("/proc/self/maps", encoding="utf-8") as maps:
+        libc = functions(next(line.split()[-1] for line in maps if line.rstrip().endswith(ctypes.util.find_library("c"))))
+    assert "recv" in libc, "libc has recv"
+    for name in DAEMONS:
+        own = functions(os.readlink(f"/proc/{cluster.processes[name].pid}/exe")) & libc
+        assert not own, f"{name} defines none: {own}"
+
+
 # --- peers without keys
 
 
-def only_the_configured_users_can_open_a_socket(cluster, _):
+def test_only_the_configured_users_can_open_a_socket(cluster):
     for name in DAEMONS:
         path = local_endpoint(cluster, name).removeprefix("ipc://")
-        check(f"the socket of {name} is closed to others", os.stat(path).st_mode & 0o777 == 0o660, oct(os.stat(path).st_mode))
+        assert os.stat(path).st_mode & 0o777 == 0o660, f"the socket of {name} is closed to others: {oct(os.stat(path).st_mode)}"
 
 
-def a_listener_on_the_wire_sees_no_sql(cluster, proto):
+def test_a_listener_on_the_wire_sees_no_sql(cluster, proto):
     host, _, port = cluster.network.endpoint("both").removeprefix("tcp://").rpartition(":")
     seen = bytearray()
     with socket.create_server(("127.0.0.1", 0)) as tap, socket.create_connection((host, int(port))) as agent:
@@ -273,28 +294,15 @@ def a_listener_on_the_wire_sees_no_sql(cluster, proto):
                 (agent if ready is client else client).sendall(chunk)
             return peer.hears(0)
         poll(pass_on, 30, "the agent answers through the tap")
-    check("neither the statement nor the answer can be read", b"a secret" not in seen and b"bank_pg" not in seen)
+    assert b"a secret" not in seen and b"bank_pg" not in seen, "neither the statement nor the answer can be read"
 
 
-def the_log_and_the_journal_have_no_sql(cluster, _):
+def test_the_log_and_the_journal_have_no_sql(cluster):
     with client_of(cluster, "shop") as client:
         transfer(client)
     written = b"".join(path.read_bytes() for folder in (cluster.group.log(1), cluster.journal("both"))
                        for path in pathlib.Path(folder).rglob("*") if path.is_file())
-    check("they have the names of databases, but no statement", b"bank_pg" in written and b"UPDATE" not in written)
-
-
-def the_daemons_define_no_function_of_libc(cluster, _):
-    def functions(path):
-        lines = subprocess.run(["nm", "-D", "--defined-only", path], capture_output=True, text=True, check=True).stdout
-        return {words[2].partition("@")[0] for words in map(str.split, lines.splitlines()) if words[1] in "TWi"}
-
-    with open("/proc/self/maps", encoding="utf-8") as maps:
-        libc = functions(next(line.split()[-1] for line in maps if line.rstrip().endswith(ctypes.util.find_library("c"))))
-    check("libc has recv", "recv" in libc)
-    for name in DAEMONS:
-        own = functions(os.readlink(f"/proc/{cluster.processes[name].pid}/exe")) & libc
-        check(f"{name} defines none", not own, own)
+    assert b"bank_pg" in written and b"UPDATE" not in written, "they have the names of databases, but no statement"
 
 
 def probe(endpoint, number):
@@ -310,7 +318,7 @@ def probe(endpoint, number):
             connection.recv(10)
 
 
-def probes_and_resets_fail_no_transaction(cluster, _):
+def test_probes_and_resets_fail_no_transaction(cluster):
     """The agent opens its connections to the databases meanwhile, under descriptors that probes have had."""
     restart(cluster, "agent_both")
     stop, done, failures, workers = threading.Event(), [], [], []
@@ -335,8 +343,8 @@ def probes_and_resets_fail_no_transaction(cluster, _):
             for worker in workers:
                 worker.join()
     print(f"  {len(done)} transfers during 10,000 probes", flush=True)
-    check("no transfer has failed", not failures, f"{len(failures)}: {failures[:1]}")
-    check("every thread has made transfers", len(set(done)) == len(workers), set(done))
+    assert not failures, f"no transfer has failed: {len(failures)}: {failures[:1]}"
+    assert len(set(done)) == len(workers), f"every thread has made transfers: {set(done)}"
     check_running(cluster)
 
 
@@ -353,11 +361,10 @@ sys.stdin.read()
 """
 
 
-def the_firewall_rule_limits_one_address(*_):
+def test_the_firewall_rule_limits_one_address():
     """The coordinator could not open the files for all of these connections."""
     if lack := network.missing():
-        print(f"  not tested: this needs {lack}", flush=True)
-        return
+        pytest.skip(f"this needs {lack}")
     spaces = network.Network(1, 2)
     with Cluster(agents=(), network=spaces) as cluster:
         for _ in range(2):
@@ -372,17 +379,17 @@ def the_firewall_rule_limits_one_address(*_):
             most = 0
             for _ in range(10):
                 _, out, said = cluster.txctl("status")
-                check("another address is served", " leads;" in out, said)
+                assert " leads;" in out, f"another address is served: {said}"
                 most = max(most, len(os.listdir(f"/proc/{pid}/fd")))
-        check("the flood has got connections, but not all", 100 < most < 330, most)
+        assert 100 < most < 330, f"the flood has got connections, but not all: {most}"
         subprocess.run([*spaces.inside(2), "ip", "addr", "add", "192.0.2.1/32", "dev", "eth"], check=True)
         subprocess.run([*spaces.inside(1), "ip", "route", "add", "192.0.2.1/32", "dev", "eth"], check=True)
         connect = f"import socket; socket.create_connection(('{spaces.address(1)}', 7400), 1, ('192.0.2.1', 0))"
         said = subprocess.run([*spaces.inside(2), sys.executable, "-c", connect], capture_output=True, text=True, check=False).stderr
-        check("a public address gets no answer", "timed out" in said, said)
+        assert "timed out" in said, f"a public address gets no answer: {said}"
 
 
-def a_shortage_of_descriptors_is_logged(cluster, _):
+def test_a_shortage_of_descriptors_is_logged(cluster):
     process = cluster.processes["txcoord"]
     host, _, port = cluster.network.endpoint(1).removeprefix("tcp://").rpartition(":")
     subprocess.run(["prlimit", "--pid", str(process.pid), "--nofile=200:200"], check=True)
@@ -436,43 +443,45 @@ def revoke(cluster, name):
     reload_keyring(cluster)
 
 
-def one_key_leaves_connections_to_the_others(cluster, proto):
+def test_one_key_leaves_connections_to_the_others(cluster, proto):
     new_client(cluster, "greedy")
     try:
         count, refusal = hoard(cluster, proto, "greedy")
-        check("it gets three quarters", count == CONNECTIONS * 3 // 4, count)
-        check("the refusal names the setting", b"branches=" in refusal.error.text, refusal)
+        assert count == CONNECTIONS * 3 // 4, "it gets three quarters"
+        assert b"branches=" in refusal.error.text, f"the refusal names the setting: {refusal}"
         with client_of(cluster, "shop") as client:
             transfer(client)
     finally:
         restart(cluster, "agent_both")
 
 
-def prepared_branches_count_against_the_limit(cluster, proto):
+def test_prepared_branches_count_against_the_limit(cluster, proto):
     """In PostgreSQL they have no connection, but the agent counts them against its own limit."""
     new_client(cluster, "early", "branches=2")
     insert = b"INSERT INTO acct SELECT 1000 + pg_catalog.txid_current(), 0"
     count, refusal = hoard(cluster, proto, "early", sql=insert, flags=proto.FLAG_LAST)
     try:
-        check("it gets two", count == 2 and b"branches=" in refusal.error.text, (count, refusal))
+        assert count == 2 and b"branches=" in refusal.error.text, f"it gets two: {(count, refusal)}"
     finally:
         for branch in branches(cluster):
             cluster.txctl("--agent", cluster.agent_endpoint("both"), "--yes", "resolve", branch["gtrid"], "rollback")
         poll(lambda: not branches(cluster), 30, "the operator has ended them")
 
 
-def a_key_has_a_limit_of_time(cluster, proto):
+def test_a_key_has_a_limit_of_time(cluster, proto):
     new_client(cluster, "slow", f"timeout={TIME_LIMIT}")
-    check("the branch begins", begin_branch(cluster, proto, "slow", 1).code == 0)
+    assert begin_branch(cluster, proto, "slow", 1).code == 0, "the branch begins"
     begin_branch(cluster, proto, "slow", 2, b"SELECT pg_sleep(600)", proto.FLAG_LAST)
     poll(lambda: not branches(cluster), 30, "both branches are rolled back")
     with client_of(cluster, "slow") as client, client.begin(timeout=600) as tx:
-        error = raised(txcoord.Error, tx.execute, "bank_pg", "SELECT pg_sleep(600)")
-        check("the error names the setting", "timeout= in the keyring" in str(error), error)
+        with pytest.raises(txcoord.Error) as caught:
+            tx.execute("bank_pg", "SELECT pg_sleep(600)")
+        error = caught.value
+        assert "timeout= in the keyring" in str(error), f"the error names the setting: {error}"
         tx.rollback()
 
 
-def a_statement_that_ignores_its_cancel_loses_its_session(cluster, _):
+def test_a_statement_that_ignores_its_cancel_loses_its_session(cluster):
     new_client(cluster, "stubborn", f"timeout={TIME_LIMIT}")
     endless = "DO $$ BEGIN LOOP BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP; END $$"
     with client_of(cluster, "stubborn") as client, contextlib.closing(client.begin(timeout=600)) as tx:
@@ -483,15 +492,15 @@ def a_statement_that_ignores_its_cancel_loses_its_session(cluster, _):
         transfer(client)
 
 
-def revocation_rolls_back_the_open_branches_of_the_key(cluster, proto):
+def test_revocation_rolls_back_the_open_branches_of_the_key(cluster, proto):
     """Also those that run a statement, also if another key has the same name, and also if only a grant is revoked."""
     keys = cluster.network
     keys.new("client", "shop", "--rm", "bank_pg,bank_my", file="stolen")
     new_client(cluster, "narrowed")
-    check("a branch begins", begin_branch(cluster, proto, "stolen", 1, b"UPDATE acct SET bal = 0 WHERE id = 1").code == 0)
+    assert begin_branch(cluster, proto, "stolen", 1, b"UPDATE acct SET bal = 0 WHERE id = 1").code == 0, "a branch begins"
     begin_branch(cluster, proto, "stolen", 2, b"SELECT pg_sleep(600)", proto.FLAG_LAST)
     for rm in (b"bank_pg", b"bank_my"):
-        check("a branch begins", begin_branch(cluster, proto, "narrowed", 1, rm=rm).code == 0)
+        assert begin_branch(cluster, proto, "narrowed", 1, rm=rm).code == 0, "a branch begins"
     with client_of(cluster, "shop") as client:
         with client.begin(timeout=60) as tx:
             tx.execute("bank_pg", "UPDATE acct SET bal = bal WHERE id = 2")
@@ -499,12 +508,12 @@ def revocation_rolls_back_the_open_branches_of_the_key(cluster, proto):
             revoke(cluster, "stolen")
             poll(lambda: len(branches(cluster)) == 2, 30, "the three revoked branches are rolled back")
         transfer(client)
-    check("the granted branch is left", [branch["rm"] for branch in branches(cluster)] == ["bank_my"], branches(cluster))
+    poll(lambda: [branch["rm"] for branch in branches(cluster)] == ["bank_my"], 30, "only the granted branch is left")
     revoke(cluster, "narrowed")
     poll(lambda: not branches(cluster), 30, "it is rolled back, too")
 
 
-def a_prepared_branch_of_a_revoked_key_ends_with_its_session(cluster, _):
+def test_a_prepared_branch_of_a_revoked_key_ends_with_its_session(cluster):
     new_client(cluster, "late")
     script = ("import sys, txcoord; client = txcoord.Client(sys.argv[1]); tx = client.begin(timeout=600); "
               "tx.execute('bank_pg', 'UPDATE acct SET bal = 0 WHERE id = 3', last=True); print(flush=True); sys.stdin.read()")
@@ -514,14 +523,14 @@ def a_prepared_branch_of_a_revoked_key_ends_with_its_session(cluster, _):
                           stdout=subprocess.PIPE) as program:
         try:
             program.stdout.readline()
-            check("the branch is prepared", [branch["state"] for branch in branches(cluster)] == ["prepared"], branches(cluster))
+            poll(lambda: [branch["state"] for branch in branches(cluster)] == ["prepared"], 30, "the branch is prepared")
             revoke(cluster, "late")
             poll(lambda: not branches(cluster), 60, "it is rolled back while its program lives")
         finally:
             program.kill()
 
 
-def refusals_are_logged_at_a_bounded_rate_with_a_count(cluster, proto):
+def test_refusals_are_logged_at_a_bounded_rate_with_a_count(cluster, proto):
     """Refused commands, refused messages, frames that are none, and connections with an unknown key."""
     restart(cluster, *DAEMONS)
     before = {name: len(log_of(cluster, name)) for name in DAEMONS}
@@ -539,37 +548,5 @@ def refusals_are_logged_at_a_bounded_rate_with_a_count(cluster, proto):
         peer.close()
     for name in DAEMONS:
         grown = len(log_of(cluster, name)) - before[name]
-        check(f"{name} has written little", grown < 10000, grown)
+        assert grown < 10000, f"{name} has written little"
         poll(lambda name=name: re.search(r"\d{3} more refusals", log_of(cluster, name)), 30, f"{name} tells the count")
-
-
-CASES = (a_chosen_routing_id_gives_no_rights, claiming_the_ids_of_libzmq_ends_no_daemon,
-         a_peer_cannot_name_another_key_in_its_metadata, no_answer_goes_to_an_id_that_another_peer_can_guess,
-         a_long_routing_id_ends_no_daemon, pings_in_a_full_queue_end_no_daemon, a_key_has_a_limit_of_connections,
-         a_message_without_end_is_logged_with_the_keys_that_are_connected, the_daemons_define_no_function_of_libc,
-         only_the_configured_users_can_open_a_socket, a_listener_on_the_wire_sees_no_sql, the_log_and_the_journal_have_no_sql,
-         probes_and_resets_fail_no_transaction, the_firewall_rule_limits_one_address, a_shortage_of_descriptors_is_logged,
-         one_key_leaves_connections_to_the_others, prepared_branches_count_against_the_limit, a_key_has_a_limit_of_time,
-         a_statement_that_ignores_its_cancel_loses_its_session,
-         revocation_rolls_back_the_open_branches_of_the_key, a_prepared_branch_of_a_revoked_key_ends_with_its_session,
-         refusals_are_logged_at_a_bounded_rate_with_a_count)
-
-
-def main():
-    keys = Keyed(1, {"both": "bank_pg,bank_my"})
-    for role, name, *options in (("client", "shop", "--rm", "bank_pg,bank_my"), ("client", "few", "--rm", "bank_pg,bank_my"),
-                                 ("client", "nobody"), ("client", "stranger"), ("operator", "anna")):
-        keys.new(role, name, *options)
-    del keys.lines["stranger"]
-    keys.lines["few"] = keys.lines["few"].rstrip() + " connections=3\n"
-    keys.write()
-    with tempfile.TemporaryDirectory() as folder, Cluster(agents=("both",), network=keys,
-                                                          settings={"connections": CONNECTIONS, "lease": "10s"}) as cluster:
-        proto = messages_of(folder)
-        cluster.start_databases(rows=10)
-        cluster.start_daemons()
-        return run(CASES, cluster, proto, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,28 +1,21 @@
-#!/usr/bin/python3
 """Peers that are broken, or mean harm: ordinary transactions go on meanwhile, and nothing is left of them afterwards.
 
-usage: tests/system/security/test_hostile_peers.py [--rates] [PATTERN]   from the build folder
---rates: measures for each attack how many transactions a second are left, against the time before and after it
+With `--rates -s` it measures for each attack how many transactions a second are left, against the time before and after it.
 """
 import contextlib
 import multiprocessing
 import os
 import socket
 import statistics
-import sys
-import tempfile
 import time
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from wire import VERSION, Peer, messages_of  # noqa: E402
+import pytest
 
-ROUNDS = 15 if "--rates" in sys.argv else 0
+import txcoord
+from cluster import Cluster, Failure, poll
+from wire import VERSION, Peer
+
+ROUNDS = 15  # of each attack with --rates
 TRANSACTIONS_MAX = 2000
 SESSIONS_MAX = 2000
 MEMORY_MAX = 300  # MB that hostile peers can take
@@ -76,7 +69,7 @@ def measure(cluster, begin):
 def attack(cluster, function, *arguments):
     """Runs the function again and again in a process of its own, until the block ends."""
     def again():
-        if ROUNDS:  # A real attacker has its own processor.  But on a busy machine, so low a priority stops the attack.
+        if cluster.measures:  # A real attacker has its own processor.  But on a busy machine, so low a priority stops the attack.
             os.nice(19)
         while True:
             function(*arguments)
@@ -86,7 +79,7 @@ def attack(cluster, function, *arguments):
         process.start()
         return process
 
-    if ROUNDS:
+    if cluster.measures:
         measure(cluster, begin)
     process = begin()
     try:
@@ -100,10 +93,19 @@ def status(cluster):
     return cluster.group.await_status(1)
 
 
+@pytest.fixture(scope="module")
+def cluster(pytestconfig):
+    settings = {"lease": "60s", "txcoord": f"    max = {SESSIONS_MAX}\ntransaction\n    max = {TRANSACTIONS_MAX}\nagent\n    retry_max = 200ms"}
+    with Cluster(agents=("mem",), settings=settings) as cluster:
+        cluster.measures = pytestconfig.getoption("rates")
+        cluster.start_daemons()
+        yield cluster
+
+
 # --- cases
 
 
-def commits_of_branches_that_never_were(cluster, proto):
+def test_commits_of_branches_that_never_were(cluster, proto):
     """In three-phase commit, by a session that is older than the leader: nobody knows whether an earlier one decided."""
     session = Peer(proto, cluster.endpoint).ask("session_open", "session_opened", nonce=4711)
     cluster.group.process(1).kill()
@@ -142,7 +144,7 @@ def memory(process):
         return int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 20
 
 
-def results_that_nobody_reads(cluster, proto):
+def test_results_that_nobody_reads(cluster, proto):
     """A small question, again and again; its large answer stays at the agent."""
     daemon = cluster.processes["agent_mem"]
     coordinator = Peer(proto, cluster.endpoint)
@@ -171,11 +173,11 @@ def results_that_nobody_reads(cluster, proto):
             time.sleep(0.05)
         transfers_go_on(cluster, "during the attack")
     print(f"  {before} MB, at most {most} MB, {memory(daemon)} MB afterwards", flush=True)
-    check("its memory is limited", most < before + MEMORY_MAX, most)
+    assert most < before + MEMORY_MAX, "its memory is limited"
     poll(lambda: memory(daemon) < before + 50, 30, "it gives the memory back")
 
 
-def marks_of_another_session(cluster, proto):
+def test_marks_of_another_session(cluster, proto):
     """A stranger tells an agent that all transactions of an application are over, the next 2^62 too.  One such message
     was enough; it sends about a hundred a second, each on a new connection."""
     coordinator = Peer(proto, cluster.endpoint)
@@ -200,7 +202,7 @@ def marks_of_another_session(cluster, proto):
                 transfer(client)
 
 
-def sessions_without_number(cluster, proto):
+def test_sessions_without_number(cluster, proto):
     """One process opens as many as the coordinator takes, and keeps them alive."""
     def open_all():
         peer = Peer(proto, cluster.endpoint)
@@ -212,19 +214,19 @@ def sessions_without_number(cluster, proto):
     with attack(cluster, open_all):
         poll(lambda: status(cluster)["sessions"] >= SESSIONS_MAX // 2, 20, "the attack has all the sessions that it can have")
         transfers_go_on(cluster, "during the attack")
-        check("there is room for others", status(cluster)["sessions"] < SESSIONS_MAX, status(cluster)["sessions"])
+        assert status(cluster)["sessions"] < SESSIONS_MAX, "there is room for others"
 
 
-def a_low_limit_of_open_files_is_reported(cluster, _):
+def test_a_low_limit_of_open_files_is_reported(cluster):
     cluster.group.process(1).kill()
     cluster.start_daemon("txcoord", ["--config", cluster.path("txcoord.cfg")], program="txcoord",
                          prefix=["prlimit", "--nofile=64:64"])
     cluster.wait_ready()
-    check("it says that the limit is low", "LimitNOFILE" in cluster.tail("txcoord", 100), cluster.tail("txcoord"))
+    assert "LimitNOFILE" in cluster.tail("txcoord", 100), f"it says that the limit is low: {cluster.tail('txcoord')}"
     transfers_go_on(cluster, "with a low limit")
 
 
-def a_replica_of_a_dead_group(*_):
+def test_a_replica_of_a_dead_group():
     """The group is formatted anew while one of its old replicas still runs."""
     with Cluster(agents=(), replicas=3) as cluster:
         group = cluster.group
@@ -246,25 +248,4 @@ def a_replica_of_a_dead_group(*_):
             poll(lambda number=number: "formatted for another group" in cluster.tail(group.name(number), 100), 20,
                  f"replica {number} refuses the dead group")
         format_anew(3)
-        check("the new group comes up", group.await_status(group.leader())["cluster"] != old)
-
-
-CASES = (commits_of_branches_that_never_were, results_that_nobody_reads, marks_of_another_session,
-         sessions_without_number, a_low_limit_of_open_files_is_reported, a_replica_of_a_dead_group)
-
-
-def main():
-    settings = {"lease": "60s", "txcoord": f"    max = {SESSIONS_MAX}\ntransaction\n    max = {TRANSACTIONS_MAX}\nagent\n    retry_max = 200ms"}
-    words = [word for word in sys.argv[1:] if word != "--rates"]
-    with tempfile.TemporaryDirectory() as folder, Cluster(agents=("mem",), settings=settings) as cluster:
-        proto = messages_of(folder)
-        try:
-            cluster.start_daemons()
-            return run(CASES, cluster, proto, pattern=words[0] if words else None)
-        except Failure as failure:
-            print(f"hostile_peers: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        assert group.await_status(group.leader())["cluster"] != old, "the new group comes up"

@@ -1,22 +1,16 @@
-#!/usr/bin/python3
 """Files with secrets: an agent accepts them as Kubernetes mounts them, and --check-config refuses what the start refuses.
 
 As root, the files belong to root, and the agent runs as nobody.  No database is needed.
-
-usage: tests/system/security/test_secrets.py [PATTERN]   from the build folder
 """
 import glob
 import os
 import shutil
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Process, poll  # noqa: E402
-from processes import as_user  # noqa: E402
+import pytest
+
+from cluster import Cluster, Process, poll
+from processes import as_user
 
 USER = as_user("nobody")
 GROUP = USER.get("group", os.getegid())
@@ -60,14 +54,14 @@ def expect(cluster, says, plugin="mem", rm="", agent=""):
     command = [cluster.path("txagent"), "--config", cluster.write("agent.cfg", "\n".join(lines))]
     for options in (["--check-config"], []) if says else (["--check-config"],):
         done = subprocess.run([*command, *options], text=True, capture_output=True, timeout=60, check=False, **USER)
-        check(f"{plugin}: {rm}{agent}: {says or 'accepted'}",
-              done.returncode == 78 and says in done.stderr if says else done.returncode == 0, done)
+        assert (done.returncode == 78 and says in done.stderr if says else done.returncode == 0), \
+            f"{plugin}: {rm}{agent}: {says or 'accepted'}: {done}"
     if not says:
         cluster.write("agent.log", "")
         process = Process(command, cluster.path("agent.log"), **USER)
         cluster.others.append(process)
         poll(lambda: not process.running() or "listening on" in cluster.tail("agent", 100), 60, "the agent starts")
-        check("the agent runs", process.running(), cluster.tail("agent"))
+        assert process.running(), f"the agent runs: {cluster.tail('agent')}"
         process.kill()
 
 
@@ -83,25 +77,33 @@ def wrong_files(cluster, text):
     yield "not a regular file"
 
 
-def passwords_tokens_and_tls_keys(cluster):
-    for plugin, key in SETTINGS:
-        if not os.path.exists(cluster.path(f"txc_rm_{plugin}.so")):
-            print(f"  not tested: the plugin {plugin} was not built")
-            continue
-        file = mount(cluster, "open sesame")
-        setting = f"{key} = {file}" + (f"\nssl_cert = {file}" if key == "ssl_key" else "")
-        expect(cluster, None, plugin, setting)
-        for says in wrong_files(cluster, "open sesame"):
-            expect(cluster, says, plugin, setting)
-        for text, says in ((None, "No such file"), ("", "is empty")):
-            mount(cluster, text)
-            expect(cluster, says, plugin, setting)
+@pytest.fixture(scope="module")
+def cluster():
+    umask = os.umask(0o022)
+    with Cluster(agents=()) as cluster:
+        install(cluster)
+        yield cluster
+    os.umask(umask)
 
 
-def the_key_of_a_daemon(cluster):
+@pytest.mark.parametrize("plugin, key", SETTINGS, ids=lambda text: text.split()[0])
+def test_passwords_tokens_and_tls_keys(cluster, plugin, key):
+    if not os.path.exists(cluster.path(f"txc_rm_{plugin}.so")):
+        pytest.skip(f"the plugin {plugin} was not built")
+    file = mount(cluster, "open sesame")
+    setting = f"{key} = {file}" + (f"\nssl_cert = {file}" if key == "ssl_key" else "")
+    expect(cluster, None, plugin, setting)
+    for says in wrong_files(cluster, "open sesame"):
+        expect(cluster, says, plugin, setting)
+    for text, says in ((None, "No such file"), ("", "is empty")):
+        mount(cluster, text)
+        expect(cluster, says, plugin, setting)
+
+
+def test_the_key_of_a_daemon(cluster):
     endpoint = "tcp://127.0.0.1:1"
     code, line, said = cluster.tool("txctl", "key", "new", "agent", "a", cluster.path("a.key"), "--rm", "one", "--at", endpoint)
-    check("txctl makes a key", code == 0, said)
+    assert code == 0, f"txctl makes a key: {said}"
     with open(cluster.path("a.key"), encoding="ascii") as file:
         key = file.read()
     lines = (f'listen = "tcp://127.0.0.1:*"\nadvertise = {endpoint}\nkey = {mount(cluster, key)}\n'
@@ -111,21 +113,9 @@ def the_key_of_a_daemon(cluster):
         expect(cluster, says, agent=lines)
 
 
-def a_socket_group_that_does_not_exist(cluster):
+def test_a_socket_group_that_does_not_exist(cluster):
     expect(cluster, "this group does not exist", agent="socket_group = no-such-group")
     config = cluster.write("txcoord.cfg", f"coordinator\n    listen = ipc://{cluster.path('run/coordinator')}\n"
                                           f"    socket_group = no-such-group\nlog\n    directory = {cluster.path('log')}\n")
     code, _, said = cluster.tool("txcoord", "--config", config, "--check-config")
-    check("txcoord refuses it too", code == 78 and "this group does not exist" in said, said)
-
-
-def main():
-    os.umask(0o022)
-    with Cluster(agents=()) as cluster:
-        install(cluster)
-        return run([passwords_tokens_and_tls_keys, the_key_of_a_daemon, a_socket_group_that_does_not_exist], cluster,
-                   pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert code == 78 and "this group does not exist" in said, f"txcoord refuses it too: {said}"

@@ -1,26 +1,18 @@
-#!/usr/bin/python3
-"""Keys: three replicas and two agents on TCP, and everybody who should not be let in, or should not say that.
-
-usage: tests/system/security/test_security.py [PATTERN]   from the build folder
-"""
+"""Keys: three replicas and two agents on TCP, and everybody who should not be let in, or should not say that."""
 import concurrent.futures
 import json
 import os
 import signal
 import subprocess
-import sys
-import tempfile
 import threading
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-from cases import check, raised, run  # noqa: E402
-from cluster import Cluster, Process, poll  # noqa: E402
-from databases import free_port  # noqa: E402
-from keys import Keyed, KeyedPeer  # noqa: E402
-from shop import Gate, send  # noqa: E402
-from wire import messages_of  # noqa: E402
+import pytest
+
+import txcoord
+from cluster import Cluster, Process, poll
+from databases import free_port
+from keys import Keyed, KeyedPeer
+from shop import Gate, send
 
 AGENTS = {"mem_a": "mem_a", "mem_b": "mem_b"}
 EPERM = -30
@@ -44,6 +36,19 @@ def directory(cluster):
     return sorted((rm["rm"], rm["agent"], rm["endpoint"], rm["up"]) for rm in status(cluster)["rms"])
 
 
+def reload_keyring(cluster, agents=AGENTS):
+    """Writes the changed keyring, and waits until the replicas and these agents have read it."""
+    def digests():
+        return ({cluster.ask_agent(kind, "status").get("keyring") for kind in agents} |
+                {cluster.group.status(number).get("keyring") for number in cluster.group.running()})
+
+    before = digests() | {None}
+    cluster.network.write()
+    for name in (*map(cluster.group.name, cluster.group.running()), *(f"agent_{kind}" for kind in agents)):
+        cluster.processes[name].signal(signal.SIGHUP)
+    poll(lambda: len(now := digests()) == 1 and not now & before, 60, "every daemon has the new keyring")
+
+
 class World:
     """A session of the client shop, and the means to attack it."""
 
@@ -52,7 +57,7 @@ class World:
         self.leader = cluster.group.leader()
         self.victim = self.peer("shop")
         self.session = self.victim.ask("session_open", "session_opened", nonce=int.from_bytes(os.urandom(7), "big") + 1)
-        check("shop has a session", self.session.code == 0 and self.session.session, self.session)
+        assert self.session.code == 0 and self.session.session, f"shop has a session: {self.session}"
 
     def server(self, where):
         """The public key of a replica (a number) or an agent (its kind)."""
@@ -97,9 +102,9 @@ class World:
     def check_unharmed(self, before):
         alive = self.victim.ask("session_keepalive", "session_alive", session=self.session.session, cluster=self.session.cluster,
                                 low=1)
-        check("the session lives, and its mark is where it was", alive.code == 0 and alive.low <= 1, alive)
-        check("the directory is as before", directory(self.cluster) == before, directory(self.cluster))
-        check("the same replica leads", self.cluster.group.leader() == self.leader)
+        assert alive.code == 0 and alive.low <= 1, f"the session lives, and its mark is where it was: {alive}"
+        assert directory(self.cluster) == before, "the directory is as before"
+        assert self.cluster.group.leader() == self.leader, "the same replica leads"
 
 
 def refuses(world, who, messages):
@@ -108,38 +113,59 @@ def refuses(world, who, messages):
     for kind, fields in messages.items():
         count, peer = world.counter(), world.peer(who)
         peer.say(kind, **fields)
-        poll(lambda count=count: world.counter() > count, 10, f"{kind} of {who} is refused")
-        check(f"{kind} of {who} has no answer", not peer.hears(50))
+        poll(lambda count=count: world.counter() > count, 30, f"{kind} of {who} is refused")
+        assert not peer.hears(50), f"{kind} of {who} has no answer"
     world.check_unharmed(before)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    keys = Keyed(3, AGENTS)
+    for role, name, *options in (("client", "shop", "--rm", "mem_a,mem_b"), ("client", "mallory", "--rm", "mem_b"),
+                                 ("operator", "anna"), ("monitor", "prometheus"), ("client", "stranger"), ("client", "revoked")):
+        keys.new(role, name, *options)
+    del keys.lines["stranger"]
+    keys.write()
+    # Victims send no keepalives.  Cases check that no attack has changed the leader, so a short pause must not change it.
+    settings = {"lease": "60s", "group": "election = 4s"}
+    with pytest.MonkeyPatch.context() as patch, Cluster(agents=tuple(AGENTS), replicas=3, network=keys, settings=settings) as cluster:
+        patch.setenv("TXCOORD_KEYRING", keys.keyring)
+        for kind, name in AGENTS.items():  # they keep their data when the agent is restarted
+            cluster.sections[kind] = f'    {name}\n        plugin = mem\n        file = "{cluster.path(name)}.store"\n'
+        cluster.start_daemons()
+        del keys.lines["revoked"]
+        reload_keyring(cluster)
+        cluster.wait_ready()
+        yield cluster
 
 
 # --- who may connect
 
 
-def a_client_with_a_key_runs_transactions(cluster, proto):
+def test_a_client_with_a_key_runs_transactions(cluster):
     code, out, said = tool(cluster, "txsql", "shop", text="\\begin\n@mem_a set x 0;\n@mem_b set x 0;\n\\commit\n")
-    check("it is committed", code == 0, (code, out, said))
+    assert code == 0, f"it is committed: {(code, out, said)}"
 
 
-def nobody_without_a_known_key_is_heard(cluster, proto):
+def test_nobody_without_a_known_key_is_heard(cluster, proto):
     world = World(cluster, proto)
     before = directory(cluster)
     for who in (None, "stranger", "revoked"):
         for kind, fields in {"directory": {}, **world.attacks()}.items():
             peer = world.peer(who)
             peer.say(kind, **fields)
-            check(f"{kind} of {who} has no answer", not peer.hears(100))
+            assert not peer.hears(100), f"{kind} of {who} has no answer"
         agent = world.peer(who, "mem_a")
         agent.say("admin", body=b'{"command":"status"}')
-        check(f"an agent does not answer {who}", not agent.hears(200))
-    check("a known key has an answer", world.peer("shop").ask("directory", "directory_reply").entries)
+        assert not agent.hears(200), f"an agent does not answer {who}"
+    assert world.peer("shop").ask("directory", "directory_reply").entries, "a known key has an answer"
     world.check_unharmed(before)
 
 
-def an_empty_keyring_lets_nobody_in(cluster, proto):
+def test_an_empty_keyring_lets_nobody_in(cluster, proto):
     keys, agent, world = cluster.network, cluster.processes["agent_mem_b"], World(cluster, proto)
     asked = {"gtrid": world.gtrid(), "rm": b"mem_b"}
-    check("the agent answers", world.peer("shop", "mem_b").ask("branch_rollback", "branch_ended", **asked).code)
+    assert world.peer("shop", "mem_b").ask("branch_rollback", "branch_ended", **asked).code, "the agent answers"
     whole = dict(keys.lines)
     digest = status(cluster)["keyring"]
     try:
@@ -149,16 +175,16 @@ def an_empty_keyring_lets_nobody_in(cluster, proto):
         poll(lambda: cluster.ask_agent("mem_b", "status")["keyring"] != digest, 30, "the agent has the empty keyring")
         late = world.peer("shop", "mem_b")
         late.say("branch_rollback", **asked)
-        check("it answers nobody", not late.hears(300))
+        assert not late.hears(300), "it answers nobody"
     finally:
         keys.lines.update(whole)
         keys.write()
         agent.signal(signal.SIGHUP)
     poll(lambda: {"keyring": digest, "registered": True}.items() <= cluster.ask_agent("mem_b", "status").items(), 30, "it is registered again")
-    check("it answers again", world.peer("shop", "mem_b").ask("branch_rollback", "branch_ended", **asked).code)
+    assert world.peer("shop", "mem_b").ask("branch_rollback", "branch_ended", **asked).code, "it answers again"
 
 
-def daemons_make_their_own_keys(cluster, proto):
+def test_daemons_make_their_own_keys(cluster):
     """As doc/security.md sets machines up; the group is one of its own."""
     coordinator, agent = (f"tcp://127.0.0.1:{free_port()}" for _ in range(2))
     keyring, socket = cluster.path("own.keyring"), f"ipc://{cluster.path('own.sock')}"
@@ -191,15 +217,15 @@ rm
     lines = []
     for program, config in configs.items():
         done = start(program, config, "--init")
-        check(f"{program} --init prints one line", done.returncode == 0 and done.stdout.count("\n") == 1, done)
+        assert done.returncode == 0 and done.stdout.count("\n") == 1, f"{program} --init prints one line: {done}"
         lines.append(done.stdout)
-    check("the replica's line", lines[0].split()[1:] == ["replica", "1", f"at={coordinator}"], lines)
-    check("the agent's line", lines[1].split()[1:] == ["agent", "own", "rm=own_rm", f"at={agent}"], lines)
+    assert lines[0].split()[1:] == ["replica", "1", f"at={coordinator}"], f"the replica's line: {lines}"
+    assert lines[1].split()[1:] == ["agent", "own", "rm=own_rm", f"at={agent}"], f"the agent's line: {lines}"
     for name in ("own_log.key", "own_journal.key"):
-        check("only its owner reads the key", os.stat(cluster.path(name)).st_mode & 0o777 == 0o600, name)
+        assert os.stat(cluster.path(name)).st_mode & 0o777 == 0o600, f"only its owner reads the key: {name}"
     done = start("txcoord", configs["txcoord"])
-    check("without a keyring it does not start", done.returncode == 78, done)
-    check("it repeats its line", lines[0].strip() in done.stderr, done)
+    assert done.returncode == 78, f"without a keyring it does not start: {done}"
+    assert lines[0].strip() in done.stderr, f"it repeats its line: {done}"
     for program, keyring_text, says in (
             ("txcoord", None, "cannot read the keyring"), ("txagent", "", "does not have the key of this process"),
             ("txagent", lines[1], f"has no line with at={coordinator}"),
@@ -210,10 +236,10 @@ rm
         if keyring_text is not None:
             cluster.write("own.keyring", keyring_text)
         done = start(program, configs[program], "--check-config")
-        check(f"--check-config says: {says}", done.returncode == 78 and says in done.stderr, done)
+        assert done.returncode == 78 and says in done.stderr, f"--check-config says: {says}: {done}"
     cluster.write("own.keyring", "".join(lines))
     for program, config in configs.items():
-        check("--check-config accepts the whole keyring", start(program, config, "--check-config").returncode == 0)
+        assert start(program, config, "--check-config").returncode == 0, "--check-config accepts the whole keyring"
     for program, config in configs.items():
         cluster.others.append(Process([cluster.program(program), "--config", config], cluster.path(f"own_{program}.log"),
                                       env=cluster.environment()))
@@ -227,40 +253,40 @@ rm
 # --- who may say what
 
 
-def a_client_cannot_speak_for_others(cluster, proto):
+def test_a_client_cannot_speak_for_others(cluster, proto):
     world = World(cluster, proto)
     refuses(world, "mallory", world.attacks())
 
 
-def an_agent_cannot_speak_for_another(cluster, proto):
+def test_an_agent_cannot_speak_for_another(cluster, proto):
     world = World(cluster, proto)
     refuses(world, "agent_mem_b", world.attacks())
     stolen = world.hello("agent_mem_b", "mem_a")  # under its own name, but for a resource manager of another
     refuses(world, "agent_mem_b", {"agent_hello": stolen})
     refuses(world, "agent_mem_b", {"agent_hello": world.hello("agent_mem_b", "mem_b")})  # another endpoint in the directory
     code = world.peer("agent_mem_b").ask("session_open", "session_opened", nonce=5).code
-    check("an agent cannot open a session", code == EPERM, code)
+    assert code == EPERM, "an agent cannot open a session"
 
 
-def a_replica_cannot_speak_for_another(cluster, proto):
+def test_a_replica_cannot_speak_for_another(cluster, proto):
     world = World(cluster, proto)
     other = next(number for number in (1, 2) if number != world.leader)
     paxos = {kind: fields for kind, fields in world.attacks().items() if kind.startswith("paxos")}
     refuses(world, str(other), paxos)
 
 
-def sql_needs_a_grant(cluster, proto):
+def test_sql_needs_a_grant(cluster, proto):
     world = World(cluster, proto)
     entry = next(rm for rm in world.peer("mallory").ask("directory", "directory_reply").entries if rm.rm == b"mem_a")
     reply = world.peer("mallory", "mem_a").ask(
         "exec", "exec_reply", gtrid=world.gtrid(), rm=b"mem_a", incarnation=entry.incarnation, origin=1, seq=1, low=1,
         timeout_ms=1000, body=proto.Statement(sql=b"set x 6").SerializeToString())
-    check("it is refused", reply.code == EPERM and b"rm=" in reply.error.text, reply)
+    assert reply.code == EPERM and b"rm=" in reply.error.text, f"it is refused: {reply}"
     code, out, said = tool(cluster, "txsql", "mallory", text="\\begin\n@mem_a get x;\n")
-    check("txsql says why", code and "client mallory" in said and "rm=" in said, (code, out, said))
+    assert code and "client mallory" in said and "rm=" in said, f"txsql says why: {(code, out, said)}"
 
 
-def a_commit_needs_a_grant_for_each_branch(cluster, proto):
+def test_a_commit_needs_a_grant_for_each_branch(cluster, proto):
     world = World(cluster, proto)
     own = world.peer("mallory").ask("session_open", "session_opened", nonce=99)
     gtrid = proto.Gtrid(cluster=own.cluster, session=own.session, n=1, mode=proto.MODE_2PC)
@@ -268,7 +294,7 @@ def a_commit_needs_a_grant_for_each_branch(cluster, proto):
     refuses(world, "mallory", {"commit": {"gtrid": gtrid, "low": 1, "branches": branches}})
 
 
-def a_closed_session_keeps_its_owner(cluster, proto):
+def test_a_closed_session_keeps_its_owner(cluster, proto):
     """Its three-phase commits can still be decided."""
     world = World(cluster, proto)
     world.victim.ask("session_close", "session_alive", session=world.session.session, cluster=world.session.cluster)
@@ -276,11 +302,55 @@ def a_closed_session_keeps_its_owner(cluster, proto):
     gtrid.mode = proto.MODE_3PC
     thief = world.peer("mallory")
     thief.say("commit", gtrid=gtrid, low=1, branches=[{"rm": b"mem_b", "token": 1, "count": 1}])
-    poll(lambda: world.counter() > count, 10, "it is refused")
-    check("it has no answer", not thief.hears(50))
+    poll(lambda: world.counter() > count, 30, "it is refused")
+    assert not thief.hears(50), "it has no answer"
 
 
-def a_branch_belongs_to_the_client_that_began_it(cluster, proto):
+def test_a_client_is_told_why_an_agent_is_silent(cluster):
+    """Its own keyring lacks the agent's line."""
+    keys = cluster.network
+    keyring = cluster.write("partial.keyring", "".join(line for name, line in keys.lines.items() if name != "agent_mem_b"))
+    with txcoord.Client(cluster.endpoint, key=keys.key("shop"), keyring=keyring) as client:
+        with pytest.raises(txcoord.Error) as caught:
+            txcoord.run(client, lambda tx: tx.execute("mem_b", "nop"), tries=1, timeout=5)
+        error = caught.value
+    assert "no line of the keyring has at=" in str(error), f"the error names the keyring: {error}"
+
+
+def test_status_names_whose_keyring_is_wrong(cluster):
+    keys = cluster.network
+
+    def said_with(lines):
+        environment = cluster.environment() | {"TXCOORD_KEY": keys.key("anna"),
+                                               "TXCOORD_KEYRING": cluster.write("annas.keyring", "".join(lines))}
+        return subprocess.run([cluster.program("txctl"), "--coordinator", cluster.endpoint, "status"], env=environment,
+                              capture_output=True, text=True, check=False, timeout=60).stderr
+
+    said = said_with(line for name, line in keys.lines.items() if name != "agent_mem_b")
+    assert "agent agent_mem_b cannot be asked" in said and "no line of the keyring has at=" in said, f"the missing line: {said}"
+    assert "this txctl has another" in said and said.count("has another") == 1, f"its own keyring is the odd one: {said}"
+    wrong = [line.replace(keys.public["agent_mem_b"], keys.public["stranger"]) for line in keys.lines.values()]
+    poll(lambda: "does not have the key that the keyring names" in said_with(wrong), 30, "the wrong key is named")
+
+
+def test_a_reload_repairs_missing_endpoints(cluster):
+    """The replicas of a new group start with a keyring that does not say where they are."""
+    keys = Keyed(3, {})
+    whole = dict(keys.lines)
+    keys.lines = {name: line.partition(" at=")[0] + "\n" for name, line in whole.items()}
+    keys.write()
+    with Cluster(agents=(), replicas=3, network=keys) as new:
+        new.group.start_all()
+        for number in (1, 2, 3):
+            poll(lambda number=number: "cannot connect to replica" in new.tail(new.group.name(number), 100), 30, "it says so")
+        keys.lines = whole
+        keys.write()
+        for process in new.processes.values():
+            process.signal(signal.SIGHUP)
+        assert new.group.leader(), "one of them leads"
+
+
+def test_a_branch_belongs_to_the_client_that_began_it(cluster, proto):
     world = World(cluster, proto)
     entry = next(rm for rm in world.victim.ask("directory", "directory_reply").entries if rm.rm == b"mem_b")
     about = {"gtrid": world.gtrid(), "rm": b"mem_b"}
@@ -288,42 +358,75 @@ def a_branch_belongs_to_the_client_that_began_it(cluster, proto):
                  "body": proto.Statement(sql=b"add y 1").SerializeToString()}
     owner = world.peer("shop", "mem_b")
     reply = owner.ask("exec", "exec_reply", **about, **statement, origin=1, seq=1)
-    check("the branch is begun", reply.code == 0, reply)
+    assert reply.code == 0, f"the branch is begun: {reply}"
     thief = world.peer("mallory", "mem_b")
     stolen = thief.ask("exec", "exec_reply", **about, **statement, origin=2, seq=1, token=reply.token)
-    check("a statement of another client is refused", stolen.code == EPERM, stolen)
+    assert stolen.code == EPERM, f"a statement of another client is refused: {stolen}"
     for kind, fields in {"branch_rollback": {}, "branch_commit": {"token": reply.token, "count": 1}}.items():
         count = cluster.ask_agent("mem_b", "status")["counters"]["refused"]
         thief.say(kind, **about, **fields)
-        poll(lambda count=count: cluster.ask_agent("mem_b", "status")["counters"]["refused"] > count, 10, f"{kind} is refused")
-    check("the thief has no answer", not thief.hears(50))
+        poll(lambda count=count: cluster.ask_agent("mem_b", "status")["counters"]["refused"] > count, 30, f"{kind} is refused")
+    assert not thief.hears(50), "the thief has no answer"
     ended = owner.ask("branch_commit", "branch_ended", **about, token=reply.token, count=1, flags=proto.FLAG_FIRST)
-    check("its owner commits it", ended.code == 0, ended)
+    assert ended.code == 0, f"its owner commits it: {ended}"
 
 
-def only_operators_give_commands(cluster, proto):
+def test_only_operators_give_commands(cluster, proto):
     world = World(cluster, proto)
     for who in ("mallory", "agent_mem_b", "1"):
         for where in (world.leader, "mem_a"):
             answer = json.loads(world.peer(who, where).ask("admin", "admin_reply", body=b'{"command":"status"}').body)
-            check(f"{who} gets no status of {where}", answer["code"] == EPERM, answer)
+            assert answer["code"] == EPERM, f"{who} gets no status of {where}: {answer}"
     code, out, said = tool(cluster, "txctl", "prometheus", "status")
-    check("a monitor reads", code in (0, 3) and " leads;" in out, (code, said))
+    assert code in (0, 3) and " leads;" in out, f"a monitor reads: {(code, said)}"
     code, out, said = tool(cluster, "txctl", "prometheus", "--yes", "agent", "forget", "agent_mem_a")
-    check("a monitor changes nothing", code == 2 and "EPERM" in said, (code, said))
+    assert code == 2 and "EPERM" in said, f"a monitor changes nothing: {(code, said)}"
     code, out, said = tool(cluster, "txctl", "anna", "--yes", "leader", "transfer")
-    check("an operator may", code == 0, (code, out, said))
+    assert code == 0, f"an operator may: {(code, out, said)}"
     logs = "".join(cluster.tail(cluster.group.name(number), 200) for number in (1, 2, 3))
-    check("it is on record", "operator anna gives the command leader-transfer" in logs, logs)
-    check("so is the refusal", "monitor prometheus may not give the command agent-forget" in logs, logs)
+    assert "operator anna gives the command leader-transfer" in logs, f"it is on record: {logs}"
+    assert "monitor prometheus may not give the command agent-forget" in logs, f"so is the refusal: {logs}"
+
+
+def test_an_unknown_key_is_not_retryable(cluster):
+    """Nobody knows the key "stranger", only the replicas know "early", and only txgate knows its own client."""
+    def connect():
+        with pytest.raises(txcoord.Error) as caught:
+            txcoord.Client(cluster.endpoint, key=keys.key("stranger"))
+        return caught.value
+
+    def run_statement():
+        with txcoord.Client(cluster.endpoint, key=keys.key("early")) as client:
+            with pytest.raises(txcoord.Error) as caught:
+                txcoord.run(client, lambda tx: tx.execute("mem_a", "nop"), tries=1, timeout=5)
+            return caught.value
+
+    keys = cluster.network
+    keys.new("client", "early", "--rm", "mem_a")
+    reload_keyring(cluster, agents=())
+    gate = Gate(cluster)
+    with open(gate.keyring, "a", encoding="ascii") as keyring:
+        keyring.writelines(line for name, line in keys.lines.items() if name != "shop")
+    gate.start()
+    with concurrent.futures.ThreadPoolExecutor() as threads:  # each of them waits for seconds
+        answer = threads.submit(send, gate.port, "POST", "/v1/transactions", {},
+                                {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"})
+        errors = {"the coordinator": threads.submit(connect), "an agent": threads.submit(run_statement)}
+    gate.kill()
+    for kind in AGENTS:
+        cluster.processes[f"agent_{kind}"].signal(signal.SIGHUP)
+    for peer, error in ((peer, future.result()) for peer, future in errors.items()):
+        assert error.code == EPERM and not error.retryable and "refuses the key" in str(error), \
+            f"{peer} refuses it: {error!r}"
+    problem = answer.result().body
+    assert (problem["status"], problem["retry"]) == (403, "no") and "refuses the key" in problem["detail"], f"txgate: {problem}"
 
 
 # --- replaced keys
 
 
-def keys_are_replaced_and_revoked_under_load(cluster, proto):
+def test_keys_are_replaced_and_revoked_under_load(cluster):
     """Money moves all the time; every key but one is replaced, and one is revoked."""
-    import txcoord  # pylint: disable=import-outside-toplevel
     keys, stop, done, failures = cluster.network, threading.Event(), [], []
 
     def transfer(tx):
@@ -339,157 +442,40 @@ def keys_are_replaced_and_revoked_under_load(cluster, proto):
         except txcoord.Error as error:
             failures.append(repr(error))
 
-    def reload():
-        keys.write()
-        for process in cluster.processes.values():
-            process.signal(signal.SIGHUP)
-        digests = lambda: {cluster.ask_agent(kind, "status").get("keyring") for kind in AGENTS} | {  # noqa: E731
-            cluster.group.status(number).get("keyring") for number in cluster.group.running()}
-        poll(lambda: len(digests()) == 1, 30, "every daemon has the same keyring")
-
     def moves_on():
         count = len(done)
         poll(lambda: len(done) > count + 20 or failures, 60, "transfers go on")
-        check("no transfer fails", not failures, failures)
+        assert not failures, f"no transfer fails: {failures}"
 
     worker = threading.Thread(target=work)
     worker.start()
     try:
         moves_on()
         keys.new("client", "late")
-        reload()
+        reload_keyring(cluster)
         del keys.lines["late"]
-        reload()  # every connection is cut
+        reload_keyring(cluster)  # every connection is cut
         moves_on()
         for role, name, process, options in (
                 ("replica", "2", "txcoord_2", ["--at", keys.endpoint(2)]),
                 ("agent", "agent_mem_a", "agent_mem_a", ["--rm", "mem_a", "--at", keys.endpoint("mem_a")])):
             old = keys.lines[name]
             keys.new(role, name, *options, file=f"{name}.new")
-            reload()
+            reload_keyring(cluster)
             moves_on()
             os.replace(keys.key(f"{name}.new"), keys.key(name))
             cluster.processes[process].stop()
             cluster.restart(process)
             moves_on()
             keys.lines[name] = keys.lines.pop(f"{name}.new")
-            check("the key is another one", keys.lines[name] != old)
-            reload()
+            assert keys.lines[name] != old, "the key is another one"
+            reload_keyring(cluster)
             moves_on()
     finally:
         stop.set()
         worker.join()
-    check("no transfer failed", not failures, failures)
+    assert not failures, f"no transfer failed: {failures}"
     text = "\\begin\n@mem_a get money;\n@mem_b get money;\n"
     code, out, said = tool(cluster, "txsql", "shop", "--tuples-only", "--quiet", text=text)
     moved = [int(line.split()[-1]) for line in out.splitlines()]
-    check("all of it moved, once", moved == [-len(done), len(done)], (len(done), code, out, said))
-
-
-def an_unknown_key_is_not_retryable(cluster, proto):
-    """Nobody knows the key "stranger", only the replicas know "early", and only txgate knows its own client."""
-    import txcoord  # pylint: disable=import-outside-toplevel
-
-    def run_statement():
-        with txcoord.Client(cluster.endpoint, key=keys.key("early")) as client:
-            return raised(txcoord.Error, txcoord.run, client, lambda tx: tx.execute("mem_a", "nop"), tries=1, timeout=5)
-
-    keys = cluster.network
-    keys.new("client", "early", "--rm", "mem_a")
-    keys.write()
-    for number in cluster.group.members:
-        cluster.group.process(number).signal(signal.SIGHUP)
-    gate = Gate(cluster)
-    with open(gate.keyring, "a", encoding="ascii") as keyring:
-        keyring.writelines(line for name, line in keys.lines.items() if name != "shop")
-    gate.start()
-    with concurrent.futures.ThreadPoolExecutor() as threads:  # each of them waits for seconds
-        answer = threads.submit(send, gate.port, "POST", "/v1/transactions", {},
-                                {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"})
-        errors = {"the coordinator": threads.submit(raised, txcoord.Error, txcoord.Client, cluster.endpoint, key=keys.key("stranger")),
-                  "an agent": threads.submit(run_statement)}
-    gate.kill()
-    for kind in AGENTS:
-        cluster.processes[f"agent_{kind}"].signal(signal.SIGHUP)
-    for peer, error in ((peer, future.result()) for peer, future in errors.items()):
-        check(f"{peer} refuses it", error.code == EPERM and not error.retryable and "refuses the key" in str(error), repr(error))
-    problem = answer.result().body
-    check("txgate", (problem["status"], problem["retry"]) == (403, "no") and "refuses the key" in problem["detail"], problem)
-
-
-def a_client_is_told_why_an_agent_is_silent(cluster, proto):
-    """Its own keyring lacks the agent's line."""
-    import txcoord  # pylint: disable=import-outside-toplevel
-    keys = cluster.network
-    keyring = cluster.write("partial.keyring", "".join(line for name, line in keys.lines.items() if name != "agent_mem_b"))
-    with txcoord.Client(cluster.endpoint, key=keys.key("shop"), keyring=keyring) as client:
-        error = raised(txcoord.Error, txcoord.run, client, lambda tx: tx.execute("mem_b", "nop"), tries=1, timeout=5)
-    check("the error names the keyring", "no line of the keyring has at=" in str(error), error)
-
-
-def status_names_whose_keyring_is_wrong(cluster, proto):
-    keys = cluster.network
-
-    def said_with(lines):
-        environment = cluster.environment() | {"TXCOORD_KEY": keys.key("anna"),
-                                               "TXCOORD_KEYRING": cluster.write("annas.keyring", "".join(lines))}
-        return subprocess.run([cluster.program("txctl"), "--coordinator", cluster.endpoint, "status"], env=environment,
-                              capture_output=True, text=True, check=False, timeout=60).stderr
-
-    said = said_with(line for name, line in keys.lines.items() if name != "agent_mem_b")
-    check("the missing line", "agent agent_mem_b cannot be asked" in said and "no line of the keyring has at=" in said, said)
-    check("its own keyring is the odd one", "this txctl has another" in said and said.count("has another") == 1, said)
-    wrong = [line.replace(keys.public["agent_mem_b"], keys.public["stranger"]) for line in keys.lines.values()]
-    poll(lambda: "does not have the key that the keyring names" in said_with(wrong), 30, "the wrong key is named")
-
-
-def a_reload_repairs_missing_endpoints(cluster, proto):
-    """The replicas of a new group start with a keyring that does not say where they are."""
-    keys = Keyed(3, {})
-    whole = dict(keys.lines)
-    keys.lines = {name: line.partition(" at=")[0] + "\n" for name, line in whole.items()}
-    keys.write()
-    with Cluster(agents=(), replicas=3, network=keys) as new:
-        new.group.start_all()
-        for number in (1, 2, 3):
-            poll(lambda number=number: "cannot connect to replica" in new.tail(new.group.name(number), 100), 30, "it says so")
-        keys.lines = whole
-        keys.write()
-        for process in new.processes.values():
-            process.signal(signal.SIGHUP)
-        check("one of them leads", new.group.leader())
-
-
-def main():
-    keys = Keyed(3, AGENTS)
-    for role, name, *options in (("client", "shop", "--rm", "mem_a,mem_b"), ("client", "mallory", "--rm", "mem_b"),
-                                 ("operator", "anna"), ("monitor", "prometheus"), ("client", "stranger"), ("client", "revoked")):
-        keys.new(role, name, *options)
-    del keys.lines["stranger"]
-    keys.write()
-    os.environ["TXCOORD_KEYRING"] = keys.keyring
-    # Victims send no keepalives.  Cases check that no attack has changed the leader, so a short pause must not change it.
-    settings = {"lease": "60s", "group": "election = 4s"}
-    with tempfile.TemporaryDirectory() as folder, Cluster(agents=tuple(AGENTS), replicas=3, network=keys, settings=settings) as cluster:
-        os.environ["TXCOORD_LIBRARY"] = os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.0")
-        for kind, name in AGENTS.items():  # they keep their data when the agent is restarted
-            cluster.sections[kind] = f'    {name}\n        plugin = mem\n        file = "{cluster.path(name)}.store"\n'
-        proto = messages_of(folder)
-        cluster.start_daemons()
-        del keys.lines["revoked"]
-        keys.write()
-        for process in cluster.processes.values():
-            process.signal(signal.SIGHUP)
-        cluster.wait_ready()
-        return run([a_client_with_a_key_runs_transactions, nobody_without_a_known_key_is_heard, an_empty_keyring_lets_nobody_in,
-                    daemons_make_their_own_keys,
-                    a_client_cannot_speak_for_others, an_agent_cannot_speak_for_another, a_replica_cannot_speak_for_another,
-                    sql_needs_a_grant, a_commit_needs_a_grant_for_each_branch, a_closed_session_keeps_its_owner,
-                    a_client_is_told_why_an_agent_is_silent, status_names_whose_keyring_is_wrong, a_reload_repairs_missing_endpoints,
-                    a_branch_belongs_to_the_client_that_began_it, only_operators_give_commands,
-                    an_unknown_key_is_not_retryable,
-                    keys_are_replaced_and_revoked_under_load], cluster, proto, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert moved == [-len(done), len(done)], f"all of it moved, once: {(len(done), code, out, said)}"

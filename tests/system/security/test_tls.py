@@ -1,20 +1,16 @@
-#!/usr/bin/env python3
 """Agents reach both databases over TLS, as doc/security.md says, and refuse a server whose certificate another authority signed.
 No option for TLS, wherever it is written, ends in a connection without TLS.
-
-usage: tests/system/security/test_tls.py [PATTERN]   from the build folder
 """
 import os
 import re
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from databases import free_port, setup_command  # noqa: E402
-from enlisted import configuration  # noqa: E402
+import pytest
+
+from cases import balances
+from cluster import Cluster, Failure, poll
+from databases import free_port, setup_command
+from enlisted import configuration
 
 ADDRESS = f"127.1.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"  # so that no other server has its port
 
@@ -33,6 +29,16 @@ def make_certificates(cluster):
     names = cluster.write("names", f"subjectAltName = DNS:localhost, DNS:{ADDRESS}, IP:{ADDRESS}\n")
     openssl("x509", "-req", "-days", "2", "-in", cluster.path("server.csr"), "-CA", cluster.path("ca.pem"), "-CAkey",
             cluster.path("ca.key"), "-CAcreateserial", "-extfile", names, "-out", cluster.path("server.pem"))
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    """Its servers have no TLS, until a test at the end of the module asks for tls_servers."""
+    with Cluster() as cluster:
+        cluster.start_databases(rows=10)
+        make_certificates(cluster)
+        cluster.group.start_all()
+        yield cluster
 
 
 # --- servers without TLS -------------------------------------------------------------------------------------------------
@@ -63,7 +69,7 @@ def expect_refusals(cluster, cases):
     def are_refused():
         rms = cluster.ask_agent("many", "status").get("rms", [])
         connected = [rm["rm"] for rm in rms if rm["up"]]
-        check("the agent refuses each", not connected, connected)
+        assert not connected, f"the agent refuses each: {connected}"
         reasons.update({rm["rm"]: rm["last_error"] for rm in rms})
         return rms and all(cases[name][1] in reason for name, reason in reasons.items())
 
@@ -75,7 +81,7 @@ def expect_refusals(cluster, cases):
         cluster.processes.pop("agent_many").kill()
 
 
-def no_option_ends_in_plain_text(cluster):
+def test_no_option_ends_in_plain_text(cluster):
     authority = cluster.path("ca.pem")
     included = option_file(cluster, "inner", f"ssl-ca={authority}").split()[-1]
     service = f"[secure]\nsslrootcert={authority}\n"
@@ -92,7 +98,7 @@ def no_option_ends_in_plain_text(cluster):
         "service": (postgres_with(cluster, "service=secure"), "sslmode")})
 
 
-def options_that_would_be_ignored_are_errors(cluster):
+def test_options_that_would_be_ignored_are_errors(cluster):
     authority = cluster.path("ca.pem")
     http, https = (["plugin = http", f"url = {scheme}://localhost/pay"] for scheme in ("http", "https"))
     wrong = []
@@ -116,10 +122,10 @@ def options_that_would_be_ignored_are_errors(cluster):
         cluster.variables = {}
         if code == 0 or word not in said:
             wrong.append((lines[-1], variables, said))
-    check("each is refused", not wrong, wrong)
+    assert not wrong, f"each is refused: {wrong}"
 
 
-def the_tx_library_opens_no_connection_in_plain_text(cluster):
+def test_the_tx_library_opens_no_connection_in_plain_text(cluster):
     authority = cluster.path("ca.pem")
     for lines, word in (
             (["kind = pgsql", f'conninfo = "{cluster.postgres.conninfo()} sslrootcert={authority}"'], "sslmode"),
@@ -132,21 +138,22 @@ def the_tx_library_opens_no_connection_in_plain_text(cluster):
         cluster.variables = {"TXCOORD_TX_CONFIG": cluster.write("tx.cfg", text)}
         code, out, said = cluster.tool("doc/examples/tx_connections")
         cluster.variables = {}
-        check(f"{name} is refused", code != 0 and word in out + said, out + said)
+        assert code != 0 and word in out + said, f"{name} is refused: {out + said}"
 
 
-def txctl_setup_opens_no_connection_in_plain_text(cluster):
+def test_txctl_setup_opens_no_connection_in_plain_text(cluster):
     authority = cluster.path("ca.pem")
     for url, word in ((f"postgresql://postgres@/bank?host={cluster.postgres.folder}&sslrootcert={authority}", "sslmode"),
                       (f"mariadb://root@/bank?socket={cluster.mariadb.socket}&ssl_verify=0", "TLS")):
         done = subprocess.run(setup_command(url, "--dry-run"), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-        check(f"{url} is refused", done.returncode != 0 and word in done.stderr, done.stderr)
+        assert done.returncode != 0 and word in done.stderr, f"{url} is refused: {done.stderr}"
 
 
 # --- servers with TLS ----------------------------------------------------------------------------------------------------
 
 
-def serve_over_tls(cluster):
+@pytest.fixture(scope="module")
+def tls_servers(cluster):
     """Both servers are started anew, with TCP."""
     for server in (cluster.postgres, cluster.mariadb):
         certificate, key = (os.path.join(server.folder, f"server.{kind}") for kind in ("pem", "key"))
@@ -186,30 +193,8 @@ def use(cluster, authority):
         cluster.start_agent(kind)
 
 
-def a_transfer_over_tls(cluster):
-    use(cluster, "ca")
-    cluster.wait_ready()
-    before = balances(cluster)
-    code, out, said = cluster.txsql(r"\begin", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
-                                    "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", r"\commit")
-    check("it is committed", code == 0, (out, said))
-    check("both sides moved", balances(cluster) == (before[0] - 5, before[1] + 5))
-    sql = ("SELECT count(*) FILTER (WHERE ssl), count(*) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) "
-           "WHERE usename IN ('txagent', 'txagent_recovery')")
-    encrypted, every = cluster.postgres.rows(sql)[0]
-    check("the agent's sessions are encrypted", encrypted == every != "0", (encrypted, every))
-
-
-def a_server_of_another_authority_is_refused(cluster):
-    use(cluster, "other")
-    for kind in cluster.agents:
-        def refused(kind=kind):
-            rm = cluster.ask_agent(kind, "status").get("rms", [{"up": True}])[0]
-            return not rm["up"] and "certificate" in rm["last_error"].lower()
-        poll(refused, 30, f"the agent of {kind} names the certificate")
-
-
-def a_certificate_is_verified_if_any_option_says_so(cluster):
+@pytest.mark.usefixtures("tls_servers")
+def test_a_certificate_is_verified_if_any_option_says_so(cluster):
     """The system does not know the authority of the test."""
     def over_tcp(*lines):
         return ["plugin = mysql", f"host = {ADDRESS}", f"port = {cluster.mariadb.port}", "user = txagent", "database = bank", *lines]
@@ -220,19 +205,26 @@ def a_certificate_is_verified_if_any_option_says_so(cluster):
         "overruled": (over_tcp("ssl_verify = 1", option_file(cluster, "lax", "ssl-verify-server-cert=0")), "certificate")})
 
 
-def main():
-    pattern = sys.argv[1] if len(sys.argv) > 1 else None
-    with Cluster() as cluster:
-        cluster.start_databases(rows=10)
-        make_certificates(cluster)
-        cluster.group.start_all()
-        failed = run([no_option_ends_in_plain_text, options_that_would_be_ignored_are_errors,
-                      the_tx_library_opens_no_connection_in_plain_text, txctl_setup_opens_no_connection_in_plain_text],
-                     cluster, pattern=pattern)
-        serve_over_tls(cluster)
-        return run([a_certificate_is_verified_if_any_option_says_so, a_transfer_over_tls, a_server_of_another_authority_is_refused],
-                   cluster, pattern=pattern) or failed
+@pytest.mark.usefixtures("tls_servers")
+def test_a_transfer_over_tls(cluster):
+    use(cluster, "ca")
+    cluster.wait_ready()
+    before = balances(cluster)
+    code, out, said = cluster.txsql(r"\begin", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
+                                    "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", r"\commit")
+    assert code == 0, f"it is committed: {(out, said)}"
+    assert balances(cluster) == (before[0] - 5, before[1] + 5), "both sides moved"
+    sql = ("SELECT count(*) FILTER (WHERE ssl), count(*) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) "
+           "WHERE usename IN ('txagent', 'txagent_recovery')")
+    encrypted, every = cluster.postgres.rows(sql)[0]
+    assert encrypted == every != "0", f"the agent's sessions are encrypted: {(encrypted, every)}"
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.usefixtures("tls_servers")
+def test_a_server_of_another_authority_is_refused(cluster):
+    use(cluster, "other")
+    for kind in cluster.agents:
+        def refused(kind=kind):
+            rm = cluster.ask_agent(kind, "status").get("rms", [{"up": True}])[0]
+            return not rm["up"] and "certificate" in rm["last_error"].lower()
+        poll(refused, 30, f"the agent of {kind} names the certificate")

@@ -12,5 +12,6 @@ PLAIN_TESTS += tests/system/setup/test_cluster_page.py
 endif
 endif
 endif
+EXTRA_DIST += tests/system/setup/own_connections.py
 EXTRA_DIST += tests/system/setup/test_doctor.py tests/system/setup/test_setup.py
 EXTRA_DIST += tests/system/setup/test_cluster_page.py tests/lib/machines.py tests/lib/systemctl

@@ -1,22 +1,16 @@
-#!/usr/bin/python3
-"""txctl doctor names each fault of a wrong installation, and nothing else; it is silent on a right one.
-
-usage: tests/system/setup/test_doctor.py [PATTERN]   from the build folder
-"""
+"""txctl doctor names each fault of a wrong installation, and nothing else; it is silent on a right one."""
 import contextlib
 import json
 import os
 import signal
-import sys
 import urllib.request
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import check, run  # noqa: E402
-from cluster import Cluster, Failure, Process, poll  # noqa: E402
-from databases import free_port  # noqa: E402
-from keys import Keyed  # noqa: E402
-from network import Loopback  # noqa: E402
+import pytest
+
+from cluster import Cluster, Failure, Process, poll
+from databases import free_port
+from keys import Keyed
+from network import Loopback
 
 ADDRESS = f"127.2.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"  # the agent takes this for another machine
 
@@ -32,8 +26,8 @@ def finds(cluster, *expected, options=("--timeout", "30s")):
         seen[:] = [problems, said]
         if not report or {f"{one['subject']} {one['check']}" for one in problems} != set(expected):
             return None
-        check("the exit status tells", (code, report["healthy"]) == ((3, False) if expected else (0, True)), code)
-        check("each has a consequence and a remedy", all(one["consequence"] and one["remedy"] for one in problems), problems)
+        assert (code, report["healthy"]) == ((3, False) if expected else (0, True)), f"the exit status tells: {code}"
+        assert all(one["consequence"] and one["remedy"] for one in problems), f"each has a consequence and a remedy: {problems}"
         return report
 
     try:
@@ -44,11 +38,11 @@ def finds(cluster, *expected, options=("--timeout", "30s")):
 
 def says(report, name, words):
     texts = [one["text"] for one in report["checks"] if one["check"] == name]
-    check(f"{name} says {words}", any(words in text for text in texts), texts)
+    assert any(words in text for text in texts), f"{name} says {words}: {texts}"
 
 
 def failover(report, rm, words):
-    check(f"the sentence about {rm} says {words}", words in report["failover"][rm], report["failover"])
+    assert words in report["failover"][rm], f"the sentence about {rm} says {words}: {report['failover']}"
 
 
 @contextlib.contextmanager
@@ -71,7 +65,7 @@ def changed(cluster, rm, wrong, right):
 def configured(cluster, kind, old, new):
     """Runs the agent with a changed section."""
     section = cluster.agent_config(kind).split("\nrm\n")[1]
-    check("the section has the text", old in section, section)
+    assert old in section, f"the section has the text: {section}"
     cluster.sections[kind] = section.replace(old, new)
     cluster.start_agent(kind)
     try:
@@ -82,19 +76,30 @@ def configured(cluster, kind, old, new):
         cluster.wait_ready()
 
 
-def a_right_installation(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"whole_database": False, "mariadb": ["--log-bin=bin", "--sync-binlog=1", "--server-id=1"]}) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.postgres.stop()
+        cluster.postgres.settings[0] = f"listen_addresses={ADDRESS}"
+        cluster.postgres.start()
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_a_right_installation(cluster):
     report = finds(cluster)
     passed = {one["check"] for one in report["checks"] if one["result"] == "ok"}
     wanted = {"leader", "reachability", "versions", "keys", "clocks", "prepared", "served", "version", "rights", "tls",
               "max_prepared_transactions", "fsync", "sync_binlog", "replication"}
-    check("it lists what has passed", wanted <= passed, wanted - passed)
+    assert wanted <= passed, f"it lists what has passed: {wanted - passed}"
     code, out, _ = cluster.txctl("--timeout", "30s", "doctor")
     last = sorted(line.split(",")[0] for line in out.splitlines()[-2:])
-    check("it ends with a sentence for each database",
-          code == 0 and last == ["bank_my: No replica is connected", "bank_pg: No standby is connected"], out)
+    assert code == 0 and last == ["bank_my: No replica is connected", "bank_pg: No standby is connected"], \
+        f"it ends with a sentence for each database: {out}"
 
 
-def wrong_settings_and_rights(cluster):
+def test_wrong_settings_and_rights(cluster):
     def setting(name):
         return "bank_pg", name, name, f"ALTER SYSTEM SET {name} = off", f"ALTER SYSTEM RESET {name}"
 
@@ -122,12 +127,12 @@ def wrong_settings_and_rights(cluster):
     finds(cluster)
 
 
-def too_few_prepared_transactions(cluster):
+def test_too_few_prepared_transactions(cluster):
     with configured(cluster, "pg", "connections = 80", "connections = 301"):
         says(finds(cluster, "bank_pg max_prepared_transactions"), "max_prepared_transactions", "(300)")
 
 
-def a_database_that_is_refused(cluster):
+def test_a_database_that_is_refused(cluster):
     def is_refused():
         """On a slow machine, the database can first be down for another reason."""
         rm = cluster.rms().get("bank_my", {})
@@ -141,27 +146,27 @@ def a_database_that_is_refused(cluster):
     finds(cluster)
 
 
-def an_agent_that_may_not_end_sessions(cluster):
+def test_an_agent_that_may_not_end_sessions(cluster):
     with changed(cluster, "bank_my", "SET GLOBAL idle_transaction_timeout = 345", "SET GLOBAL idle_transaction_timeout = 0"):
         notes = [one["consequence"] for one in finds(cluster)["checks"] if one["check"] == "end_sessions"]
-        check("doctor states the delay", "idle for 345 s" in notes[0], notes)
+        assert "idle for 345 s" in notes[0], f"doctor states the delay: {notes}"
     with configured(cluster, "my", "plugin = mysql", "plugin = mysql\n        kill_procedure = mysql.rds_kill"):
         says(finds(cluster, "bank_my end_sessions"), "end_sessions", "kill_procedure does not exist")
 
 
-def a_connection_without_tls(cluster):
+def test_a_connection_without_tls(cluster):
     with configured(cluster, "pg", f"host={cluster.postgres.folder}", f"host={ADDRESS}"):
         says(finds(cluster, "bank_pg tls"), "tls", "not encrypted")
 
 
-def an_old_prepared_branch(cluster):
+def test_an_old_prepared_branch(cluster):
     gid = "'txc-00000000deadbeef.7.1p:bank_pg.00000000000000a1'"
     with changed(cluster, "bank_pg", f"BEGIN; PREPARE TRANSACTION {gid}", f"ROLLBACK PREPARED {gid}"):
         finds(cluster, "cluster prepared")
     finds(cluster)
 
 
-def warnings_reach_status_console_and_metrics(cluster):
+def test_warnings_reach_status_console_and_metrics(cluster):
     """Nobody runs doctor here until the end: the agent finds the setting by itself."""
     address = f"127.0.0.1:{free_port()}"
     gate = Process([cluster.program("txgate"), "--listen", address, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
@@ -188,14 +193,14 @@ def warnings_reach_status_console_and_metrics(cluster):
         await_all("accepted", "txcoord_rm_accepted_warnings")
         report = finds(cluster, options=("--timeout", "30s", "--accept", "clocks,kyes"))
         notes = {one["text"].split()[-1] for one in report["checks"] if one["check"] == "accept"}
-        check("the names of no check are pointed out", notes == {"sink", "kyes"}, notes)
+        assert notes == {"sink", "kyes"}, "the names of no check are pointed out"
         reload("")
         finds(cluster, "bank_my sync_binlog")
     finds(cluster)
     gate.kill()
 
 
-def standbys_of_postgresql(cluster):
+def test_standbys_of_postgresql(cluster):
     standby = cluster.postgres.replica(cluster.path("standby"))
     cluster.others.append(standby)
     failover(finds(cluster, "bank_pg replication"), "bank_pg", "can lose the latest")
@@ -210,7 +215,7 @@ def standbys_of_postgresql(cluster):
     finds(cluster)
 
 
-def standbys_that_only_seem_synchronous(cluster):
+def test_standbys_that_only_seem_synchronous(cluster):
     """Commits would wait for ever in some of these states, so the roles are changed before."""
     postgres = cluster.postgres
     standby = postgres.replica(cluster.path("second"))
@@ -240,7 +245,7 @@ def standbys_that_only_seem_synchronous(cluster):
     finds(cluster)
 
 
-def a_primary_without_a_semi_synchronous_replica(cluster):
+def test_a_primary_without_a_semi_synchronous_replica(cluster):
     """The server's status is ON until a commit has waited for the whole time-out."""
     def settings(point, timeout, enabled):
         return (f"SET GLOBAL rpl_semi_sync_master_wait_point = {point}, GLOBAL rpl_semi_sync_master_timeout = {timeout},"
@@ -251,7 +256,7 @@ def a_primary_without_a_semi_synchronous_replica(cluster):
     finds(cluster)
 
 
-def replicas_of_mariadb(cluster):
+def test_replicas_of_mariadb(cluster):
     primary = cluster.mariadb
     replica = primary.replica(cluster.path("replica"))
     cluster.others.append(replica)
@@ -269,7 +274,7 @@ def replicas_of_mariadb(cluster):
     says(finds(cluster, "bank_my replication"), "replication", "has become asynchronous")
 
 
-def insecure_and_missing_daemons(_):
+def test_insecure_and_missing_daemons():
     with Cluster(agents=("mem",), replicas=3, network=Loopback(3)) as cluster:
         cluster.start_daemons()
         finds(cluster, "replica 1 keys", "replica 2 keys", "replica 3 keys", "agent agent_mem keys")
@@ -280,7 +285,7 @@ def insecure_and_missing_daemons(_):
         says(report, "reachability", "no connection to replica 3")
 
 
-def a_keyring_that_was_not_reloaded(_):
+def test_a_keyring_that_was_not_reloaded():
     """txctl has only the key of a monitor."""
     keys = Keyed(1, {"mem_a": "mem_a"})
     keys.new("monitor", "watcher")
@@ -294,22 +299,3 @@ def a_keyring_that_was_not_reloaded(_):
         keys.write()
         cluster.group.process(1).signal(signal.SIGHUP)
         says(finds(cluster, "agent agent_mem_a keys"), "keys", "keyring differs")
-
-
-def main():
-    with Cluster(settings={"whole_database": False, "mariadb": ["--log-bin=bin", "--sync-binlog=1", "--server-id=1"]}) as cluster:
-        cluster.start_databases(rows=10)
-        cluster.postgres.stop()
-        cluster.postgres.settings[0] = f"listen_addresses={ADDRESS}"
-        cluster.postgres.start()
-        cluster.start_daemons()
-        return run([a_right_installation, wrong_settings_and_rights, too_few_prepared_transactions, a_database_that_is_refused,
-                    an_agent_that_may_not_end_sessions, a_connection_without_tls, an_old_prepared_branch,
-                    warnings_reach_status_console_and_metrics, standbys_of_postgresql, standbys_that_only_seem_synchronous,
-                    a_primary_without_a_semi_synchronous_replica, replicas_of_mariadb,
-                    insecure_and_missing_daemons, a_keyring_that_was_not_reloaded],
-                   cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,25 +1,15 @@
-#!/usr/bin/python3
-"""Deadlocks that no single database sees: one transaction of each is rolled back and can run again, and the others go on.
-
-usage: tests/system/transactions/test_deadlocks.py [PATTERN]   from the build folder
-"""
-import os
-import sys
+"""Deadlocks that no single database sees: one transaction of each is rolled back and can run again, and the others go on."""
 import threading
 import time
 
 import psycopg2
 import pymysql
+import pytest
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-import txcoord.psycopg2  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from enlisted import accounts  # noqa: E402
+import txcoord
+import txcoord.psycopg2
+from cluster import Cluster, poll
+from enlisted import accounts
 
 WAITING = 24  # transactions that want one row
 TIMEOUT = 60  # of each transaction: what is not found waits for so long
@@ -52,14 +42,29 @@ def one_is_rolled_back(transactions):
     for transaction in transactions:
         transaction.thread.join()
     errors = [transaction.error for transaction in transactions if transaction.error]
-    check("one of them fails, and soon", len(errors) == 1 and time.monotonic() - began < TIMEOUT / 2, errors)
-    check("it is said to be a deadlock", errors[0].sqlstate == "40P01" and "deadlock" in errors[0].text, errors[0])
-    check("it can run again", errors[0].retryable)
+    assert len(errors) == 1 and time.monotonic() - began < TIMEOUT / 2, f"one of them fails, and soon: {errors}"
+    assert errors[0].sqlstate == "40P01" and "deadlock" in errors[0].text, f"it is said to be a deadlock: {errors[0]}"
+    assert errors[0].retryable, "it can run again"
     others = [transaction.gtrid for transaction in transactions if transaction.error is not errors[0]]
-    check("the error names another one", any(gtrid in errors[0].text for gtrid in others), errors[0])
+    assert any(gtrid in errors[0].text for gtrid in others), f"the error names another one: {errors[0]}"
 
 
-def two_in_opposite_order(cluster, client):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lock_timeout": f"{TIMEOUT}s"}) as cluster:
+        cluster.start_databases(rows=10)
+        accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
+def test_two_in_opposite_order(cluster, client):
     for _ in range(5):
         first, second = Transaction(client, "bank_pg", 1), Transaction(client, "bank_my", 1)
         first.go_on("bank_my", 1)
@@ -67,7 +72,7 @@ def two_in_opposite_order(cluster, client):
         one_is_rolled_back((first, second))
 
 
-def three_in_a_cycle(cluster, client):
+def test_three_in_a_cycle(cluster, client):
     first, second, third = (Transaction(client, rm, row) for rm, row in (("bank_pg", 1), ("bank_my", 1), ("bank_pg", 2)))
     first.go_on("bank_my", 1)
     second.go_on("bank_pg", 2)
@@ -75,7 +80,7 @@ def three_in_a_cycle(cluster, client):
     one_is_rolled_back((first, second, third))
 
 
-def through_a_prepared_branch(cluster, client):
+def test_through_a_prepared_branch(cluster, client):
     """A branch that its last statement has prepared keeps its locks, but in PostgreSQL no session."""
     for rm, other in (("bank_pg", "bank_my"), ("bank_my", "bank_pg")):
         first, second = client.begin(timeout=TIMEOUT), Transaction(client, other, 5)
@@ -91,11 +96,11 @@ def through_a_prepared_branch(cluster, client):
         first.close()
         second.thread.join()
         failed = [one for one in (error, second.error) if one]
-        check("one of them fails, and soon", len(failed) == 1 and time.monotonic() - began < TIMEOUT / 2, failed)
-        check("it is a deadlock, and can run again", failed[0].sqlstate == "40P01" and failed[0].retryable, failed[0])
+        assert len(failed) == 1 and time.monotonic() - began < TIMEOUT / 2, f"one of them fails, and soon: {failed}"
+        assert failed[0].sqlstate == "40P01" and failed[0].retryable, f"it is a deadlock, and can run again: {failed[0]}"
 
 
-def behind_a_session_of_others(cluster, client):
+def test_behind_a_session_of_others(cluster, client):
     """It takes no part in global transactions, and is never the victim."""
     first, second = Transaction(client, "bank_pg", 1), Transaction(client, "bank_my", 1)
     sql = f"BEGIN; {ADD.format(2)}; {ADD.format(1)}; COMMIT"
@@ -108,7 +113,7 @@ def behind_a_session_of_others(cluster, client):
     stranger.join()
 
 
-def beside_a_busy_row(cluster, client):
+def test_beside_a_busy_row(cluster, client):
     """Each of many that wait for one row waits for all before it."""
     holder = client.begin(timeout=TIMEOUT)
     holder.execute("bank_pg", ADD.format(4))
@@ -121,13 +126,13 @@ def beside_a_busy_row(cluster, client):
     for thread in threads:
         thread.start()
     poll(lambda: len(cluster.postgres.rows("SELECT DISTINCT pid FROM pg_locks WHERE NOT granted")) == WAITING, 30, "all wait")
-    two_in_opposite_order(cluster, client)
+    test_two_in_opposite_order(cluster, client)
     holder.rollback()
     for thread in threads:
         thread.join()
 
 
-def connections_of_the_program(cluster, client):
+def test_connections_of_the_program(cluster, client):
     """The session that waits is ended, as if the connection was lost: txcoord.run connects again, and both transfers commit."""
     meeting = threading.Barrier(2)
     failed, threads = [], []
@@ -159,12 +164,12 @@ def connections_of_the_program(cluster, client):
         threads[-1].start()
     for thread in threads:
         thread.join()
-    check("both transfers commit, and soon", not failed and time.monotonic() - began < TIMEOUT / 2, failed)
+    assert not failed and time.monotonic() - began < TIMEOUT / 2, f"both transfers commit, and soon: {failed}"
     after = cluster.postgres.rows(balance), cluster.mariadb.rows(balance)
-    check("once", all(int(new[0][0]) == int(old[0][0]) + 2 for new, old in zip(after, before)), (before, after))
+    assert all(int(new[0][0]) == int(old[0][0]) + 2 for new, old in zip(after, before)), f"once: {(before, after)}"
 
 
-def nobody_else_is_rolled_back(cluster, client):
+def test_nobody_else_is_rolled_back(cluster, client):
     """Eight clients wait for each other all the time, and always in the same order."""
     errors, until = [], time.monotonic() + 8
 
@@ -182,20 +187,4 @@ def nobody_else_is_rolled_back(cluster, client):
         thread.start()
     for thread in threads:
         thread.join()
-    check("every transaction commits", not errors, errors[:3])
-
-
-def main():
-    with Cluster(settings={"lock_timeout": f"{TIMEOUT}s"}) as cluster:
-        cluster.start_databases(rows=10)
-        accounts(cluster)
-        cluster.start_daemons()
-        with txcoord.Client(cluster.endpoint) as client:
-            status = run([two_in_opposite_order, three_in_a_cycle, through_a_prepared_branch, behind_a_session_of_others,
-                          beside_a_busy_row, connections_of_the_program, nobody_else_is_rolled_back],
-                         cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-    return status
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert not errors, f"every transaction commits: {errors[:3]}"

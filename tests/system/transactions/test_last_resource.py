@@ -1,18 +1,15 @@
-#!/usr/bin/env python3
 """A PostgreSQL that cannot prepare (max_prepared_transactions = 0) beside a MariaDB: the last resource of a transaction.
-
-usage: tests/system/transactions/test_last_resource.py [PATTERN]   from the build folder
 
 What dies at every point of such a commit, under load, is tests/system/crashes/crash_matrix --last-resource.
 """
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from enlisted import accounts, configuration  # noqa: E402
+import pytest
+
+from cases import balances
+from cluster import Cluster, poll
+from enlisted import accounts, configuration
 
 AMOUNT = 5
 
@@ -50,39 +47,50 @@ def clean(cluster):
     poll(lambda: cluster.postgres.markers("committed") == 0, 30, "the markers of commits are swept")
 
 
-def it_commits_with_the_others(cluster):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"last_resource": True, "lease": "60s"}) as cluster:
+        cluster.start_databases(rows=10, balance=1000)
+        accounts(cluster)
+        cluster.start_daemons()
+        slots = cluster.postgres.psql("-c", "SHOW max_prepared_transactions")
+        assert slots == "0", "this PostgreSQL prepares nothing"
+        yield cluster
+
+
+def test_it_commits_with_the_others(cluster):
     before = balances(cluster)
     code, out, err = cluster.txsql(*transfer())
-    check("the transfer commits", code == 0, out + err)
-    check("both sides", balances(cluster) == moved(before), balances(cluster))
+    assert code == 0, f"the transfer commits: {out + err}"
+    assert balances(cluster) == moved(before), "both sides"
     clean(cluster)
-    check("no marker is left", markers(cluster) == [], markers(cluster))
+    assert markers(cluster) == [], "no marker is left"
 
 
-def its_refusal_rolls_back_all(cluster):
+def test_its_refusal_rolls_back_all(cluster):
     before = balances(cluster)
     code, out, err = cluster.txsql(*transfer(amount=10 ** 9))
-    check("it is rolled back", code != 0, out + err)
-    check("neither side", balances(cluster) == before, balances(cluster))
+    assert code != 0, f"it is rolled back: {out + err}"
+    assert balances(cluster) == before, "neither side"
     clean(cluster)
 
 
-def a_deferred_constraint_says_no_at_the_very_end(cluster):
+def test_a_deferred_constraint_says_no_at_the_very_end(cluster):
     """The only thing that can still fail behind all other votes."""
     cluster.postgres.psql("-c", "CREATE TABLE IF NOT EXISTS one (id int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
                                 "TRUNCATE one; INSERT INTO one VALUES (1); GRANT ALL ON one TO txagent")
     before = balances(cluster)
     code, out, err = cluster.txsql("\\begin 60s", "@bank_pg INSERT INTO one VALUES (1);",
                                    "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", "\\commit")
-    check("it is rolled back", code != 0 and "duplicate key" in out + err, out + err)
-    check("MariaDB's side, too", balances(cluster) == before, balances(cluster))
+    assert code != 0 and "duplicate key" in out + err, f"it is rolled back: {out + err}"
+    assert balances(cluster) == before, "MariaDB's side, too"
     clean(cluster)
 
 
-def other_modes_are_refused(cluster):
+def test_other_modes_are_refused(cluster):
     for mode in ("paxos", "3pc"):
         code, out, err = cluster.txsql(*transfer(mode))
-        check(f"{mode} is refused", code != 0 and "only in transactions of mode 2pc" in out + err, out + err)
+        assert code != 0 and "only in transactions of mode 2pc" in out + err, f"{mode} is refused: {out + err}"
     clean(cluster)
 
 
@@ -100,50 +108,43 @@ def killed(cluster, name, point, *also):
     return application.outcome()
 
 
-def its_connections_are_not_enlisted(cluster):
+def test_its_connections_are_not_enlisted(cluster):
     """The application's own connection at it could not be prepared."""
     before = balances(cluster)
     program = os.path.join(cluster.build, "doc/examples/enlisted")
     done = subprocess.run([program, cluster.endpoint, cluster.postgres.conninfo("app"), cluster.mariadb.socket, "app"], text=True,
                           capture_output=True, timeout=60, env=cluster.environment(), check=False)
-    check("it is refused", done.returncode == 1 and "is a last resource, which only its agent can commit" in done.stdout,
-          done.stdout + done.stderr)
-    check("neither side", balances(cluster) == before, balances(cluster))
+    assert done.returncode == 1 and "is a last resource, which only its agent can commit" in done.stdout, \
+        f"it is refused: {done.stdout + done.stderr}"
+    assert balances(cluster) == before, "neither side"
 
 
-def an_agent_that_dies_behind_its_commit_finds_the_marker(cluster):
+def test_an_agent_that_dies_behind_its_commit_finds_the_marker(cluster):
+    def has_committed():
+        assert markers(cluster) == ["committed"]
+
     before = balances(cluster)
-    code, text = killed(cluster, "agent_pg", "work.after.PREPARE",
-                        lambda: check("it has committed", markers(cluster) == ["committed"], markers(cluster)))
-    check("the transfer commits", code == 0 and "committed" in text, text)
-    check("both sides", balances(cluster) == moved(before), balances(cluster))
+    code, text = killed(cluster, "agent_pg", "work.after.PREPARE", has_committed)
+    assert code == 0 and "committed" in text, f"the transfer commits: {text}"
+    assert balances(cluster) == moved(before), "both sides"
     clean(cluster)
 
 
-def an_agent_that_dies_before_its_commit_rules_it_out(cluster):
+def test_an_agent_that_dies_before_its_commit_rules_it_out(cluster):
     before = balances(cluster)
     code, text = killed(cluster, "agent_pg", "work.before.PREPARE")
-    check("the transfer is rolled back", code != 0 and "rolled back" in text, text)
-    check("neither side", balances(cluster) == before, balances(cluster))
+    assert code != 0 and "rolled back" in text, f"the transfer is rolled back: {text}"
+    assert balances(cluster) == before, "neither side"
     clean(cluster)
-    check("a marker keeps a late commit out", markers(cluster) == ["refused"], markers(cluster))
+    assert markers(cluster) == ["refused"], "a marker keeps a late commit out"
 
 
-def a_coordinator_that_dies_behind_its_intent_asks_again(cluster):
+def test_a_coordinator_that_dies_behind_its_intent_asks_again(cluster):
     before = balances(cluster)
     code, text = killed(cluster, "txcoord", "append.after.INTENT")
-    check("the transfer commits", code == 0 and "committed" in text, text)
-    check("both sides", balances(cluster) == moved(before), balances(cluster))
+    assert code == 0 and "committed" in text, f"the transfer commits: {text}"
+    assert balances(cluster) == moved(before), "both sides"
     clean(cluster)
-
-
-def an_agent_without_the_table_says_what_to_run(cluster):
-    cluster.postgres.psql("-c", "ALTER TABLE txcoord.branch RENAME TO elsewhere")
-    cluster.processes["agent_pg"].stop()
-    cluster.restart("agent_pg")
-    poll(lambda: "txctl setup" in cluster.tail("agent_pg", 10000), 30, "the agent says why")
-    cluster.postgres.psql("-c", "ALTER TABLE txcoord.elsewhere RENAME TO branch")
-    cluster.wait_ready()
 
 
 def example(cluster, name, *arguments, **environment):
@@ -153,43 +154,33 @@ def example(cluster, name, *arguments, **environment):
     return done.returncode, done.stdout + done.stderr
 
 
-def the_example_runs(cluster):
+def test_the_example_runs(cluster):
     before = balances(cluster)
     code, said = example(cluster, "last_resource", cluster.endpoint)
-    check("status", code == 0, said)
-    check("what it says", "5: committed" in said and "acct_bal_check" in said and "only in transactions of mode 2pc" in said, said)
-    check("moved", balances(cluster) == moved(before), balances(cluster))
+    assert code == 0, f"status: {said}"
+    assert "5: committed" in said and "acct_bal_check" in said and "only in transactions of mode 2pc" in said, \
+        f"what it says: {said}"
+    assert balances(cluster) == moved(before), "moved"
     clean(cluster)
     print(said.strip())
 
 
-def programs_of_tx_have_it_too(cluster):
+def test_programs_of_tx_have_it_too(cluster):
     """Statements that agents run, as ever; a connection of the program's own cannot be one, and that is said."""
     before = balances(cluster)
     config = configuration(cluster, user="txagent")
     code, said = example(cluster, "tx", **config)
-    check("three transfers", code == 0 and said.count("transfer: 0\n") == 3, said)
-    check("moved", balances(cluster) == moved(before, 15), balances(cluster))
+    assert code == 0 and said.count("transfer: 0\n") == 3, f"three transfers: {said}"
+    assert balances(cluster) == moved(before, 15), "moved"
     code, said = example(cluster, "tx_connections", **config)
-    check("tx_begin fails", code == 1 and "tx_begin: -7: " in said and '"bank_pg" is a last resource' in said, said)
+    assert code == 1 and "tx_begin: -7: " in said and '"bank_pg" is a last resource' in said, f"tx_begin fails: {said}"
     clean(cluster)
 
 
-def main():
-    with Cluster(settings={"last_resource": True, "lease": "60s"}) as cluster:
-        cluster.start_databases(rows=10, balance=1000)
-        accounts(cluster)
-        cluster.start_daemons()
-        slots = cluster.postgres.psql("-c", "SHOW max_prepared_transactions")
-        check("this PostgreSQL prepares nothing", slots == "0", slots)
-        return run([it_commits_with_the_others, its_refusal_rolls_back_all, a_deferred_constraint_says_no_at_the_very_end,
-                    other_modes_are_refused, its_connections_are_not_enlisted,
-                    an_agent_that_dies_behind_its_commit_finds_the_marker,
-                    an_agent_that_dies_before_its_commit_rules_it_out,
-                    a_coordinator_that_dies_behind_its_intent_asks_again, the_example_runs, programs_of_tx_have_it_too,
-                    an_agent_without_the_table_says_what_to_run],
-                   cluster, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def test_an_agent_without_the_table_says_what_to_run(cluster):
+    cluster.postgres.psql("-c", "ALTER TABLE txcoord.branch RENAME TO elsewhere")
+    cluster.processes["agent_pg"].stop()
+    cluster.restart("agent_pg")
+    poll(lambda: "txctl setup" in cluster.tail("agent_pg", 10000), 30, "the agent says why")
+    cluster.postgres.psql("-c", "ALTER TABLE txcoord.elsewhere RENAME TO branch")
+    cluster.wait_ready()

@@ -1,20 +1,14 @@
-#!/usr/bin/env python3
 """Three-phase commit on real databases: the whole coordinator is killed in mid-commit and stays away; the agents end it.
 
-usage: tests/system/transactions/test_three_phase.py [--replicas N] [PATTERN]   from the build folder
-
-When the coordinator is back it finds what the members did, agrees, and tells the application.  --replicas: how many it
-has, 1 by default; all of them are killed.
+When the coordinator is back it finds what the members did, agrees, and tells the application.  Of three replicas,
+all are killed.
 """
-import argparse
-import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from transfer import Coordinators, Transfer, balances, prepared, transferred  # noqa: E402
+import pytest
+
+from cluster import Cluster, poll
+from transfer import Coordinators, Transfer, balances, prepared, transferred
 
 
 def logs(cluster):
@@ -22,34 +16,44 @@ def logs(cluster):
     return {kind: cluster.tail(f"agent_{kind}", 10000) for kind in ("pg", "my")}
 
 
-def with_a_coordinator_it_commits(cluster):
+@pytest.fixture(scope="module", params=[1, 3], ids=["one_replica", "three_replicas"])
+def cluster(request):
+    settings = {"agent": "    terminate = 1s", "lease": "60s", "group": "election = 1s"}  # no replica takes over before it is killed
+    with Cluster(settings=settings, replicas=request.param) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+def test_with_a_coordinator_it_commits(cluster):
     before = balances(cluster)
     transfer = Transfer(cluster, "3pc")
     code, text = transfer.outcome()
-    check("the transfer commits", code == 0 and "committed" in text, text)
-    check("the letter of its gtrid", transfer.gtrid.endswith("q"), transfer.gtrid)
-    check("both sides", balances(cluster) == transferred(before), balances(cluster))
+    assert code == 0 and "committed" in text, f"the transfer commits: {text}"
+    assert transfer.gtrid.endswith("q"), f"the letter of its gtrid: {transfer.gtrid}"
+    assert balances(cluster) == transferred(before), "both sides"
 
 
 def members_end_it(cluster, before, committed):
     """They have nobody else.  committed: True, False, None: either, but both sides alike; returns which."""
     poll(lambda: prepared(cluster) == 0, 60, "the agents end what was prepared")
     after = balances(cluster)
-    check("both sides alike", after in (before, transferred(before)), f"{before} -> {after}")
-    check(f"committed: {committed}", committed is None or (after != before) == committed, f"{before} -> {after}")
+    assert after in (before, transferred(before)), f"both sides alike: {before} -> {after}"
+    assert committed is None or (after != before) == committed, f"committed: {committed}: {before} -> {after}"
     return after != before
 
 
 def agents_say_so(cluster, said):
-    text = "".join(log[len(said[kind]):] for kind, log in logs(cluster).items())  # of whichever was the terminator
-    check("the agents say so", "decided without the coordinator" in text, text)
+    """Any of them can be the terminator."""
+    poll(lambda: any("decided without the coordinator" in log[len(said[kind]):] for kind, log in logs(cluster).items()), 30,
+         "the agents say that they have decided without the coordinator")
 
 
 def coordinator_agrees(cluster, transfer, moved):
     """It is back, and finds what its members did: whoever waits is told."""
     code, text = transfer.outcome()
     expected = "committed" if moved else "rolled back"
-    check("the application is told what the members did", expected in text, f"{code} {text}")
+    assert expected in text, f"the application is told what the members did: {code} {text}"
     Coordinators(cluster).await_end()
 
 
@@ -68,27 +72,27 @@ def ends_without(cluster, point, committed):
     coordinator_agrees(cluster, transfer, moved)
 
 
-def gone_before_pre_commit(cluster):
+def test_gone_before_pre_commit(cluster):
     ends_without(cluster, "send.before.PRE_DECIDE:1", False)
 
 
-def gone_between_two_pre_commits(cluster):
+def test_gone_between_two_pre_commits(cluster):
     ends_without(cluster, "send.before.PRE_DECIDE:2", None)
 
 
-def gone_before_the_log_has_it(cluster):
+def test_gone_before_the_log_has_it(cluster):
     ends_without(cluster, "append.before.COMMIT:1", True)
 
 
-def gone_before_anybody_is_told(cluster):
+def test_gone_before_anybody_is_told(cluster):
     ends_without(cluster, "send.before.PHASE2_COMMIT:1", True)
 
 
-def gone_when_one_is_told(cluster):
+def test_gone_when_one_is_told(cluster):
     ends_without(cluster, "send.after.PHASE2_COMMIT:1", True)
 
 
-def asleep_while_it_ends(cluster):
+def test_asleep_while_it_ends(cluster):
     """Nobody is dead: the leader goes on where it was, as the terminator that it was, when all is over."""
     before = balances(cluster)
     coordinators = Coordinators(cluster)
@@ -100,22 +104,4 @@ def asleep_while_it_ends(cluster):
     agents_say_so(cluster, said)
     coordinators.signal(signal.SIGCONT)
     coordinator_agrees(cluster, transfer, moved)
-    check("it stays so", balances(cluster) == before and prepared(cluster) == 0, balances(cluster))
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--replicas", type=int, default=1)
-    parser.add_argument("pattern", nargs="?", default="", help="only cases with it in their names")
-    options = parser.parse_args()
-    cases = [with_a_coordinator_it_commits, gone_before_pre_commit, gone_between_two_pre_commits, gone_before_the_log_has_it,
-             gone_before_anybody_is_told, gone_when_one_is_told, asleep_while_it_ends]
-    settings = {"agent": "    terminate = 1s", "lease": "60s", "group": "election = 1s"}  # no replica takes over before it is killed
-    with Cluster(settings=settings, replicas=options.replicas) as cluster:
-        cluster.start_databases(rows=10)
-        cluster.start_daemons()
-        return run([case for case in cases if options.pattern in case.__name__], cluster)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert balances(cluster) == before and prepared(cluster) == 0, f"it stays so: {balances(cluster)}"

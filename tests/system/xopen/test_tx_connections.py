@@ -1,28 +1,26 @@
-#!/usr/bin/env python3
 """Programs of the X/Open TX interface on connections that the library gives them, on real databases.
-
-usage: tests/system/xopen/test_tx_connections.py [--build DIR] [--long] [--points PATTERN] [--threads N] [--keep]
 
 In each cell a load of such programs (bank_tx) is killed (SIGKILL) or stopped (SIGSTOP) before, while or after a statement of
 tx_commit or tx_rollback, or a server is killed while it goes on; then everything must be clean without an operator: nothing
 prepared, both ledgers equal, all that was told true.  Behind that: what programs do right and wrong, an XA switch, examples.
+With --long there is a cell for every statement, every place and both signals.
 """
-import argparse
-import fnmatch
 import os
 import random
 import subprocess
-import sys
-import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from bank import ACCOUNTS, BALANCE  # noqa: E402
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from enlisted import EnlistBank, VERBS, accounts, asleep, configuration, crash, kill  # noqa: E402
+import pytest
+
+from bank import ACCOUNTS, BALANCE
+from cases import balances
+from cluster import Cluster, poll
+from enlisted import VERBS, EnlistBank, accounts, asleep, configuration, crash, kill
 
 SHORT = ("kill after XA PREPARE", "kill before XA COMMIT", "postgres killed")
+LONG = [f"{how} {where} {verb}" for verb in VERBS if verb != "COMMIT" for where in ("before", "sent", "after")
+        for how in ("kill", "stop")]
+LONG += [f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")] * 5 + ["asleep"] * 3
+THREADS = 6
 CASES = 17  # of tx_connection_calls
 
 
@@ -82,26 +80,72 @@ def clean(cluster, purse):
     poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() + purse.prepared() == 0, 60, "nothing is prepared")
 
 
-def every_call_does_what_it_says(cluster, purse):
+@pytest.fixture(scope="module")
+def cluster(pytestconfig):
+    with Cluster(agents=("pg", "my", "xa"), settings={"lease": "3s"}, keep=pytestconfig.getoption("keep")) as cluster:
+        cluster.purse = Purse(cluster)
+        cluster.sections["xa"] = cluster.purse.sections("plugin")
+        cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
+        accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture
+def purse(cluster):
+    return cluster.purse
+
+
+def pytest_generate_tests(metafunc):
+    if "cell" in metafunc.fixturenames:
+        metafunc.parametrize("cell", LONG if metafunc.config.getoption("long") else SHORT, ids=lambda cell: cell.replace(" ", "_"))
+
+
+class TestUnderLoad:
+    @pytest.fixture(scope="class")
+    def bank(self, cluster):
+        yield EnlistBank(cluster, THREADS, "bank_tx")
+        # The other tests keep no ledgers, and start from equal balances.
+        cluster.postgres.psql("-c", "UPDATE acct SET bal = 1000")
+        cluster.mariadb.sql("UPDATE acct SET bal = 1000")
+
+    @pytest.fixture(scope="class")
+    def rng(self, seed):
+        return random.Random(seed)
+
+    def test_without_a_fault(self, bank):
+        bank.start_load()
+        bank.await_progress(100)
+        bank.stop_load()
+        bank.check()
+
+    def test_all_is_clean_after(self, bank, cell, rng):
+        how = kill if cell.endswith("killed") else asleep if cell == "asleep" else crash
+        prepared = how(bank, cell, rng)
+        took = bank.check()
+        print(f"{cell:40} prepared {prepared:3} clean {took:5.2f} s checked {bank.checked:6}")
+
+
+def test_every_call_does_what_it_says(cluster, purse):
     code, said = calls(cluster, purse)
-    check("status", code == 0, said)
-    check("all of them", said.count(" ok\n") == CASES, said)
+    assert code == 0, f"status: {said}"
+    assert said.count(" ok\n") == CASES, f"all of them: {said}"
     clean(cluster, purse)
 
 
-def a_thread_whose_session_was_lost_goes_on(cluster, _purse):
+def test_a_thread_whose_session_was_lost_goes_on(cluster):
     code, said = program(cluster, "tests/system/xopen/tx_lost", ADMIN_CONNINFO=cluster.postgres.conninfo(),
                          ADMIN_SOCKET=cluster.mariadb.socket, **configuration(cluster))
-    check("status", code == 0, said)
+    assert code == 0, f"status: {said}"
     print(said.strip())
 
 
-def a_switch_and_connections_end_alike(cluster, purse):
+def test_a_switch_and_connections_end_alike(cluster, purse):
     """The program is killed around calls of the switch's."""
     for where, committed in (("after.prepare", None), ("before.commit", True)):
         before = (*balances(cluster, 18), purse.sum())
         code, said = calls(cluster, purse, "transfer", FILE_XA_DIE=where)
-        check(f"it was killed {where}", code == -9, said)
+        assert code == -9, f"it was killed {where}: {said}"
         clean(cluster, purse)
         moved = (before[0] - 5, before[1] + 5, before[2] + 5)
 
@@ -111,41 +155,41 @@ def a_switch_and_connections_end_alike(cluster, purse):
 
         poll(is_ended, 30, f"all three alike, killed {where}: {before}")
     code, said = calls(cluster, purse, "transfer")
-    check("and another one commits", code == 0, said)
+    assert code == 0, f"and another one commits: {said}"
 
 
-def an_agent_that_is_away_is_waited_for_until_the_time_out(cluster, purse):
+def test_an_agent_that_is_away_is_waited_for_until_the_time_out(cluster, purse):
     cluster.processes["agent_my"].stop()
     code, said = calls(cluster, purse, "begin")
-    check("tx_begin fails", code == 0 and "tx_begin: -6: bank_my: " in said, said)
+    assert code == 0 and "tx_begin: -6: bank_my: " in said, f"tx_begin fails: {said}"
     cluster.restart("agent_my")
     cluster.wait_ready()
     code, said = calls(cluster, purse, "begin")
-    check("tx_begin succeeds", code == 0 and "tx_begin: 0" in said, said)
+    assert code == 0 and "tx_begin: 0" in said, f"tx_begin succeeds: {said}"
 
 
-def a_switch_that_is_not_there_is_told(cluster, purse):
+def test_a_switch_that_is_not_there_is_told(cluster, purse):
     told = configuration(cluster, rms=purse.sections("kind").replace("txc_file_xa.so", "nowhere.so"), name="bad.cfg")
     code, said = program(cluster, "doc/examples/tx_connections", **told)
-    check("tx_open fails", code == 1 and "tx_open: -7: purse: " in said and "nowhere.so" in said, said)
+    assert code == 1 and "tx_open: -7: purse: " in said and "nowhere.so" in said, f"tx_open fails: {said}"
 
 
-def the_example_runs(cluster, _purse):
+def test_the_example_runs(cluster):
     before = balances(cluster)
     code, said = program(cluster, "doc/examples/tx_connections", **configuration(cluster))
-    check("status", code == 0, said)
-    check("three transfers", said.count("transfer: 0\n") == 3, said)
-    check("moved", balances(cluster) == (before[0] - 15, before[1] + 15), balances(cluster))
+    assert code == 0, f"status: {said}"
+    assert said.count("transfer: 0\n") == 3, f"three transfers: {said}"
+    assert balances(cluster) == (before[0] - 15, before[1] + 15), "moved"
     print(said.strip())
 
 
-def a_role_that_the_agent_could_not_finish_for_is_told(cluster, _purse):
+def test_a_role_that_the_agent_could_not_finish_for_is_told(cluster):
     cluster.mariadb.sql("CREATE USER stranger@localhost; GRANT ALL ON bank.* TO stranger@localhost", database=None)
     code, said = program(cluster, "doc/examples/tx_connections", **configuration(cluster, user="stranger"))
-    check("tx_begin fails", code == 1 and "tx_begin: -7: bank_pg: " in said and "--app stranger" in said, said)
+    assert code == 1 and "tx_begin: -7: bank_pg: " in said and "--app stranger" in said, f"tx_begin fails: {said}"
 
 
-def a_password_comes_from_a_file(cluster, _purse):
+def test_a_password_comes_from_a_file(cluster):
     cluster.mariadb.sql("CREATE USER secretive@localhost IDENTIFIED BY 'open sesame'; GRANT ALL ON bank.* TO secretive@localhost",
                         database=None)
     cluster.mariadb.install(app="secretive")
@@ -156,62 +200,7 @@ def a_password_comes_from_a_file(cluster, _purse):
     told = {"TXCOORD_TX_CONFIG": cluster.write("secret.cfg", text)}
     os.chmod(file, 0o644)
     code, said = program(cluster, "doc/examples/tx_connections", **told)
-    check("one that others can read is refused", code == 1 and "chmod o-rw" in said, said)
+    assert code == 1 and "chmod o-rw" in said, f"one that others can read is refused: {said}"
     os.chmod(file, 0o600)
     code, said = program(cluster, "doc/examples/tx_connections", **told)
-    check("status", code == 0, said)
-
-
-CALLS = (every_call_does_what_it_says, a_thread_whose_session_was_lost_goes_on, a_switch_and_connections_end_alike,
-         an_agent_that_is_away_is_waited_for_until_the_time_out, a_switch_that_is_not_there_is_told, the_example_runs,
-         a_role_that_the_agent_could_not_finish_for_is_told, a_password_comes_from_a_file)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--build", default=os.environ.get("TXC_BUILD", "."))
-    parser.add_argument("--long", action="store_true", help="every statement, every place, both ways")
-    parser.add_argument("--points", default="*", help="which cells; calls: none, only what is behind them")
-    parser.add_argument("--threads", type=int, default=6)
-    parser.add_argument("--seed", type=int, default=int(time.time()))
-    parser.add_argument("--keep", action="store_true")
-    options = parser.parse_args()
-    rng = random.Random(options.seed)
-    cells = list(SHORT)
-    if options.long:
-        cells = [f"{how} {where} {verb}" for verb in VERBS if verb != "COMMIT" for where in ("before", "sent", "after")
-                 for how in ("kill", "stop")]
-        cells += [f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")] * 5 + ["asleep"] * 3
-    cells = [cell for cell in cells if fnmatch.fnmatch(cell, options.points)]
-    print(f"seed {options.seed}")
-    with Cluster(build=options.build, agents=("pg", "my", "xa"), settings={"lease": "3s"}, keep=options.keep) as cluster:
-        purse = Purse(cluster)
-        cluster.sections["xa"] = purse.sections("plugin")
-        try:
-            cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
-            accounts(cluster)
-            cluster.start_daemons()
-            bank = EnlistBank(cluster, options.threads, "bank_tx")
-            bank.start_load()
-            bank.await_progress(100)
-            bank.stop_load()
-            bank.check()
-            print(f"quiet: {bank.committed} transfers committed", flush=True)
-            for cell in cells:
-                how = kill if cell.endswith("killed") else asleep if cell == "asleep" else crash
-                prepared = how(bank, cell, rng)
-                took = bank.check()
-                print(f"{cell:40} prepared {prepared:3} clean {took:5.2f} s checked {bank.checked:6}  ok", flush=True)
-            print(f"{len(cells)} cells, {bank.committed} transfers committed, {bank.checked} operations checked, 0 failures")
-            # They keep no ledgers.
-            for server in (lambda sql: cluster.postgres.psql("-c", sql), cluster.mariadb.sql):
-                server("UPDATE acct SET bal = 1000")
-            return run(CALLS, cluster, purse)
-        except Failure as failure:
-            load = cluster.tail("load") if os.path.exists(cluster.path("load.log")) else ""
-            print(f"FAILED: {failure}\n{load}\nkept: {cluster.folder if options.keep else 'no'}")
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert code == 0, f"status: {said}"

@@ -1,15 +1,10 @@
-#!/usr/bin/env python3
-"""A resource manager with an XA switch beside a MariaDB: applications that live and that are killed at each call.
-
-usage: tests/system/xopen/test_xa.py [PATTERN]   from the build folder
-"""
+"""A resource manager with an XA switch beside a MariaDB: applications that live and that are killed at each call."""
 import os
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
+import pytest
+
+from cluster import Cluster, poll
 
 AMOUNT = 5
 
@@ -70,8 +65,8 @@ def both(cluster, purse, before, moved):
     clean(cluster, purse)
     after = (purse.sum(), balance(cluster))
     wanted = (before[0] + AMOUNT, before[1] - AMOUNT)
-    check("both sides alike", after in ((wanted,) if moved else (before,) if moved is False else (wanted, before)),
-          f"{before} -> {after}")
+    assert after in ((wanted,) if moved else (before,) if moved is False else (wanted, before)), \
+        f"both sides alike: {before} -> {after}"
     return after == wanted
 
 
@@ -79,87 +74,102 @@ def now(cluster, purse):
     return purse.sum(), balance(cluster)
 
 
-def it_commits(cluster, purse):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(agents=("my", "xa"), settings={"lease": "8s"}) as cluster:
+        cluster.purse = Purse(cluster)
+        cluster.sections["xa"] = cluster.purse.section()
+        cluster.start_databases(rows=10)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture
+def purse(cluster):
+    return cluster.purse
+
+
+def test_it_commits(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer()
-    check("it is told", code == 0 and "TXC_OK" in text, text)
+    assert code == 0 and "TXC_OK" in text, f"it is told: {text}"
     both(cluster, purse, before, True)
 
 
-def it_rolls_back(cluster, purse):
+def test_it_rolls_back(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer("rollback")
-    check("it is told", code in (0, 1), text)
+    assert code in (0, 1), f"it is told: {text}"
     both(cluster, purse, before, False)
 
 
-def alone_it_commits_in_one_phase(cluster, purse):
+def test_alone_it_commits_in_one_phase(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer("alone")
-    check("it is told", code == 0, text)
-    check("committed", now(cluster, purse) == (before[0] + AMOUNT, before[1]), now(cluster, purse))
+    assert code == 0, f"it is told: {text}"
+    assert now(cluster, purse) == (before[0] + AMOUNT, before[1]), "committed"
 
 
-def alone_it_may_end_mixed(cluster, purse):
+def test_alone_it_may_end_mixed(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer("alone", FILE_XA_MIX="1")
-    check("it is told", code == 1 and "TXC_MIXED" in text, text)
-    check("half of it", now(cluster, purse) == (before[0] + AMOUNT // 2, before[1]), now(cluster, purse))
-    check("it was to forget that", purse.mixed() == 0)
+    assert code == 1 and "TXC_MIXED" in text, f"it is told: {text}"
+    assert now(cluster, purse) == (before[0] + AMOUNT // 2, before[1]), "half of it"
+    assert purse.mixed() == 0, "it was to forget that"
 
 
-def one_that_wrote_nothing_takes_no_part(cluster, purse):
+def test_one_that_wrote_nothing_takes_no_part(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer("read")
-    check("it is told", code == 0, text)
+    assert code == 0, f"it is told: {text}"
     clean(cluster, purse)
-    check("MariaDB alone", now(cluster, purse) == (before[0], before[1] - AMOUNT), now(cluster, purse))
+    assert now(cluster, purse) == (before[0], before[1] - AMOUNT), "MariaDB alone"
 
 
-def its_no_rolls_back_all(cluster, purse):
+def test_its_no_rolls_back_all(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer(FILE_XA_REFUSE="1")
-    check("it is told why", code == 1 and "TXC_ROLLED_BACK" in text and "XA_RBINTEGRITY" in text, text)
+    assert code == 1 and "TXC_ROLLED_BACK" in text and "XA_RBINTEGRITY" in text, f"it is told why: {text}"
     both(cluster, purse, before, False)
 
 
-def a_commit_that_it_could_not_keep_is_never_told_committed(cluster, purse):
+def test_a_commit_that_it_could_not_keep_is_never_told_committed(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer(FILE_XA_BREAK="1")
-    check("a heuristic is told", code == 1 and ("TXC_HAZARD" in text or "TXC_MIXED" in text), text)
+    assert code == 1 and ("TXC_HAZARD" in text or "TXC_MIXED" in text), f"a heuristic is told: {text}"
     clean(cluster, purse)
-    check("MariaDB alone", now(cluster, purse) == (before[0], before[1] - AMOUNT), now(cluster, purse))
+    assert now(cluster, purse) == (before[0], before[1] - AMOUNT), "MariaDB alone"
 
 
-def killed_before_prepare(cluster, purse):
+def test_killed_before_prepare(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer(FILE_XA_DIE="before.prepare")
-    check("it was killed", code == -9, text)
+    assert code == -9, f"it was killed: {text}"
     both(cluster, purse, before, False)
 
 
-def killed_behind_prepare(cluster, purse):
+def test_killed_behind_prepare(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer(FILE_XA_DIE="after.prepare")
-    check("it was killed", code == -9, text)
+    assert code == -9, f"it was killed: {text}"
     both(cluster, purse, before, None)
 
 
-def killed_before_commit(cluster, purse):
+def test_killed_before_commit(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer(FILE_XA_DIE="before.commit")
-    check("it was killed", code == -9, text)
+    assert code == -9, f"it was killed: {text}"
     both(cluster, purse, before, True)
 
 
-def killed_in_commit(cluster, purse):
+def test_killed_in_commit(cluster, purse):
     before = now(cluster, purse)
     code, text = purse.transfer(FILE_XA_DIE="in.commit")
-    check("it was killed", code == -9, text)
+    assert code == -9, f"it was killed: {text}"
     both(cluster, purse, before, True)
 
 
-def an_agent_that_was_away_finds_what_is_prepared(cluster, purse):
+def test_an_agent_that_was_away_finds_what_is_prepared(cluster, purse):
     before = now(cluster, purse)
     cluster.processes["agent_xa"].stop()
     cluster.restart("agent_xa", "--crash-at", "work.before.COMMIT:1")
@@ -171,28 +181,11 @@ def an_agent_that_was_away_finds_what_is_prepared(cluster, purse):
         poll(lambda: not cluster.processes["agent_xa"].running(), 60, "the agent dies")
         cluster.restart("agent_xa")
         cluster.wait_ready()
-    check("the application ended or was killed", child_code in (-9, 0, 1), text)
+    assert child_code in (-9, 0, 1), f"the application ended or was killed: {text}"
     both(cluster, purse, before, None)
 
 
-def statements_are_not_run_at_its_agent(cluster, purse):
+def test_statements_are_not_run_at_its_agent(cluster, purse):
     code, out, err = cluster.txsql("\\begin 20s", "@purse SELECT 1;", "\\rollback")
-    check("it is refused", code != 0 and "cannot run statements at an XA resource manager" in out + err, out + err)
+    assert code != 0 and "cannot run statements at an XA resource manager" in out + err, f"it is refused: {out + err}"
     clean(cluster, purse)
-
-
-def main():
-    with Cluster(agents=("my", "xa"), settings={"lease": "8s"}) as cluster:
-        purse = Purse(cluster)
-        cluster.sections["xa"] = purse.section()
-        cluster.start_databases(rows=10)
-        cluster.start_daemons()
-        cases = [it_commits, it_rolls_back, alone_it_commits_in_one_phase, alone_it_may_end_mixed,
-                 one_that_wrote_nothing_takes_no_part, its_no_rolls_back_all, a_commit_that_it_could_not_keep_is_never_told_committed,
-                 killed_before_prepare, killed_behind_prepare, killed_before_commit, killed_in_commit,
-                 an_agent_that_was_away_finds_what_is_prepared, statements_are_not_run_at_its_agent]
-        return run(cases, cluster, purse, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
