@@ -53,8 +53,11 @@ class Machine:
 
     def _serve(self):
         while True:
-            with open(self.cluster.path("asked"), encoding="ascii") as file:
-                verb, *names = file.read().split()
+            try:
+                with open(self.cluster.path("asked"), encoding="ascii") as file:
+                    verb, *names = file.read().split()
+            except FileNotFoundError:  # The cluster has ended.
+                return
             try:
                 self._obey(verb, names)
                 status = 0

@@ -3,8 +3,8 @@ if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/lib/test_mem_rm
 TESTS += tests/unit/lib/test_mem_rm
 endif
-TESTS += tests/unit/lib/test_history
-EXTRA_DIST += tests/unit/lib/test_history
+TESTS += tests/unit/lib/test_history.py
+EXTRA_DIST += tests/unit/lib/test_history.py
 
 tests_unit_lib_test_mem_rm_SOURCES = tests/unit/lib/test_mem_rm.c
 tests_unit_lib_test_mem_rm_CPPFLAGS = $(AM_CPPFLAGS) -DTEST_PLUGINS='"$(abs_top_builddir)/tests/lib"'

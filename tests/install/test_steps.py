@@ -1,8 +1,6 @@
-#!/usr/bin/python3
 """Installs txcoord as its users do, on new Debian 12 systems that run systemd.
 
-usage: tests/install/steps [PATTERN]     as root, after contrib/packages install; it downloads Debian's packages
-
+Run it with tests/system/run, as root, after contrib/packages install.  It downloads Debian's packages.
 The systems are folders that systemd-nspawn runs. If TXC_SYSTEMS names a folder, they are kept there for the next run: remove
 those that are to be made anew.
 """
@@ -13,16 +11,15 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 
+import pytest
 import yaml
 
-sys.dont_write_bytecode = True
-TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-sys.path.insert(0, os.path.join(TOP, "tests", "lib"))
-from cases import check, run  # noqa: E402
-from processes import Process, poll  # noqa: E402
+from cases import TOP
+from processes import Process, poll
+
+pytestmark = pytest.mark.timeout(0)  # Downloads and whole builds take long.  contrib/check has a limit for the suite.
 
 CONTAINER = os.path.join(TOP, "contrib", "container")
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive",
@@ -36,7 +33,7 @@ SERVED = """timeout 90 sh -c 'until [ "$(txctl status -v | grep -c "| up *$")" =
 def call(*arguments, **options):
     done = subprocess.run(arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                           check=False, **options)
-    check(" ".join(arguments), done.returncode == 0, done.stdout[-4000:])
+    assert done.returncode == 0, (" ".join(arguments), done.stdout[-4000:])
     return done.stdout
 
 
@@ -86,7 +83,7 @@ class Systems:
                 elif verb == "RUN":  # not in a mount namespace with a /tmp and a /run of its own
                     call("chroot", root, "sh", "-ec", " ".join(words), env=ENVIRONMENT)
                 else:
-                    check(f"{verb} changes no file", verb in ("USER", "CMD"))
+                    assert verb in ("USER", "CMD"), f"{verb} changes no file"
         return self._once(name, make)
 
     def packages(self):
@@ -100,7 +97,7 @@ def stages():
     found = {}
     for words in lines:
         if words[0] == "FROM":
-            check("the base is Debian 12", words[1] == "debian:12-slim")
+            assert words[1] == "debian:12-slim", "the base is Debian 12"
             stage = found.setdefault(words[3] if len(words) > 2 else "image", [])
         stage.append(words)
     return found
@@ -133,6 +130,13 @@ def booted(systems, *options):
             machine.stop(120)
 
 
+@pytest.fixture(scope="module")
+def systems():
+    assert os.geteuid() == 0, "run these tests as root"
+    with tempfile.TemporaryDirectory(prefix="txc-install.", dir="/var/tmp") as folder:
+        yield Systems(os.environ.get("TXC_SYSTEMS", folder))
+
+
 # --- doc/install.md
 
 
@@ -152,22 +156,16 @@ def follow(shell, way):
         shell(f'[ "$(ps -o user= -C {daemon})" = {daemon} ]')
 
 
-def from_the_sources(systems):
-    with booted(systems) as (root, shell):
-        copy_sources(f"{root}/usr/src/txcoord")
-        follow(shell, "sources")
-
-
-def lintian_finds_no_error(systems):
+def test_lintian_finds_no_error(systems):
     changes, = glob.glob(f"{systems.packages()}/*.changes")
     print(call("lintian", "--allow-root", "--fail-on", "error", changes), end="")
 
 
-def the_bill_of_materials_has_every_package(systems):
+def test_the_bill_of_materials_has_every_package(systems):
     bill = json.loads(call("chroot", systems.stage("build"), "sh", "-c", "/usr/src/txcoord/contrib/sbom /packages/*.deb", env=ENVIRONMENT))
     versions = {package["name"]: package.get("versionInfo") for package in bill["packages"]}
     names = [os.path.basename(deb).partition("_")[0] for deb in glob.glob(f"{systems.packages()}/*.deb")]
-    check("it has versions", all(versions.get(name) for name in (*names, "libzmq5", "libpq5")), versions)
+    assert all(versions.get(name) for name in (*names, "libzmq5", "libpq5")), f"it has versions: {versions}"
 
 
 UPGRADE = r"""
@@ -200,7 +198,7 @@ txctl setup mariadb:///bank
 """
 
 
-def packages_are_installed_upgraded_and_purged(systems):
+def test_packages_are_installed_upgraded_and_purged(systems):
     with booted(systems) as (root, shell):
         shutil.copytree(systems.packages(), f"{root}/usr/src/txcoord/packages")
         follow(shell, "packages")
@@ -212,14 +210,14 @@ def packages_are_installed_upgraded_and_purged(systems):
         shell("rm -r /etc/txcoord/passwords")  # the administrator has made these files, so no package removes them
         shell("apt-get purge -y '*txcoord*'; if pgrep -x 'txcoord|txagent|txgate'; then exit 1; fi")
         left = shell("set +x; find /etc /usr /lib/ -path /usr/src -prune -o -regex '.*/\\(lib\\)?tx\\(coord\\|agent\\|gate\\|c_\\).*' -print")
-        check("nothing is left", left.split() == ["+", "set", "+x"], left)
+        assert left.split() == ["+", "set", "+x"], f"nothing is left: {left}"
         shell("[ -d /var/lib/txcoord/log -a -d /var/lib/txagent/journal ]")
 
 
 # --- containers
 
 
-def the_compose_file_runs(systems):
+def test_the_compose_file_runs(systems):
     """Each service of txcoord's image runs from the image's files, with its user, volumes and environment.  Debian's servers take
     the place of the databases' images, and run the same scripts."""
     call("docker-compose", "--file", f"{CONTAINER}/compose.yaml", "config", "--quiet")
@@ -264,14 +262,7 @@ def the_compose_file_runs(systems):
               "printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3; grep '^ok' <&3")
 
 
-def main():
-    if os.geteuid() != 0:
-        sys.exit("tests/install/steps needs root")
-    with tempfile.TemporaryDirectory(prefix="txc-install.", dir="/var/tmp") as folder:
-        return run([lintian_finds_no_error, the_bill_of_materials_has_every_package, packages_are_installed_upgraded_and_purged,
-                    the_compose_file_runs, from_the_sources], Systems(os.environ.get("TXC_SYSTEMS", folder)),
-                   pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def test_from_the_sources(systems):
+    with booted(systems) as (root, shell):
+        copy_sources(f"{root}/usr/src/txcoord")
+        follow(shell, "sources")

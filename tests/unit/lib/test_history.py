@@ -1,20 +1,15 @@
-#!/usr/bin/env python3
 """The checker of histories (tests/lib/history.py): good ones pass, and every kind of bad one is refused for its reason.
 
 A bad one is a good one in which something was changed.  Then small histories of one transaction, drawn at random, are
 judged by a second checker as well, which tries every moment at which the outcome could have been decided.
 """
 import itertools
-import os
 import random
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import history  # noqa: E402
-from cases import check, run  # noqa: E402
-from history import BANKS, COMMITTED, FOREIGN, FORGOTTEN, HORIZON, MIXED, PENDING, ROLLED_BACK, UNKNOWN  # noqa: E402
+import history
+from history import BANKS, COMMITTED, FOREIGN, FORGOTTEN, HORIZON, MIXED, PENDING, ROLLED_BACK, UNKNOWN
 
 A, B, C, D, E = "txc-1.1.1p", "txc-1.1.2p", "txc-1.1.3p", "txc-1.1.4p", "txc-1.1.5p"
 
@@ -71,10 +66,10 @@ def judge(lines, pg=None, my=None):
 def expect(kind, lines, pg=None, my=None, gtrid=A, calls=()):
     """Exactly this kind of violation is found, once, and it names the gtrid and where these calls are."""
     found = judge(lines, pg, my)
-    check(f"only {kind}", [violation.kind for violation in found] == [kind], [str(violation) for violation in found])
-    check("it names the transaction", found[0].gtrid == gtrid, found[0].gtrid)
+    assert [violation.kind for violation in found] == [kind], f"only {kind}: {[str(violation) for violation in found]}"
+    assert found[0].gtrid == gtrid, "it names the transaction"
     for call in calls:
-        check("it names the operation", f"h:{lines.index(call) + 1} " in found[0].text, f"{call}: {found[0].text}")
+        assert f"h:{lines.index(call) + 1} " in found[0].text, f"it names the operation: {call}: {found[0].text}"
 
 
 def changed(*replacements):
@@ -101,40 +96,40 @@ def read(gtrid, bank, code, at=400):
 # --- good ones ----------------------------------------------------------------------------------------------------------
 
 
-def a_good_history_passes():
-    check("nothing is found", not judge(GOOD), [str(violation) for violation in judge(GOOD)])
+def test_a_good_history_passes():
+    assert not judge(GOOD), f"nothing is found: {[str(violation) for violation in judge(GOOD)]}"
 
 
-def a_commit_without_an_answer_may_be_either():
-    check("not committed", not judge(GOOD, ROWS[:1], ROWS[:1]))
-    check("committed, as somebody was told later", not judge(then(*asked(D, COMMITTED))))
-    check("rolled back, as somebody was told later", not judge(then(*asked(D, ROLLED_BACK)), ROWS[:1], ROWS[:1]))
+def test_a_commit_without_an_answer_may_be_either():
+    assert not judge(GOOD, ROWS[:1], ROWS[:1]), "not committed"
+    assert not judge(then(*asked(D, COMMITTED))), "committed, as somebody was told later"
+    assert not judge(then(*asked(D, ROLLED_BACK)), ROWS[:1], ROWS[:1]), "rolled back, as somebody was told later"
 
 
-def unknown_says_nothing():
-    check("after an outcome, too", not judge(then(*asked(A, UNKNOWN), *asked(A, -3, 410))))
+def test_unknown_says_nothing():
+    assert not judge(then(*asked(A, UNKNOWN), *asked(A, -3, 410))), "after an outcome, too"
 
 
-def what_was_left_open_may_be_forgotten_at_the_horizon():
+def test_what_was_left_open_may_be_forgotten_at_the_horizon():
     lines = ["1 100 begin txc-1.2.1p t 1 2 3", f"8 {HORIZON} call query txc-1.2.1p -",
              f"8 {HORIZON + 100} ret query txc-1.2.1p {FORGOTTEN}"]
-    check("not before", judge([lines[0], lines[1], lines[2].replace(str(HORIZON + 100), str(HORIZON))], [], []) != [])
-    check("then", judge(lines, [], []) == [])
+    assert judge([lines[0], lines[1], lines[2].replace(str(HORIZON + 100), str(HORIZON))], [], []) != [], "not before"
+    assert judge(lines, [], []) == [], "then"
 
 
-def a_torn_last_line_is_read_when_it_is_whole():
+def test_a_torn_last_line_is_read_when_it_is_whole():
     with tempfile.NamedTemporaryFile("w", suffix=".history") as file:
         one = history.History()
         file.write("\n".join(GOOD)[:-8])
         file.flush()
         one.read(file.name)
-        check("half a line is no line", one.check({bank: ROWS for bank in BANKS}) == [])
+        assert one.check({bank: ROWS for bank in BANKS}) == [], "half a line is no line"
         file.write("\n".join(GOOD)[-8:] + "\n")
         file.flush()
         source = one.read(file.name)
-        check("the rest of it", one.check({bank: ROWS for bank in BANKS}) == [] and source.line == len(GOOD), source.line)
-        check("counted", one.count(source) == {"committed": 1, "rolled_back": 2, "unknown": 0}, one.count(source))
-        check("left", [found.gtrid for found in one.unfinished()] == [D])
+        assert one.check({bank: ROWS for bank in BANKS}) == [] and source.line == len(GOOD), f"the rest of it: {source.line}"
+        assert one.count(source) == {"committed": 1, "rolled_back": 2, "unknown": 0}, "counted"
+        assert [found.gtrid for found in one.unfinished()] == [D], "left"
 
 
 # --- bad ones: ledgers --------------------------------------------------------------------------------------------------
@@ -143,121 +138,121 @@ def a_torn_last_line_is_read_when_it_is_whole():
 COMMIT_OF_A, COMMIT_OF_D = f"1 130 call commit {A} completed", f"4 270 call commit {D} logged"
 
 
-def one_ledger_only():
+def test_one_ledger_only():
     expect("torn", GOOD, ROWS, ROWS[:1], D, [COMMIT_OF_D])
     expect("torn", GOOD, ROWS[:1], ROWS, D, [COMMIT_OF_D])
 
 
-def told_committed_and_in_no_ledger():
+def test_told_committed_and_in_no_ledger():
     expect("lost", GOOD, ROWS[1:], ROWS[1:], A, [f"9 135 call query {A} -"])
 
 
-def told_rolled_back_and_in_both_ledgers():
+def test_told_rolled_back_and_in_both_ledgers():
     expect("rolled-back-is-committed", then(f"4 400 ret commit {D} {ROLLED_BACK}"), gtrid=D, calls=[COMMIT_OF_D])
 
 
-def committed_without_being_asked():
+def test_committed_without_being_asked():
     expect("unasked", [line for line in GOOD if line != COMMIT_OF_D], gtrid=D)
 
 
-def a_row_of_nobody():
+def test_a_row_of_nobody():
     rows = [*ROWS, ("txc-1.9.1p", 1, 1, 1)]
     expect("unknown-row", GOOD, rows, rows, "txc-1.9.1p")
 
 
-def another_amount_than_was_asked_for():
+def test_another_amount_than_was_asked_for():
     other = [(A, 1, 2, 4), ROWS[1]]
     expect("altered", GOOD, other, other)
     expect("altered", GOOD, other)
 
 
-def applied_twice():
+def test_applied_twice():
     expect("applied-twice", GOOD, [ROWS[0], *ROWS], gtrid="-")
 
 
 # --- bad ones: what was told --------------------------------------------------------------------------------------------
 
 
-def both_outcomes_told():
+def test_both_outcomes_told():
     first, second = asked(A, ROLLED_BACK), asked(A, ROLLED_BACK, 60)
     for told in (then(*first), [*second, *GOOD]):
         found = {one.kind: one for one in judge(told)}
-        check("whenever it is told", set(found) == {"contradiction", "rolled-back-is-committed", "dirty-read"}, set(found))
+        assert set(found) == {"contradiction", "rolled-back-is-committed", "dirty-read"}, "whenever it is told"
 
 
-def pending_after_committed():
+def test_pending_after_committed():
     expect("stale-pending", then(*asked(A, PENDING)), calls=[f"9 135 call query {A} -", asked(A, PENDING)[0]])
     expect("stale-pending", changed((f"8 240 ret query {A} {FORGOTTEN}", f"8 240 ret query {A} {PENDING}")),
            calls=[f"8 235 call query {A} -"])
 
 
-def pending_after_rolled_back_on_record():
+def test_pending_after_rolled_back_on_record():
     expect("stale-pending", changed((f"8 220 ret query {B} {ROLLED_BACK}", f"8 220 ret query {B} {PENDING}")), gtrid=B,
            calls=[f"2 145 call rollback {B} logged", f"8 215 call query {B} -"])
 
 
-def pending_after_forgotten():
+def test_pending_after_forgotten():
     expect("stale-pending", then(*asked(C, FORGOTTEN), *asked(C, PENDING, 410)), gtrid=C,
            calls=[asked(C, 0)[0], asked(C, 0, 410)[0]])
 
 
-def pending_after_its_row_was_read():
+def test_pending_after_its_row_was_read():
     expect("stale-pending", then(*read(D, "bank_my", 1), *asked(D, PENDING, 410)), gtrid=D,
            calls=[read(D, "bank_my", 1)[0], asked(D, 0, 410)[0]])
 
 
-def committed_before_commit_was_called():
+def test_committed_before_commit_was_called():
     expect("unasked", changed((f"9 120 ret query {A} {PENDING}", f"9 120 ret query {A} {COMMITTED}"),
                               (f"8 165 ret query {A} {PENDING}", f"8 165 ret query {A} {UNKNOWN}")),
            calls=[f"9 115 call query {A} -", COMMIT_OF_A])
 
 
-def forgotten_before_it_ended():
+def test_forgotten_before_it_ended():
     expect("forgotten-early", changed((f"9 120 ret query {A} {PENDING}", f"9 120 ret query {A} {FORGOTTEN}"),
                                       (f"8 165 ret query {A} {PENDING}", f"8 165 ret query {A} {UNKNOWN}")),
            calls=[f"9 115 call query {A} -", COMMIT_OF_A])
 
 
-def no_row_after_commit_was_completed():
+def test_no_row_after_commit_was_completed():
     expect("stale-read", changed((f"9 230 ret read {A} 1", f"9 230 ret read {A} 0")),
            calls=[COMMIT_OF_A, f"9 225 call read {A} bank_my"])
-    check("logged is not applied", not judge(changed((f"9 230 ret read {A} 1", f"9 230 ret read {A} 0"),
-                                                     (COMMIT_OF_A, f"1 130 call commit {A} logged"))))
+    assert not judge(changed((f"9 230 ret read {A} 1", f"9 230 ret read {A} 0"),
+                             (COMMIT_OF_A, f"1 130 call commit {A} logged"))), "logged is not applied"
 
 
-def a_row_that_was_read_is_gone():
+def test_a_row_that_was_read_is_gone():
     expect("stale-read", then(*read(D, "bank_pg", 1), *read(D, "bank_pg", 0, 410)), gtrid=D,
            calls=[read(D, "bank_pg", 1)[0], read(D, "bank_pg", 0, 410)[0]])
-    check("the other bank may be later", not judge(then(*read(D, "bank_pg", 1), *read(D, "bank_my", 0, 410))))
+    assert not judge(then(*read(D, "bank_pg", 1), *read(D, "bank_my", 0, 410))), "the other bank may be later"
 
 
-def a_row_of_what_was_rolled_back():
+def test_a_row_of_what_was_rolled_back():
     expect("dirty-read", then(f"4 400 ret commit {D} {ROLLED_BACK}", *read(D, "bank_pg", 1, 410)), ROWS[:1], ROWS[:1], D,
            [COMMIT_OF_D, read(D, "bank_pg", 1, 410)[0]])
 
 
-def a_row_that_no_ledger_has():
+def test_a_row_that_no_ledger_has():
     expect("lost", then(*read(D, "bank_pg", 1)), ROWS[:1], ROWS[:1], D, [read(D, "bank_pg", 1)[0]])
 
 
-def an_outcome_of_what_never_was():
+def test_an_outcome_of_what_never_was():
     never = "txc-1.1.fff6p"
     expect("invented", changed((f"8 250 ret query {never} {PENDING}", f"8 250 ret query {never} {ROLLED_BACK}")),
            gtrid=never, calls=[f"8 245 call query {never} -"])
 
 
-def heuristics():
+def test_heuristics():
     expect("heuristic", then(*asked(A, MIXED)), calls=[asked(A, MIXED)[0]])
 
 
-def the_group_does_not_know_its_own():
+def test_the_group_does_not_know_its_own():
     expect("disowned", then(*asked(A, FOREIGN)), calls=[asked(A, FOREIGN)[0]])
 
 
 # --- bad ones: not a history --------------------------------------------------------------------------------------------
 
 
-def damaged_files():
+def test_damaged_files():
     for bad in (f"1 400 begin {A} t 1 2 3",  # a gtrid is used once
                 f"1 400 begin {E}x z 1 2 3", "1 400 begin", "1 400", "", "x 400 begin txc-1.1.9p t 1 2 3",
                 f"1 400 call drop {A} -", f"1 400 call read {A} bank_x", f"1 400 ret query {A} 0", f"1 400 turn query {A} 0",
@@ -336,7 +331,7 @@ def written(operations):
     return [line for _, line in sorted(events)], ROWS[:1] if told else []
 
 
-def agrees_with_a_checker_that_tries_every_moment():
+def test_agrees_with_a_checker_that_tries_every_moment():
     rng = random.Random(5)
     verdicts = {True: 0, False: 0}
     for _ in range(2000):
@@ -344,12 +339,12 @@ def agrees_with_a_checker_that_tries_every_moment():
         lines, rows = written(operations)
         right = possible(operations)
         found = judge(lines, rows, rows)
-        check("both agree", (not found) == right, f"possible: {right}, found {[str(one) for one in found]} in {lines}")
+        assert (not found) == right, f"both agree: possible: {right}, found {[str(one) for one in found]} in {lines}"
         verdicts[right] += 1
-    check("many of each", min(verdicts.values()) > 200, verdicts)
+    assert min(verdicts.values()) > 200, f"many of each: {verdicts}"
 
 
-def a_hundred_thousand_operations_take_seconds():
+def test_a_hundred_thousand_operations_take_seconds():
     lines, rows = [], []
     for n in range(20000):
         gtrid, at = f"txc-1.1.{n + 1:x}p", 100 * n
@@ -359,19 +354,5 @@ def a_hundred_thousand_operations_take_seconds():
                   f"2 {at + 60} ret read {gtrid} 1", f"2 {at + 70} call query {gtrid} -", f"2 {at + 80} ret query {gtrid} 0"]
         rows.append((gtrid, "1", "2", "3"))
     began = time.process_time()
-    check("all is well", judge(lines, rows, rows) == [])
-    check("seconds", time.process_time() - began < 20, time.process_time() - began)
-
-
-CASES = (a_good_history_passes, a_commit_without_an_answer_may_be_either, unknown_says_nothing,
-         what_was_left_open_may_be_forgotten_at_the_horizon, a_torn_last_line_is_read_when_it_is_whole,
-         one_ledger_only, told_committed_and_in_no_ledger, told_rolled_back_and_in_both_ledgers,
-         committed_without_being_asked, a_row_of_nobody, another_amount_than_was_asked_for, applied_twice,
-         both_outcomes_told, pending_after_committed, pending_after_rolled_back_on_record, pending_after_forgotten,
-         pending_after_its_row_was_read, committed_before_commit_was_called, forgotten_before_it_ended,
-         no_row_after_commit_was_completed, a_row_that_was_read_is_gone, a_row_of_what_was_rolled_back,
-         a_row_that_no_ledger_has, an_outcome_of_what_never_was, heuristics, the_group_does_not_know_its_own, damaged_files,
-         agrees_with_a_checker_that_tries_every_moment, a_hundred_thousand_operations_take_seconds)
-
-if __name__ == "__main__":
-    sys.exit(run(CASES))
+    assert judge(lines, rows, rows) == [], "all is well"
+    assert time.process_time() - began < 20, "seconds"
