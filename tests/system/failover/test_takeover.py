@@ -141,15 +141,17 @@ class Site:
         violations = self.bank.violations()
         torn = {one.gtrid for one in violations if one.kind == "torn"}
         assert len(torn) >= 40, "the failover has lost commits"
-        others = [str(one) for one in violations if one.gtrid not in torn]
-        assert not others, ("all answers about the other transfers are true", "\n".join(others[:5]))
-        poll(lambda: lost(self.cluster, rm) >= torn, BLOCKADE, f"txctl lost lists all {len(torn)} torn transfers")
-        # The load also has transactions that write in PostgreSQL, but into no ledger.  Nothing shows if they are lost.
+        # The load also has transactions that write in PostgreSQL, but into no ledger.  No ledger shows if they are lost.
         unseen = {gtrid for gtrid, one in self.bank.history.transactions.items() if one.kind == WRITES and rm == "bank_pg"}
+        # If the failover meets the commit of such a transaction, its outcome is mixed, like that of a torn transfer.
+        mixed = {one.gtrid for one in violations if one.kind == "heuristic"} & unseen
+        others = [str(one) for one in violations if one.gtrid not in torn and not (one.kind == "heuristic" and one.gtrid in mixed)]
+        assert not others, "all answers about the other transfers are true:\n" + "\n".join(others[:5])
+        poll(lambda: lost(self.cluster, rm) >= torn | mixed, BLOCKADE, f"txctl lost lists all {len(torn | mixed)} lost commits")
         listed = {name: lost(self.cluster, name) - unseen for name in BANKS}
         assert listed == {name: torn if name == rm else set() for name in BANKS}, \
             f"it lists no others: {(listed[BANKS[0]] | listed[BANKS[1]]) - torn}"
-        print(f"    {len(torn)} transfers are torn, and listed", flush=True)
+        print(f"    {len(torn)} transfers are torn, and listed, as are {len(mixed)} other mixed outcomes", flush=True)
         return torn
 
 
