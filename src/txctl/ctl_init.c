@@ -200,10 +200,10 @@ static void s_print_next (const init_t *self)
     for (unsigned i = 0; i < self->n_machines; i++)
         ctl_print_installation (directory, self->machines[i], i < self->n_replicas);
     printf ("\nThen wait until all databases are up:\n\n"
-            "    export TXCOORD_CONFIG=%s/" FILES_OPERATOR "/client.cfg\n"
+            "    export TXCOORD_CONFIG=%s%s/" FILES_OPERATOR "/client.cfg\n"
             "    txctl status\n\n"
             "Applications get %s/" INIT_APPLICATION ".\n",
-            directory, directory);
+            directory[0] == '/' ? "" : "$PWD/", directory, directory);
 }
 
 void ctl_print_installation (const char *directory, const char *host, bool is_replica)

@@ -41,7 +41,7 @@ install -d -m 0755 $etc
 install -C --backup=numbered -m 0644 keyring client.cfg $etc
 if [ -e txcoord.key ]; then
     install_configuration txcoord
-    [ $# = 0 ] || runuser -u txcoord -- txcoord --config $etc/txcoord.cfg --init
+    [ $# = 0 ] || runuser -u txcoord -- txcoord --config $etc/txcoord.cfg --init --log-level warning
 fi
 if [ -e txagent.key ]; then
     install_configuration txagent

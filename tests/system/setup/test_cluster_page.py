@@ -127,7 +127,7 @@ def test_ten_commands_lead_to_a_commit(site):
     assert not any(re.search(r"[;&|`]|\$\(", command) for command in listed), "each line is one command"
     assert "committed" in site.said[-1]
     for command in listed:
-        assert not command.startswith(("scp", "ssh")) or f"    {command}\n" in site.said[0], "init prints the next commands"
+        assert not command.startswith(("scp", "ssh", "export")) or f"    {command}\n" in site.said[0], "init prints the next commands"
     site.transfer("cluster/application")
 
 
@@ -214,6 +214,20 @@ def test_a_lost_machine_is_replaced(site):
     site.transfer("running_application")
     site.must("ssh root@10.77.0.1 systemctl restart txcoord")
     site.await_health()
+
+
+def test_a_replacement_can_be_repeated_and_keeps_own_settings(site):
+    before = site.members()
+    site.switch_off(1)
+    site.switch_on(1)
+    site.must("printf 'session\\n    max = 777\\n' >>cluster/10.77.0.1/txcoord.cfg")
+    site.must("txctl replace cluster 10.77.0.1 --yes")
+    for command in re.findall(r"^    (.*)$", site.must("txctl replace cluster 10.77.0.1 --yes"), re.MULTILINE):
+        site.must(command)
+    site.await_health()
+    assert site.members() == [*before[1:], max(before) + 2]
+    site.must("ssh root@10.77.0.1 grep 777 /etc/txcoord/txcoord.cfg")
+    site.transfer("cluster/application")
 
 
 def test_a_directory_runs_by_hand_wherever_it_is(site):
