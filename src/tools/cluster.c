@@ -71,7 +71,7 @@ const char *cluster_key_problem (const json_t *status, const errinfo_t *error)
         return error->text;
     size_t index;
     json_t *replica;
-    bool is_any_unheard = error != NULL;
+    bool is_any_unheard = error && !status;
     json_array_foreach (tool_admin_list (status, "replicas"), index, replica)
     {
         if (*tool_admin_text (replica, "error"))

@@ -30,14 +30,18 @@ const crash_set_t agent_crash_points[] = {{"journal.before", s_entries},
 
 /* --- activity ------------------------------------------------------------------------ */
 
-/* True if the message tells its receiver that the branch is rolled back.  The library repeats a statement
- * that is refused with TXC_ENOTREADY, and can repeat one for which the agent has no branch. */
+/* After these refusals, the library can send the statement again, to this agent or to another one. */
+static bool s_may_be_repeated (int code)
+{
+    return code == TXC_ENOTREADY || code == TXC_ENOTA || code == TXC_ENORM || code == TXC_EFOREIGN;
+}
+
+/* True if the message tells its receiver that the branch is rolled back. */
 static bool s_reports_rollback (const msg_t *message)
 {
     switch (message->type) {
     case MSG_EXEC_REPLY:
-        return message->exec_reply.code != TXC_OK && message->exec_reply.code != TXC_ENOTREADY &&
-               message->exec_reply.code != TXC_ENOTA;
+        return message->exec_reply.code != TXC_OK && !s_may_be_repeated (message->exec_reply.code);
     case MSG_BRANCH_ENDED:
         return message->branch_ended.code == TXC_ROLLED_BACK;
     case MSG_VOTE:

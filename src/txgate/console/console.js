@@ -130,17 +130,17 @@ const failed_checks = () => (doctor?.checks || []).filter((one) => one.result ==
 /* Only these checks of doctor can fail without another problem on the overview that says the same. */
 const OWN_CHECKS = ["clocks", "versions", "keys", "log_space", "lost"];
 
-/* Without its key, txgate cannot tell a silent daemon from a dead one.  So it claims nothing else. */
+/* Without its key, txgate cannot tell a silent daemon from a dead one.  So it does not call a replica dead. */
 const key_problem = () => ({
-  bad: true, title: "txgate has no valid monitor key, so it cannot see the cluster", text: `Cause: ${state.key_problem}.`,
+  bad: true, title: `txgate has no valid monitor key, so it cannot see ${state.error ? "the cluster" : "all daemons"}`, text: `Cause: ${state.key_problem}.`,
   hint: "Make a key, add the printed line to the keyring of every machine, and start txgate with TXCOORD_KEY set to the key's file.",
   commands: ["txctl key new monitor txgate"],
 });
 
 function problems() {
-  if (state.key_problem) return [key_problem()];
-  const list = [], { status } = state;
-  const replicas = status.replicas || [], silent = replicas.filter((replica) => !("applied_slot" in replica));
+  const list = state.key_problem ? [key_problem()] : [], { status } = state;
+  if (state.key_problem && state.error) return list;
+  const replicas = status.replicas || [], silent = replicas.filter((replica) => !state.key_problem && !("applied_slot" in replica));
   if (state.error)
     list.push({ bad: true, text: state.error, commands: ["txctl status"],
       title: status.cluster ? "No leader serves the group: no transaction can be decided" : "txgate does not reach the coordinator" });
@@ -318,7 +318,7 @@ function show_cluster() {
     make("h1", { class: kind }, found.length ? plural(found.length, "problem") : accepted.length ? plural(accepted.length, "accepted warning") : "All is well"),
     found.length ? found.map(show_problem) : soft("A leader serves the group, all databases are reached, and nothing is in doubt."),
     accepted.map((one) => soft(`Accepted: ${one.title}. ${one.text}`)),
-    state.activity && !state.key_problem && [
+    state.activity && [
       show_plots(),
       make("div", { class: "card tiles" }, tile(status.sessions, status.sessions === 1 ? "session" : "sessions"), tile(known(state.open.length), "open", "transactions"),
         tile(known(state.transactions.length), "ending", "transactions"), tile(known(count_in_doubt()), "in doubt", "doubt"),
@@ -535,12 +535,12 @@ function show_transaction(gtrid) {
     doubt.length > 0 && show_problem(doubt_problem(gtrid, doubt)),
     branches.length > 0 && [make("h2", {}, "Timeline"), timeline(branches, running)],
     branches.length > 0 && [make("h2", {}, "Branches"), table(branches, [
-      ["database", (branch) => branch.rm], ["state", (branch) => badge(branch.state)], ["for", (branch) => duration(branch.waits_ms), "number"],
+      ["database", (branch) => database(branch.rm), "word"], ["state", (branch) => badge(branch.state)], ["for", (branch) => duration(branch.waits_ms), "number"],
       ["statements", (branch) => String(branch.statements ?? ""), "number"], ["session", (branch) => String(branch.session || ""), "number"], ["waits for", (branch) => branch.error || branch.waits]], "")],
     !branches.length && known && known.branches.length > 0 && [make("h2", {}, "Branches"), table(known.branches, [
-      ["database", (branch) => branch.rm], ["state", (branch) => badge(branch.state)], ["heuristic", (branch) => branch.heur]], "")],
+      ["database", (branch) => database(branch.rm), "word"], ["state", (branch) => badge(branch.state)], ["heuristic", (branch) => branch.heur]], "")],
     blocked.length > 0 && [make("h2", {}, "Others wait for its locks"), table(blocked, [
-      ["database", (wait) => wait.rm], ["for", (wait) => duration(wait.waits_ms), "number"],
+      ["database", (wait) => database(wait.rm), "word"], ["for", (wait) => duration(wait.waits_ms), "number"],
       ["waits", (wait) => [wait.waiter && link(wait.waiter), " ", wait.client, " ", wait.waiter_is]]], "")],
     command(`txctl show ${gtrid}`),
   ];
@@ -635,7 +635,7 @@ function address() {
 /* Without a leader, the lists of running transactions are empty only because nobody could be asked.
  * A text from the address becomes part of a command only if it is an id, which show_search checks. */
 function page_content(name, text) {
-  if (state.key_problem || (state.error && (name === "transactions" || name === "waits")))
+  if (state.error && (state.key_problem || name === "transactions" || name === "waits"))
     return [make("h1", { class: "bad" }, "The state is not known"), problems().slice(0, 1).map(show_problem)];
   return text ? show_search(text) : PAGES.get(name)();
 }

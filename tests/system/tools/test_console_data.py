@@ -158,3 +158,23 @@ def test_a_txgate_without_a_key_beside_a_follower_does_not_claim_that_nobody_lea
     local = Gate(cluster, "--local-console", name="local", keys=gate).start()
     poll(lambda: "the cluster uses keys" in state(local).get("key_problem", ""), 60, "the console names the key")
     local.kill()
+
+
+def test_a_single_coordinator_counts_again_from_its_log_after_a_crash():
+    """A commit whose condition fails has a Commit record, but is a rollback."""
+    with Cluster(agents=(), settings={"lease": "60s"}) as single:
+        single.start_daemons()
+        single.group.leader()
+        gate = Gate(single, "--local-console").start()
+        since = next_step(gate)
+        with txcoord.Client(single.endpoint) as client:
+            for _ in range(3):
+                with client.begin() as tx:
+                    tx.put_node("/setting", b"1")
+            with pytest.raises(txcoord.Conflict), client.begin() as failed:
+                failed.put_node("/setting", b"2", expected=txcoord.NO_NODE)
+        single.group.kill(1)
+        single.group.start(1)
+        await_total(gate, "commits", since, 3)
+        await_total(gate, "rollbacks", since, 1)
+        assert [one["gtrid"] for one in poll(lambda: state(gate)["rollbacks"], 60, "one is listed")] == [failed.gtrid]
