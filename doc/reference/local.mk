@@ -58,7 +58,7 @@ $(TXC_TX_GUARD_LINKS): PAGE = txc_tx_guard
 $(MAN_LINKS):
 	$(AM_V_GEN)$(MKDIR_P) doc/man/links && echo '.so man3/$(PAGE).3' >$@
 
-# The API reference, from the public headers: doc/api/html in the build folder.
+# The API reference, from the public headers: doc/api/html in the build directory.
 EXTRA_DIST += doc/reference/doxygen.cfg doc/reference/mainpage.md doc/reference/filter.awk
 .PHONY: doc
 doc:
