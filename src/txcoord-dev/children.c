@@ -111,7 +111,8 @@ void children_read_logs (bool prints)
     char line[LINE_SIZE];
     for (size_t i = 0; i < s_n_daemons; i++)
         while (s_read_line (&s_daemons[i], line))
-            if (prints && (strstr (line, " warning: ") || strstr (line, " error: ")))
+            if (prints && (strstr (line, " warning: ") || strstr (line, " error: ") ||
+                           strstr (line, " info: serving ")))
                 fputs (line, stderr);
 }
 

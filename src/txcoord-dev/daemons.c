@@ -184,16 +184,18 @@ void daemons_start (instance_t *self)
 
 /* --- txctl doctor --------------------------------------------------------------------------- */
 
-void daemons_examine (const instance_t *self)
+bool daemons_examine (const instance_t *self)
 {
     const char *argv[] = {s_program ("txctl"), "--coordinator", self->endpoint, "--json", "doctor", NULL};
     json_t *report = children_ask (argv), *check;
     size_t index, n_problems = 0;
+    bool has_failed = false;
     json_array_foreach (tool_admin_list (report, "checks"), index, check)
     {
         const char *result = tool_admin_text (check, "result");
         if (strcmp (result, "warning") != 0 && strcmp (result, "failed") != 0)
             continue;
+        has_failed |= strcmp (result, "failed") == 0;
         printf ("%s%s: %s: %s\n", n_problems++ ? "" : "\n", result, tool_admin_text (check, "subject"),
                 tool_admin_text (check, "text"));
         printf ("  consequence: %s\n  remedy: %s\n", tool_admin_text (check, "consequence"),
@@ -204,4 +206,5 @@ void daemons_examine (const instance_t *self)
     else if (n_problems == 0)
         puts ("\ntxctl doctor has found no problem.");
     json_decref (report);
+    return !has_failed;
 }

@@ -334,6 +334,10 @@ static void s_inspect (instance_t *self, database_t *database)
                       database->name, database->name, database->name);
     directory_load_logins (self, database);
     run_t run = s_run_setup (self, database, true);
+    for (const database_t *other = self->databases; other < database; other++)
+        if (strcmp (database_describe (other), database_describe (database)) == 0)
+            dev_fail (DEV_USAGE, "%s and %s are the same database: give each database only once", other->name,
+                      database->name);
     database_t earlier = {0};
     bool is_known = s_recall (self, database->name, &earlier);
     const char *place = database_describe (database),
@@ -395,6 +399,8 @@ void databases_prepare (instance_t *self)
 {
     if (mkdirat (self->directory_fd, "databases", 0700) != 0 && errno != EEXIST)
         dev_fail (DEV_FAILED, "cannot create %s/databases: %s", self->shown, strerror (errno));
+    if (self->n_databases > 0)
+        puts ("Connecting to the databases ...");
     for (size_t i = 0; i < self->n_databases; i++)
         s_inspect (self, &self->databases[i]);
     if (s_print_plan (self) && !self->yes)

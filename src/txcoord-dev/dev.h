@@ -84,7 +84,7 @@ void directory_configure (const instance_t *self);
 
 bool directory_is_deleted (const instance_t *self);
 
-/* Removes the directory of the sockets, if that lies elsewhere.  The daemons must have ended. */
+/* Removes the sockets, and their directory if that lies elsewhere.  The daemons must have ended. */
 void directory_close (const instance_t *self);
 
 /* --- databases.c --- */
@@ -116,7 +116,8 @@ json_t *children_ask (const char *const *argv);
 /* Waits for a moment.  Ends the program if a signal asks for that, or if a daemon has ended. */
 void children_watch (void);
 
-/* Prints the warnings and errors that the daemons have logged since the last call, or only skips them. */
+/* Prints what the daemons have logged since the last call, or only skips it: warnings, errors, and changes of
+ * the number of databases in service. */
 void children_read_logs (bool prints);
 
 /* Stops the daemons, and waits until they have ended. */
@@ -130,13 +131,14 @@ void daemons_find (instance_t *self);
 /* Starts the daemons, and waits until they serve the databases. */
 void daemons_start (instance_t *self);
 
-/* Prints the checks of txctl doctor that did not pass. */
-void daemons_examine (const instance_t *self);
+/* Prints the checks of txctl doctor that did not pass.  False if one has failed, and is not only a warning.
+ */
+bool daemons_examine (const instance_t *self);
 
 /* --- welcome.c --- */
 
 /* Says how to reach the daemons, with an example. */
-void welcome_print (const instance_t *self);
+void welcome_print (const instance_t *self, bool is_healthy);
 
 /* Says how to get databases. */
 void welcome_without_databases (void);

@@ -215,11 +215,8 @@ bool directory_is_deleted (const instance_t *self)
     return fstat (self->daemons_fd, &status) != 0 || status.st_nlink == 0;
 }
 
-/* The sockets of a deleted directory may already belong to the next instance. */
 void directory_close (const instance_t *self)
 {
-    if (directory_is_deleted (self))
-        return;
     unlink (self->endpoint + strlen ("ipc://"));
     unlink (self->agent_endpoint + strlen ("ipc://"));
     if (!s_can_hold_sockets (self->directory))

@@ -57,9 +57,13 @@ static void s_read_command_line (instance_t *self, int argc, char **argv)
     }
 }
 
+/* A daemon can notice the deletion first, and die of it.  So every way to end comes here. */
 static void s_close (void)
 {
-    directory_close (&s_instance);
+    if (directory_is_deleted (&s_instance))
+        dev_say ("stopped, because %s was deleted with the log of the decisions", s_instance.shown);
+    else
+        directory_close (&s_instance);
 }
 
 int main (int argc, char **argv)
@@ -82,12 +86,13 @@ int main (int argc, char **argv)
     }
     directory_configure (self);
     daemons_start (self);
-    daemons_examine (self);
+    bool is_healthy = daemons_examine (self);
     children_read_logs (false); /* the checks have just reported what is still wrong */
-    welcome_print (self);
+    welcome_print (self, is_healthy);
     while (!directory_is_deleted (self)) {
         children_watch();
         children_read_logs (true);
     }
-    dev_fail (DEV_FAILED, "%s was deleted, so no new decision could be recovered; stopping", self->shown);
+    children_stop();
+    return DEV_FAILED;
 }

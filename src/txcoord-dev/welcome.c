@@ -16,14 +16,14 @@ static bool s_is_in_example (const instance_t *self, size_t i)
     return i < self->n_databases && (self->databases[i].url || !self->databases[0].url);
 }
 
-/* A release has a wheel in its directory python. */
+/* Returns the end of the command for pip.  Only a release has a wheel, in its directory python. */
 static const char *s_python_package (void)
 {
     glob_t wheels = {0};
     char *directory = program_neighbour ("../python");
     bool has_wheel = directory && glob (text_of ("%s/txcoord-*.whl", directory), 0, NULL, &wheels) == 0;
-    const char *package =
-        has_wheel ? text_for_shell (text_of ("%s", wheels.gl_pathv[0])) : "txcoord (doc/python.md)";
+    const char *package = has_wheel ? text_for_shell (text_of ("%s", wheels.gl_pathv[0]))
+                                    : "   # and txcoord: see doc/python.md";
     globfree (&wheels);
     free (directory);
     return package;
@@ -40,7 +40,7 @@ static void s_print_packages (const instance_t *self)
         if (!strstr (text_of ("%s ", packages), text_of (" %s ", package)))
             packages = text_of ("%s %s", packages, package);
     }
-    printf ("  Python     needs %s %s\n\n", packages, s_python_package());
+    printf ("  Python     pip install %s %s\n\n", packages, s_python_package());
 }
 
 static void s_print_databases (const instance_t *self)
@@ -54,8 +54,8 @@ static void s_print_databases (const instance_t *self)
     }
 }
 
-/* Python's prompt needs the empty line that ends the block.  No path has a quote or a backslash, because
- * directory_open refuses them. */
+/* Python's prompt needs the empty line that ends the block.  No path has a double quote or a backslash,
+ * because directory_open refuses them. */
 static void s_print_example (const instance_t *self)
 {
     printf ("Paste this into Python. It runs one transaction in all databases:\n\n"
@@ -79,9 +79,10 @@ static void s_print_example (const instance_t *self)
         self->endpoint);
 }
 
-void welcome_print (const instance_t *self)
+void welcome_print (const instance_t *self, bool is_healthy)
 {
-    printf ("\ntxcoord is ready.\n\n");
+    printf ("\n%s\n\n",
+            is_healthy ? "txcoord is ready." : "txcoord runs, but a check has failed: see above.");
     s_print_databases (self);
     printf ("  Endpoint   %s\n", self->endpoint);
     if (self->port)

@@ -80,6 +80,9 @@ class Dev:
         return self
 
     def __exit__(self, *unused):
+        self.child.terminate()  # a kill can leave the directory of the sockets behind
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.child.wait(60)
         self.kill()
         print(self.said())  # pytest shows this after a failure
         self.output.close()

@@ -196,7 +196,7 @@ def test_branches_of_a_deleted_directory_are_reported_and_can_be_ended(servers, 
         assert done.returncode == 0, done
     poll(lambda: servers.prepared() == (0, 0), 60, f"the branches end after\n{advice}")
 
-    shutil.rmtree(tmp_path / ".txcoord")
+    shutil.rmtree(tmp_path / ".txcoord", ignore_errors=True)  # the daemons may create files meanwhile
     assert "was deleted" in refusal(dev)
     assert dev.has_left_nothing()
 
@@ -210,7 +210,7 @@ def test_a_database_that_was_created_again_or_is_gone(servers, start, tmp_path):
         assert dev.stop() == 0
         servers.pg("DROP DATABASE scratch WITH (FORCE)")
     dev = start("--yes", servers.my_url).ready()
-    assert "failed: scratch" in dev.said()
+    assert "failed: scratch" in dev.said() and "is ready" not in dev.said()
     assert paste_example(dev) == ["billing"]
     assert dev.stop() == 0
     os.remove(tmp_path / dev.field(r"to forget it, delete (\S+json)"))
@@ -225,6 +225,8 @@ def test_urls_as_people_write_them_in_a_deep_directory_with_a_busy_port(servers,
     servers.my("CREATE DATABASE shop")
     assert "different names" in refusal(start("--yes", servers.pg_url, servers.my_url.replace("/billing", "/shop")), 2)
 
+    assert "same database" in refusal(start("--yes", servers.pg_url, f"again={servers.pg_url}"), 2)
+
     passfile = tmp_path / "pgpass"
     passfile.touch(0o600)
     passfile.write_text(f"*:*:*:*:{PASSWORD}\n")
@@ -236,12 +238,13 @@ def test_urls_as_people_write_them_in_a_deep_directory_with_a_busy_port(servers,
             "shop": f"mysql+pymysql://{my}localhost:{servers.my_port}/shop?charset=utf8mb4",
             "my_socket": f"my_socket=mariadb://root@localhost/billing?unix_socket={servers.mariadb.socket}"}
     with socket.socket() as holder:
-        with contextlib.suppress(OSError):  # another process has the port, or has just had it
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        with contextlib.suppress(OSError):  # another process has the port
             holder.bind(("127.0.0.1", 7480))
             holder.listen()
         dev = start("--yes", "--directory", "it's a, " + "long" * 30, *urls.values(),
                     env=os.environ | {"PGPASSFILE": str(passfile), "PGPORT": "1"}).ready()
-        assert holder.getsockname()[1] != int(dev.field(r"Console +http://127.0.0.1:(\d+)"))
+        assert not holder.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN) or ":7480/" not in dev.said()
     assert paste_example(dev) == list(urls)
     sockets = Path(dev.endpoint.removeprefix("ipc://")).parent
     assert sockets.stat().st_mode & 0o077 == 0
