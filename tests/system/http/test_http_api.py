@@ -1,8 +1,4 @@
-#!/usr/bin/python3
-"""Transactions over HTTP.  Each answer is checked against openapi.json.
-
-usage: tests/system/http/test_http_api.py [PATTERN]   from the build folder
-"""
+"""Transactions over HTTP.  Each answer is checked against openapi.json."""
 import concurrent.futures
 import contextlib
 import http.client
@@ -14,18 +10,16 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 
 import jsonschema
 import psycopg2
 import pymysql
+import pytest
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import poll  # noqa: E402
-from databases import MYSQLD, free_port  # noqa: E402
-from shop import TOP, Answer, Gate, Proxy, Shop, read, send  # noqa: E402
+from cases import TOP, balances
+from cluster import poll
+from databases import MYSQLD, free_port
+from shop import Answer, Gate, Proxy, Shop, read, send
 
 MAX_TRANSACTIONS = 8
 OPENAPI = json.loads(read(TOP, "src/txgate/openapi.json"))
@@ -44,7 +38,7 @@ def json_schema(schema):
 
 def conforms(value, schema):
     errors = list(jsonschema.Draft4Validator(json_schema(schema | {"components": OPENAPI["components"]})).iter_errors(value))
-    check(f"{value} is as openapi.json says", not errors, errors[:1])
+    assert not errors, f"{value} is as openapi.json says: {errors[:1]}"
 
 
 def request(gate, method, path, body=None, **headers):
@@ -52,7 +46,8 @@ def request(gate, method, path, body=None, **headers):
         name.replace("_", "-"): value for name, value in headers.items()}
     answer = send(gate.port, method, path, body, headers)
     if answer.status >= 400:
-        check("a problem", answer.headers["Content-Type"] == "application/problem+json" and answer.body["status"] == answer.status)
+        assert answer.headers["Content-Type"] == "application/problem+json" and answer.body["status"] == answer.status, \
+            "a problem"
         conforms(answer.body, {"$ref": "#/components/schemas/Problem"})
         return answer
     operation, = (item[method.lower()] for pattern, item in OPENAPI["paths"].items()
@@ -60,19 +55,19 @@ def request(gate, method, path, body=None, **headers):
     if body is not None:
         conforms(body, operation["requestBody"]["content"]["application/json"]["schema"])
     for kind, content in operation["responses"][str(answer.status)].get("content", {}).items():
-        check("its type", answer.headers["Content-Type"] == kind)
+        assert answer.headers["Content-Type"] == kind, "its type"
         conforms(answer.body, content["schema"])
     return answer
 
 
 def ok(answer):
-    check("it succeeds", answer.status < 300, answer.body)
+    assert answer.status < 300, f"it succeeds: {answer.body}"
     return answer.body
 
 
 def refused(answer, status, retry="no", **more):
     expected = {"status": status, "retry": retry} | more
-    check(f"refused with {expected}", answer.status == status and expected.items() <= answer.body.items(), answer.body)
+    assert answer.status == status and expected.items() <= answer.body.items(), f"refused with {expected}: {answer.body}"
 
 
 class Tx:
@@ -113,44 +108,53 @@ def moves(shop, account, amount):
     before = balances(shop, account)
     yield
     poll(lambda: shop.prepared() == 0, 30, "nothing is in doubt")
-    check(f"{amount} moved", balances(shop, account) == (before[0] - amount, before[1] + amount), (before, balances(shop, account)))
+    assert balances(shop, account) == (before[0] - amount, before[1] + amount), \
+        f"{amount} moved: {(before, balances(shop, account))}"
 
 
 def waiting(shop):
     return int(shop.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' OR wait_event = 'PgSleep'"))
 
 
+@pytest.fixture(scope="module")
+def shop():
+    with Shop() as shop:
+        shop.start("--max-transactions", str(MAX_TRANSACTIONS), "--host", "gate.example", "--local-console")
+        yield shop
+
+
 # --- statements and ends
 
 
-def the_description_is_valid_openapi(shop):
-    check("it is served without a key", send(shop.gate.port, "GET", "/v1/openapi.json").body == OPENAPI)
+def test_the_description_is_valid_openapi(shop):
+    assert send(shop.gate.port, "GET", "/v1/openapi.json").body == OPENAPI, "it is served without a key"
     jsonschema.validate(OPENAPI, json.loads(read("/usr/share/openapi-specification/schemas/v3.0/schema.json")))
 
 
-def it_commits_and_rolls_back_in_each_mode(shop):
+def test_it_commits_and_rolls_back_in_each_mode(shop):
     for mode in ("2pc", "3pc", "paxos"):
         with moves(shop, 1, 5):
             tx = Tx(shop.gate, mode=mode, name="transfer", isolation="serializable").transfer(1)
-            check("active", tx.state() == "active")
-            check("committed", ok(tx.commit(statements=2))["state"] == tx.state() == "committed")
+            assert tx.state() == "active", "active"
+            assert ok(tx.commit(statements=2))["state"] == tx.state() == "committed", "committed"
             refused(tx.rollback(), 409)
             refused(tx.sql("bank_pg", "SELECT 1"), 409)
             tx = Tx(shop.gate, mode=mode).transfer(1)
-            check("rolled back, twice", tx.rollback().status == tx.rollback().status == 204 and tx.state() == "rolled_back")
+            assert tx.rollback().status == tx.rollback().status == 204 and tx.state() == "rolled_back", "rolled back, twice"
             refused(tx.commit(), 409, state="rolled_back")
     ok(Tx(shop.gate).commit())
 
 
-def values_are_exact(shop):
+def test_values_are_exact(shop):
     params = [2**63 - 1, {"decimal": "12345678901234567890.10"}, {"bytes": "00ff5c"}, "ü'\\", None, {"date": "2024-02-29"}]
     expected = [str(2**63 - 1), "12345678901234567890.10", "00ff5c", "ü'\\", None, "2024-02-29"]
     tx = Tx(shop.gate)
     result = ok(tx.sql("bank_pg", "SELECT $1, $2, $3, $4::text, $5::text, $6, $7", *params, True))
-    check("PostgreSQL", result["rows"] == [expected + [True]], result)
-    check("types", [one["type"] for one in result["columns"]] == "integer decimal bytes text text date boolean".split(), result)
+    assert result["rows"] == [expected + [True]], f"PostgreSQL: {result}"
+    assert [one["type"] for one in result["columns"]] == "integer decimal bytes text text date boolean".split(), \
+        f"types: {result}"
     result = ok(tx.sql("bank_my", "SELECT ?, ?, ?, ?, ?, ?, ROUND(3.50 * ?, 2)", *params, {"decimal": "0.19"}))
-    check("MariaDB", result["rows"] == [expected + ["0.67"]], result)
+    assert result["rows"] == [expected + ["0.67"]], f"MariaDB: {result}"
     ok(tx.commit())
 
 
@@ -161,7 +165,7 @@ def begun_transfer(gate):
     return tx
 
 
-def a_refused_request_rolls_back(shop):
+def test_a_refused_request_rolls_back(shop):
     statement, second = {"rm": "bank_my", "sql": "SELECT ?", "params": [1]}, "/statements/2"
     bodies = (b"{", b"[]", b"\xff", b'{"rm": "bank_pg", "rm": "bank_my", "sql": ""}', b"[" * 90000, {"rm": "bank_pg"},
               statement | {"parms": []}, statement | {"sql": "SELECT 1\0"},
@@ -186,13 +190,13 @@ def a_refused_request_rolls_back(shop):
         for status, method, path, body, headers in wrong:
             tx = begun_transfer(shop.gate)
             answer, commit = request(shop.gate, method, tx.path + path, body, **headers), tx.commit()
-            check(f"no commit after {method} {path} {headers} has got {answer.body}", commit.status == 409, commit.body)
+            assert commit.status == 409, f"no commit after {method} {path} {headers} has got {answer.body}: {commit.body}"
             refused(answer, status, state="rolled_back")
             refused(commit, 409, state="rolled_back")
-            check("the commit says why", answer.body["detail"][:100] in commit.body["detail"], commit.body)
+            assert answer.body["detail"][:100] in commit.body["detail"], f"the commit says why: {commit.body}"
 
 
-def a_refused_request_without_work_changes_nothing(shop):
+def test_a_refused_request_without_work_changes_nothing(shop):
     with moves(shop, 1, 5):
         tx = Tx(shop.gate).transfer(1)
         refused(request(shop.gate, "GET", tx.path, Host="other.example"), 421)
@@ -203,7 +207,7 @@ def a_refused_request_without_work_changes_nothing(shop):
         ok(tx.commit())
 
 
-def a_request_that_is_not_repeated_stops_the_commit(shop):
+def test_a_request_that_is_not_repeated_stops_the_commit(shop):
     """The body of the request never arrives.  "100 Continue" shows that txgate has read its headers."""
     for path, body in (("/statements/2", {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}),
                        ("/connections/bank_my", None)):
@@ -212,7 +216,7 @@ def a_request_that_is_not_repeated_stops_the_commit(shop):
                 tx = begun_transfer(shop.gate)
                 peer.sendall(f"PUT {tx.path}{path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {shop.gate.key}\r\n"
                              "Content-Length: 99\r\nExpect: 100-continue\r\n\r\n".encode())
-                check("txgate waits for the body", b" 100 " in peer.recv(100))
+                assert b" 100 " in peer.recv(100), "txgate waits for the body"
                 if repeats:
                     ok(request(shop.gate, "PUT", tx.path + path, body))
                     ok(tx.commit())
@@ -220,11 +224,27 @@ def a_request_that_is_not_repeated_stops_the_commit(shop):
                     refused(tx.commit(), 409, "transaction", state="rolled_back")
 
 
-def a_repeated_commit_tells_of_a_hold_that_has_lapsed(shop):
+def test_a_commit_without_writes_is_known_as_committed(shop):
+    """The txgate that has committed them is gone, so the answers come from the coordinator's log."""
+    gate, committed = Gate(shop, name="brief", keys=shop.gate).start(), []
+    for mode in ("2pc", "3pc", "paxos"):
+        for rms in ((), ("bank_pg",), ("bank_pg", "bank_my")):
+            committed.append(Tx(gate, mode=mode))
+            for rm in rms:
+                ok(committed[-1].sql(rm, "SELECT 1"))
+            ok(committed[-1].commit())
+    assert shop.processes["brief"].stop() == 0, "it stops"
+    for tx in committed:
+        tx.gate = shop.gate
+    states = [tx.state() for tx in committed]
+    assert set(states) == {"committed"}, f"all are committed: {states}"
+
+
+def test_a_repeated_commit_tells_of_a_hold_that_has_lapsed(shop):
     shop.proxy.hook = lambda verb, *_: Proxy.LOST if verb == "confirm" else None
     tx = Tx(shop.gate).transfer(4)
     ok(tx.put({"rm": "payment", "call": "refund", "body": {"card": 1, "amount": "1.00"}}))
-    check("pending", "payment" in ok(tx.commit())["pending"])
+    assert "payment" in ok(tx.commit())["pending"], "pending"
     shop.payment.sql("UPDATE txcoord_service SET state = 'cancelled' WHERE state = 'tried'")
     shop.proxy.reset()
     poll(lambda: tx.state() == "mixed", 30, "it is mixed")
@@ -232,7 +252,7 @@ def a_repeated_commit_tells_of_a_hold_that_has_lapsed(shop):
     refused(poll(lambda: (answer := tx.commit()).status != 200 and answer, 30, "the commit tells it"), 500, state="mixed")
 
 
-def an_error_says_what_the_database_said_and_rolls_back(shop):
+def test_an_error_says_what_the_database_said_and_rolls_back(shop):
     with moves(shop, 1, 0):
         tx = Tx(shop.gate).transfer(1)
         refused(tx.sql("bank_my", "INSERT INTO acct VALUES (2, 0)"), 409, state="rolled_back", rm="bank_my", sqlstate="23000", number=1062)
@@ -242,26 +262,26 @@ def an_error_says_what_the_database_said_and_rolls_back(shop):
         refused(Tx(shop.gate).transfer(1).commit(statements=3), 409, "transaction", state="rolled_back")
 
 
-def a_repeated_request_has_its_effect_once(shop):
+def test_a_repeated_request_has_its_effect_once(shop):
     with moves(shop, 1, 5):
         tx = Tx(shop.gate)
         for number, body in enumerate(({"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"},
                                        {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}), 1):
             answers = list(threads.map(lambda _: request(shop.gate, "PUT", f"{tx.path}/statements/{number}", body), range(6)))
-            check("each is answered, or told to ask again", {(one.status, one.body.get("retry")) for one in answers} -
-                  {(504, "request")} == {(200, None)}, answers)
-        check("committed, twice", ok(tx.commit()) == ok(tx.commit()))
+            assert ({(one.status, one.body.get("retry")) for one in answers} -
+                    {(504, "request")} == {(200, None)}), f"each is answered, or told to ask again: {answers}"
+        assert ok(tx.commit()) == ok(tx.commit()), "committed, twice"
 
 
-def a_rollback_cancels_a_statement(shop):
+def test_a_rollback_cancels_a_statement(shop):
     tx = Tx(shop.gate)
     sleeping = threads.submit(tx.sql, "bank_pg", "SELECT pg_sleep(100)")
     poll(lambda: waiting(shop), 30, "it runs")
     ok(tx.rollback())
-    check("it has failed", sleeping.result().body["state"] == "rolled_back")
+    assert sleeping.result().body["state"] == "rolled_back", "it has failed"
 
 
-def silence_rolls_back_but_a_long_statement_does_not(shop):
+def test_silence_rolls_back_but_a_long_statement_does_not(shop):
     with moves(shop, 1, 5), moves(shop, 2, 0):
         silent, long = Tx(shop.gate).transfer(2), Tx(shop.gate).transfer(1)
         ok(long.sql("bank_pg", "SELECT pg_sleep(11)"))
@@ -271,13 +291,46 @@ def silence_rolls_back_but_a_long_statement_does_not(shop):
         refused(silent.commit(), 409, "transaction", state="rolled_back")
 
 
-def asking_does_not_prolong_the_time_out(shop):
+def test_any_txgate_knows_how_it_ended(shop):
+    """Also a transaction with one database, whose commit would otherwise leave no record."""
+    first = Gate(shop, name="first", keys=shop.gate).start()
+    with moves(shop, 1, 5), moves(shop, 2, 0):
+        both, one, open_ = Tx(first).transfer(1), Tx(first), Tx(first).transfer(2)
+        ok(one.sql("bank_pg", "UPDATE acct SET bal = bal + 1 WHERE id = 3"))
+        ok(both.commit()), ok(one.commit())
+        refused(request(shop.gate, "PUT", f"{open_.path}/statements/3", {"rm": "bank_pg", "sql": "SELECT 1"}), 504, "request")
+        first.kill()
+        both.gate = one.gate = open_.gate = shop.gate
+        assert ok(both.commit())["state"] == ok(one.commit())["state"] == one.state() == "committed", "committed"
+        poll(lambda: open_.commit().status != 504, 30, "the session of the dead txgate ends")
+        refused(open_.commit(), 409, "transaction", state="rolled_back")
+
+
+def test_overload_refuses_only_begin(shop):
+    """Seven transactions wait for the first one's row, and 600 connections are idle."""
+    with moves(shop, 1, 5 * MAX_TRANSACTIONS), contextlib.ExitStack() as idle:
+        holder = Tx(shop.gate).transfer(1)
+        others = [threads.submit(lambda: ok(Tx(shop.gate).transfer(1).commit())) for _ in range(MAX_TRANSACTIONS - 1)]
+        poll(lambda: waiting(shop) == len(others), 30, "all wait")
+        for _ in range(600):
+            idle.enter_context(socket.create_connection(("127.0.0.1", shop.gate.port)))
+        answer = request(shop.gate, "POST", "/v1/transactions", {})
+        refused(answer, 503, "request", code="TXC_EOVERLOAD")
+        assert (answer.headers["Retry-After"], answer.headers["Connection"]) == ("1", "close"), "it says when, and closes"
+        ok(holder.sql("bank_my", "SELECT 1"))
+        ok(holder.commit())
+        for one in others:
+            one.result()
+    assert b'txgate_requests_total{status="503"} 1\n' in send(shop.gate.port, "GET", "/metrics").body, "counted"
+
+
+def test_asking_does_not_prolong_the_time_out(shop):
     tx = Tx(shop.gate, timeout=1)
     poll(lambda: tx.state() == "rolled_back", 30, "it is rolled back")
     refused(tx.commit(), 409, "transaction")
 
 
-def a_slow_rollback_does_not_delay_that_of_others(shop):
+def test_a_slow_rollback_does_not_delay_that_of_others(shop):
     """The service answers no cancel.  One after the other, each of these rollbacks would take five seconds."""
     gate = Gate(shop, name="sweeps", keys=shop.gate).start()
     shop.proxy.hook = lambda verb, *_: Proxy.LOST if verb == "cancel" else None
@@ -289,74 +342,10 @@ def a_slow_rollback_does_not_delay_that_of_others(shop):
         Tx(gate, timeout=300).transfer(2)
         shop.postgres.psql("-c", "SET lock_timeout = '40s'; UPDATE acct SET bal = bal WHERE id = 2")
     shop.proxy.reset()
-    check("it stops", shop.processes["sweeps"].stop(60) == 0)
+    assert shop.processes["sweeps"].stop(60) == 0, "it stops"
 
 
-def an_outcome_that_is_not_known_is_asked_for_again(shop):
-    with moves(shop, 1, 5):
-        tx = Tx(shop.gate).transfer(1)
-        shop.group.process(1).signal(signal.SIGSTOP)
-        try:
-            refused(tx.commit(), 504, "request")
-            refused(tx.rollback(), 409)
-        finally:
-            shop.group.process(1).signal(signal.SIGCONT)
-        if poll(lambda: (status := tx.commit().status) != 504 and status, 60, "it ends") != 200:  # the session's lease was over
-            refused(tx.commit(), 409, "transaction", state="rolled_back")
-            shop.wait_ready()
-            ok(Tx(shop.gate).transfer(1).commit())
-
-
-def any_txgate_knows_how_it_ended(shop):
-    """Also a transaction with one database, whose commit would otherwise leave no record."""
-    first = Gate(shop, name="first", keys=shop.gate).start()
-    with moves(shop, 1, 5), moves(shop, 2, 0):
-        both, one, open_ = Tx(first).transfer(1), Tx(first), Tx(first).transfer(2)
-        ok(one.sql("bank_pg", "UPDATE acct SET bal = bal + 1 WHERE id = 3"))
-        ok(both.commit()), ok(one.commit())
-        refused(request(shop.gate, "PUT", f"{open_.path}/statements/3", {"rm": "bank_pg", "sql": "SELECT 1"}), 504, "request")
-        first.kill()
-        both.gate = one.gate = open_.gate = shop.gate
-        check("committed", ok(both.commit())["state"] == ok(one.commit())["state"] == one.state() == "committed")
-        poll(lambda: open_.commit().status != 504, 30, "the session of the dead txgate ends")
-        refused(open_.commit(), 409, "transaction", state="rolled_back")
-
-
-def a_commit_without_writes_is_known_as_committed(shop):
-    """The txgate that has committed them is gone, so the answers come from the coordinator's log."""
-    gate, committed = Gate(shop, name="brief", keys=shop.gate).start(), []
-    for mode in ("2pc", "3pc", "paxos"):
-        for rms in ((), ("bank_pg",), ("bank_pg", "bank_my")):
-            committed.append(Tx(gate, mode=mode))
-            for rm in rms:
-                ok(committed[-1].sql(rm, "SELECT 1"))
-            ok(committed[-1].commit())
-    check("it stops", shop.processes["brief"].stop() == 0)
-    for tx in committed:
-        tx.gate = shop.gate
-    states = [tx.state() for tx in committed]
-    check("all are committed", set(states) == {"committed"}, states)
-
-
-def overload_refuses_only_begin(shop):
-    """Seven transactions wait for the first one's row, and 600 connections are idle."""
-    with moves(shop, 1, 5 * MAX_TRANSACTIONS), contextlib.ExitStack() as idle:
-        holder = Tx(shop.gate).transfer(1)
-        others = [threads.submit(lambda: ok(Tx(shop.gate).transfer(1).commit())) for _ in range(MAX_TRANSACTIONS - 1)]
-        poll(lambda: waiting(shop) == len(others), 30, "all wait")
-        for _ in range(600):
-            idle.enter_context(socket.create_connection(("127.0.0.1", shop.gate.port)))
-        answer = request(shop.gate, "POST", "/v1/transactions", {})
-        refused(answer, 503, "request", code="TXC_EOVERLOAD")
-        check("it says when, and closes", (answer.headers["Retry-After"], answer.headers["Connection"]) == ("1", "close"))
-        ok(holder.sql("bank_my", "SELECT 1"))
-        ok(holder.commit())
-        for one in others:
-            one.result()
-    check("counted", b'txgate_requests_total{status="503"} 1\n' in send(shop.gate.port, "GET", "/metrics").body)
-
-
-def slow_programs_do_not_get_past_the_limit(shop):
+def test_slow_programs_do_not_get_past_the_limit(shop):
     """A transaction without work gives its place up, since the answer to begin may be lost."""
     def begin():
         answer = request(shop.gate, "POST", "/v1/transactions", {})
@@ -364,12 +353,12 @@ def slow_programs_do_not_get_past_the_limit(shop):
 
     paths = [poll(begin, 30, "there is room") for _ in range(2 * MAX_TRANSACTIONS)]
     answers = [request(shop.gate, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "SELECT 1"}) for path in paths]
-    check("no more than the limit work", [one.status for one in answers].count(200) <= MAX_TRANSACTIONS)
+    assert [one.status for one in answers].count(200) <= MAX_TRANSACTIONS, "no more than the limit work"
     for path in paths:
         ok(request(shop.gate, "DELETE", path))
 
 
-def peers_without_a_key_stop_nobody(shop):
+def test_peers_without_a_key_stop_nobody(shop):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     for text in (b"GET / HTTP/1.1\r\nX: ", b"GET /api/transactions/1 HTTP/1.1\r\nHost: localhost\r\n\r\n"):
         with moves(shop, 1, 5), contextlib.ExitStack() as peers:
@@ -379,34 +368,21 @@ def peers_without_a_key_stop_nobody(shop):
             ok(Tx(shop.gate).transfer(1).commit())
 
 
-def a_service_s_json_stays_as_it_is(shop):
+def test_a_service_s_json_stays_as_it_is(shop):
     def hook(verb, branch, answer):
         return Answer(status, {"branch": branch} | body, None) if verb == "try" and not answer else None
 
     shop.proxy.hook = hook
     for result in ([19.99, "\0"], [1700000000.123456, 2**63 - 1]):
         tx, status, body = Tx(shop.gate), 200, {"state": "tried", "result": result}
-        check("the result", ok(tx.put({"rm": "payment", "call": "any"})) == {"result": result})
+        assert ok(tx.put({"rm": "payment", "call": "any"})) == {"result": result}, "the result"
         ok(tx.rollback())
     status, body = 409, {"state": "cancelled", "reason": "x" + "ü" * 300}
-    check("a long reason", "üü" in Tx(shop.gate).put({"rm": "payment", "call": "any"}).body["detail"])
+    assert "üü" in Tx(shop.gate).put({"rm": "payment", "call": "any"}).body["detail"], "a long reason"
     shop.proxy.reset()
 
 
-def the_header_traceparent_reaches_a_service(shop):
-    trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-    for header, passed_on in ((trace, trace), ("not valid", None)):
-        path = "/v1/transactions/" + ok(request(shop.gate, "POST", "/v1/transactions", {}, traceparent=header))["id"]
-        call = {"rm": "payment", "call": "charge", "body": {"card": 1, "amount": "1.00"}}
-        traces = shop.proxy.traces[ok(request(shop.gate, "PUT", f"{path}/statements/1", call))["result"]["receipt"]]
-        ok(request(shop.gate, "DELETE", path))
-        check(f"the service gets {passed_on}", set(traces) == {passed_on}, traces)
-
-
-# --- who may ask
-
-
-def a_request_needs_a_key_json_and_no_foreign_page(shop):
+def test_a_request_needs_a_key_json_and_no_foreign_page(shop):
     def begin(**headers):
         return request(shop.gate, "POST", "/v1/transactions", {}, **headers)
 
@@ -421,13 +397,26 @@ def a_request_needs_a_key_json_and_no_foreign_page(shop):
     for kind in (None, "text/plain", "application/x-www-form-urlencoded", "application/jsonp"):
         refused(begin(Content_Type=kind), 415)
     answer = request(shop.gate, "OPTIONS", "/v1/transactions", Origin="https://evil.example", Authorization=None)
-    check("no other origin is allowed", answer.status == 403 and "Access-Control-Allow-Origin" not in answer.headers)
+    assert answer.status == 403 and "Access-Control-Allow-Origin" not in answer.headers, "no other origin is allowed"
     begun = ok(begin(Host="gate.example", Origin="http://gate.example", Content_Type="application/json; charset=utf-8"))
-    check("the name of --host", begun["url"].startswith("http://gate.example/v1/"), begun)
+    assert begun["url"].startswith("http://gate.example/v1/"), f"the name of --host: {begun}"
     ok(request(shop.gate, "DELETE", f"/v1/transactions/{begun['id']}"))
 
 
-def a_transaction_answers_only_to_its_key(shop):
+def test_the_header_traceparent_reaches_a_service(shop):
+    trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+    for header, passed_on in ((trace, trace), ("not valid", None)):
+        path = "/v1/transactions/" + ok(request(shop.gate, "POST", "/v1/transactions", {}, traceparent=header))["id"]
+        call = {"rm": "payment", "call": "charge", "body": {"card": 1, "amount": "1.00"}}
+        traces = shop.proxy.traces[ok(request(shop.gate, "PUT", f"{path}/statements/1", call))["result"]["receipt"]]
+        ok(request(shop.gate, "DELETE", path))
+        assert set(traces) == {passed_on}, f"the service gets {passed_on}: {traces}"
+
+
+# --- who may ask
+
+
+def test_a_transaction_answers_only_to_its_key(shop):
     before = read(shop.gate.keyring)
     other = Gate(shop, keys=shop.gate)
     other.port, other.url, other.key = shop.gate.port, shop.gate.url, shop.gate.new_key("client", "other", "--rm", "bank_my")
@@ -440,7 +429,7 @@ def a_transaction_answers_only_to_its_key(shop):
         for key in (f"Bearer {other.key}", "Bearer " + "0" * 40, None):  # their mistakes must not roll it back
             for method, path, body in (("PUT", "/statements/3", b"{"), ("POST", "/nothing", {}), ("GET", "/commit", {})):
                 answer = request(shop.gate, method, tx.path + path, body, Authorization=key)
-                check("refused, without a state", answer.status >= 400 and "state" not in answer.body, answer.body)
+                assert answer.status >= 400 and "state" not in answer.body, f"refused, without a state: {answer.body}"
         ok(tx.commit())
     own = Tx(other)
     refused(own.sql("bank_pg", "SELECT 1"), 403)
@@ -449,10 +438,25 @@ def a_transaction_answers_only_to_its_key(shop):
     refused(own.commit(), 401)
 
 
-def the_log_has_no_keys_and_no_values(shop):
+def test_the_log_has_no_keys_and_no_values(shop):
     refused(Tx(shop.gate).sql("bank_pg", "SELECT $1::int", "4111-1111"), 409)
     shown = read(shop.path("txgate.log")) + send(shop.gate.port, "GET", "/metrics").body.decode()
-    check("nothing secret", shop.gate.key not in shown and "4111-1111" not in shown and "SELECT" not in shown)
+    assert shop.gate.key not in shown and "4111-1111" not in shown and "SELECT" not in shown, "nothing secret"
+
+
+def test_it_serves_https(shop):
+    certificate, key = new_certificate(shop, "gate")
+    os.chmod(key, 0o444)
+    code, _, said = shop.tool("txgate", "--listen", f"127.0.0.1:{free_port()}", "--keyring", shop.gate.keyring,
+                              "--tls-cert", certificate, "--tls-key", key)
+    assert code != 0 and "chmod o-rw" in said, f"a key that every user can read is refused: {said}"
+    os.chmod(key, 0o440)
+    gate = Gate(shop, "--tls-cert", certificate, "--tls-key", key, name="tls", keys=shop.gate).start()
+    with moves(shop, 1, 5):
+        done = shop.run("sh", os.path.join(TOP, "doc/examples/http/transfer.sh"), CURL_CA_BUNDLE=certificate,
+                        TXGATE=gate.url.replace("http", "https"))
+        assert done[0] == 0, f"committed: {done}"
+    assert shop.processes["tls"].stop() == 0, f"it stops: {shop.tail('tls')}"
 
 
 def new_certificate(shop, name):
@@ -463,7 +467,7 @@ def new_certificate(shop, name):
     return certificate, key
 
 
-def sighup_reloads_certificate_and_keys(shop):
+def test_sighup_reloads_certificate_and_keys(shop):
     certificate, key = new_certificate(shop, "served")
     keyring = read(shop.gate.keyring)
     gate = Gate(shop, "--tls-cert", certificate, "--tls-key", key, name="reloads", keys=shop.gate)
@@ -505,22 +509,7 @@ def sighup_reloads_certificate_and_keys(shop):
     shop.write("reloads.keyring", keyring)
     reload("read the keyring")
     refused(ask(connect(), "POST", "/v1/transactions", {}, newcomer), 401)
-    check("it stops", shop.processes["reloads"].stop() == 0, shop.tail("reloads"))
-
-
-def it_serves_https(shop):
-    certificate, key = new_certificate(shop, "gate")
-    os.chmod(key, 0o444)
-    code, _, said = shop.tool("txgate", "--listen", f"127.0.0.1:{free_port()}", "--keyring", shop.gate.keyring,
-                              "--tls-cert", certificate, "--tls-key", key)
-    check("a key that every user can read is refused", code != 0 and "chmod o-rw" in said, said)
-    os.chmod(key, 0o440)
-    gate = Gate(shop, "--tls-cert", certificate, "--tls-key", key, name="tls", keys=shop.gate).start()
-    with moves(shop, 1, 5):
-        done = shop.run("sh", os.path.join(TOP, "doc/examples/http/transfer.sh"), CURL_CA_BUNDLE=certificate,
-                        TXGATE=gate.url.replace("http", "https"))
-        check("committed", done[0] == 0, done)
-    check("it stops", shop.processes["tls"].stop() == 0, shop.tail("tls"))
+    assert shop.processes["reloads"].stop() == 0, f"it stops: {shop.tail('reloads')}"
 
 
 # --- the program's own connections
@@ -561,16 +550,16 @@ def enlist(tx, rm, dialect):
     return ok(request(tx.gate, "PUT", f"{tx.path}/connections/{rm}", {"dialect": dialect}))
 
 
-def own_connections_commit_beside_a_service(shop):
+def test_own_connections_commit_beside_a_service(shop):
     for isolation in ("default", "serializable"):
         with moves(shop, 1, 5), Own(shop, isolation=isolation) as own:
-            check("the same SQL again", enlist(own.tx, "bank_my", "mariadb") == own.sql[own.my])
+            assert enlist(own.tx, "bank_my", "mariadb") == own.sql[own.my], "the same SQL again"
             ok(own.tx.put({"rm": "payment", "call": "charge", "body": {"card": 1, "amount": "1.00"}}))
             rest = ok(own.run("prepare").tx.commit())["run"]
-            check("only MariaDB's is handed out", list(rest) == ["bank_my"], rest)
+            assert list(rest) == ["bank_my"], f"only MariaDB's is handed out: {rest}"
             execute(own.my, *rest["bank_my"])
             poll(lambda: not ask_list(shop), 30, "it has ended")
-            check("committed", own.tx.state() == "committed")
+            assert own.tx.state() == "committed", "committed"
             execute(own.my, "SELECT 1")
     poll(lambda: shop.payment.card(1) == ("998.00", "0.00"), 30, "the card is charged twice, and nothing is held")
 
@@ -581,7 +570,7 @@ def value(connection, sql):
     return cursor.fetchone()[0]
 
 
-def a_program_reads_its_own_writes(shop):
+def test_a_program_reads_its_own_writes(shop):
     """The requests skip the checks of request(), which would give the agent time."""
     headers = {"Authorization": f"Bearer {shop.gate.key}", "Content-Type": "application/json"}
     select, missed = "SELECT bal FROM acct WHERE id = 5", 0
@@ -593,11 +582,11 @@ def a_program_reads_its_own_writes(shop):
             in_postgresql = value(own.pg, select)
             execute(own.my, *answer["run"]["bank_my"])
             missed += (in_postgresql, value(own.my, select)) != written
-    check("no read misses the transfer", missed == 0, f"{missed} of 30 do")
-    check("only the program's own part is pending", answer["pending"] == ["bank_my"], answer)
+    assert missed == 0, f"no read misses the transfer: {missed} of 30 do"
+    assert answer["pending"] == ["bank_my"], f"only the program's own part is pending: {answer}"
 
 
-def the_agent_commits_a_branch_of_mysql(shop):
+def test_the_agent_commits_a_branch_of_mysql(shop):
     """MySQL detaches a prepared branch from its session.  MariaDB does the same only when the session ends."""
     with moves(shop, 5, 5), Own(shop, account=5, dialect="mysql") as own:
         written = value(own.my, "SELECT bal FROM acct WHERE id = 5")
@@ -606,11 +595,11 @@ def the_agent_commits_a_branch_of_mysql(shop):
             own.my.close()
             own.my.connect()
         answer = ok(own.tx.commit())
-        check("the change is visible", value(own.my, "SELECT bal FROM acct WHERE id = 5") == written)
-        check("nothing is left to do", (answer["run"], answer["pending"]) == ({}, []), answer)
+        assert value(own.my, "SELECT bal FROM acct WHERE id = 5") == written, "the change is visible"
+        assert (answer["run"], answer["pending"]) == ({}, []), f"nothing is left to do: {answer}"
 
 
-def committed_is_not_said_before_a_database_shows_it(shop):
+def test_committed_is_not_said_before_a_database_shows_it(shop):
     """PostgreSQL shows a commit only when its synchronous standby has confirmed it, and there is no such standby."""
     def set_standby(name):
         shop.postgres.psql("-c", f"ALTER SYSTEM SET synchronous_standby_names = '{name}'", "-c", "SELECT pg_reload_conf()")
@@ -631,8 +620,8 @@ def committed_is_not_said_before_a_database_shows_it(shop):
             poll(commit_blocks, 30, "commits wait for the standby")
             answer = own.tx.commit()
             refused(answer, 504, "request", state="pending")
-            check("it names the database", "bank_pg does not show" in answer.body["detail"], answer.body)
-            check("the decision is told if that is enough", "bank_pg" in ok(own.tx.commit(wait=False))["pending"])
+            assert "bank_pg does not show" in answer.body["detail"], f"it names the database: {answer.body}"
+            assert "bank_pg" in ok(own.tx.commit(wait=False))["pending"], "the decision is told if that is enough"
         finally:
             set_standby("")
 
@@ -641,7 +630,7 @@ def ask_list(shop):
     return [line for line in shop.txctl("list")[1].splitlines() if "txc-" in line]
 
 
-def own_connections_roll_back(shop):
+def test_own_connections_roll_back(shop):
     with moves(shop, 1, 0):
         with Own(shop) as own:
             ok(own.run("rollback").tx.rollback())
@@ -650,35 +639,39 @@ def own_connections_roll_back(shop):
             ok(own.tx.rollback())
 
 
-def the_program_s_word_is_not_taken(shop):
+def test_the_program_s_word_is_not_taken(shop):
     for forgotten in ("pg", "my"):
         with moves(shop, 1, 0), Own(shop) as own:
             prepared = own.my if forgotten == "pg" else own.pg
             execute(prepared, *own.sql[prepared]["prepare"])
             answer = own.tx.commit()
-            check("rolled back", answer.status == 409 and answer.body["state"] == "rolled_back", answer.body)
+            assert answer.status == 409 and answer.body["state"] == "rolled_back", f"rolled back: {answer.body}"
 
 
-def prepare_fails_where_the_agent_could_not_end_the_branch(shop):
+def test_prepare_fails_where_the_agent_could_not_end_the_branch(shop):
     for user, database, between, why in (("app", "bank", ["COMMIT", "BEGIN"], "not the transaction"),
                                          ("app", "postgres", [], "does not serve"), ("stranger", "bank", [], "--app stranger")):
         tx = Tx(shop.gate)
         sql = enlist(tx, "bank_pg", "postgresql")
         with contextlib.closing(connect_pg(shop, user, database)) as connection:
             execute(connection, *sql["begin"], *between)
-            error = raised(psycopg2.Error, execute, connection, *sql["prepare"])
-            check(why, why in str(error), error)
+            with pytest.raises(psycopg2.Error) as caught:
+                execute(connection, *sql["prepare"])
+            error = caught.value
+            assert why in str(error), f"{why}: {error}"
         ok(tx.rollback())
     tx = Tx(shop.gate)
     sql = enlist(tx, "bank_pg", "mariadb")
     with pymysql.connect(unix_socket=shop.mariadb.socket, user="app", database="bank") as connection:
-        error = raised(pymysql.Error, execute, connection, *sql["begin"])
-        check("MariaDB", "not the database" in str(error), error)
+        with pytest.raises(pymysql.Error) as caught:
+            execute(connection, *sql["begin"])
+        error = caught.value
+        assert "not the database" in str(error), f"MariaDB: {error}"
     ok(tx.rollback())
-    check("nothing is prepared", shop.prepared() == 0)
+    assert shop.prepared() == 0, "nothing is prepared"
 
 
-def the_agent_commits_for_a_program_that_dies_or_stops(shop):
+def test_the_agent_commits_for_a_program_that_dies_or_stops(shop):
     for dies in (True, False):
         with Own(shop) as own, moves(shop, 1, 5):
             ok(own.run("prepare").tx.commit())
@@ -687,7 +680,7 @@ def the_agent_commits_for_a_program_that_dies_or_stops(shop):
         poll(lambda: not ask_list(shop), 30, "it has ended")
 
 
-def txgate_is_killed_with_prepared_branches(shop):
+def test_txgate_is_killed_with_prepared_branches(shop):
     """The program keeps its connections open, and does nothing more."""
     gate = Gate(shop, name="doomed", keys=shop.gate).start()
     with Own(shop, gate, 1) as undecided, Own(shop, gate, 2) as decided, moves(shop, 1, 0), moves(shop, 2, 5):
@@ -695,10 +688,10 @@ def txgate_is_killed_with_prepared_branches(shop):
         ok(decided.run("prepare").tx.commit())
         gate.kill()
     undecided.tx.gate = decided.tx.gate = shop.gate
-    check("another txgate tells both ends", (undecided.tx.state(), decided.tx.state()) == ("rolled_back", "committed"))
+    assert (undecided.tx.state(), decided.tx.state()) == ("rolled_back", "committed"), "another txgate tells both ends"
 
 
-def a_prepare_after_the_end_is_rolled_back(shop):
+def test_a_prepare_after_the_end_is_rolled_back(shop):
     with Own(shop) as own, moves(shop, 1, 0):
         ok(own.tx.rollback())
         for connection, sql in own.sql.items():
@@ -706,37 +699,24 @@ def a_prepare_after_the_end_is_rolled_back(shop):
                 execute(connection, *sql["prepare"])
 
 
-def it_stops_while_a_statement_runs(shop):
+def test_an_outcome_that_is_not_known_is_asked_for_again(shop):
+    with moves(shop, 1, 5):
+        tx = Tx(shop.gate).transfer(1)
+        shop.group.process(1).signal(signal.SIGSTOP)
+        try:
+            refused(tx.commit(), 504, "request")
+            refused(tx.rollback(), 409)
+        finally:
+            shop.group.process(1).signal(signal.SIGCONT)
+        if poll(lambda: (status := tx.commit().status) != 504 and status, 60, "it ends") != 200:  # the session's lease was over
+            refused(tx.commit(), 409, "transaction", state="rolled_back")
+            shop.wait_ready()
+            ok(Tx(shop.gate).transfer(1).commit())
+
+
+def test_it_stops_while_a_statement_runs(shop):
     with moves(shop, 1, 0):
         sleeping = threads.submit(Tx(shop.gate).transfer(1).sql, "bank_pg", "SELECT pg_sleep(100)")
         poll(lambda: waiting(shop), 30, "it runs")
-        check("it stops", shop.processes["txgate"].stop() == 0, shop.tail("txgate"))
+        assert shop.processes["txgate"].stop() == 0, f"it stops: {shop.tail('txgate')}"
         sleeping.exception()
-
-
-CASES = [the_description_is_valid_openapi, it_commits_and_rolls_back_in_each_mode, values_are_exact,
-         a_refused_request_rolls_back, a_refused_request_without_work_changes_nothing,
-         a_request_that_is_not_repeated_stops_the_commit, a_commit_without_writes_is_known_as_committed,
-         a_repeated_commit_tells_of_a_hold_that_has_lapsed, an_error_says_what_the_database_said_and_rolls_back,
-         a_repeated_request_has_its_effect_once, a_rollback_cancels_a_statement, silence_rolls_back_but_a_long_statement_does_not,
-         any_txgate_knows_how_it_ended, overload_refuses_only_begin, asking_does_not_prolong_the_time_out,
-         a_slow_rollback_does_not_delay_that_of_others, slow_programs_do_not_get_past_the_limit, peers_without_a_key_stop_nobody,
-         a_service_s_json_stays_as_it_is, a_request_needs_a_key_json_and_no_foreign_page,
-         the_header_traceparent_reaches_a_service, a_transaction_answers_only_to_its_key, the_log_has_no_keys_and_no_values,
-         it_serves_https, sighup_reloads_certificate_and_keys,
-         own_connections_commit_beside_a_service, a_program_reads_its_own_writes,
-         the_agent_commits_a_branch_of_mysql, committed_is_not_said_before_a_database_shows_it,
-         own_connections_roll_back, the_program_s_word_is_not_taken,
-         prepare_fails_where_the_agent_could_not_end_the_branch, the_agent_commits_for_a_program_that_dies_or_stops,
-         txgate_is_killed_with_prepared_branches, a_prepare_after_the_end_is_rolled_back,
-         an_outcome_that_is_not_known_is_asked_for_again, it_stops_while_a_statement_runs]
-
-
-def main():
-    with Shop() as shop:
-        shop.start("--max-transactions", str(MAX_TRANSACTIONS), "--host", "gate.example", "--local-console")
-        return run(CASES, shop, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

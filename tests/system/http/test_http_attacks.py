@@ -1,21 +1,15 @@
-#!/usr/bin/env python3
-"""Attacks on txgate: requests that hide a second request, and ways to the console without a key.
-
-usage: tests/system/http/test_http_attacks.py [PATTERN]   from the build folder
-"""
+"""Attacks on txgate: requests that hide a second request, and ways to the console without a key."""
 import base64
 import contextlib
 import os
 import re
 import socket
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cases import check, run  # noqa: E402
-from cluster import Cluster, poll  # noqa: E402
-from shop import Gate, read, send  # noqa: E402
+import pytest
+
+from cluster import Cluster, poll
+from shop import Gate, read, send
 
 HIDDEN = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 LENGTH = f"Content-Length: {len(HIDDEN)}"
@@ -27,13 +21,14 @@ PROXY_HEADERS = ("Forwarded", "X-Forwarded-For", "x-forwarded-proto", "X-Forward
 def statuses(gate, *pieces):
     """Sends the pieces on one connection.  Returns the status of each answer, and "open" if txgate does not close it."""
     received, end = b"", []
-    with socket.create_connection(("127.0.0.1", gate.port), timeout=5) as peer:
+    with socket.create_connection(("127.0.0.1", gate.port), timeout=60) as peer:
         peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for piece in pieces:
             peer.sendall(piece.encode("latin-1"))
         try:
             while data := peer.recv(65536):
                 received += data
+                peer.settimeout(5)  # Only the first answer may need long on a busy machine.
         except TimeoutError:
             end = ["open"]
         except ConnectionResetError:
@@ -50,7 +45,7 @@ def request(gate, *lines, body="", method="POST", version="1.1"):
 def all_are_refused(gate, attacks):
     seen = {name: statuses(gate, text + HIDDEN) for name, text in attacks.items()}
     wrong = {name: answers for name, answers in seen.items() if set(answers) != {400}}
-    check("the only answer is 400, and the connection is closed", not wrong, wrong)
+    assert not wrong, f"the only answer is 400, and the connection is closed: {wrong}"
 
 
 def basic(key):
@@ -60,8 +55,8 @@ def basic(key):
 def console_answers(gate, status, headers=None, **more):
     for path in CONSOLE:
         answer = send(gate.port, "GET", path, headers=headers, **more)
-        check(f"{path} with {headers} {more} gets {status}", answer.status == status, answer.status)
-        check("the refusal asks for the key", status != 401 or answer.headers["WWW-Authenticate"] == "Bearer")
+        assert answer.status == status, f"{path} with {headers} {more} gets {status}"
+        assert status != 401 or answer.headers["WWW-Authenticate"] == "Bearer", "the refusal asks for the key"
 
 
 @contextlib.contextmanager
@@ -75,10 +70,17 @@ def other_gate(gate, *options, keyring=True):
         other.kill()
 
 
+@pytest.fixture(scope="module")
+def gate():
+    with Cluster(agents=()) as cluster:
+        cluster.start_daemons()
+        yield Gate(cluster).start()
+
+
 # --- framing
 
 
-def two_lengths_are_refused(gate):
+def test_two_lengths_are_refused(gate):
     all_are_refused(gate, {
         "length, then chunked": request(gate, f"Content-Length: {len(NO_CHUNKS + HIDDEN)}", CHUNKED, body=NO_CHUNKS),
         "chunked, then length": request(gate, CHUNKED, f"content-length: {len(NO_CHUNKS + HIDDEN)}", body=NO_CHUNKS),
@@ -89,7 +91,7 @@ def two_lengths_are_refused(gate):
         "two hosts": request(gate, "Host: elsewhere")})
 
 
-def an_unclear_length_is_refused(gate):
+def test_an_unclear_length_is_refused(gate):
     all_are_refused(gate, {
         **{f"length {value}": request(gate, f"Content-Length: {value}") for value in ("0, 41", "+0", "-0", "0x0", "")},
         **{f"encoding {value}": request(gate, f"Transfer-Encoding: {value}", body=NO_CHUNKS)
@@ -99,7 +101,7 @@ def an_unclear_length_is_refused(gate):
         "HEAD with chunks": request(gate, CHUNKED, body=NO_CHUNKS, method="HEAD")})
 
 
-def a_malformed_header_is_refused(gate):
+def test_a_malformed_header_is_refused(gate):
     all_are_refused(gate, {
         "space before the colon": request(gate, LENGTH.replace(":", " :")),
         "tab before the colon": request(gate, LENGTH.replace(":", "\t:")),
@@ -113,31 +115,31 @@ def a_malformed_header_is_refused(gate):
         "empty name as the end of the header": request(gate, ": y").removesuffix("\r\n")})
 
 
-def no_request_follows_chunks(gate):
+def test_no_request_follows_chunks(gate):
     for body in ("2\r\n{}\r\n" + NO_CHUNKS, "0;x\n\r\n", "0\r\nX: y\r\n: y\r\n"):
         seen = statuses(gate, request(gate, CHUNKED, body=body) + HIDDEN)
-        check(f"one answer to {body!r}", seen in ([404], [400]), seen)
+        assert seen in ([404], [400]), f"one answer to {body!r}: {seen}"
 
 
-def behind_a_proxy_a_connection_has_one_request(gate):
+def test_behind_a_proxy_a_connection_has_one_request(gate):
     with other_gate(gate, "--url", "https://gate.example") as other:
         seen = statuses(other, request(gate, "Content-Length: 0") + HIDDEN)
-        check("one answer", seen == [404], seen)
+        assert seen == [404], "one answer"
 
 
-def regular_requests_share_a_connection(gate):
+def test_regular_requests_share_a_connection(gate):
     text = (request(gate, "Content-Length:2", "Empty:", "Spaces: \t a  b ", "Cookie: a=b; c=\xfc", body="{}") +
             request(gate, "Content-Length: 0", method="GET").replace("/nothing", "/no%74hing?a=%20&b") + HIDDEN)
     large = request(gate, *(f"X-{number}: {'y' * 1000}" for number in range(20)))
     for pieces, count in (([text], 2), (text, 2), ([large, text], 3)):
         seen = statuses(gate, *pieces)
-        check("each is answered", seen == [404] * count + [200], seen)
+        assert seen == [404] * count + [200], "each is answered"
 
 
 # --- the console
 
 
-def with_a_keyring_the_console_needs_a_key(gate):
+def test_with_a_keyring_the_console_needs_a_key(gate):
     """A proxy that adds no header cannot be told from a browser on this machine."""
     console_answers(gate, 401)
     before = read(gate.keyring)
@@ -150,34 +152,35 @@ def with_a_keyring_the_console_needs_a_key(gate):
         console_answers(gate, 401, basic(wrong))
     for wrong in ("Basic ", "Basic ====", "Basic YQ==", f"Bearer {gate.key}"):
         console_answers(gate, 401, {"Authorization": wrong})
-    check("the key that a browser remembers runs no transaction", send(gate.port, "POST", "/v1/transactions", {}, basic(operator)).status == 401)
-    check("the log has no key", monitor not in read(gate.cluster.path("txgate.log")))
+    assert send(gate.port, "POST", "/v1/transactions", {}, basic(operator)).status == 401, \
+        "the key that a browser remembers runs no transaction"
+    assert monitor not in read(gate.cluster.path("txgate.log")), "the log has no key"
     gate.cluster.write("txgate.keyring", before)
     console_answers(gate, 401, basic(monitor))
     for path in ("/", "/console.js", "/healthz", "/metrics", "/v1/openapi.json"):
-        check(f"{path} needs no key", send(gate.port, "GET", path).status == 200)
+        assert send(gate.port, "GET", path).status == 200, f"{path} needs no key"
 
 
-def a_proxied_request_needs_a_key(gate):
+def test_a_proxied_request_needs_a_key(gate):
     for options, keyring in (((), False), (("--local-console",), True), (("--remote-console",), True)):
         with other_gate(gate, "--host", "gate.example", *options, keyring=keyring) as other:
             console_answers(other, 200)
             for name in PROXY_HEADERS:
                 console_answers(other, 401, {name: "127.0.0.1"})
-            check("HTTP/1.0, as nginx sends it", statuses(other, "GET /api/cluster HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n") == [401])
+            assert statuses(other, "GET /api/cluster HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n") == [401], "HTTP/1.0, as nginx sends it"
             elsewhere = 200 if "--remote-console" in options else 401
             console_answers(other, elsewhere, source="127.0.0.2")
             for host in ("gate.example", "192.0.2.1:80", "[2001:db8::1]"):
                 console_answers(other, elsewhere, {"Host": host})
 
 
-def an_option_requires_the_key(gate):
+def test_an_option_requires_the_key(gate):
     for options in (("--console-key",), ("--url", "https://gate.example"), ("--url", "https://gate.example", "--remote-console")):
         with other_gate(gate, *options, keyring=False) as other:
             console_answers(other, 401)
 
 
-def a_broken_or_lost_keyring_does_not_open_the_console(gate):
+def test_a_broken_or_lost_keyring_does_not_open_the_console(gate):
     file = gate.cluster.write("other.keyring", "not a keyring\n")
     with other_gate(gate, keyring=False) as other:
         try:
@@ -190,7 +193,7 @@ def a_broken_or_lost_keyring_does_not_open_the_console(gate):
 # --- the log
 
 
-def refusals_are_logged_at_a_bounded_rate_with_a_count(gate):
+def test_refusals_are_logged_at_a_bounded_rate_with_a_count(gate):
     kinds = {"a malformed request": request(gate, "Content-Length: 0", "Content-Length: 0") + HIDDEN,
              "a request for the console": "GET /api/cluster HTTP/1.1\r\nHost: localhost\r\n\r\n",
              "a request for a transaction": "GET /v1/transactions HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"}
@@ -207,18 +210,4 @@ def refusals_are_logged_at_a_bounded_rate_with_a_count(gate):
         attack()
     poll(attack, 30, "each kind of refusal is counted")
     lines, windows = read(file)[start:].count("\n"), (time.monotonic() - began) // 10 + 2
-    check("at most 6 lines of a kind in 10 s", lines <= 6 * len(kinds) * windows, lines)
-
-
-def main():
-    with Cluster(agents=()) as cluster:
-        cluster.start_daemons()
-        return run([two_lengths_are_refused, an_unclear_length_is_refused, a_malformed_header_is_refused, no_request_follows_chunks,
-                    behind_a_proxy_a_connection_has_one_request, regular_requests_share_a_connection,
-                    with_a_keyring_the_console_needs_a_key, a_proxied_request_needs_a_key, an_option_requires_the_key,
-                    a_broken_or_lost_keyring_does_not_open_the_console, refusals_are_logged_at_a_bounded_rate_with_a_count],
-                   Gate(cluster).start(), pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert lines <= 6 * len(kinds) * windows, "at most 6 lines of a kind in 10 s"

@@ -1,11 +1,6 @@
-#!/usr/bin/python3
-"""The sagas of the Python package, with their table in PostgreSQL and in MariaDB.
-
-usage: tests/system/http/test_sagas.py [PATTERN]   from the build folder
-"""
+"""The sagas of the Python package, with their table in PostgreSQL and in MariaDB."""
 import concurrent.futures
 import contextlib
-import logging
 import os
 import signal
 import sys
@@ -14,21 +9,19 @@ import time
 import unittest.mock
 import warnings
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python"), os.path.join(TOP, "doc", "examples")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import psycopg2  # noqa: E402
-import txcoord  # noqa: E402
-import txcoord.psycopg2  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Process, poll  # noqa: E402
-from saga_order import ORDER, STEPS  # noqa: E402
-from shop import TOKEN, Answer, Shop, read, send  # noqa: E402
-from txcoord.saga import Abort, Later, Saga, Step  # noqa: E402
+import psycopg2
+import pytest
 
+import txcoord
+import txcoord.psycopg2
+from cases import PYTHONPATH, TOP, balances
+from cluster import Process, poll
+from saga_order import ORDER, STEPS
+from shop import TOKEN, Answer, Shop, read, send
+from txcoord.saga import Abort, Later, Saga, Step
+
+PATH = f"{PYTHONPATH}:{TOP}/doc/examples"
 TABLES = ({"rm": "bank_pg", "dialect": "postgresql"}, {"rm": "bank_my", "dialect": "mariadb"})
-PATH = f"{TOP}/contrib/python:{TOP}/doc/examples"
 
 
 def move(amount):
@@ -92,7 +85,21 @@ def finish(client, saga, id_="1"):
     return saga.get(client, id_)
 
 
-def the_example_ships_or_compensates(shop, _):
+@pytest.fixture(scope="module")
+def shop():
+    with Shop() as shop:
+        shop.start()
+        shop.mariadb.sql(read(TOP, "sql/mariadb/saga.sql"))
+        yield shop
+
+
+@pytest.fixture(scope="module")
+def client(shop):
+    with txcoord.Client(shop.endpoint) as client:
+        yield client
+
+
+def test_the_example_ships_or_compensates(shop):
     def order(*arguments):
         return shop.run(sys.executable, "-B", os.path.join(TOP, "doc/examples/saga_order.py"), *arguments, PYTHONPATH=PATH,
                         TXCOORD=shop.endpoint)[1]
@@ -101,48 +108,51 @@ def the_example_ships_or_compensates(shop, _):
                             (("2", "2", "1", "5.10", "sold out"), "is undone reserve: Abort: sold out"),
                             (("3", "1", "2", "5.10", "declined"), "is undone pay:"), (("4", "1", "1", "5.10", ""), "is undone ship:")):
         printed = order(*arguments)
-        check(said, said in printed, printed)
+        assert said in printed, f"{said}: {printed}"
         found = (shop.mariadb.sql("SELECT n FROM stock WHERE item = 1"), shop.payment.card(1), shop.postgres.rows("SELECT address FROM shipment"))
-        check("only the first order has an effect", found == ("99", ("994.90", "0.00"), [["Main Street"]]), found)
+        assert found == ("99", ("994.90", "0.00"), [["Main Street"]]), "only the first order has an effect"
 
 
-def a_step_is_tried_again_and_then_given_up(shop, client):
+def test_a_step_is_tried_again_and_then_given_up(shop, client):
     for table in TABLES:
         for failures, state, moved in ((9, "done", 11), (10, "undone", 0)):
             before = balances(shop)
             steps = [Step("a", move(1), move(-1)), Step("b", failing([OSError("later")] * failures, move(10)), move(-1000))]
             record = finish(client, Saga(f"again {failures}", steps, pause=0, **table))
-            check(state, record.state == state and not record.data.get("spoiled"), record)
-            check("each effect once", balances(shop) == (before[0] - moved, before[1] + moved))
+            assert record.state == state and not record.data.get("spoiled"), f"{state}: {record}"
+            assert balances(shop) == (before[0] - moved, before[1] + moved), "each effect once"
 
 
-def a_failure_is_followed_by_a_pause(_, client):
+def test_a_failure_is_followed_by_a_pause(client):
     record = finish(client, Saga("pause", [Step("a", failing([OSError("later")], move(0)))], pause=200, **TABLES[0]))
-    check("it waits", (record.state, record.failures) == ("running", 1) and "later" in record.error, record)
+    assert (record.state, record.failures) == ("running", 1) and "later" in record.error, f"it waits: {record}"
 
 
-def an_undo_that_fails_ten_times_is_shown(shop, client):
+def test_an_undo_that_fails_ten_times_is_shown(shop, client):
     for table in TABLES:
         before = balances(shop)
         saga = Saga("stuck", [Step("a", move(1), failing([OSError("no refunds")] * 11, move(-1))), Step("b", move(0)),
                               Step("c", failing([Abort("no")], move(5)))], pause=0, **table)
         record = finish(client, saga)
-        check("stuck", (record.state, record.step, record.failures) == ("stuck", "a", 10) and saga.stuck(client) == [record], record)
-        check("it is resumed once", saga.resume(client, "1", done=False) and not saga.resume(client, "1", done=False))
-        check("undone", finish(client, saga).state == "undone" and balances(shop) == before)
+        assert (record.state, record.step, record.failures) == ("stuck", "a", 10) and saga.stuck(client) == [record], \
+            f"stuck: {record}"
+        assert saga.resume(client, "1", done=False) and not saga.resume(client, "1", done=False), "it is resumed once"
+        assert finish(client, saga).state == "undone" and balances(shop) == before, "undone"
 
 
-def a_saga_starts_only_with_its_transaction(_, client):
+def test_a_saga_starts_only_with_its_transaction(client):
     saga = Saga("start", [Step("a", move(0))], **TABLES[0])
-    raised(ZeroDivisionError, txcoord.run, client, lambda tx: saga.start(tx, "1", {}) / 0)
-    check("there is none", saga.get(client, "1") is None and not saga.work(client))
-    raised(ValueError, Saga, "twice", [Step("a", move(0))] * 2, **TABLES[0])
+    with pytest.raises(ZeroDivisionError):
+        txcoord.run(client, lambda tx: saga.start(tx, "1", {}) / 0)
+    assert saga.get(client, "1") is None and not saga.work(client), "there is none"
+    with pytest.raises(ValueError):
+        Saga("twice", [Step("a", move(0))] * 2, **TABLES[0])
 
 
 # --- the steps change while sagas run
 
 
-def only_the_steps_that_ran_are_undone(_, client):
+def test_only_the_steps_that_ran_are_undone(client):
     """Two steps have run.  Then a new version of the program takes over, and the last step aborts."""
     for table in TABLES:
         log = []
@@ -152,22 +162,23 @@ def only_the_steps_that_ran_are_undone(_, client):
             log.clear()
             old = Saga(change, [a, b, ship], **table)
             start(client, old)
-            check("two steps run", old.work(client) and old.work(client))
+            assert old.work(client) and old.work(client), "two steps run"
             record = finish(client, Saga(change, steps, **table, **more))
-            check(change, [entry.split(" with")[0] for entry in log] == ["a", "b", "undo b", "undo a"], log)
+            assert [entry.split(" with")[0] for entry in log] == ["a", "b", "undo b", "undo a"], f"{change}: {log}"
             found = [(step.name, step.state) for step in record.steps]
-            check("the row says so", record.state == "undone" and found == [("a", "undone"), ("b", "undone"), ("ship", "pending")], record)
+            assert record.state == "undone" and found == [("a", "undone"), ("b", "undone"), ("ship", "pending")], \
+                f"the row says so: {record}"
 
 
-def each_undo_gets_the_result_of_its_own_step(_, client):
+def test_each_undo_gets_the_result_of_its_own_step(client):
     log = []
     steps = [noted(log, "a"), noted(log, "mail", undo=False), noted(log, "b"), Step("c", raising(Abort("no")))]
     record = finish(client, Saga("receipts", steps, **TABLES[0]))
-    check("the receipts", log == ["a", "mail", "b", "undo b with b", "undo a with a"], log)
-    check("the row has each", [step.result.get("receipt") for step in record.steps] == ["a", "mail", "b", None], record)
+    assert log == ["a", "mail", "b", "undo b with b", "undo a with a"], "the receipts"
+    assert [step.result.get("receipt") for step in record.steps] == ["a", "mail", "b", None], f"the row has each: {record}"
 
 
-def a_saga_with_an_unknown_step_is_stuck_and_says_why(_, client):
+def test_a_saga_with_an_unknown_step_is_stuck_and_says_why(client):
     """The step b has run, and the new version has lost it, or its undo."""
     for table in TABLES:
         log = []
@@ -176,45 +187,48 @@ def a_saga_with_an_unknown_step_is_stuck_and_says_why(_, client):
             log.clear()
             old, new = Saga(change, [a, b, ship], **table), Saga(change, steps, **table)
             start(client, old)
-            check("two steps run", old.work(client) and old.work(client))
+            assert old.work(client) and old.work(client), "two steps run"
             record = finish(client, new)
-            check(change, record.state == "stuck" and "no undo for the step 'b'" in record.error and log == ["a", "b"], (record, log))
-            check("it is listed, and left alone", new.stuck(client) == [record] and not new.work(client))
-            check("a worker that has the step goes on", finish(client, old).state == "undone" and len(log) == 4, log)
+            assert record.state == "stuck" and "no undo for the step 'b'" in record.error and log == ["a", "b"], \
+                f"{change}: {(record, log)}"
+            assert new.stuck(client) == [record] and not new.work(client), "it is listed, and left alone"
+            assert finish(client, old).state == "undone" and len(log) == 4, f"a worker that has the step goes on: {log}"
 
 
-def an_old_worker_does_not_skip_a_new_step(_, client):
+def test_an_old_worker_does_not_skip_a_new_step(client):
     for table in TABLES:
         log = []
         a, pay, ship = noted(log, "a"), noted(log, "pay"), noted(log, "ship")
         old, new = Saga("deployed", [a, ship], tries=1, **table), Saga("deployed", [a, pay, ship], tries=1, **table)
         start(client, new)
         record = finish(client, old)
-        check("stuck", record.state == "stuck" and "no step 'pay'" in record.error and log == ["a"], (record, log))
-        check("a new worker runs the step", new.work(client) and finish(client, old).state == "done" and log == ["a", "pay", "ship"], log)
+        assert record.state == "stuck" and "no step 'pay'" in record.error and log == ["a"], f"stuck: {(record, log)}"
+        assert new.work(client) and finish(client, old).state == "done" and log == ["a", "pay", "ship"], \
+            f"a new worker runs the step: {log}"
 
         log.clear()
         for id_ in ("by hand", "given up"):
             start(client, new, id_)
             finish(client, old, id_)
-        check("a person pays", old.resume(client, "by hand", done=True, result={"paid": "cash"}))
-        check("the saga has this result", finish(client, old, "by hand").data["paid"] == "cash")
-        check("a person gives up", cancel(client, old, "given up") and old.resume(client, "given up", done=False))
-        check("it is undone", finish(client, old, "given up").state == "undone" and log == ["a", "a", "ship", "undo a with a"], log)
+        assert old.resume(client, "by hand", done=True, result={"paid": "cash"}), "a person pays"
+        assert finish(client, old, "by hand").data["paid"] == "cash", "the saga has this result"
+        assert cancel(client, old, "given up") and old.resume(client, "given up", done=False), "a person gives up"
+        assert finish(client, old, "given up").state == "undone" and log == ["a", "a", "ship", "undo a with a"], \
+            f"it is undone: {log}"
 
 
-def a_step_that_commits_by_itself_is_not_repeated(shop, client):
+def test_a_step_that_commits_by_itself_is_not_repeated(shop, client):
     def step(tx, data):
         move(1)(tx, data)
         tx.commit()
 
     before = balances(shop)
     record = finish(client, Saga("commits", [Step("a", step)], pause=0, **TABLES[0]))
-    check("the effect is there once", balances(shop) == (before[0] - 1, before[1] + 1), (before, balances(shop)))
-    check("stuck", record.state == "stuck" and "called commit" in record.error, record)
+    assert balances(shop) == (before[0] - 1, before[1] + 1), f"the effect is there once: {(before, balances(shop))}"
+    assert record.state == "stuck" and "called commit" in record.error, f"stuck: {record}"
 
 
-def a_step_that_fails_after_a_part_has_committed_is_not_repeated(shop, client):
+def test_a_step_that_fails_after_a_part_has_committed_is_not_repeated(shop, client):
     def step(tx, _):
         tx.enlist("bank_pg", connection)
         connection.cursor().execute("UPDATE acct SET bal = bal - 1 WHERE id = 2; COMMIT")
@@ -223,11 +237,11 @@ def a_step_that_fails_after_a_part_has_committed_is_not_repeated(shop, client):
     before = balances(shop, 2)[0]
     with contextlib.closing(psycopg2.connect(shop.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)) as connection:
         record = finish(client, Saga("commits a part", [Step("a", step)], pause=0, **TABLES[1]))
-    check("the effect is there once", balances(shop, 2)[0] == before - 1, (before, balances(shop, 2)))
-    check("stuck", record.state == "stuck" and "everywhere" in record.error, record)
+    assert balances(shop, 2)[0] == before - 1, f"the effect is there once: {(before, balances(shop, 2))}"
+    assert record.state == "stuck" and "everywhere" in record.error, f"stuck: {record}"
 
 
-def an_undo_whose_body_has_not_run_is_not_recorded(_, client):
+def test_an_undo_whose_body_has_not_run_is_not_recorded(client):
     async def coroutine(*_):
         pass
 
@@ -241,42 +255,50 @@ def an_undo_whose_body_has_not_run_is_not_recorded(_, client):
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", RuntimeWarning)  # "never awaited"
             record = finish(client, Saga(undo.__name__, [Step("a", move(0), undo), Step("b", raising(Abort()))], tries=1, **TABLES[0]))
-        check(undo.__name__, record.state == "stuck" and "has not run" in record.error, record)
+        assert record.state == "stuck" and "has not run" in record.error, f"{undo.__name__}: {record}"
 
 
-def wrong_options_are_refused_at_once(_, client):
+def test_wrong_options_are_refused_at_once(client):
     steps = [Step("a", move(0))]
-    raised(TypeError, Saga, "options", steps, deadline=60, **TABLES[0])
-    raised(ValueError, Saga, "options", steps, tries=0, **TABLES[0])
-    raised(TypeError, Saga, "options", steps, commit_return=txcoord.CommitReturn.DECISION_LOGGED, **TABLES[0])
+    with pytest.raises(TypeError):
+        Saga("options", steps, deadline=60, **TABLES[0])
+    with pytest.raises(ValueError):
+        Saga("options", steps, tries=0, **TABLES[0])
+    with pytest.raises(TypeError):
+        Saga("options", steps, commit_return=txcoord.CommitReturn.DECISION_LOGGED, **TABLES[0])
 
 
-def a_point_in_time_is_not_taken_for_seconds(_, client):
-    raised(ValueError, start, client, Saga("point", [Step("a", move(0))], **TABLES[0]), deadline=time.time() + 60)
-    raised(ValueError, Later, time.time() + 60)
+def test_a_point_in_time_is_not_taken_for_seconds(client):
+    with pytest.raises(ValueError):
+        start(client, Saga("point", [Step("a", move(0))], **TABLES[0]), deadline=time.time() + 60)
+    with pytest.raises(ValueError):
+        Later(time.time() + 60)
 
 
-def a_number_is_not_taken_for_an_id(_, client):
+def test_a_number_is_not_taken_for_an_id(client):
     """MariaDB would compare each id as a number, and ignores spaces at the end."""
     saga = Saga("numbers", [Step("a", move(0))], **TABLES[1])
     for id_ in ("17", "017"):
         start(client, saga, id_)
-    raised(TypeError, cancel, client, saga, 17)
-    raised(TypeError, saga.get, client, 17)
-    raised(ValueError, cancel, client, saga, "17 ")
+    with pytest.raises(TypeError):
+        cancel(client, saga, 17)
+    with pytest.raises(TypeError):
+        saga.get(client, 17)
+    with pytest.raises(ValueError):
+        cancel(client, saga, "17 ")
 
 
 # --- rows, clocks, and ends
 
 
-def a_saga_that_was_ended_by_hand_stays_so(shop, client):
+def test_a_saga_that_was_ended_by_hand_stays_so(shop, client):
     saga = Saga("by hand", [Step("a", move(0))], **TABLES[0])
     start(client, saga)
     sql(shop, TABLES[0], "UPDATE txcoord_saga SET state = 'done' WHERE name = 'by hand'")
-    check("no worker takes it", not saga.work(client), saga.get(client, "1"))
+    assert not saga.work(client), f"no worker takes it: {saga.get(client, '1')}"
 
 
-def an_unreadable_row_stops_only_its_own_saga(shop, client):
+def test_an_unreadable_row_stops_only_its_own_saga(shop, client):
     damages = (("input", "'{'"), ("input", "'[]'"), ("input", "repeat('[', 100000)"), ("input", "repeat(' ', 5000000)"),
                ("steps", "''"), ("steps", "'[]'"), ("steps", "'[1]'"), ("steps", "replace(steps, 'pending', 'Pending')"))
     for table in TABLES:
@@ -284,16 +306,18 @@ def an_unreadable_row_stops_only_its_own_saga(shop, client):
         for n, (column, value) in enumerate(damages):
             start(client, saga, f"bad{n}")
             sql(shop, table, f"UPDATE txcoord_saga SET {column} = {value} WHERE id = 'bad{n}'")
-        check("another saga runs", finish(client, saga).state == "done")
+        assert finish(client, saga).state == "done", "another saga runs"
         found = [record.error.split(" cannot be read")[0] for record in saga.stuck(client)]
-        check("each is listed, with its column", found == [f"the column {column}" for column, _ in damages], found)
-        check("nothing was overwritten", sql(shop, table, "SELECT steps FROM txcoord_saga WHERE id = 'bad6'") == "[1]")
-        raised(ValueError, saga.resume, client, "bad0", done=False)
+        assert found == [f"the column {column}" for column, _ in damages], "each is listed, with its column"
+        assert sql(shop, table, "SELECT steps FROM txcoord_saga WHERE id = 'bad6'") == "[1]", "nothing was overwritten"
+        with pytest.raises(ValueError):
+            saga.resume(client, "bad0", done=False)
         sql(shop, table, "UPDATE txcoord_saga SET input = '{}' WHERE id = 'bad0'")
-        check("it goes on after a repair", saga.resume(client, "bad0", done=False) and finish(client, saga, "bad0").state == "done")
+        assert saga.resume(client, "bad0", done=False) and finish(client, saga, "bad0").state == "done", \
+            "it goes on after a repair"
 
 
-def the_clock_of_a_worker_does_not_count(_, client):
+def test_the_clock_of_a_worker_does_not_count(client):
     def fast_clock():
         real = time.time
         return unittest.mock.patch("time.time", lambda: real() + 3600)
@@ -302,12 +326,12 @@ def the_clock_of_a_worker_does_not_count(_, client):
         saga = Saga("clock", [Step("a", raising(Later(600)))], **table)
         with fast_clock():
             start(client, saga)
-        check("a saga from a fast host is due", saga.work(client))
+        assert saga.work(client), "a saga from a fast host is due"
         with fast_clock():
-            check("a fast worker does not cut the pause short", not saga.work(client))
+            assert not saga.work(client), "a fast worker does not cut the pause short"
 
 
-def neither_a_time_zone_nor_a_long_transaction_shifts_the_time(shop, client):
+def test_neither_a_time_zone_nor_a_long_transaction_shifts_the_time(shop, client):
     """The database runs on this machine, so it has the test's clock."""
     for table, zone in zip(TABLES, ("SET LOCAL timezone = 'Asia/Tokyo'", "SET time_zone = '+09:00'")):
         with client.begin() as tx:
@@ -317,54 +341,58 @@ def neither_a_time_zone_nor_a_long_transaction_shifts_the_time(shop, client):
             Saga("zone", [Step("a", move(0))], **table).start(tx, "1", {}, deadline=100)
             after = time.time() * 1000
         deadline = int(sql(shop, table, "SELECT deadline FROM txcoord_saga WHERE name = 'zone'"))
-        check("the time is that of the statement", before <= deadline - 100000 <= after, (before, deadline, after))
+        assert before <= deadline - 100000 <= after, f"the time is that of the statement: {(before, deadline, after)}"
 
 
-def failures_count_only_in_a_row(_, client):
+def test_failures_count_only_in_a_row(client):
     """A step that waits for days meets a failure now and then."""
     errors = [OSError("now and then"), OSError("and again"), Later(0)] * 4
     steps = [Step("a", failing([OSError("once"), OSError("twice")], move(0))), Step("b", failing(errors, move(0)))]
     record = finish(client, Saga("sporadic", steps, tries=3, pause=0, **TABLES[0]))
-    check("done", record.state == "done" and not errors, record)
-    raised(ValueError, Later, float("nan"))
+    assert record.state == "done" and not errors, f"done: {record}"
+    with pytest.raises(ValueError):
+        Later(float("nan"))
 
 
-def a_cancelled_saga_is_undone(_, client):
+def test_a_cancelled_saga_is_undone(client):
     for table in TABLES:
         log = []
         saga = Saga("cancel", [noted(log, "a"), Step("wait", raising(Later(3600))), noted(log, "b")], **table)
-        check("it waits", finish(client, saga).step == "wait")
-        raised(ZeroDivisionError, txcoord.run, client, lambda tx: saga.cancel(tx, "1") / 0)
-        check("a cancel counts only with its transaction", not saga.work(client))
-        check("it is cancelled", cancel(client, saga))
+        assert finish(client, saga).step == "wait", "it waits"
+        with pytest.raises(ZeroDivisionError):
+            txcoord.run(client, lambda tx: saga.cancel(tx, "1") / 0)
+        assert not saga.work(client), "a cancel counts only with its transaction"
+        assert cancel(client, saga), "it is cancelled"
         record = finish(client, saga)
-        check("undone", (record.state, record.reason, log) == ("undone", "no longer wanted", ["a", "undo a with a"]), (record, log))
-        check("a repeated cancel has the same answer", cancel(client, saga) and not cancel(client, saga, "missing"))
+        assert (record.state, record.reason, log) == ("undone", "no longer wanted", ["a", "undo a with a"]), \
+            f"undone: {(record, log)}"
+        assert cancel(client, saga) and not cancel(client, saga, "missing"), "a repeated cancel has the same answer"
         ended = Saga("too late", [noted(log, "a")], **table)
-        check("a saga that is done stays so", finish(client, ended).state == "done" and not cancel(client, ended) and not ended.work(client))
+        assert finish(client, ended).state == "done" and not cancel(client, ended) and not ended.work(client), \
+            "a saga that is done stays so"
 
 
-def a_cancel_between_the_claim_and_the_step_stops_the_step(_, client):
+def test_a_cancel_between_the_claim_and_the_step_stops_the_step(client):
     log, answers = [], []
     saga = Saga("just claimed", [noted(log, "a")], **TABLES[0])
     start(client, saga)
     saga.work(before_each_step(client, lambda: answers.append(cancel(client, saga))))
-    check("undone", (answers, finish(client, saga).state, log) == ([True], "undone", []), (answers, log))
+    assert (answers, finish(client, saga).state, log) == ([True], "undone", []), f"undone: {(answers, log)}"
 
 
-def a_cancel_holds_although_the_last_step_is_completed(_, client):
+def test_a_cancel_holds_although_the_last_step_is_completed(client):
     log = []
     a, b = noted(log, "a"), noted(log, "b")
     old, new = Saga("last by hand", [a], **TABLES[0]), Saga("last by hand", [a, b], **TABLES[0])
     start(client, new)
-    check("the last step is unknown", finish(client, old).state == "stuck")
-    check("one person cancels, and another completes it", cancel(client, old) and old.resume(client, "1", done=True))
+    assert finish(client, old).state == "stuck", "the last step is unknown"
+    assert cancel(client, old) and old.resume(client, "1", done=True), "one person cancels, and another completes it"
     record = finish(client, new)
-    check("undone", record.state == "undone" and [entry[:6] for entry in log] == ["a", "undo b", "undo a"], (record, log))
-    check("a repeated cancel has the same answer", cancel(client, old))
+    assert record.state == "undone" and [entry[:6] for entry in log] == ["a", "undo b", "undo a"], f"undone: {(record, log)}"
+    assert cancel(client, old), "a repeated cancel has the same answer"
 
 
-def a_cancel_waits_for_the_step_that_is_running(shop, client):
+def test_a_cancel_waits_for_the_step_that_is_running(shop, client):
     """The cancel gets the row when the step has committed there.  The service has not confirmed yet."""
     def pay(tx, data):
         answers.append(threads.submit(cancel, client, saga))
@@ -385,23 +413,25 @@ def a_cancel_waits_for_the_step_that_is_running(shop, client):
         with concurrent.futures.ThreadPoolExecutor() as threads:
             record = finish(client, saga)
         shop.proxy.reset()
-        check("the answer is true", (answers[0].result(), record.state) == (state == "undone", state), record)
-        check("no refund begins before the confirm", not any(was_taken) and shop.payment.card(card) == (money, "0.00"), was_taken)
+        assert (answers[0].result(), record.state) == (state == "undone", state), f"the answer is true: {record}"
+        assert not any(was_taken) and shop.payment.card(card) == (money, "0.00"), \
+            f"no refund begins before the confirm: {was_taken}"
 
 
-def a_saga_is_undone_after_its_deadline(shop, client):
+def test_a_saga_is_undone_after_its_deadline(shop, client):
     for table in TABLES:
         log = []
         saga = Saga("deadline", [noted(log, "a"), Step("wait", raising(Later(3600)))], **table)
         start(client, saga, deadline=600)
-        check("it waits", finish(client, saga).step == "wait")
+        assert finish(client, saga).step == "wait", "it waits"
         # Eleven minutes pass.
         sql(shop, table, "UPDATE txcoord_saga SET due = due - 660000, deadline = deadline - 660000 WHERE name = 'deadline'")
         record = finish(client, saga)
-        check("undone", record.state == "undone" and "deadline" in record.reason and log == ["a", "undo a with a"], (record, log))
+        assert record.state == "undone" and "deadline" in record.reason and log == ["a", "undo a with a"], \
+            f"undone: {(record, log)}"
 
 
-def no_step_begins_after_the_deadline_although_it_was_claimed_before(shop, client):
+def test_no_step_begins_after_the_deadline_although_it_was_claimed_before(shop, client):
     def time_passes():
         sql(shop, TABLES[0], "UPDATE txcoord_saga SET deadline = deadline - 660000 WHERE name = 'slow worker'")
 
@@ -409,10 +439,10 @@ def no_step_begins_after_the_deadline_although_it_was_claimed_before(shop, clien
     saga = Saga("slow worker", [noted(log, "a")], **TABLES[0])
     start(client, saga, deadline=600)
     saga.work(before_each_step(client, time_passes))
-    check("undone", (finish(client, saga).state, log) == ("undone", []), log)
+    assert (finish(client, saga).state, log) == ("undone", []), f"undone: {log}"
 
 
-def only_sagas_that_ended_long_ago_are_deleted(shop, client):
+def test_only_sagas_that_ended_long_ago_are_deleted(shop, client):
     for table in TABLES:
         saga, other = (Saga(name, [Step("a", move(0))], **table) for name in ("old", "not old"))
         finish(client, other)
@@ -423,16 +453,16 @@ def only_sagas_that_ended_long_ago_are_deleted(shop, client):
         numbers = "generate_series(2, 1200) AS seq" if table is TABLES[0] else "seq_2_to_1200"
         sql(shop, table, "INSERT INTO txcoord_saga SELECT name, seq, state, was, step, input, steps, reason, error, failures, claim, gtrid,"
                          f" due, deadline, ended - 7200000 FROM txcoord_saga, {numbers} WHERE name = 'old' AND id = '1'")
-        check("more than one batch", saga.delete_ended(client, older_than=3600) == 1199)
-        check("done and undone", saga.delete_ended(client, older_than=0) == 2)
+        assert saga.delete_ended(client, older_than=3600) == 1199, "more than one batch"
+        assert saga.delete_ended(client, older_than=0) == 2, "done and undone"
         left = sql(shop, table, "SELECT id FROM txcoord_saga WHERE name IN ('old', 'not old') ORDER BY id").split()
-        check("the others stay", left == ["1", "running", "stuck"] and other.get(client, "1"), left)
+        assert left == ["1", "running", "stuck"] and other.get(client, "1"), f"the others stay: {left}"
 
 
 # --- failures
 
 
-def only_a_refusal_is_final(_, client):
+def test_only_a_refusal_is_final(client):
     def step(tx, _):
         if faults:
             tx.execute("bank_pg", faults.pop())
@@ -440,13 +470,14 @@ def only_a_refusal_is_final(_, client):
     for name, fault, state in (("column", "SELECT missing FROM acct", "done"), ("value", "SELECT 1 / 0", "undone"),
                                ("disk", "DO $$BEGIN RAISE SQLSTATE '53100'; END$$", "done"), ("raise", "DO $$BEGIN RAISE 'no'; END$$", "undone")):
         faults = [fault]
-        check(name, finish(client, Saga(name, [Step("a", step)], pause=0, **TABLES[0])).state == state)
-    check("later", finish(client, Saga("later", [Step("a", failing([Later(0)] * 20, move(0)))], **TABLES[0])).state == "done")
+        assert finish(client, Saga(name, [Step("a", step)], pause=0, **TABLES[0])).state == state, name
+    assert finish(client, Saga("later", [Step("a", failing([Later(0)] * 20, move(0)))], **TABLES[0])).state == "done", "later"
     for table in TABLES:
-        check("any text", finish(client, Saga("text", [Step("a", failing([Abort("\ud83d\0")], move(0)))], **table)).state == "undone")
+        assert finish(client, Saga("text", [Step("a", failing([Abort("\ud83d\0")], move(0)))], **table)).state == "undone", \
+            "any text"
 
 
-def a_step_that_hangs_or_kills_its_worker_is_given_up(shop, client):
+def test_a_step_that_hangs_or_kills_its_worker_is_given_up(shop, client):
     def dies(*_):
         runs.append(1)
         raise KeyboardInterrupt
@@ -454,14 +485,15 @@ def a_step_that_hangs_or_kills_its_worker_is_given_up(shop, client):
     runs, saga = [], Saga("poison", [Step("a", dies)], tries=2, pause=0, timeout=600, **TABLES[1])
     start(client, saga)
     for _ in range(2):
-        raised(KeyboardInterrupt, saga.work, client)
-        check("the dead worker's claim holds", not saga.work(client))
+        with pytest.raises(KeyboardInterrupt):
+            saga.work(client)
+        assert not saga.work(client), "the dead worker's claim holds"
         sql(shop, TABLES[1], "UPDATE txcoord_saga SET due = due - 600000 WHERE name = 'poison'")  # The time-out passes.
     record = finish(client, saga)
-    check("two tries", record.state == "undone" and len(runs) == 2 and "died" in record.reason, (record, runs))
+    assert record.state == "undone" and len(runs) == 2 and "died" in record.reason, f"two tries: {(record, runs)}"
 
 
-def workers_do_not_run_a_step_again_that_has_aborted(_, client):
+def test_workers_do_not_run_a_step_again_that_has_aborted(client):
     def step(_, data):
         runs.append(data["n"])
         raise Abort
@@ -474,12 +506,12 @@ def workers_do_not_run_a_step_again_that_has_aborted(_, client):
         runs, saga = [], Saga("race", [Step("a", step)], **table)
         with concurrent.futures.ThreadPoolExecutor(4) as threads:
             started = threads.map(lambda n: txcoord.run(client, lambda tx: saga.start(tx, f"{n // 4}", {"n": n // 4})), range(120))
-            check("each id starts once", sum(started) == 30)
+            assert sum(started) == 30, "each id starts once"
             list(threads.map(work, range(4)))
-        check("each runs once", sorted(runs) == list(range(30)), runs)
+        assert sorted(runs) == list(range(30)), f"each runs once: {runs}"
 
 
-def no_step_follows_before_the_service_has_confirmed(shop, client):
+def test_no_step_follows_before_the_service_has_confirmed(shop, client):
     """The confirm takes longer than the step's time-out, and then the hold lapses."""
     def hook(verb, branch, _):
         if verb == "confirm" and not lapses.is_set():
@@ -503,8 +535,8 @@ def no_step_follows_before_the_service_has_confirmed(shop, client):
         first.result()
     shop.proxy.reset()
     record = saga.get(client, "1")
-    check("stuck, and not shipped", (record.state, record.step) == ("stuck", "pay"), record)
-    check("a person takes the money", saga.resume(client, "1", done=True) and finish(client, saga).state == "done")
+    assert (record.state, record.step) == ("stuck", "pay"), f"stuck, and not shipped: {record}"
+    assert saga.resume(client, "1", done=True) and finish(client, saga).state == "done", "a person takes the money"
 
 
 WORKER = """
@@ -517,7 +549,7 @@ with txcoord.Client(sys.argv[1]) as client:
 """
 
 
-def killed_workers_lose_and_repeat_nothing(shop, client):
+def test_killed_workers_lose_and_repeat_nothing(shop, client):
     def worker():
         shop.others.append(Process([sys.executable, "-B", "-c", WORKER, shop.endpoint], shop.path("worker.log"),
                                    env=shop.environment() | {"PYTHONPATH": PATH}))
@@ -541,36 +573,6 @@ def killed_workers_lose_and_repeat_nothing(shop, client):
     poll(lambda: ended() == len(orders) and shop.prepared() == 0 and not shop.payment.sql(
         "SELECT 1 FROM txcoord_service WHERE state = 'tried'"), 60, "all have ended")
     found = shop.mariadb.rows("SELECT item, n, available, held FROM stock JOIN payments.card ON id = item WHERE item >= 100 ORDER BY 1")
-    check("stock and cards", found == [[f"{n}", *(("0", "9.00") if n % 3 else ("1", "10.00")), "0.00"] for n in orders], found)
+    assert found == [[f"{n}", *(("0", "9.00") if n % 3 else ("1", "10.00")), "0.00"] for n in orders], "stock and cards"
     shipped = shop.postgres.rows("SELECT address FROM shipment WHERE address < 'A' ORDER BY 1")
-    check("shipments", shipped == [[f"{n}"] for n in orders if n % 3], shipped)
-
-
-CASES = [the_example_ships_or_compensates, a_step_is_tried_again_and_then_given_up, a_failure_is_followed_by_a_pause,
-         an_undo_that_fails_ten_times_is_shown, a_saga_starts_only_with_its_transaction,
-         only_the_steps_that_ran_are_undone, each_undo_gets_the_result_of_its_own_step,
-         a_saga_with_an_unknown_step_is_stuck_and_says_why, an_old_worker_does_not_skip_a_new_step,
-         a_step_that_commits_by_itself_is_not_repeated, a_step_that_fails_after_a_part_has_committed_is_not_repeated,
-         an_undo_whose_body_has_not_run_is_not_recorded, wrong_options_are_refused_at_once,
-         a_point_in_time_is_not_taken_for_seconds, a_number_is_not_taken_for_an_id,
-         a_saga_that_was_ended_by_hand_stays_so, an_unreadable_row_stops_only_its_own_saga,
-         the_clock_of_a_worker_does_not_count, neither_a_time_zone_nor_a_long_transaction_shifts_the_time,
-         failures_count_only_in_a_row, a_cancelled_saga_is_undone, a_cancel_between_the_claim_and_the_step_stops_the_step,
-         a_cancel_holds_although_the_last_step_is_completed, a_cancel_waits_for_the_step_that_is_running,
-         a_saga_is_undone_after_its_deadline, no_step_begins_after_the_deadline_although_it_was_claimed_before,
-         only_sagas_that_ended_long_ago_are_deleted, only_a_refusal_is_final,
-         a_step_that_hangs_or_kills_its_worker_is_given_up, workers_do_not_run_a_step_again_that_has_aborted,
-         no_step_follows_before_the_service_has_confirmed, killed_workers_lose_and_repeat_nothing]
-
-
-def main():
-    logging.disable()
-    with Shop() as shop:
-        shop.start()
-        shop.mariadb.sql(read(TOP, "sql/mariadb/saga.sql"))
-        with txcoord.Client(shop.endpoint) as client:
-            return run(CASES, shop, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert shipped == [[f"{n}"] for n in orders if n % 3], "shipments"

@@ -1,28 +1,19 @@
-#!/usr/bin/python3
-"""Services as participants: the service's statements, answers that must not count, and kills at every step.
-
-usage: tests/system/http/test_services.py [PATTERN]   from the build folder
-"""
+"""Services as participants: the service's statements, answers that must not count, and kills at every step."""
 import concurrent.futures
 import contextlib
 import http.client
 import itertools
-import os
-import sys
 import threading
 import time
 import urllib.parse
 
 import psycopg2
+import pytest
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import poll  # noqa: E402
-from shop import TOKEN, Answer, Payment, Proxy, Shop, example, read, send  # noqa: E402
+import txcoord
+from cases import TOP, balances
+from cluster import poll
+from shop import TOKEN, Answer, Payment, Proxy, Shop, example, read, send
 
 order = example("order")
 threads = concurrent.futures.ThreadPoolExecutor(8)
@@ -51,7 +42,14 @@ AFTER = {("unknown", "try"): "tried", ("unknown", "late"): "cancelled", ("unknow
 MONEY = {"unknown": ("100.00", "0.00"), "tried": ("95.00", "5.00"), "confirmed": ("95.00", "0.00"), "cancelled": ("100.00", "0.00")}
 
 
-def calls_in_any_order_have_their_effect_once(shop):
+@pytest.fixture(scope="module")
+def shop():
+    with Shop(replicas=3) as shop:
+        shop.start()
+        yield shop
+
+
+def test_calls_in_any_order_have_their_effect_once(shop):
     """Every sequence of three calls, which has all ways to lose, repeat and reorder them; and calls at the same moment."""
     for payment in (shop.payment, Payment(shop, "postgresql").start()):
         expected = {}
@@ -60,7 +58,7 @@ def calls_in_any_order_have_their_effect_once(shop):
             state = "unknown"
             for verb in verbs:
                 state = AFTER.get((state, verb), state)
-                check(f"{verbs} at {payment.dialect}", call(payment, f"own{card}", verb, card) == state)
+                assert call(payment, f"own{card}", verb, card) == state, f"{verbs} at {payment.dialect}"
             expected[card] = MONEY[state]
         for card in range(1080, 1090):
             list(threads.map(lambda verb: call(payment, f"own{card}", verb, card), ("try", "cancel") * 3))
@@ -68,19 +66,19 @@ def calls_in_any_order_have_their_effect_once(shop):
                 list(threads.map(lambda _: call(payment, f"own{card + 10}", verb, card + 10), range(4)))
             expected |= {card: MONEY["cancelled"], card + 10: MONEY["confirmed"]}
         payment.sql("DELETE FROM txcoord_service WHERE branch = 'own1090'")
-        check("a try after its row was deleted", call(payment, "own1090", "late", 1090) == "cancelled")
+        assert call(payment, "own1090", "late", 1090) == "cancelled", "a try after its row was deleted"
         found = {int(row[0]): tuple(row[1:]) for row in payment.sql("SELECT * FROM card")}
-        check(f"the money at {payment.dialect}", expected.items() <= found.items(), set(expected.items()) - set(found.items()))
+        assert expected.items() <= found.items(), f"the money at {payment.dialect}: {set(expected.items()) - set(found.items())}"
         payment.sql("DELETE FROM txcoord_service WHERE branch LIKE 'own%'")
 
 
-def the_page_shows_these_statements(_):
+def test_the_page_shows_these_statements():
     service, page = example("payment_service"), " ".join(read(TOP, "doc", "services.md").split())
     for sql in (*service.CREATE.values(), *service.LOCK.values(), service.CHANGE, service.LIST):
-        check("doc/services.md has it", sql.replace("%s", "?") in page, sql)
+        assert sql.replace("%s", "?") in page, f"doc/services.md has it: {sql}"
 
 
-def a_service_can_share_its_database_with_a_resource_manager(shop):
+def test_a_service_can_share_its_database_with_a_resource_manager(shop):
     """In MariaDB, the service's table and the markers are then in the same schema."""
     shop.mariadb.sql(read(TOP, "sql", "mariadb", "service.sql"))
     shop.mariadb.sql(example("payment_service").CREATE["mariadb"] % "'shared'")
@@ -108,40 +106,45 @@ def ends(shop, state, hook=None):
         poll(lambda: shop.payment.card(card) == MONEY[state] and is_idle(shop), 30, f"the try is {state}")
     finally:
         shop.proxy.reset()
-    check("the database agrees", balances(shop)[0] == before - 5 * (state == "confirmed"))
+    assert balances(shop)[0] == before - 5 * (state == "confirmed"), "the database agrees"
 
 
 def is_idle(shop):
     return not shop.payment.sql("SELECT branch FROM txcoord_service WHERE state = 'tried'") and not shop.prepared()
 
 
-def a_call_is_confirmed_or_cancelled(shop):
+def test_a_call_is_confirmed_or_cancelled(shop):
     with ends(shop, "confirmed") as (client, card):
         branch = charge(client, card)["receipt"]
-        check("two calls", shop.proxy.calls[branch] == ["try", "confirm"], shop.proxy.calls[branch])
+        assert shop.proxy.calls[branch] == ["try", "confirm"], "two calls"
     with ends(shop, "cancelled") as (client, card):
-        raised(ZeroDivisionError, charge, client, card, lambda: 1 / 0)
-        error = raised(txcoord.Error, charge, client, 2)
-        check("the service's reason", "declined" in error.text and error.native == 409 and not error.retryable, error)
+        with pytest.raises(ZeroDivisionError):
+            charge(client, card, lambda: 1 / 0)
+        with pytest.raises(txcoord.Error) as caught:
+            charge(client, 2)
+        error = caught.value
+        assert "declined" in error.text and error.native == 409 and not error.retryable, f"the service's reason: {error}"
         with client.begin() as tx:
             tx.call("payment", "refund", {"card": 2, "amount": "1.00"})
-        check("a call alone", shop.payment.card(2) == ("1.00", "0.00"))
+        assert shop.payment.card(2) == ("1.00", "0.00"), "a call alone"
 
 
-def what_a_service_cannot_do_is_refused(shop):
+def test_what_a_service_cannot_do_is_refused(shop):
     def attempt(work, **options):
-        return raised(txcoord.Error, txcoord.run, client, work, **options).text
+        with pytest.raises(txcoord.Error) as caught:
+            txcoord.run(client, work, **options)
+        return caught.value.text
 
     with ends(shop, "cancelled") as (client, card):
         body = {"card": card, "amount": "5.00"}
-        check("SQL", "not SQL" in attempt(lambda tx: tx.execute("payment", "SELECT 1", last=True)))
-        check("not last", "only statement" in attempt(lambda tx: tx.execute("payment", "charge", [txcoord.Json(body)])))
-        check("3pc", "2pc" in attempt(lambda tx: tx.call("payment", "charge", body), mode="3pc"))
+        assert "not SQL" in attempt(lambda tx: tx.execute("payment", "SELECT 1", last=True)), "SQL"
+        assert "only statement" in attempt(lambda tx: tx.execute("payment", "charge", [txcoord.Json(body)])), "not last"
+        assert "2pc" in attempt(lambda tx: tx.call("payment", "charge", body), mode="3pc"), "3pc"
         attempt(lambda tx: [tx.call("payment", "charge", body) for _ in range(2)])
         attempt(lambda tx: tx.call("payment", "../other", body))
 
 
-def deep_json_ends_neither_the_agent_nor_txgate(shop):
+def test_deep_json_ends_neither_the_agent_nor_txgate(shop):
     """jansson recurses, but refuses more than 2,048 levels.  So many must fit into the stacks, as a body and as a result."""
     def hook(verb, branch, _):
         return Answer(200, f'{{"branch": "{branch}", "state": "tried", "result": {result}}}'.encode(), None) if verb == "try" else None
@@ -160,16 +163,18 @@ def deep_json_ends_neither_the_agent_nor_txgate(shop):
     gate = order.Gate(shop.gate.url, shop.gate.key)
     with ends(shop, "cancelled", hook) as (client, _):
         for result in ("[" * 2040 + "1" + "]" * 2040, '{"a":' * 2040 + "1" + "}" * 2040):
-            check("the deepest body and result pass", status_of_call(result) == 200)
+            assert status_of_call(result) == 200, "the deepest body and result pass"
         result = "[" * 50000
         status = status_of_call(result)
-        check("txgate refuses a deeper body", status in (400, 413), status)
-        check("the agent refuses a deeper result", status_of_call("{}") >= 400)
-        error = raised(txcoord.Error, txcoord.run, client, lambda tx: tx.execute("payment", "charge", [result], last=True))
-        check("the agent refuses a deeper body", "in JSON" in error.text, error)
+        assert status in (400, 413), f"txgate refuses a deeper body: {status}"
+        assert status_of_call("{}") >= 400, "the agent refuses a deeper result"
+        with pytest.raises(txcoord.Error) as caught:
+            txcoord.run(client, lambda tx: tx.execute("payment", "charge", [result], last=True))
+        error = caught.value
+        assert "in JSON" in error.text, f"the agent refuses a deeper body: {error}"
 
 
-def only_an_answer_with_branch_and_state_counts(shop):
+def test_only_an_answer_with_branch_and_state_counts(shop):
     def hook(verb, branch, answer):
         if verb == end and not answer and wrong:
             return wrong.pop()(branch)
@@ -181,33 +186,36 @@ def only_an_answer_with_branch_and_state_counts(shop):
                  lambda branch: Answer(307, b"", {"Location": f"http://127.0.0.1:{shop.proxy.server_port}/branches/other/cancel"})]
         with ends(shop, state, hook) as (client, card), contextlib.suppress(ZeroDivisionError):
             charge(client, card, lambda: 1 / (end == "confirm"))
-        check("all were tried, and no redirect was followed", not wrong and "other" not in shop.proxy.calls)
+        assert not wrong and "other" not in shop.proxy.calls, "all were tried, and no redirect was followed"
 
 
-def a_try_without_an_answer_is_cancelled(shop):
+def test_a_try_without_an_answer_is_cancelled(shop):
     """Its answer is lost; or it is delayed until after the cancel."""
     with ends(shop, "cancelled", lambda verb, _, answer: Proxy.LOST if verb == "try" and answer else None) as (client, card):
-        check("it may be tried again", raised(txcoord.Error, charge, client, card).retryable)
+        with pytest.raises(txcoord.Error) as caught:
+            charge(client, card)
+        assert caught.value.retryable, "it may be tried again"
     delayed = []
     with ends(shop, "cancelled", lambda verb, branch, _: (delayed.append(branch) or Proxy.LOST) if verb == "try" else None) as (client, card):
-        raised(txcoord.Error, charge, client, card)
+        with pytest.raises(txcoord.Error):
+            charge(client, card)
         poll(lambda: "cancel" in shop.proxy.calls[delayed[0]], 30, "the service is told")
-        check("the late try", call(shop.payment, delayed[0], "try", card) == "cancelled")
+        assert call(shop.payment, delayed[0], "try", card) == "cancelled", "the late try"
 
 
-def a_slow_confirm_does_not_delay_the_answer(shop):
+def test_a_slow_confirm_does_not_delay_the_answer(shop):
     answered = threading.Event()
     with ends(shop, "confirmed", lambda verb, *_: Proxy.LOST if verb == "confirm" and not answered.is_set() else None) as (_, card):
         gate = order.Gate(shop.gate.url, shop.gate.key)
         url = gate.request("POST", f"{gate.url}/v1/transactions", {})["url"]
         gate.request("PUT", f"{url}/statements/1", {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"})
         gate.request("PUT", f"{url}/statements/2", {"rm": "payment", "call": "charge", "body": {"card": card, "amount": "5.00"}})
-        check("it is pending", "payment" in gate.request("POST", f"{url}/commit", {})["pending"])
+        assert "payment" in gate.request("POST", f"{url}/commit", {})["pending"], "it is pending"
         poll(lambda: "the service does not answer" in shop.txctl("in-doubt")[1], 30, "operators see why")
         answered.set()
 
 
-def a_failing_confirm_is_repeated_less_and_less_often(shop):
+def test_a_failing_confirm_is_repeated_less_and_less_often(shop):
     """The service recovers only after the agent has left it alone for 3 s.  Databases are asked again after 2 s at most."""
     def hook(verb, _, answer):
         if verb != "confirm" or answer:
@@ -221,7 +229,7 @@ def a_failing_confirm_is_repeated_less_and_less_often(shop):
         charge(client, card, commit_return=txcoord.CommitReturn.DECISION_LOGGED)
 
 
-def the_trace_reaches_the_service(shop):
+def test_the_trace_reaches_the_service(shop):
     def branch_of(state, **options):
         with ends(shop, state) as (client, card), contextlib.closing(client.begin(**options)) as tx:
             tx.execute("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1")
@@ -233,31 +241,34 @@ def the_trace_reaches_the_service(shop):
     for state, options in (("confirmed", {"traceparent": trace}), ("cancelled", {"traceparent": trace, "name": "trace=checkout"}),
                            ("confirmed", {"name": "trace=checkout"})):
         traces = shop.proxy.traces[branch_of(state, **options)]
-        check(f"the try and its end, with {options}", len(traces) >= 2 and set(traces) == {options.get("traceparent")}, traces)
-    check("a list of tries belongs to no trace", set(shop.proxy.traces[None]) == {None})
+        assert len(traces) >= 2 and set(traces) == {options.get("traceparent")}, f"the try and its end, with {options}: {traces}"
+    assert set(shop.proxy.traces[None]) == {None}, "a list of tries belongs to no trace"
 
 
-def a_hold_that_has_lapsed_is_reported(shop):
+def test_a_hold_that_has_lapsed_is_reported(shop):
     def lapse(verb, branch, answer):
         if verb == "confirm" and not answer:
             call(shop.payment, branch, "cancel")
 
     shop.proxy.hook = lapse
     with txcoord.Client(shop.endpoint) as client:
-        error = raised(txcoord.Mixed, charge, client, new_card(shop.payment))
+        with pytest.raises(txcoord.Mixed) as caught:
+            charge(client, new_card(shop.payment))
+        error = caught.value
     shop.proxy.reset()
     shown = shop.txctl("show", error.gtrid)[1]
-    check("operators see it", "mixed" in shown.lower(), shown)
+    assert "mixed" in shown.lower(), f"operators see it: {shown}"
 
 
-def a_try_that_the_service_has_lost_is_not_told_committed(shop):
+def test_a_try_that_the_service_has_lost_is_not_told_committed(shop):
     def lose(verb, branch, answer):
         if verb == "confirm" and not answer:
             shop.payment.sql(f"DELETE FROM txcoord_service WHERE branch = '{branch}'")
 
     shop.proxy.hook = lose
     with txcoord.Client(shop.endpoint) as client:
-        raised(txcoord.Hazard, charge, client, new_card(shop.payment))
+        with pytest.raises(txcoord.Hazard):
+            charge(client, new_card(shop.payment))
     shop.proxy.reset()
 
 
@@ -320,7 +331,7 @@ class Cell(order.Gate):
         try:
             self.told = self.order()
         except order.Problem as problem:
-            check(f"{self.victim} at {self.step}: another try is allowed", problem.retry == "transaction", problem)
+            assert problem.retry == "transaction", f"{self.victim} at {self.step}: another try is allowed: {problem}"
             self.told = "run it again"
         poll(lambda: self.restarted, 30, f"{self.step} is reached").result()
         poll(self.has_ended, 30 - (time.monotonic() - self.killed), f"{self.victim} at {self.step}: nothing is pending")
@@ -337,12 +348,12 @@ class Cell(order.Gate):
                  shop.mariadb.sql(f"SELECT n FROM stock WHERE item = {number} FOR UPDATE"), shop.payment.card(number))
         calls = [verb for branch, verbs in shop.proxy.calls.items() if branch.startswith(f"{self.gtrid}:") for verb in verbs]
         print(f"    {self.victim:14} {self.step:15} {self.told:13} {self.took:5.1f} s  {' '.join(calls)}")
-        check("all or nothing, as told", found == (("1", "0", MONEY["confirmed"]) if self.told == "committed" else
-                                                   ("0", "1", MONEY["cancelled"])), found)
-        check("one kind of end", not {"confirm", "cancel"} <= set(calls), calls)
+        assert found == (("1", "0", MONEY["confirmed"]) if self.told == "committed" else
+                         ("0", "1", MONEY["cancelled"])), "all or nothing, as told"
+        assert not {"confirm", "cancel"} <= set(calls), f"one kind of end: {calls}"
 
 
-def a_kill_at_any_step_tears_nothing(shop):
+def test_a_kill_at_any_step_tears_nothing(shop):
     shop.postgres.psql("-c", """
         CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM pg_advisory_xact_lock(NEW.item); RETURN NULL; END$$;
         CREATE CONSTRAINT TRIGGER pause AFTER INSERT ON orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pause()""")
@@ -353,22 +364,3 @@ def a_kill_at_any_step_tears_nothing(shop):
     for cell in cells:
         cell.verify()
     poll(lambda: "nothing is in doubt" in shop.txctl("in-doubt")[1], 30, "nothing is in doubt")
-
-
-CASES = [calls_in_any_order_have_their_effect_once, the_page_shows_these_statements,
-         a_service_can_share_its_database_with_a_resource_manager, a_call_is_confirmed_or_cancelled,
-         what_a_service_cannot_do_is_refused, deep_json_ends_neither_the_agent_nor_txgate,
-         only_an_answer_with_branch_and_state_counts, a_try_without_an_answer_is_cancelled,
-         a_slow_confirm_does_not_delay_the_answer, a_failing_confirm_is_repeated_less_and_less_often,
-         the_trace_reaches_the_service, a_hold_that_has_lapsed_is_reported,
-         a_try_that_the_service_has_lost_is_not_told_committed, a_kill_at_any_step_tears_nothing]
-
-
-def main():
-    with Shop(replicas=3) as shop:
-        shop.start()
-        return run(CASES, shop, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

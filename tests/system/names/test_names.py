@@ -1,27 +1,22 @@
-#!/usr/bin/python3
 """The functions of txc_names.h on real processes: nodes, locks, watches, caches and guarded commits, while clients are
 stopped and leaders are killed.
-
-usage: tests/system/names/test_names.py [PATTERN]   from the build folder
 """
 import collections
 import contextlib
-import functools
 import os
 import pathlib
 import re
 import select
 import signal
 import subprocess
-import sys
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from bank import ACCOUNTS, BALANCE  # noqa: E402
-from cases import balances, check, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from enlisted import accounts, is_stopped  # noqa: E402
-from keys import Keyed  # noqa: E402
+import pytest
+
+from bank import ACCOUNTS, BALANCE
+from cases import balances
+from cluster import Cluster, poll
+from enlisted import accounts, is_stopped
+from keys import Keyed
 
 ANY, NO_NODE, FOREVER = 2 ** 64 - 1, 0, 2 ** 32 - 1
 CACHED, EPHEMERAL, SHARED = 1, 2, 4
@@ -59,10 +54,10 @@ class Shell:
     def answer(self, *expected):
         """The values of the answer, whose result must be one of the expected: TXC_OK by default."""
         line = self.child.stdout.readline() if self.has_answer(PATIENCE) else ""
-        check(f"{self.asked} is answered", line)
+        assert line, f"{self.asked} is answered"
         *values, self.code, self.error, self.text = line.rstrip("\n").split("\t")
-        check(f"{self.asked} returns {' or '.join(expected or ['TXC_OK'])}", self.code in (expected or ["TXC_OK"]),
-              f"{self.code}, {self.error}, {self.text}")
+        assert self.code in (expected or ["TXC_OK"]), \
+            f"{self.asked} returns {' or '.join(expected or ['TXC_OK'])}: {self.code}, {self.error}, {self.text}"
         return [int(value) if value.isdigit() else node_of(value) for value in values]
 
     def __call__(self, *words):
@@ -72,8 +67,8 @@ class Shell:
     def fails(self, code, *words, error=None):
         self.send(*words)
         self.answer(code)
-        check(f"the error of {self.asked} is {error or code}", self.error == (error or code) and self.text,
-              f"{self.error}, {self.text}")
+        assert self.error == (error or code) and self.text, \
+            f"the error of {self.asked} is {error or code}: {self.error}, {self.text}"
 
     def refused(self, error):
         self.fails("TXC_ROLLED_BACK", "tx_commit", error=error)
@@ -107,7 +102,7 @@ class Shell:
         """Its exit status tells what a sanitizer has found."""
         self.child.stdin.close()
         poll(lambda: self.child.poll() is not None, PATIENCE, "the client ends")
-        check("the client ends well", self.child.returncode == 0, self.child.returncode)
+        assert self.child.returncode == 0, "the client ends well"
 
     def kill(self):
         self.child.kill()
@@ -117,26 +112,6 @@ class Shell:
 def node_of(text):
     name, data, *numbers = text.split(",")
     return Node(name, data, *map(int, numbers))
-
-
-def same(what, seen, expected):
-    check(what, seen == expected, f"{seen} instead of {expected}")
-
-
-def with_clients(count):
-    """Gives a case so many clients, and ends all clients afterwards."""
-    def decorate(case):
-        @functools.wraps(case)
-        def whole(cluster):
-            try:
-                case(cluster, *(Shell(cluster) for _ in range(count)))
-                for shell in cluster.others:
-                    shell.close()
-            finally:
-                while cluster.others:
-                    cluster.others.pop().kill()
-        return whole
-    return decorate
 
 
 def enqueue(cluster, shell, name, flags=0):
@@ -159,39 +134,79 @@ def stopped(process):
         process.signal(signal.SIGCONT)
 
 
+def shells(cluster, count):
+    return [Shell(cluster) for _ in range(count)]
+
+
+@pytest.fixture(scope="module")
+def cluster(request):
+    options = dict(request.param)
+    network = options.pop("network", None)
+    with Cluster(network=network and network(), **options) as cluster:
+        if cluster.agents:
+            cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
+            accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(autouse=True)
+def clients_end_well(cluster):
+    yield
+    try:
+        for shell in cluster.others:
+            shell.close()
+    finally:
+        while cluster.others:
+            cluster.others.pop().kill()
+
+
+def on_cluster(name, **options):
+    """Returns a mark with the options of a test's Cluster.  Neighbouring tests with the same mark share one cluster."""
+    return pytest.mark.parametrize("cluster", [options], ids=[name], indirect=True)
+
+
+without_databases = on_cluster("no_databases", agents=(),
+                               settings={"lease": "600s", "log": "    checkpoint_size = 1M", "txcoord": "names\n    max = 100"})
+with_databases = on_cluster("databases", settings={"lease": f"{LEASE}s"})
+
+
 # --- each function: no lease ends here ---------------------------------------------------------------------------------
 
 
-@with_clients(2)
-def nodes(_, one, other):
+@without_databases
+def test_nodes(cluster):
+    one, other = shells(cluster, 2)
     one.fails("TXC_ENONODE", "get", "/n")
     one.fails("TXC_ENONODE", "delete", "/n", ANY)
     first = one.put("/n", "first", NO_NODE)
-    same("another client reads it", other.get("/n"), Node("/n", "first", 5, first, 0, 0))
+    assert other.get("/n") == Node("/n", "first", 5, first, 0, 0), "another client reads it"
     other.fails("TXC_ECONFLICT", "put", "/n", "again", NO_NODE)
     second = other.put("/n", "", first)
     one.fails("TXC_ECONFLICT", "put", "/n", "late", first)
     one.fails("TXC_ECONFLICT", "delete", "/n", first)
-    same("refusals change nothing", one.get("/n"), Node("/n", "", 0, second, 0, 0))
+    assert one.get("/n") == Node("/n", "", 0, second, 0, 0), "refusals change nothing"
     one("delete", "/n", second)
     other.fails("TXC_ENONODE", "get", "/n")
-    check("versions rise, also over a deletion", first < second < one.put("/n", "anew", NO_NODE))
+    assert first < second < one.put("/n", "anew", NO_NODE), "versions rise, also over a deletion"
     name = "/" + "n" * 126
     one.put(name, "d" * 4096)
-    same("the largest node", other.get(name)[:2], (name, "d" * 4096))
+    assert other.get(name)[:2] == (name, "d" * 4096), "the largest node"
 
 
-@with_clients(1)
-def lists(_, one):
+@without_databases
+def test_lists(cluster):
+    one = Shell(cluster)
     for name in ("/l/b", "/l/gone", "/l/a", "/l", "/l/c/d"):
         one.put(name, "x")
     one("delete", "/l/gone", ANY)
-    same("sorted by name", [node.name for node in one("list", "/l/")[1:]], ["/l/a", "/l/b", "/l/c/d"])
-    same("no node", one("list", "/l/z")[1:], [])
+    assert [node.name for node in one("list", "/l/")[1:]] == ["/l/a", "/l/b", "/l/c/d"], "sorted by name"
+    assert one("list", "/l/z")[1:] == [], "no node"
 
 
-@with_clients(1)
-def wrong_arguments(_, one):
+@without_databases
+def test_wrong_arguments(cluster):
+    one = Shell(cluster)
     for name in BAD_NAMES:
         for command in ("get", "put", "delete", "list", "watch", "acquire"):
             one.fails("TXC_EINVAL", command, name, 1)
@@ -200,7 +215,7 @@ def wrong_arguments(_, one):
         one.fails("TXC_EINVAL", *words)
     one.fails("TXC_ELIMIT", "put", "/w", "d" * 4097, ANY)
     one.fails("TXC_ENONODE", "get", "/w")
-    same("no lock", (one("state"), one("await", HELD, FOREVER), one("release")), ([LOST], [LOST], []))
+    assert (one("state"), one("await", HELD, FOREVER), one("release")) == ([LOST], [LOST], []), "no lock"
     one("destroy")
     for command in ("get", "put", "delete", "list", "watch", "acquire"):
         one.fails("TXC_EINVAL", command, "/w", 0)
@@ -209,40 +224,43 @@ def wrong_arguments(_, one):
         one.answer("TXC_EINVAL")
 
 
-@with_clients(2)
-def watches(_, one, watcher):
+@without_databases
+def test_watches(cluster):
+    one, watcher = shells(cluster, 2)
     one.put("/w/old", "x")
     position, old = watcher("watch", "/w/", 0, FOREVER)
-    same("position 0 lists", old.name, "/w/old")
+    assert old.name == "/w/old", "position 0 lists"
     one.put("/elsewhere", "x")
     for wait_ms in (0, 50):
         position, *changed = watcher("watch", "/w/", position, wait_ms)
-        same("nothing has changed", changed, [])
+        assert changed == [], "nothing has changed"
     watcher.send("watch", "/w/", position, FOREVER)
     version = one.put("/w/b", "new")
     position, *changed = watcher.answer()
-    same("the change", changed, [Node("/w/b", "new", 3, version, 0, 0)])
+    assert changed == [Node("/w/b", "new", 3, version, 0, 0)], "the change"
     for name, data in (("/w/a", "replaced"), ("/w/b", "newer"), ("/w/a", "latest")):
         one.put(name, data)
     one("delete", "/w/old", ANY)
     position, *changed = watcher("watch", "/w/", position, FOREVER)
-    same("the latest states, by version", [(node.name, node.data, node.deleted) for node in changed],
-         [("/w/b", "newer", 0), ("/w/a", "latest", 0), ("/w/old", "", 1)])
+    assert ([(node.name, node.data, node.deleted) for node in changed] ==
+            [("/w/b", "newer", 0), ("/w/a", "latest", 0), ("/w/old", "", 1)]), "the latest states, by version"
     watcher.fails("TXC_FORGOTTEN", "watch", "/w/", position + 2 ** 50, 0)
 
 
-@with_clients(2)
-def exclusive_locks(_, one, other):
+@without_databases
+def test_exclusive_locks(cluster):
+    one, other = shells(cluster, 2)
     first = one.acquire("/x", wait_ms=0)
-    same("held", (one("state"), one("await", HELD, 20), one("await", UNCERTAIN, FOREVER)), ([HELD],) * 3)
+    assert (one("state"), one("await", HELD, 20), one("await", UNCERTAIN, FOREVER)) == ([HELD],) * 3, "held"
     for shell, flags, wait_ms in ((other, 0, 0), (other, SHARED, 0), (other, 0, 50), (one, 0, 0)):
         shell.fails("TXC_ELOCKED", "acquire", "/x", flags, wait_ms)
     one("release")
-    check("a caller that gave up has left no request, and sequencers rise", other.acquire("/x") > first)
+    assert other.acquire("/x") > first, "a caller that gave up has left no request, and sequencers rise"
 
 
-@with_clients(6)
-def waiters_in_order(cluster, holder, first, reader, other_reader, last, late):
+@without_databases
+def test_waiters_in_order(cluster):
+    holder, first, reader, other_reader, last, late = shells(cluster, 6)
     holder.acquire("/queue", SHARED)
     late.acquire("/queue", SHARED, 0)
     late("release")
@@ -251,34 +269,36 @@ def waiters_in_order(cluster, holder, first, reader, other_reader, last, late):
     late.fails("TXC_ELOCKED", "acquire", "/queue", SHARED, 0)
     waiting, sequencers = [first, reader, other_reader, last], []
     for releases, granted in ((holder, 1), (first, 2), (reader, 0), (other_reader, 1)):
-        check("the others wait", not any(shell.has_answer() for shell in waiting))
+        assert not any(shell.has_answer() for shell in waiting), "the others wait"
         releases("release")
         for _ in range(granted):
             sequencers += waiting.pop(0).answer()
-    same("sequencers rise", sequencers, sorted(set(sequencers)))
+    assert sequencers == sorted(set(sequencers)), "sequencers rise"
 
 
-@with_clients(2)
-def destroyed_client(_, one, other):
+@without_databases
+def test_destroyed_client(cluster):
     """Its lease is far longer than the test waits."""
+    one, other = shells(cluster, 2)
     one.acquire("/d")
     one.put("/d/ephemeral", "x", flags=EPHEMERAL)
     one.put("/d/kept", "x", flags=EPHEMERAL)
     one.put("/d/kept", "x")
     one.cache("/d/kept")
     position, *found = other("list", "/d/")
-    same("which is ephemeral", [node.ephemeral for node in found], [1, 0])
+    assert [node.ephemeral for node in found] == [1, 0], "which is ephemeral"
     one("destroy")
-    same("its lock", (one("state"), one("await", HELD, FOREVER)), ([LOST], [LOST]))
+    assert (one("state"), one("await", HELD, FOREVER)) == ([LOST], [LOST]), "its lock"
     one.fails("TXC_ELOST", "release")
     other.acquire("/d")
-    same("deleted", [(node.name, node.deleted) for node in other("watch", "/d/", position, FOREVER)[1:]],
-         [("/d/ephemeral", 1)])
+    assert [(node.name, node.deleted) for node in other("watch", "/d/", position, FOREVER)[1:]] == [("/d/ephemeral", 1)], \
+        "deleted"
     other.put("/d/kept", "no cache is waited for")
 
 
-@with_clients(2)
-def forked_child(_, one, other):
+@without_databases
+def test_forked_child(cluster):
+    one, other = shells(cluster, 2)
     if re.search("__[at]san_init", pathlib.Path(one.child.args[0]).read_text("latin-1")):
         print("    not with a sanitizer: the child may find its allocator locked")
         return
@@ -287,25 +307,26 @@ def forked_child(_, one, other):
     one.cache("/f")
     one("tx_begin")
     one("fork")
-    same("the child does not hold the lock", (one("state"), one("await", HELD, FOREVER)), ([LOST], [LOST]))
+    assert (one("state"), one("await", HELD, FOREVER)) == ([LOST], [LOST]), "the child does not hold the lock"
     one.fails("TXC_EFORKED", "tx_guard", "/f", 1)
     one("release")
     one.fails("TXC_ELOCKED", "acquire", "/f", 0, 0)
     other.put("/f", "new")
-    same("the child does not use its parent's cache", one.get("/f", CACHED).data, "new")
+    assert one.get("/f", CACHED).data == "new", "the child does not use its parent's cache"
     one("destroy")
-    same("the child's status", one("exit"), [0])
-    same("the parent", (one("state"), one.get("/f", CACHED).data), ([HELD], "new"))
+    assert one("exit") == [0], "the child's status"
+    assert (one("state"), one.get("/f", CACHED).data) == ([HELD], "new"), "the parent"
     one("release")
 
 
-@with_clients(2)
-def caches(cluster, one, reader):
+@without_databases
+def test_caches(cluster):
+    one, reader = shells(cluster, 2)
     for data in ("first", "second"):
         one.put("/c", data)
-        same("the change is read", reader.cache("/c"), data)
+        assert reader.cache("/c") == data, "the change is read"
         with stopped(cluster.processes["txcoord"]):
-            same("the cache answers", reader.get("/c", CACHED).data, data)
+            assert reader.get("/c", CACHED).data == data, "the cache answers"
     one("tx_begin")
     one("tx_delete", "/c", ANY)
     one("tx_commit")
@@ -313,25 +334,27 @@ def caches(cluster, one, reader):
     with stopped(cluster.processes["txcoord"]):
         reader.fails("TXC_ENONODE", "get", "/c", CACHED)
     reader.put("/c", "own")
-    same("its own change", reader.get("/c", CACHED).data, "own")
+    assert reader.get("/c", CACHED).data == "own", "its own change"
 
 
-@with_clients(3)
-def change_waits_for_a_cache(_, one, reader, other):
+@without_databases
+def test_change_waits_for_a_cache(cluster):
+    one, reader, other = shells(cluster, 3)
     one.put("/p", "old")
     reader.cache("/p")
     reader.stop()
     one.send("put", "/p", "new", ANY)
     for _ in range(10):
         other.put("/p/other", "other nodes do not wait")
-        same("the node has not changed", other.get("/p", CACHED).data, "old")
+        assert other.get("/p", CACHED).data == "old", "the node has not changed"
     reader.wake()
     one.answer()
-    same("both read", [shell.get("/p", CACHED).data for shell in (reader, other)], ["new", "new"])
+    assert [shell.get("/p", CACHED).data for shell in (reader, other)] == ["new", "new"], "both read"
 
 
-@with_clients(1)
-def no_leader_answers(cluster, other):
+@without_databases
+def test_no_leader_answers(cluster):
+    other = Shell(cluster)
     one = Shell(cluster, timeout_ms=200)
     one("state")
     with stopped(cluster.processes["txcoord"]):
@@ -341,8 +364,9 @@ def no_leader_answers(cluster, other):
     other.acquire("/t")  # the requests that were given up leave no lock behind
 
 
-@with_clients(2)
-def nodes_in_transactions(_, one, other):
+@without_databases
+def test_nodes_in_transactions(cluster):
+    one, other = shells(cluster, 2)
     old = one.put("/t/old", "x")
 
     def begin(expected):
@@ -361,15 +385,16 @@ def nodes_in_transactions(_, one, other):
     one("tx_begin")
     one("tx_check", "/t/old", old)
     one.refused("TXC_ECONFLICT")
-    same("nothing has changed", [node.name for node in other("list", "/t/")[1:]], ["/t/old"])
+    assert [node.name for node in other("list", "/t/")[1:]] == ["/t/old"], "nothing has changed"
     begin(newer)
     one("tx_commit")
-    same("all has changed", [(node.name, node.ephemeral) for node in other("list", "/t/")[1:]], [("/t/a", 0), ("/t/b", 1)])
+    assert [(node.name, node.ephemeral) for node in other("list", "/t/")[1:]] == [("/t/a", 0), ("/t/b", 1)], "all has changed"
     one.fails("TXC_EPROTO", "tx_put", "/t/late", "x", ANY)
 
 
-@with_clients(1)
-def quota(_, one):
+@without_databases
+def test_quota(cluster):
+    one = Shell(cluster)
     one.put("/quota/0", "")
     for number in range(1, 101):
         one.send("put", f"/quota/{number}", "", ANY)
@@ -383,8 +408,9 @@ def quota(_, one):
         one("delete", node.name, ANY)
 
 
-@with_clients(4)
-def restart_from_a_snapshot(cluster, one, holder, first, second):
+@without_databases
+def test_restart_from_a_snapshot(cluster):
+    one, holder, first, second = shells(cluster, 4)
     def snapshots():
         return cluster.group.status(1)["log"]["checkpoints"]
 
@@ -399,16 +425,16 @@ def restart_from_a_snapshot(cluster, one, holder, first, second):
     poll(lambda: [one.put("/filler", "d" * 4096) for _ in range(50)] and snapshots() > taken, PATIENCE, "a snapshot")
     cluster.group.kill(1)
     cluster.group.start(1)
-    same("the changes", one("watch", "/s/", position, 0)[1:], before)
+    assert one("watch", "/s/", position, 0)[1:] == before, "the changes"
     one("tx_begin")
     one("tx_guard", "/survives", sequencer)
     one("tx_commit")
     position = one("list", "/s/")[0]
     holder("destroy")
-    check("the first waiter has it", first.answer()[0] > sequencer and not second.has_answer())
+    assert first.answer()[0] > sequencer and not second.has_answer(), "the first waiter has it"
     first("release")
     second.answer()
-    same("deleted", [(node.name, node.deleted) for node in one("watch", "/s/", position, FOREVER)[1:]], [("/s/ephemeral", 1)])
+    assert [(node.name, node.deleted) for node in one("watch", "/s/", position, FOREVER)[1:]] == [("/s/ephemeral", 1)], "deleted"
 
 
 # --- guarded commits on real databases ---------------------------------------------------------------------------------
@@ -452,28 +478,28 @@ def guarded(cluster, one, other, account, command, banks, commit_return):
     other.acquire(name)
     one.refused("TXC_ELOST")
     other("tx_begin")
-    same(f"one transfer of {command} at {banks}", read(other, account),
-         (BALANCE - 5 * ("bank_pg" in banks), BALANCE + 5 * ("bank_my" in banks)))
+    assert read(other, account) == (BALANCE - 5 * ("bank_pg" in banks), BALANCE + 5 * ("bank_my" in banks)), \
+        f"one transfer of {command} at {banks}"
     other("tx_rollback")
     other("release")
     other.fails("TXC_ENONODE", "get", name)
     await_nothing_prepared(cluster)
 
 
-@with_clients(2)
-def guards_with_any_branches(cluster, one, other):
+@with_databases
+def test_guards_with_any_branches(cluster):
+    one, other = shells(cluster, 2)
     shapes = [(command, banks) for command in ("tx_exec", "tx_exec_last", "tx_enlist")
               for banks in (BANKS, BANKS[:1], BANKS[1:])] + [("read", ()), ("tx_exec", ())]
     for commit_return in (0, DECISION_LOGGED):
         for account, (command, banks) in enumerate(shapes, 100 + 50 * commit_return):
-            try:
-                guarded(cluster, one, other, account, command, banks, commit_return)
-            except Failure as failure:
-                raise Failure(f"{command} at {banks}, commit_return {commit_return}: {failure}") from None
+            print(f"{command} at {banks}, commit_return {commit_return}")
+            guarded(cluster, one, other, account, command, banks, commit_return)
 
 
-@with_clients(1)
-def a_refused_item_dooms_the_transaction(cluster, one):
+@with_databases
+def test_a_refused_item_dooms_the_transaction(cluster):
+    one = Shell(cluster)
     sequencer = one.acquire("/doom")
     for mode, code, *words in ([(0, "TXC_EINVAL", "tx_guard", name, sequencer) for name in BAD_NAMES] + [
             (0, "TXC_EINVAL", "tx_check", "bad", 1), (0, "TXC_EINVAL", "tx_delete", "bad", ANY),
@@ -492,7 +518,7 @@ def a_refused_item_dooms_the_transaction(cluster, one):
     one("tx_put", "/doom/1", "d" * 4096, ANY)
     one.fails("TXC_ELIMIT", "tx_put", "/doom/2", "d" * 4096, ANY)
     one.refused("TXC_ELIMIT")
-    same("nothing is committed", (balances(cluster), one("list", "/doom")[1:]), ((BALANCE, BALANCE), []))
+    assert (balances(cluster), one("list", "/doom")[1:]) == ((BALANCE, BALANCE), []), "nothing is committed"
 
 
 REFUSED, STANDS = ("TXC_ROLLED_BACK",), ("TXC_OK",)
@@ -545,33 +571,32 @@ class Takeover:
         self.old.wake()
         self.old.answer(*self.outcomes)
         moved = 5 * (self.old.code == "TXC_OK")
-        same("the successor has read", self.seen, (BALANCE - moved, BALANCE + moved, ["old"] if moved else []))
-        check("the old holder does not say held", self.old("state") != [HELD])
-        same("it learns", self.old("await", UNCERTAIN, FOREVER), [LOST])
+        assert self.seen == (BALANCE - moved, BALANCE + moved, ["old"] if moved else []), "the successor has read"
+        assert self.old("state") != [HELD], "the old holder does not say held"
+        assert self.old("await", UNCERTAIN, FOREVER) == [LOST], "it learns"
         self.old("tx_begin")  # in a new session
         self.old("tx_guard", self.name, self.sequencer)
         transfer(self.old, self.account)
         self.old.refused("TXC_ELOST")
         self.old.fails("TXC_ELOST", "release")
-        same("the balances", balances(self.cluster, self.account), (BALANCE - moved - 100, BALANCE + moved + 100))
+        assert balances(self.cluster, self.account) == (BALANCE - moved - 100, BALANCE + moved + 100), "the balances"
 
 
-@with_clients(0)
-def holder_stopped_in_mid_commit(cluster):
+@with_databases
+def test_holder_stopped_in_mid_commit(cluster):
     """All at once, so that their leases end together."""
     takeovers = [Takeover(cluster, account, *stop) for account, stop in enumerate(STOPS, 10)]
     for step in (Takeover.succeed, Takeover.wake):
         for takeover in takeovers:
-            try:
-                step(takeover)
-            except Failure as failure:
-                raise Failure(f"{takeover.what}: {failure}") from None
+            print(f"{step.__name__}: {takeover.what}")
+            step(takeover)
     await_nothing_prepared(cluster)
 
 
-@with_clients(2)
-def lock_waits_for_the_last_branch(cluster, holder, successor):
+@with_databases
+def test_lock_waits_for_the_last_branch(cluster):
     """The commit is decided, and the lock released, but an agent cannot commit its branch yet."""
+    holder, successor = shells(cluster, 2)
     sequencer = holder.acquire("/fence")
     holder("tx_begin", 0, DECISION_LOGGED)
     holder("tx_guard", "/fence", sequencer)
@@ -581,12 +606,13 @@ def lock_waits_for_the_last_branch(cluster, holder, successor):
         holder("release")
         successor.fails("TXC_ELOCKED", "acquire", "/fence", 0, 0)
     successor.acquire("/fence")
-    same("the balances", balances(cluster, 2), (BALANCE - 5, BALANCE + 5))
+    assert balances(cluster, 2) == (BALANCE - 5, BALANCE + 5), "the balances"
 
 
-@with_clients(1)
-def lock_outlasts_the_lease_of_a_decided_holder(cluster, successor):
+@with_databases
+def test_lock_outlasts_the_lease_of_a_decided_holder(cluster):
     """The agent stops with the holder: otherwise it would commit the enlisted branch before the lease ends."""
+    successor = Shell(cluster)
     agent = cluster.processes["agent_my"]
     holder = Shell(cluster, "stop before 1 XA COMMIT", BANK_ENLIST_VICTIMS=f"{agent.pid} 0")
     sequencer = holder.acquire("/decided")
@@ -596,19 +622,20 @@ def lock_outlasts_the_lease_of_a_decided_holder(cluster, successor):
     transfer(holder, 3, "tx_enlist")
     try:
         holder.send("tx_commit")
-        same("its session ends", successor("watch", "/decided", position, FOREVER)[1].deleted, 1)
+        assert successor("watch", "/decided", position, FOREVER)[1].deleted == 1, "its session ends"
         successor.fails("TXC_ELOCKED", "acquire", "/decided", 0, 0)
     finally:
         agent.signal(signal.SIGCONT)
     successor.acquire("/decided")
-    same("the balances", balances(cluster, 3), (BALANCE - 5, BALANCE + 5))
+    assert balances(cluster, 3) == (BALANCE - 5, BALANCE + 5), "the balances"
     holder.wake()
     holder.answer()
 
 
-@with_clients(2)
-def client_stopped_with_a_cache(cluster, reader, bystander):
+@with_databases
+def test_client_stopped_with_a_cache(cluster):
     """The put waits for one lease at most: soon afterwards it would give up."""
+    reader, bystander = shells(cluster, 2)
     one = Shell(cluster, timeout_ms=1000 * (LEASE + MARGIN))
     one.put("/setting", "old")
     reader.put("/alive", "x", flags=EPHEMERAL)
@@ -619,23 +646,25 @@ def client_stopped_with_a_cache(cluster, reader, bystander):
     reader.send("get", "/setting", CACHED)  # it reads as soon as it wakes up
     one.put("/setting", "new")
     reader.wake()
-    same("both read", (reader.answer()[1].data, bystander.get("/setting", CACHED).data), ("new", "new"))
+    assert (reader.answer()[1].data, bystander.get("/setting", CACHED).data) == ("new", "new"), "both read"
     reader.stop()
-    same("its ephemeral node is deleted", one("watch", "/alive", position, FOREVER)[1].deleted, 1)
+    assert one("watch", "/alive", position, FOREVER)[1].deleted == 1, "its ephemeral node is deleted"
     bystander.fails("TXC_ENONODE", "get", "/alive", CACHED)
     reader.wake()
 
 
-@with_clients(1)
-def holder_without_a_leader(cluster, one):
+@with_databases
+def test_holder_without_a_leader(cluster):
+    one = Shell(cluster)
     one.acquire("/u")
     with stopped(cluster.processes["txcoord"]):
-        same("the lease runs out", one("await", HELD, FOREVER), [UNCERTAIN])
-    check("the leader tells", one("await", UNCERTAIN, FOREVER) != [UNCERTAIN])
+        assert one("await", HELD, FOREVER) == [UNCERTAIN], "the lease runs out"
+    assert one("await", UNCERTAIN, FOREVER) != [UNCERTAIN], "the leader tells"
 
 
-@with_clients(1)
-def last_resource(cluster, one):
+@on_cluster("last_resource", settings={"lease": "600s", "last_resource": True})
+def test_last_resource(cluster):
+    one = Shell(cluster)
     sequencer = one.acquire("/last")
     for command in ("tx_exec", "tx_exec_last"):
         for banks in (BANKS, BANKS[:1]):
@@ -644,14 +673,15 @@ def last_resource(cluster, one):
             transfer(one, 1, command, banks)
             one.refused("TXC_EMODE")
     await_nothing_prepared(cluster)
-    same("nothing is committed", balances(cluster), (BALANCE, BALANCE))
+    assert balances(cluster) == (BALANCE, BALANCE), "nothing is committed"
 
 
 # --- three replicas ----------------------------------------------------------------------------------------------------
 
 
-@with_clients(6)
-def leader_killed(cluster, one, holder, first, second, watcher, reader):
+@on_cluster("three_replicas", agents=(), replicas=3, settings={"lease": "6s"})
+def test_leader_killed(cluster):
+    one, holder, first, second, watcher, reader = shells(cluster, 6)
     sequencer = holder.acquire("/killed")
     holder.put("/ephemeral", "x", flags=EPHEMERAL)
     for shell in (first, second):
@@ -666,20 +696,21 @@ def leader_killed(cluster, one, holder, first, second, watcher, reader):
         one("tx_guard", "/killed", sequencer)
         one("tx_put", "/killed", data, position)
         one("tx_commit")
-        same("the cache and the watch", (reader.get("/killed", CACHED).data, watcher.answer()[1].data), (data, data))
+        assert (reader.get("/killed", CACHED).data, watcher.answer()[1].data) == (data, data), "the cache and the watch"
         position = one.get("/killed").version
-        same("the holder", (holder("await", UNCERTAIN, FOREVER), one.get("/ephemeral").data), ([HELD], "x"))
+        assert (holder("await", UNCERTAIN, FOREVER), one.get("/ephemeral").data) == ([HELD], "x"), "the holder"
         cluster.group.start(leader)
         cluster.group.await_caught_up(leader)
     for releases, waiting in ((holder, [first, second]), (first, [second])):
-        check("the others wait", not any(shell.has_answer() for shell in waiting))
+        assert not any(shell.has_answer() for shell in waiting), "the others wait"
         releases("release")
-        check("the sequencer is above all earlier numbers", waiting[0].answer()[0] > position)
+        assert waiting[0].answer()[0] > position, "the sequencer is above all earlier numbers"
 
 
-@with_clients(3)
-def leader_killed_while_a_client_is_stopped(cluster, one, sleeper, successor):
+@on_cluster("three_replicas", agents=(), replicas=3, settings={"lease": f"{LEASE}s"})
+def test_leader_killed_while_a_client_is_stopped(cluster):
     """The new leader does not know what the client caches, or how much is left of its lease."""
+    one, sleeper, successor = shells(cluster, 3)
     one.put("/z", "old")
     sleeper.acquire("/z")
     sleeper.cache("/z")
@@ -690,21 +721,29 @@ def leader_killed_while_a_client_is_stopped(cluster, one, sleeper, successor):
     successor.answer()
     sleeper.send("state")
     sleeper.wake()
-    check("it does not say held", sleeper.answer() != [HELD])
-    same("it reads", sleeper.get("/z", CACHED).data, "new")
+    assert sleeper.answer() != [HELD], "it does not say held"
+    assert sleeper.get("/z", CACHED).data == "new", "it reads"
 
 
 # --- keys --------------------------------------------------------------------------------------------------------------
 
 
-@with_clients(0)
-def rights_and_quota_of_a_key(cluster):
+def keyed():
+    keys = Keyed(1, {})
+    for name, rights in (("owner", "names=/"), ("shop", "names=/shop/,/barrier read=/settings/ quota=3")):
+        keys.lines[name] = f"{keys.new('client', name).strip()} {rights}\n"
+    keys.write()
+    return keys
+
+
+@on_cluster("keys", agents=(), network=keyed, settings={"lease": "600s"})
+def test_rights_and_quota_of_a_key(cluster):
     keys = cluster.network
     owner, shop = (Shell(cluster, TXCOORD_KEY=keys.key(name), TXCOORD_KEYRING=keys.keyring) for name in ("owner", "shop"))
     sequencer = owner.acquire("/secret")
     for name in ("/secret", "/settings/a"):
         owner.put(name, "x")
-    same("it may read", shop.cache("/settings/a"), "x")
+    assert shop.cache("/settings/a") == "x", "it may read"
     for words in (("get", "/secret"), ("get", "/secret", CACHED), ("list", "/s"), ("watch", "/s", sequencer, 0),
                   ("put", "/settings/a", "y", ANY), ("delete", "/settings/a", ANY), ("acquire", "/settings/a", 0, 0)):
         shop.fails("TXC_EPERM", *words)
@@ -718,45 +757,3 @@ def rights_and_quota_of_a_key(cluster):
     shop.fails("TXC_ELIMIT", "acquire", "/shop/other", 0, 0)
     shop("release")
     shop.put("/shop/b", "x")
-
-
-def keyed():
-    keys = Keyed(1, {})
-    for name, rights in (("owner", "names=/"), ("shop", "names=/shop/,/barrier read=/settings/ quota=3")):
-        keys.lines[name] = f"{keys.new('client', name).strip()} {rights}\n"
-    keys.write()
-    return keys
-
-
-FUNCTIONS = (nodes, lists, wrong_arguments, watches, exclusive_locks, waiters_in_order, destroyed_client, forked_child, caches,
-             change_waits_for_a_cache, no_leader_answers, nodes_in_transactions, quota, restart_from_a_snapshot)
-COMMITS = (guards_with_any_branches, a_refused_item_dooms_the_transaction, holder_stopped_in_mid_commit,
-           lock_waits_for_the_last_branch, lock_outlasts_the_lease_of_a_decided_holder, client_stopped_with_a_cache,
-           holder_without_a_leader)
-# Cases, and the cluster that they share.
-PARTS = ((FUNCTIONS, {"agents": (), "settings": {"lease": "600s", "log": "    checkpoint_size = 1M",
-                                                 "txcoord": "names\n    max = 100"}}),
-         (COMMITS, {"settings": {"lease": f"{LEASE}s"}}),
-         ((last_resource,), {"settings": {"lease": "600s", "last_resource": True}}),
-         ((rights_and_quota_of_a_key,), {"agents": (), "network": keyed, "settings": {"lease": "600s"}}),
-         ((leader_killed,), {"agents": (), "replicas": 3, "settings": {"lease": "6s"}}),
-         ((leader_killed_while_a_client_is_stopped,), {"agents": (), "replicas": 3, "settings": {"lease": f"{LEASE}s"}}))
-
-
-def run_part(cases, network=None, **options):
-    with Cluster(network=network and network(), **options) as cluster:
-        if cluster.agents:
-            cluster.start_databases(rows=ACCOUNTS, balance=BALANCE)
-            accounts(cluster)
-        cluster.start_daemons()
-        return run(cases, cluster)
-
-
-def main():
-    pattern = sys.argv[1] if len(sys.argv) > 1 else ""
-    chosen = [([case for case in cases if pattern in case.__name__], options) for cases, options in PARTS]
-    return max(run_part(cases, **options) for cases, options in chosen if cases)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,26 +1,18 @@
-#!/usr/bin/python3
 """The same statements with the same values through txcoord and through the databases' own drivers: what they give, and which
-errors, must be the same.  (By Debian's Python, whose modules are Debian's.)
+errors, must be the same.
 
-usage: tests/system/python/test_differential.py [--statements N] [--seed N] [PATTERN]      from the build folder
+By default each database gets the same 1,500 statements in every run.  With --rounds N it gets N others, chosen by --seed.
 """
-import argparse
 import datetime
 import decimal
-import os
 import random
-import sys
-import uuid
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import psycopg2  # noqa: E402
-import pymysql  # noqa: E402
-import txcoord  # noqa: E402
-from cases import check, run  # noqa: E402
-from cluster import Cluster  # noqa: E402
+import psycopg2
+import pymysql
+import pytest
+
+import txcoord
+from cluster import Cluster
 
 D = decimal.Decimal
 MOMENT = datetime.datetime(2026, 6, 30, 23, 30, 0, 250000)
@@ -108,10 +100,9 @@ def clean(answer):
     return tuple([tuple(map(plain, row)) for row in part] if isinstance(part, (list, tuple)) else part for part in answer)
 
 
-def compare(options, client, connection, rm, marks):
-    draw, different = random.Random(options.seed), {}
-    for _ in range(options.statements):
-        sql, values = statement(draw)
+def compare(statements, client, connection, rm, marks):
+    different = {}
+    for sql, values in statements:
         if sql in KNOWN[rm]:
             continue
         ours = clean(through(client, rm, marks(sql), values))
@@ -120,7 +111,7 @@ def compare(options, client, connection, rm, marks):
             different.setdefault(sql, (values, ours, theirs))
     for sql, (values, ours, theirs) in different.items():
         print(f"    {sql} {values}\n        txcoord  {ours}\n        directly {theirs}"[:1200])
-    check(f"{options.statements} statements, seed {options.seed}: differences", not different, len(different))
+    assert not different, f"{len(different)} statements differ"
 
 
 def numbered(sql):
@@ -144,25 +135,29 @@ def prepare(cluster):
     cluster.start_daemons()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--statements", type=int, default=1500, help="for each database")
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("pattern", nargs="?", default="")
-    options = parser.parse_args()
+@pytest.fixture(scope="module")
+def cluster():
     with Cluster(settings={"lease": "60s"}) as cluster:
         prepare(cluster)
-        client = txcoord.Client(cluster.endpoint)
-
-        def postgresql(cluster):
-            compare(options, client, psycopg2.connect(cluster.postgres.conninfo("txagent")), "bank_pg", numbered)
-
-        def mariadb(cluster):
-            my = pymysql.connect(unix_socket=cluster.mariadb.socket, user="txagent", database="bank")
-            compare(options, client, my, "bank_my", lambda sql: sql.replace("%s", "?"))
-
-        return run([postgresql, mariadb], cluster, pattern=options.pattern)
+        yield cluster
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
+@pytest.fixture
+def statements(rounds, seed):
+    draw = random.Random(seed if rounds else 1)
+    return [statement(draw) for _ in range(rounds or 1500)]
+
+
+def test_postgresql(cluster, client, statements):
+    compare(statements, client, psycopg2.connect(cluster.postgres.conninfo("txagent")), "bank_pg", numbered)
+
+
+def test_mariadb(cluster, client, statements):
+    my = pymysql.connect(unix_socket=cluster.mariadb.socket, user="txagent", database="bank")
+    compare(statements, client, my, "bank_my", lambda sql: sql.replace("%s", "?"))

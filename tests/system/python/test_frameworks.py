@@ -1,48 +1,40 @@
-#!/usr/bin/python3
 """Django and SQLAlchemy in global transactions, as their users write them.
 
 Debian's Python runs it with Debian's versions; frameworks_current runs it with the newest ones.
-
-usage: tests/system/python/test_frameworks.py [PATTERN]      from the build folder
 """
 import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
-import functools
 import importlib.util
-import logging
 import os
 import signal
 import subprocess
 import sys
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-PACKAGE = os.path.join(TOP, "contrib", "python")
-EXAMPLES = os.path.join(TOP, "doc", "examples")
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), PACKAGE, EXAMPLES]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import django  # noqa: E402
-import sqlalchemy  # noqa: E402
-import txcoord  # noqa: E402
-import txcoord.django  # noqa: E402
-import txcoord.sqlalchemy  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from django.conf import settings  # noqa: E402
-from django.db import IntegrityError, connections, models, transaction  # noqa: E402
-from django.db.models import F  # noqa: E402
-from django.http import HttpResponse  # noqa: E402
-from django.test import Client as Browser  # noqa: E402
-from django.urls import path  # noqa: E402
-from sqlalchemy.ext.asyncio import create_async_engine  # noqa: E402
-from sqlalchemy.orm import Session, scoped_session, sessionmaker  # noqa: E402
-from transfer_sqlalchemy import Payee, Payer  # noqa: E402
-from txcoord import Code  # noqa: E402
-from txcoord.django import atomic  # noqa: E402
-from txcoord.sqlalchemy import begin  # noqa: E402
+import django
+import pytest
+import sqlalchemy
+from django.conf import settings
+from django.db import IntegrityError, connections, models, transaction
+from django.db.models import F
+from django.http import HttpResponse
+from django.test import Client as Browser
+from django.urls import path
+from sqlalchemy.ext.asyncio import create_async_engine
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
+import txcoord
+import txcoord.django
+import txcoord.sqlalchemy
+from cases import PYTHONPATH, TOP, balances
+from cluster import Cluster, poll
+from transfer_sqlalchemy import Payee, Payer
+from txcoord import Code
+from txcoord.django import atomic
+from txcoord.sqlalchemy import begin
+
+EXAMPLES = os.path.join(TOP, "doc", "examples")
 ROWS, BALANCE = 31, 1000
 GLOBAL = {"default": "bank_pg", "other": "bank_my"}
 DEADLOCK = "DO $$BEGIN RAISE SQLSTATE '40P01'; END$$"
@@ -59,12 +51,14 @@ def moves(cluster, account, amount):
     before = balances(cluster, account)
     yield
     after = balances(cluster, account)
-    check(f"{amount} moved", after == (before[0] - amount, before[1] + amount), f"{before}, then {after}")
+    assert after == (before[0] - amount, before[1] + amount), f"{amount} moved: {before}, then {after}"
 
 
 def rolled_back(reason, function, *arguments):
-    error = raised(txcoord.RolledBack, function, *arguments)
-    check("the reason", reason in error.text and not error.retryable and error.gtrid, repr(error))
+    with pytest.raises(txcoord.RolledBack) as caught:
+        function(*arguments)
+    error = caught.value
+    assert reason in error.text and not error.retryable and error.gtrid, f"the reason: {repr(error)}"
 
 
 def is_plain_psycopg2(connection):
@@ -81,9 +75,61 @@ def in_a_thread(function, *arguments):
 def an_example_runs(cluster, name, *arguments):
     before = balances(cluster, 1)
     done = subprocess.run([sys.executable, os.path.join(EXAMPLES, name), *arguments], text=True, capture_output=True, timeout=60,
-                          env=dict(os.environ, PYTHONPATH=PACKAGE), check=False)
-    check("status", done.returncode == 0 and done.stdout.endswith(": committed\n"), done.stdout + done.stderr)
-    check("moved", balances(cluster, 1) == (before[0] - 5, before[1] + 5), balances(cluster, 1))
+                          env=dict(os.environ, PYTHONPATH=PYTHONPATH), check=False)
+    assert done.returncode == 0 and done.stdout.endswith(": committed\n"), f"status: {done.stdout + done.stderr}"
+    assert balances(cluster, 1) == (before[0] - 5, before[1] + 5), "moved"
+
+
+def create_tables(cluster):
+    cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app;"
+                          "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
+                          "GRANT INSERT ON late TO app", "-c", "CREATE DATABASE elsewhere")
+    cluster.mariadb.sql("CREATE USER app@localhost; CREATE DATABASE elsewhere", database=None)
+    for database in ("bank", "elsewhere"):
+        cluster.postgres.psql("-c", "CREATE TABLE name (id serial PRIMARY KEY, name text UNIQUE); GRANT ALL ON name, name_id_seq TO app",
+                              database=database)
+        cluster.mariadb.sql("CREATE TABLE name (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(30) UNIQUE);"
+                            f"GRANT SELECT, INSERT, UPDATE ON {database}.* TO app@localhost", database=database)
+
+
+def aliases(cluster):
+    """Django's DATABASES.  A twin reaches the same database by another path."""
+    common = {"NAME": "bank", "USER": "app", "CONN_MAX_AGE": 600}
+    named = {"default": {"ENGINE": "django.db.backends.postgresql", "HOST": cluster.postgres.folder, **common},
+             "other": {"ENGINE": "django.db.backends.mysql", "HOST": cluster.mariadb.socket, **common}}
+    more = {"standby": dict(named["default"]), "pooled": dict(named["default"], CONN_MAX_AGE=0, OPTIONS={"pool": {"min_size": 1}})}
+    for alias, one in named.items():
+        more[f"{alias}_twin"] = dict(one, HOST="/." + one["HOST"])
+        more[f"{alias}_elsewhere"] = dict(one, NAME="elsewhere")
+    return {**named, **more}
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    # Sessions outlive the coordinator's sleep in one of the cases.
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        cluster.start_databases(rows=ROWS, balance=BALANCE)
+        create_tables(cluster)
+        cluster.allow_enlisting("app")
+        cluster.start_daemons()
+        settings.configure(ROOT_URLCONF=__name__, SECRET_KEY="none", LOGGING_CONFIG=None, DATABASES=aliases(cluster))
+        django.setup()
+        define_models()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
+@pytest.fixture(autouse=True)
+def new_connections(cluster):
+    """Some tests end all sessions.  So each begins without the connections of the others."""
+    connections.close_all()
+    for engine in engines(cluster):
+        engine.dispose()
 
 
 # --- Django
@@ -116,15 +162,15 @@ def is_as_before():
     for alias in GLOBAL:
         connection = connections[alias]
         seen = (connection.in_atomic_block, connection.get_autocommit(), connection.run_on_commit, connection.needs_rollback)
-        check(f"{alias} is as before", seen == (False, True, [], False), seen)
-        check(f"{alias} works", Account.objects.using(alias).count() == ROWS)
+        assert seen == (False, True, [], False), f"{alias} is as before"
+        assert Account.objects.using(alias).count() == ROWS, f"{alias} works"
 
 
-def the_example_for_django_runs(cluster, _client):
+def test_the_example_for_django_runs(cluster):
     an_example_runs(cluster, "transfer_django.py", cluster.postgres.folder, cluster.mariadb.socket, cluster.endpoint)
 
 
-def django_s_databases_commit_and_roll_back_together(cluster, client):
+def test_django_s_databases_commit_and_roll_back_together(cluster, client):
     @atomic(client, GLOBAL)
     def transfer(fails):
         move(2)
@@ -134,12 +180,13 @@ def django_s_databases_commit_and_roll_back_together(cluster, client):
     for _ in range(2):
         transfer(False)
         is_as_before()
-        raised(Mine, transfer, True)
+        with pytest.raises(Mine):
+            transfer(True)
         is_as_before()
-    check("moved twice", balances(cluster, 2) == (BALANCE - 10, BALANCE + 10), balances(cluster, 2))
+    assert balances(cluster, 2) == (BALANCE - 10, BALANCE + 10), "moved twice"
 
 
-def functions_of_on_commit_run_when_all_is_committed(cluster, client):
+def test_functions_of_on_commit_run_when_all_is_committed(cluster, client):
     def note(alias):
         seen.append((alias, balances(cluster, 3)))
         with transaction.atomic("other"):  # whose rollback forgets no other function
@@ -154,14 +201,15 @@ def functions_of_on_commit_run_when_all_is_committed(cluster, client):
                 raise Mine
 
     seen = []
-    raised(Mine, block, True)
-    check("not after a rollback", not seen, seen)
+    with pytest.raises(Mine):
+        block(True)
+    assert not seen, f"not after a rollback: {seen}"
     block(False)
-    check("both", seen == [(alias, (BALANCE - 5, BALANCE + 5)) for alias in GLOBAL], seen)
+    assert seen == [(alias, (BALANCE - 5, BALANCE + 5)) for alias in GLOBAL], "both"
     is_as_before()
 
 
-def blocks_of_django_s_own_are_savepoints(cluster, client):
+def test_blocks_of_django_s_own_are_savepoints(cluster, client):
     def inner(block):
         with block:
             move(4, 100)
@@ -169,20 +217,23 @@ def blocks_of_django_s_own_are_savepoints(cluster, client):
 
     with atomic(client, GLOBAL) as gtrid:
         move(4)
-        raised(Mine, inner, atomic(client, GLOBAL))
+        with pytest.raises(Mine):
+            inner(atomic(client, GLOBAL))
         for alias in GLOBAL:
             with transaction.atomic(alias):
-                check("an error is undone", raised(IntegrityError, Account.objects.using(alias).filter(id=4).update, bal=-1))
+                with pytest.raises(IntegrityError):
+                    Account.objects.using(alias).filter(id=4).update(bal=-1)
                 transaction.set_rollback(True, alias)
         with atomic(client, {"other": "bank_my"}) as same:
-            check("the same transaction", same == gtrid)
-    check("moved", balances(cluster, 4) == (BALANCE - 5, BALANCE + 5), balances(cluster, 4))
+            assert same == gtrid, "the same transaction"
+    assert balances(cluster, 4) == (BALANCE - 5, BALANCE + 5), "moved"
     with atomic(client, {"default": "bank_pg"}):
-        raised(transaction.TransactionManagementError, inner, atomic(client, GLOBAL))
+        with pytest.raises(transaction.TransactionManagementError):
+            inner(atomic(client, GLOBAL))
     is_as_before()
 
 
-def get_or_create_finds_what_another_has_created(cluster, client):
+def test_get_or_create_finds_what_another_has_created(cluster, client):
     """It tries to insert, and goes on behind an error."""
     class Late(models.QuerySet):
         def get(self, *arguments, **more):
@@ -196,11 +247,11 @@ def get_or_create_finds_what_another_has_created(cluster, client):
             move(5)
             looked = [True, False]
             _, created = Late(Name, using=alias).get_or_create(name="taken")
-            check("found", not created and not looked)
-    check("moved twice", balances(cluster, 5) == (BALANCE - 10, BALANCE + 10), balances(cluster, 5))
+            assert not created and not looked, "found"
+    assert balances(cluster, 5) == (BALANCE - 10, BALANCE + 10), "moved twice"
 
 
-def what_one_side_refuses_is_done_on_none(cluster, client):
+def test_what_one_side_refuses_is_done_on_none(cluster, client):
     def block(fails):
         with atomic(client, GLOBAL):
             transaction.on_commit(lambda: called.append(1))
@@ -213,26 +264,30 @@ def what_one_side_refuses_is_done_on_none(cluster, client):
         with connections[alias].cursor() as cursor, contextlib.suppress(django.db.Error):
             cursor.execute(sql)
 
-    def caught(alias):
+    def swallow(alias):
         with contextlib.suppress(IntegrityError):
             Account.objects.using(alias).filter(id=6).update(bal=-1)
 
-    error = raised(txcoord.RolledBack, block, lambda: execute("default", LATE))
-    check("a late constraint", error.sqlstate == "23505" and not error.retryable, error)
+    with pytest.raises(txcoord.RolledBack) as caught:
+        block(lambda: execute("default", LATE))
+    error = caught.value
+    assert error.sqlstate == "23505" and not error.retryable, f"a late constraint: {error}"
     is_as_before()
     for alias in GLOBAL:
-        raised(txcoord.RolledBack, block, lambda alias=alias: execute(alias, "UPDATE acct SET bal = -1 WHERE id = 6"))
+        with pytest.raises(txcoord.RolledBack):
+            block(lambda alias=alias: execute(alias, "UPDATE acct SET bal = -1 WHERE id = 6"))
         is_as_before()
-        raised(txcoord.RolledBack, block, connections[alias].close)
+        with pytest.raises(txcoord.RolledBack):
+            block(connections[alias].close)
         is_as_before()
-        for marks in (lambda alias=alias: caught(alias), lambda alias=alias: transaction.set_rollback(True, alias)):
+        for marks in (lambda alias=alias: swallow(alias), lambda alias=alias: transaction.set_rollback(True, alias)):
             rolled_back(f"marked the database '{alias}' for rollback", block, marks)
             is_as_before()
-    check("nothing moved", balances(cluster, 6) == (BALANCE, BALANCE), balances(cluster, 6))
-    check("nor called", not called)
+    assert balances(cluster, 6) == (BALANCE, BALANCE), "nothing moved"
+    assert not called, "nor called"
 
 
-def a_swallowed_end_of_django_rolls_back(cluster, client):
+def test_a_swallowed_end_of_django_rolls_back(cluster, client):
     def block(end, alias):
         with atomic(client, GLOBAL):
             move(20)
@@ -248,7 +303,7 @@ def a_swallowed_end_of_django_rolls_back(cluster, client):
                 rolled_back("the program called", block, lambda alias: connections[alias].connection.rollback(), alias)
 
 
-def an_inner_block_keeps_its_isolation_level(cluster, client):
+def test_an_inner_block_keeps_its_isolation_level(cluster, client):
     def block(**options):
         with atomic(client, GLOBAL, **options), contextlib.suppress(txcoord.Error):
             txcoord.django.run(client, GLOBAL, lambda: move(20), isolation="repeatable read")
@@ -258,7 +313,7 @@ def an_inner_block_keeps_its_isolation_level(cluster, client):
         block(isolation=txcoord.Isolation.SERIALIZABLE)
 
 
-def an_inner_block_is_undone_in_all_of_its_databases(cluster, client):
+def test_an_inner_block_is_undone_in_all_of_its_databases(cluster, client):
     def without_a_savepoint():
         with atomic(client, GLOBAL):
             with contextlib.suppress(Mine), atomic(client, GLOBAL, savepoint=False):
@@ -269,7 +324,8 @@ def an_inner_block_is_undone_in_all_of_its_databases(cluster, client):
         with atomic(client, GLOBAL):
             with contextlib.suppress(django.db.Error), atomic(client, GLOBAL):
                 move(20)
-                raised(django.db.Error, connections["default"].cursor().execute, "SELECT 1 / 0")
+                with pytest.raises(django.db.Error):
+                    connections["default"].cursor().execute("SELECT 1 / 0")
 
     for alias in GLOBAL:
         with moves(cluster, 20, 5), atomic(client, GLOBAL):
@@ -283,53 +339,57 @@ def an_inner_block_is_undone_in_all_of_its_databases(cluster, client):
     is_as_before()
 
 
-def a_durable_block_is_the_outermost(cluster, client):
+def test_a_durable_block_is_the_outermost(cluster, client):
     with moves(cluster, 20, 5), atomic(client, GLOBAL, durable=True):
         move(20)
         for inner in (transaction.atomic(durable=True), transaction.atomic("other", durable=True), atomic(client, GLOBAL, durable=True)):
-            check("why", "durable" in str(raised(RuntimeError, inner.__enter__)))
+            with pytest.raises(RuntimeError, match="durable"):
+                inner.__enter__()
     with transaction.atomic(durable=True):
-        check("it works afterwards", Account.objects.count() == ROWS)
+        assert Account.objects.count() == ROWS, "it works afterwards"
 
 
-def a_robust_function_of_on_commit_stops_no_other(cluster, client):
-    def fails():
-        raise Mine
+# Debian 12 has an older Django.  frameworks_current runs the next three tests.
+if django.VERSION >= (4, 2):
+    def test_a_robust_function_of_on_commit_stops_no_other(cluster, client):
+        def fails():
+            raise Mine
 
-    called = []
-    with moves(cluster, 20, 5), atomic(client, GLOBAL):
-        move(20)
-        transaction.on_commit(fails, robust=True)
-        transaction.on_commit(lambda: called.append(1), using="other")
-    check("called", called == [1])
+        called = []
+        with moves(cluster, 20, 5), atomic(client, GLOBAL):
+            move(20)
+            transaction.on_commit(fails, robust=True)
+            transaction.on_commit(lambda: called.append(1), using="other")
+        assert called == [1], "called"
 
-
-def a_connection_is_checked_before_it_is_enlisted(cluster, client):
-    is_as_before()
-    for alias in GLOBAL:
-        connections[alias].health_check_enabled = True  # as with CONN_HEALTH_CHECKS
-    django.db.close_old_connections()  # as between two requests
-    end_sessions(cluster)
-    with moves(cluster, 20, 5), atomic(client, GLOBAL):
-        move(20)
-
-
-def a_pool_of_django_lends_no_open_branch(cluster, client):
-    def transfer(then):
-        with atomic(client, {"pooled": "bank_pg", "other": "bank_my"}):
-            Account.objects.using("pooled").filter(id=20).update(bal=F("bal") - 5)
-            Account.objects.using("other").filter(id=20).update(bal=F("bal") + 5)
-            then()
-        connections["pooled"].close()
-
-    with moves(cluster, 20, 10):
-        transfer(lambda: None)
-        raised(txcoord.RolledBack, transfer, lambda: connections["pooled"].close())
-        transfer(lambda: None)
-    connections["pooled"].close_pool()
+    def test_a_connection_is_checked_before_it_is_enlisted(cluster, client):
+        is_as_before()
+        for alias in GLOBAL:
+            connections[alias].health_check_enabled = True  # as with CONN_HEALTH_CHECKS
+        django.db.close_old_connections()  # as between two requests
+        end_sessions(cluster)
+        with moves(cluster, 20, 5), atomic(client, GLOBAL):
+            move(20)
 
 
-def another_alias_of_a_named_database_is_refused(cluster, client):
+if HAS_POOLS:
+    def test_a_pool_of_django_lends_no_open_branch(cluster, client):
+        def transfer(then):
+            with atomic(client, {"pooled": "bank_pg", "other": "bank_my"}):
+                Account.objects.using("pooled").filter(id=20).update(bal=F("bal") - 5)
+                Account.objects.using("other").filter(id=20).update(bal=F("bal") + 5)
+                then()
+            connections["pooled"].close()
+
+        with moves(cluster, 20, 10):
+            transfer(lambda: None)
+            with pytest.raises(txcoord.RolledBack):
+                transfer(lambda: connections["pooled"].close())
+            transfer(lambda: None)
+        connections["pooled"].close_pool()
+
+
+def test_another_alias_of_a_named_database_is_refused(cluster, client):
     """The aliases have other settings than the named ones.  The program swallows the refusal."""
     def block(write, alias):
         with atomic(client, GLOBAL):
@@ -370,7 +430,7 @@ def another_alias_of_a_named_database_is_refused(cluster, client):
     is_as_before()
 
 
-def other_databases_and_threads_are_not_refused(cluster, client):
+def test_other_databases_and_threads_are_not_refused(cluster, client):
     def create(alias, name):
         Name.objects.using(alias).create(name=name)
         connections[alias].close()
@@ -384,7 +444,7 @@ def other_databases_and_threads_are_not_refused(cluster, client):
         connections["standby"].settings_dict["HOST"] = standby.folder
         with moves(cluster, 21, 5), atomic(client, GLOBAL):
             move(21)
-            check("a replica", Account.objects.using("standby").count() == ROWS)
+            assert Account.objects.using("standby").count() == ROWS, "a replica"
             for alias in GLOBAL:
                 create(f"{alias}_elsewhere", "by an alias")
                 in_a_thread(create, alias, "by a thread")
@@ -399,10 +459,10 @@ def other_databases_and_threads_are_not_refused(cluster, client):
         seen = "SELECT count(*) FROM name WHERE name LIKE 'by %'"
         for database in ("bank", "elsewhere"):
             counts = cluster.postgres.psql("-c", seen, database=database), cluster.mariadb.sql(seen, database=database)
-            check(f"committed in {database}", counts == ("2", "2"), counts)
+            assert counts == ("2", "2"), f"committed in {database}"
 
 
-def django_runs_a_function_again(cluster, client):
+def test_django_runs_a_function_again(cluster, client):
     def transfer():
         move(23)
         tries.append(1)
@@ -423,15 +483,17 @@ def django_runs_a_function_again(cluster, client):
 
     tries, committed, deadlocks = [], [], []
     with moves(cluster, 23, 5):
-        check("its result", txcoord.django.run(client, GLOBAL, transfer) == "done")
-    check("the third try", (committed, deadlocks) == ([3], [1]), (committed, deadlocks))
-    raised(django.db.OperationalError, txcoord.django.run, client, GLOBAL, deadlock, tries=2)
-    check("two more", len(deadlocks) == 3, deadlocks)
+        assert txcoord.django.run(client, GLOBAL, transfer) == "done", "its result"
+    assert (committed, deadlocks) == ([3], [1]), "the third try"
+    with pytest.raises(django.db.OperationalError):
+        txcoord.django.run(client, GLOBAL, deadlock, tries=2)
+    assert len(deadlocks) == 3, f"two more: {deadlocks}"
     with moves(cluster, 23, 5):
-        raised(django.db.OperationalError, txcoord.django.run, client, GLOBAL, fails_afterwards)
+        with pytest.raises(django.db.OperationalError):
+            txcoord.django.run(client, GLOBAL, fails_afterwards)
 
 
-def django_connects_anew(cluster, client):
+def test_django_connects_anew(cluster, client):
     def sessions(alias):
         return connections[alias].connection.info.backend_pid if alias == "default" else connections[alias].connection.thread_id()
 
@@ -447,10 +509,12 @@ def django_connects_anew(cluster, client):
                 cluster.postgres.psql("-c", f"SELECT pg_terminate_backend({sessions(alias)}, 20000)")
             else:
                 cluster.mariadb.sql(f"KILL {sessions(alias)}")
-            error = raised(kind, block)
-            check("worth another try", txcoord.is_retryable(error), error)
+            with pytest.raises(kind) as caught:
+                block()
+            error = caught.value
+            assert txcoord.is_retryable(error), f"worth another try: {error}"
             block()
-    check("moved four times", balances(cluster, 7) == (BALANCE - 20, BALANCE + 20), balances(cluster, 7))
+    assert balances(cluster, 7) == (BALANCE - 20, BALANCE + 20), "moved four times"
 
 
 def end_sessions(cluster):
@@ -459,7 +523,7 @@ def end_sessions(cluster):
     cluster.mariadb.end_sessions("USER = 'app'")
 
 
-def errors_of_django_tell_whether_to_try_again(cluster, client):
+def test_errors_of_django_tell_whether_to_try_again(cluster, client):
     def lock(alias):
         with transaction.atomic(alias):
             list(Account.objects.using(alias).select_for_update(nowait=True).filter(id=13))
@@ -475,22 +539,30 @@ def errors_of_django_tell_whether_to_try_again(cluster, client):
 
     before = balances(cluster, 12)
     for alias, rm in GLOBAL.items():
-        error = raised(IntegrityError, block, lambda alias: Name.objects.using(alias).bulk_create([Name(name="one"), Name(name="one")]), alias)
-        check("a duplicate key", not txcoord.is_retryable(error), repr(error))
-        error = raised(django.db.Error, block, lose, alias)
-        check("a lost connection", txcoord.is_retryable(error), repr(error))
+        with pytest.raises(IntegrityError) as caught:
+            block(lambda alias: Name.objects.using(alias).bulk_create([Name(name="one"), Name(name="one")]), alias)
+        error = caught.value
+        assert not txcoord.is_retryable(error), f"a duplicate key: {repr(error)}"
+        with pytest.raises(django.db.Error) as caught:
+            block(lose, alias)
+        error = caught.value
+        assert txcoord.is_retryable(error), f"a lost connection: {repr(error)}"
         with client.begin() as holder:
             holder.execute(rm, "SELECT bal FROM acct WHERE id = 13 FOR UPDATE")
-            error = raised(django.db.Error, block, lock, alias)
-            check("a lock", txcoord.is_retryable(error), repr(error))
-            check("nothing moved", balances(cluster, 12) == before, balances(cluster, 12))
-            error = raised(django.db.Error, block, lambda alias: transaction.on_commit(lambda: lock(alias), using=alias), alias)
-            check("a lock, when all is committed", not txcoord.is_retryable(error), repr(error))
+            with pytest.raises(django.db.Error) as caught:
+                block(lock, alias)
+            error = caught.value
+            assert txcoord.is_retryable(error), f"a lock: {repr(error)}"
+            assert balances(cluster, 12) == before, "nothing moved"
+            with pytest.raises(django.db.Error) as caught:
+                block(lambda alias: transaction.on_commit(lambda: lock(alias), using=alias), alias)
+            error = caught.value
+            assert not txcoord.is_retryable(error), f"a lock, when all is committed: {repr(error)}"
         before = before[0] - 5, before[1] + 5
-        check("moved", balances(cluster, 12) == before, balances(cluster, 12))
+        assert balances(cluster, 12) == before, "moved"
 
 
-def an_unknown_outcome_leaves_working_connections(cluster, client):
+def test_an_unknown_outcome_leaves_working_connections(cluster, client):
     def block():
         with atomic(client, GLOBAL, timeout=6):  # A slow machine, too, must reach the commit in this time.
             move(7)
@@ -499,7 +571,9 @@ def an_unknown_outcome_leaves_working_connections(cluster, client):
     before = balances(cluster, 7)
     coordinator = cluster.processes["txcoord"]
     try:
-        error = raised(txcoord.OutcomeUnknown, block)
+        with pytest.raises(txcoord.OutcomeUnknown) as caught:
+            block()
+        error = caught.value
         is_as_before()
     finally:
         coordinator.signal(signal.SIGCONT)
@@ -518,16 +592,18 @@ urlpatterns = [path("atomic", a_view), path("own", transaction.non_atomic_reques
     transaction.non_atomic_requests("other")(lambda request: a_view(request))))]
 
 
-def a_view_of_atomic_requests_is_refused(cluster, client):
+def test_a_view_of_atomic_requests_is_refused(cluster, client):
     a_view.client = client
     for alias in GLOBAL:
         connections[alias].settings_dict["ATOMIC_REQUESTS"] = True
     try:
-        error = raised(transaction.TransactionManagementError, Browser().get, "/atomic")
-        check("what to do", "non_atomic_requests" in str(error), error)
-        check("nothing moved", balances(cluster, 8) == (BALANCE, BALANCE), balances(cluster, 8))
-        check("a view that is not", Browser().get("/own").content == b"moved")
-        check("moved", balances(cluster, 8) == (BALANCE - 5, BALANCE + 5), balances(cluster, 8))
+        with pytest.raises(transaction.TransactionManagementError) as caught:
+            Browser().get("/atomic")
+        error = caught.value
+        assert "non_atomic_requests" in str(error), f"what to do: {error}"
+        assert balances(cluster, 8) == (BALANCE, BALANCE), "nothing moved"
+        assert Browser().get("/own").content == b"moved", "a view that is not"
+        assert balances(cluster, 8) == (BALANCE - 5, BALANCE + 5), "moved"
     finally:
         for alias in GLOBAL:
             connections[alias].settings_dict["ATOMIC_REQUESTS"] = False
@@ -548,7 +624,7 @@ def postgresql_url(cluster):
     return f"postgresql+{driver}://app@/bank?host={cluster.postgres.folder}"
 
 
-def the_example_for_sqlalchemy_runs(cluster, _client):
+def test_the_example_for_sqlalchemy_runs(cluster):
     my = f"mysql+pymysql://app@localhost/bank?unix_socket={cluster.mariadb.socket}"
     an_example_runs(cluster, "transfer_sqlalchemy.py", postgresql_url(cluster), my, cluster.endpoint)
 
@@ -562,10 +638,10 @@ def global_session(cluster, client, account):
             session.get(Payer, account).bal -= 5
             session.get(Payee, account).bal += 5
             yield session
-    check("every connection is back", [engine.pool.checkedout() for engine in (pg, my)] == [0, 0])
+    assert [engine.pool.checkedout() for engine in (pg, my)] == [0, 0], "every connection is back"
 
 
-def a_session_ends_in_all_databases_or_in_none(cluster, client):
+def test_a_session_ends_in_all_databases_or_in_none(cluster, client):
     def fails():
         with global_session(cluster, client, 9):
             raise Mine
@@ -582,15 +658,17 @@ def a_session_ends_in_all_databases_or_in_none(cluster, client):
 
     with global_session(cluster, client, 9):
         pass
-    raised(Mine, fails)
+    with pytest.raises(Mine):
+        fails()
     for end in ("rollback", "close", "invalidate"):
         rolled_back("rolled back or closed", ends, end)
-    check("moved once", balances(cluster, 9) == (BALANCE - 5, BALANCE + 5), balances(cluster, 9))
-    raised(sqlalchemy.exc.InvalidRequestError, goes_on)
-    check("moved twice", balances(cluster, 9) == (BALANCE - 10, BALANCE + 10), balances(cluster, 9))
+    assert balances(cluster, 9) == (BALANCE - 5, BALANCE + 5), "moved once"
+    with pytest.raises(sqlalchemy.exc.InvalidRequestError):
+        goes_on()
+    assert balances(cluster, 9) == (BALANCE - 10, BALANCE + 10), "moved twice"
 
 
-def engines_may_have_options(cluster, client):
+def test_engines_may_have_options(cluster, client):
     class Mine(Exception):
         pass
 
@@ -605,10 +683,11 @@ def engines_may_have_options(cluster, client):
     for level in ("AUTOCOMMIT", "SERIALIZABLE"):
         pg, my = (engine.execution_options(isolation_level=level) for engine in engines(cluster))
         before = balances(cluster, 15)
-        raised(Mine, block, Mine())
-        check("nothing moved", balances(cluster, 15) == before, balances(cluster, 15))
+        with pytest.raises(Mine):
+            block(Mine())
+        assert balances(cluster, 15) == before, "nothing moved"
         block()
-        check("moved", balances(cluster, 15) == (before[0] - 5, before[1] + 5), balances(cluster, 15))
+        assert balances(cluster, 15) == (before[0] - 5, before[1] + 5), "moved"
 
 
 def change(connection, amount, account):
@@ -620,7 +699,7 @@ def on(session, engine, sql):
     return session.execute(sqlalchemy.text(sql), bind_arguments={"bind": engine})
 
 
-def copies_of_an_engine_use_the_enlisted_connection(cluster, client):
+def test_copies_of_an_engine_use_the_enlisted_connection(cluster, client):
     def block(options, routes, then):
         copies = {Payer: pg.execution_options(**options), Payee: my.execution_options(**options)}
         with Session(binds=None if routes else copies, future=True) as session:
@@ -637,23 +716,27 @@ def copies_of_an_engine_use_the_enlisted_connection(cluster, client):
                 then(session)
 
     def is_serializable(session):
-        check("the copy's level", on(session, pg, "SHOW transaction_isolation").scalar() == "serializable")
+        assert on(session, pg, "SHOW transaction_isolation").scalar() == "serializable", "the copy's level"
 
     pg, my = engines(cluster)
     for options in ({"logging_token": "a copy"}, {"isolation_level": "AUTOCOMMIT"}):
         for routes in (False, True):
             with moves(cluster, 24, 5):
-                error = raised(txcoord.RolledBack, block, options, routes, lambda session: on(session, pg, LATE))
-                check("a late constraint", error.sqlstate == "23505", error)
+                with pytest.raises(txcoord.RolledBack) as caught:
+                    block(options, routes, lambda session: on(session, pg, LATE))
+                error = caught.value
+                assert error.sqlstate == "23505", f"a late constraint: {error}"
                 block(options, routes, lambda session: None)
     with moves(cluster, 24, 5):
         block({"isolation_level": "SERIALIZABLE"}, False, is_serializable)
-        error = raised(txcoord.Error, block, {"isolation_level": "SERIALIZABLE"}, True, None)
-        check("too late for a level", "isolation level SERIALIZABLE" in error.text, error)
-    check("every connection is back", [engine.pool.checkedout() for engine in (pg, my)] == [0, 0])
+        with pytest.raises(txcoord.Error) as caught:
+            block({"isolation_level": "SERIALIZABLE"}, True, None)
+        error = caught.value
+        assert "isolation level SERIALIZABLE" in error.text, f"too late for a level: {error}"
+    assert [engine.pool.checkedout() for engine in (pg, my)] == [0, 0], "every connection is back"
 
 
-def the_options_of_a_copy_are_honoured_or_refused(cluster, client):
+def test_the_options_of_a_copy_are_honoured_or_refused(cluster, client):
     def count(session, **more):
         return len(session.execute(sqlalchemy.select(table), **more).all())
 
@@ -675,7 +758,7 @@ def the_options_of_a_copy_are_honoured_or_refused(cluster, client):
         block(tenant, lambda session: counts.append(count(session)))
         block(pg, lambda session: counts.append(count(session, execution_options=translation)))
         block(pg, asks_for(serializable), isolation="serializable")
-    check("the schema is translated", counts == [ROWS, ROWS], counts)
+    assert counts == [ROWS, ROWS], "the schema is translated"
     with moves(cluster, 24, 0):
         rolled_back("schema_translate_map", block, pg, lambda session: count(session, bind_arguments={"bind": tenant}))
         rolled_back("schema_translate_map", block, tenant, lambda session: on(session, pg, "SELECT 1"))
@@ -684,7 +767,7 @@ def the_options_of_a_copy_are_honoured_or_refused(cluster, client):
         rolled_back("level SERIALIZABLE", lambda: block(pg.execution_options(**serializable), count, isolation="repeatable read"))
 
 
-def further_connections_of_a_named_engine_are_refused(cluster, client):
+def test_further_connections_of_a_named_engine_are_refused(cluster, client):
     """The program swallows the refusal."""
     def by_begin(engine):
         with engine.begin() as connection:
@@ -719,7 +802,7 @@ def further_connections_of_a_named_engine_are_refused(cluster, client):
             change(session.connection(bind_arguments={"bind": engine.execution_options(logging_token="a copy")}), amount, 25)
 
 
-def an_enlisted_connection_keeps_its_isolation_level(cluster, client):
+def test_an_enlisted_connection_keeps_its_isolation_level(cluster, client):
     """To change the level, psycopg2 would roll back, and then commit each statement by itself."""
     def goes_on(connection):
         with contextlib.suppress(Exception):
@@ -744,7 +827,7 @@ def an_enlisted_connection_keeps_its_isolation_level(cluster, client):
     default.dispose()
 
 
-def another_engine_for_a_named_database_is_refused(cluster, client):
+def test_another_engine_for_a_named_database_is_refused(cluster, client):
     """The program swallows the refusal."""
     def block(write, twin):
         with global_session(cluster, client, 26) as session, contextlib.suppress(txcoord.Error):
@@ -788,7 +871,7 @@ def another_engine_for_a_named_database_is_refused(cluster, client):
         rolled_back("another connection", block, lambda *_: asyncio.run(by_asyncio()), None)
 
 
-def a_block_may_move_between_threads(cluster, client):
+def test_a_block_may_move_between_threads(cluster, client):
     """FastAPI runs the beginning of a dependency, the endpoint and the end in threads and contexts of their own."""
     def request(then):
         with Session(binds={Payer: pg, Payee: my.execution_options(isolation_level="AUTOCOMMIT")}, future=True) as session:
@@ -807,10 +890,10 @@ def a_block_may_move_between_threads(cluster, client):
     with moves(cluster, 28, 5), moves(cluster, 27, 0):
         request(lambda session: None)
         with contextlib.suppress(txcoord.RolledBack, sqlalchemy.exc.PendingRollbackError):  # the session commits in any order
-            request(lambda session: raised(txcoord.Error, on, session, twin, "UPDATE acct SET bal = 0 WHERE id = 27"))
+            request(lambda session: pytest.raises(txcoord.Error, on, session, twin, "UPDATE acct SET bal = 0 WHERE id = 27"))
 
 
-def a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
+def test_a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
     def block(end, engine):
         with global_session(cluster, client, 29) as session, contextlib.suppress(Exception):
             end(session, engine)
@@ -856,7 +939,7 @@ def a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
                     rolled_back(f"called {end}", by_hand, one, rm, end)
 
 
-def listeners_of_a_session_work_as_without_txcoord(cluster, client):
+def test_listeners_of_a_session_work_as_without_txcoord(cluster, client):
     def set_tenant(_session, _transaction, connection):
         if connection.dialect.name == "postgresql":
             connection.exec_driver_sql("SET LOCAL app.tenant = 'seven'")
@@ -872,18 +955,18 @@ def listeners_of_a_session_work_as_without_txcoord(cluster, client):
     session, before = scoped_session(factory), balances(cluster, 30)[0]
     for fails in (True, False):
         with contextlib.suppress(Mine), begin(client, session, {pg: "bank_pg", my: "bank_my"}):
-            check("in the branch", on(session, pg, "SHOW app.tenant").scalar() == "seven")
+            assert on(session, pg, "SHOW app.tenant").scalar() == "seven", "in the branch"
             payer = session.get(Payer, 30)
             payer.bal -= 5
             session.flush()
             if fails:
                 raise Mine
-        check("expired", "bal" not in vars(payer), vars(payer))
+        assert "bal" not in vars(payer), f"expired: {vars(payer)}"
     session.remove()
-    check("what the listeners saw", seen == [before, before - 5], seen)
+    assert seen == [before, before - 5], "what the listeners saw"
 
 
-def sqlalchemy_runs_a_function_again(cluster, client):
+def test_sqlalchemy_runs_a_function_again(cluster, client):
     def transfer(session):
         kept.append(session.get(Payer, 23))  # so that the session keeps the object, and its value must expire
         kept[-1].bal -= 5
@@ -907,13 +990,13 @@ def sqlalchemy_runs_a_function_again(cluster, client):
     with Session(binds={Payer: pg, Payee: my}, future=True) as session:
         with moves(cluster, 23, 5):
             result = txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, transfer, tries=10)
-        check("the fourth call", (result, len(kept)) == ("done", 4), (result, len(kept)))
+        assert (result, len(kept)) == ("done", 4), "the fourth call"
         with moves(cluster, 23, 5):
-            raised(sqlalchemy.exc.OperationalError, txcoord.sqlalchemy.run, client, session, {pg: "bank_pg", my: "bank_my"},
-                   fails_afterwards)
+            with pytest.raises(sqlalchemy.exc.OperationalError):
+                txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, fails_afterwards)
 
 
-def a_lock_guards_both_frameworks(cluster, client):
+def test_a_lock_guards_both_frameworks(cluster, client):
     def of_django(lock):
         with atomic(client, GLOBAL, guard=lock):
             move(19)
@@ -932,29 +1015,32 @@ def a_lock_guards_both_frameworks(cluster, client):
         before = balances(cluster, 19)
         with client.lock("/frameworks") as lock:
             block(lock)
-        raised(txcoord.LockLost, block, lock)
-        check("moved once", balances(cluster, 19) == (before[0] - 5, before[1] + 5), balances(cluster, 19))
+        with pytest.raises(txcoord.LockLost):
+            block(lock)
+        assert balances(cluster, 19) == (before[0] - 5, before[1] + 5), "moved once"
 
 
-def a_session_that_prepares_by_itself_is_refused(cluster, client):
+def test_a_session_that_prepares_by_itself_is_refused(cluster, client):
     pg, my = engines(cluster)
     with Session(binds={Payer: pg, Payee: my}, future=True, twophase=True) as session:
-        error = raised(sqlalchemy.exc.InvalidRequestError, begin(client, session, {pg: "bank_pg", my: "bank_my"}).__enter__)
-        check("why", "twophase" in str(error), error)
+        with pytest.raises(sqlalchemy.exc.InvalidRequestError) as caught:
+            begin(client, session, {pg: "bank_pg", my: "bank_my"}).__enter__()
+        error = caught.value
+        assert "twophase" in str(error), f"why: {error}"
 
 
-def what_a_session_undoes_is_no_failure(cluster, client):
+def test_what_a_session_undoes_is_no_failure(cluster, client):
     with global_session(cluster, client, 10) as session:
         session.flush()
         for kind in (Payer, Payee):
             with contextlib.suppress(sqlalchemy.exc.DBAPIError), session.begin_nested():
                 session.get(kind, 10).bal = -1
                 session.flush()
-                raise Failure("the balance is below 0")
-    check("moved", balances(cluster, 10) == (BALANCE - 5, BALANCE + 5), balances(cluster, 10))
+                pytest.fail("the balance is below 0")
+    assert balances(cluster, 10) == (BALANCE - 5, BALANCE + 5), "moved"
 
 
-def a_session_tells_the_outcome(cluster, client):
+def test_a_session_tells_the_outcome(cluster, client):
     """It rolls back behind an error, on connections that are lost."""
     def block(rm, ask, end):
         with global_session(cluster, client, 11) as session:
@@ -964,15 +1050,17 @@ def a_session_tells_the_outcome(cluster, client):
 
     for case in ((0, "SELECT pg_backend_pid()", lambda pid: cluster.postgres.psql("-c", f"SELECT pg_terminate_backend({pid}, 20000)")),
                  (1, "SELECT CONNECTION_ID()", lambda number: cluster.mariadb.sql(f"KILL {number}"))):
-        error = raised(txcoord.RolledBack, block, *case)
-        check("worth another try", error.retryable, error)
-        check("nothing moved", balances(cluster, 11) == (BALANCE, BALANCE), balances(cluster, 11))
+        with pytest.raises(txcoord.RolledBack) as caught:
+            block(*case)
+        error = caught.value
+        assert error.retryable, f"worth another try: {error}"
+        assert balances(cluster, 11) == (BALANCE, BALANCE), "nothing moved"
     with global_session(cluster, client, 11):
         pass
-    check("moved", balances(cluster, 11) == (BALANCE - 5, BALANCE + 5), balances(cluster, 11))
+    assert balances(cluster, 11) == (BALANCE - 5, BALANCE + 5), "moved"
 
 
-def errors_of_sqlalchemy_tell_whether_to_try_again(cluster, client):
+def test_errors_of_sqlalchemy_tell_whether_to_try_again(cluster, client):
     def block(engine, sql, before=lambda session: None):
         with global_session(cluster, client, 14) as session:
             session.flush()
@@ -987,22 +1075,30 @@ def errors_of_sqlalchemy_tell_whether_to_try_again(cluster, client):
 
     lock, before = "SELECT bal FROM acct WHERE id = 13 FOR UPDATE NOWAIT", balances(cluster, 14)
     for engine, rm in zip(engines(cluster), GLOBAL.values()):
-        error = raised(sqlalchemy.exc.IntegrityError, block, engine, "UPDATE acct SET id = 1 WHERE id = 14")
-        check("a duplicate key", not txcoord.is_retryable(error), repr(error))
-        error = raised(sqlalchemy.exc.DBAPIError, block, engine, lock, lambda _: end_sessions(cluster))
-        check("a lost connection", txcoord.is_retryable(error), repr(error))
+        with pytest.raises(sqlalchemy.exc.IntegrityError) as caught:
+            block(engine, "UPDATE acct SET id = 1 WHERE id = 14")
+        error = caught.value
+        assert not txcoord.is_retryable(error), f"a duplicate key: {repr(error)}"
+        with pytest.raises(sqlalchemy.exc.DBAPIError) as caught:
+            block(engine, lock, lambda _: end_sessions(cluster))
+        error = caught.value
+        assert txcoord.is_retryable(error), f"a lost connection: {repr(error)}"
         with client.begin() as holder:
             holder.execute(rm, "SELECT bal FROM acct WHERE id = 13 FOR UPDATE")
-            error = raised(sqlalchemy.exc.DBAPIError, block, engine, lock)
-            check("a lock", txcoord.is_retryable(error), repr(error))
-            check("nothing moved", balances(cluster, 14) == before, balances(cluster, 14))
-            error = raised(sqlalchemy.exc.DBAPIError, commit_first, engine)
-            check("a lock, when all is committed", not txcoord.is_retryable(error), repr(error))
+            with pytest.raises(sqlalchemy.exc.DBAPIError) as caught:
+                block(engine, lock)
+            error = caught.value
+            assert txcoord.is_retryable(error), f"a lock: {repr(error)}"
+            assert balances(cluster, 14) == before, "nothing moved"
+            with pytest.raises(sqlalchemy.exc.DBAPIError) as caught:
+                commit_first(engine)
+            error = caught.value
+            assert not txcoord.is_retryable(error), f"a lock, when all is committed: {repr(error)}"
         before = before[0] - 5, before[1] + 5
-        check("moved", balances(cluster, 14) == before, balances(cluster, 14))
+        assert balances(cluster, 14) == before, "moved"
 
 
-def a_lost_connection_does_not_hide_the_outcome(cluster, client):
+def test_a_lost_connection_does_not_hide_the_outcome(cluster, client):
     """SQLAlchemy rolls back at the end of a connection's block.  If that raised an error, a loop would transfer once more."""
     def block(inside, afterwards, timeout=30):
         with engines(cluster)[0].connect() as pg, engines(cluster)[1].connect() as my:
@@ -1016,92 +1112,15 @@ def a_lost_connection_does_not_hide_the_outcome(cluster, client):
 
     before, coordinator = balances(cluster, 12), cluster.processes["txcoord"]
     block(lambda: None, lambda session: cluster.mariadb.sql(f"KILL {session}"))
-    check("moved", balances(cluster, 12) == (before[0] - 5, before[1] + 5), balances(cluster, 12))
+    assert balances(cluster, 12) == (before[0] - 5, before[1] + 5), "moved"
     try:
-        error = raised(txcoord.OutcomeUnknown, block, lambda: coordinator.signal(signal.SIGSTOP), None, 6)
+        with pytest.raises(txcoord.OutcomeUnknown) as caught:
+            block(lambda: coordinator.signal(signal.SIGSTOP), None, 6)
+        error = caught.value
         with engines(cluster)[1].connect() as my:
-            check("the pool's next connection works", my.execute(sqlalchemy.text("SELECT count(*) FROM acct")).scalar())
+            assert my.execute(sqlalchemy.text("SELECT count(*) FROM acct")).scalar(), "the pool's next connection works"
     finally:
         coordinator.signal(signal.SIGCONT)
     poll(lambda: client.outcome(error.gtrid, timeout=1) in (Code.OK, Code.ROLLED_BACK), 30, "the outcome becomes known")
     moved = 10 if client.outcome(error.gtrid) == Code.OK else 5
     poll(lambda: balances(cluster, 12) == (before[0] - moved, before[1] + moved), 30, f"the balances agree: {moved} moved")
-
-
-CASES = (the_example_for_django_runs, django_s_databases_commit_and_roll_back_together,
-         functions_of_on_commit_run_when_all_is_committed, blocks_of_django_s_own_are_savepoints,
-         get_or_create_finds_what_another_has_created, what_one_side_refuses_is_done_on_none, django_connects_anew,
-         errors_of_django_tell_whether_to_try_again, an_unknown_outcome_leaves_working_connections,
-         a_view_of_atomic_requests_is_refused, the_example_for_sqlalchemy_runs, a_session_ends_in_all_databases_or_in_none,
-         engines_may_have_options, a_lock_guards_both_frameworks, a_session_that_prepares_by_itself_is_refused,
-         what_a_session_undoes_is_no_failure, a_session_tells_the_outcome,
-         copies_of_an_engine_use_the_enlisted_connection, the_options_of_a_copy_are_honoured_or_refused,
-         further_connections_of_a_named_engine_are_refused, an_enlisted_connection_keeps_its_isolation_level,
-         an_inner_block_keeps_its_isolation_level, another_engine_for_a_named_database_is_refused,
-         a_block_may_move_between_threads, a_swallowed_end_of_sqlalchemy_rolls_back, listeners_of_a_session_work_as_without_txcoord,
-         a_swallowed_end_of_django_rolls_back, an_inner_block_is_undone_in_all_of_its_databases, a_durable_block_is_the_outermost,
-         another_alias_of_a_named_database_is_refused, other_databases_and_threads_are_not_refused, django_runs_a_function_again,
-         sqlalchemy_runs_a_function_again, a_lost_connection_does_not_hide_the_outcome, errors_of_sqlalchemy_tell_whether_to_try_again)
-if django.VERSION >= (4, 2):
-    CASES += (a_robust_function_of_on_commit_stops_no_other, a_connection_is_checked_before_it_is_enlisted)
-if HAS_POOLS:
-    CASES += (a_pool_of_django_lends_no_open_branch,)
-
-
-def anew(case):
-    """Some cases end all sessions.  So each begins without the connections of the others."""
-    @functools.wraps(case)
-    def runs(cluster, client):
-        connections.close_all()
-        for engine in engines(cluster):
-            engine.dispose()
-        case(cluster, client)
-
-    return runs
-
-
-def create_tables(cluster):
-    cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app;"
-                          "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
-                          "GRANT INSERT ON late TO app", "-c", "CREATE DATABASE elsewhere")
-    cluster.mariadb.sql("CREATE USER app@localhost; CREATE DATABASE elsewhere", database=None)
-    for database in ("bank", "elsewhere"):
-        cluster.postgres.psql("-c", "CREATE TABLE name (id serial PRIMARY KEY, name text UNIQUE); GRANT ALL ON name, name_id_seq TO app",
-                              database=database)
-        cluster.mariadb.sql("CREATE TABLE name (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(30) UNIQUE);"
-                            f"GRANT SELECT, INSERT, UPDATE ON {database}.* TO app@localhost", database=database)
-
-
-def aliases(cluster):
-    """Django's DATABASES.  A twin reaches the same database by another path."""
-    common = {"NAME": "bank", "USER": "app", "CONN_MAX_AGE": 600}
-    named = {"default": {"ENGINE": "django.db.backends.postgresql", "HOST": cluster.postgres.folder, **common},
-             "other": {"ENGINE": "django.db.backends.mysql", "HOST": cluster.mariadb.socket, **common}}
-    more = {"standby": dict(named["default"]), "pooled": dict(named["default"], CONN_MAX_AGE=0, OPTIONS={"pool": {"min_size": 1}})}
-    for alias, one in named.items():
-        more[f"{alias}_twin"] = dict(one, HOST="/." + one["HOST"])
-        more[f"{alias}_elsewhere"] = dict(one, NAME="elsewhere")
-    return {**named, **more}
-
-
-def main():
-    # Sessions outlive the coordinator's sleep in one of the cases.
-    with Cluster(settings={"lease": "60s"}) as cluster:
-        try:
-            cluster.start_databases(rows=ROWS, balance=BALANCE)
-            create_tables(cluster)
-            cluster.allow_enlisting("app")
-            cluster.start_daemons()
-            settings.configure(ROOT_URLCONF=__name__, SECRET_KEY="none", LOGGING_CONFIG=None, DATABASES=aliases(cluster))
-            django.setup()
-            logging.disable(logging.ERROR)  # of views that fail
-            define_models()
-            with txcoord.Client(cluster.endpoint) as client:
-                return run(map(anew, CASES), cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        except Failure as failure:
-            print(f"frameworks: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

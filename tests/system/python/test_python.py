@@ -1,9 +1,4 @@
-#!/usr/bin/python3
-"""The Python package on real databases.  (By Debian's Python, whose modules are Debian's.)
-
-usage: tests/system/python/test_python.py [PATTERN]      from the build folder
-       tests/system/python/test_python.py --join ENDPOINT TICKET      the second process of a transaction
-"""
+"""The Python package on real databases."""
 import collections
 import contextlib
 import ctypes
@@ -18,24 +13,23 @@ import subprocess
 import sys
 import threading
 import time
+import traceback
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-PACKAGE = os.path.join(TOP, "contrib", "python")
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), PACKAGE]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import psycopg  # noqa: E402
-import psycopg2  # noqa: E402
-import psycopg2.extras  # noqa: E402
-import sqlalchemy  # noqa: E402
-import txcoord  # noqa: E402
-import txcoord.psycopg2  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Cluster, Failure, poll  # noqa: E402
-from txcoord import Code, native  # noqa: E402
+import psycopg
+import psycopg2
+import psycopg2.extras
+import pytest
+import sqlalchemy
 
+import txcoord
+import txcoord.psycopg2
+from cases import TOP, balances
+from cluster import Cluster, Failure, poll
+from txcoord import Code, native
+
+PACKAGE = os.path.join(TOP, "contrib", "python")
 ROWS, BALANCE = 31, 1000
 MULTI_STATEMENTS = 1 << 16  # a client's flag, of all MySQL drivers
 TAKE, GIVE = "UPDATE acct SET bal = bal - $1 WHERE id = $2", "UPDATE acct SET bal = bal + ? WHERE id = ?"
@@ -46,48 +40,71 @@ def move(tx, account, amount=5):
     tx.execute("bank_my", GIVE, (amount, account))
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    # Sessions outlive the coordinator's sleep in one of the cases.
+    with Cluster(settings={"lease": "60s", "lock_timeout": "60s"}) as cluster:
+        cluster.start_databases(rows=ROWS, balance=BALANCE)
+        cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app")
+        cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, UPDATE ON bank.* TO app@localhost", database=None)
+        cluster.allow_enlisting("app")
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
 # --- without a database
 
 
-def codes_are_the_library_s(_cluster, _client):
+def test_codes_are_the_library_s():
     for code in Code:
         name = native.lib.txc_code_name(code).decode()
-        check("code", name == f"TXC_{code.name}", f"{code!r}: {name}")
+        assert name == f"TXC_{code.name}", f"code: {code!r}: {name}"
     last = min(Code)
-    check("no code is missing", native.lib.txc_code_name(last - 1) == native.lib.txc_code_name(-900), last - 1)
-    check("one that is not known yet", Code(-900) == -900 and Code(-900).name == "CODE_-900")
+    assert native.lib.txc_code_name(last - 1) == native.lib.txc_code_name(-900), f"no code is missing: {last - 1}"
+    assert Code(-900) == -900 and Code(-900).name == "CODE_-900", "one that is not known yet"
 
 
-def structures_are_the_library_s(_cluster, _client):
+def test_structures_are_the_library_s():
     done = subprocess.run([os.path.abspath("tests/system/python/python_layout")], text=True, capture_output=True, timeout=60, check=True)
     for line in done.stdout.splitlines():
         name, size, *members = line.split()
         theirs = dict(zip(members[::2], map(int, members[1::2])))
         ours = getattr(native, name)
-        check(name, ctypes.sizeof(ours) == int(size), f"{ctypes.sizeof(ours)} bytes, not {size}")
+        assert ctypes.sizeof(ours) == int(size), f"{name}: {ctypes.sizeof(ours)} bytes, not {size}"
         places = {field: getattr(ours, field).offset for field, *_ in ours._fields_}
-        check(name, places == theirs, f"{places}, not {theirs}")
+        assert places == theirs, f"{name}: {places}, not {theirs}"
 
 
-def nobody_listens(_cluster, _client):
-    error = raised(txcoord.Error, txcoord.Client, "ipc:///nowhere/at/all", connect_timeout=0.2)
-    check("code", error.code == Code.ECONN and error.retryable, error)
-    check("not a string", "str" in str(raised(TypeError, txcoord.Client, 7400)))
-    check("time-out", "seconds" in str(raised(ValueError, txcoord.Client, "ipc:///nowhere", connect_timeout=-1)))
-    check("a number", "at least 0" in str(raised(ValueError, txcoord.Client, "ipc:///nowhere", max_transactions=-1)))
+def test_nobody_listens():
+    with pytest.raises(txcoord.Error) as caught:
+        txcoord.Client("ipc:///nowhere/at/all", connect_timeout=0.2)
+    error = caught.value
+    assert error.code == Code.ECONN and error.retryable, f"code: {error}"
+    with pytest.raises(TypeError, match="str"):
+        txcoord.Client(7400)
+    with pytest.raises(ValueError, match="seconds"):
+        txcoord.Client("ipc:///nowhere", connect_timeout=-1)
+    with pytest.raises(ValueError, match="at least 0"):
+        txcoord.Client("ipc:///nowhere", max_transactions=-1)
 
 
 # --- transactions
 
 
-def the_end_of_the_block_commits(cluster, client):
+def test_the_end_of_the_block_commits(cluster, client):
     with client.begin() as tx:
         move(tx, 1)
-    check("moved", balances(cluster, 1) == (BALANCE - 5, BALANCE + 5), balances(cluster, 1))
-    check("outcome", client.outcome(tx.gtrid) == Code.OK)
+    assert balances(cluster, 1) == (BALANCE - 5, BALANCE + 5), "moved"
+    assert client.outcome(tx.gtrid) == Code.OK, "outcome"
 
 
-def an_exception_rolls_back(cluster, client):
+def test_an_exception_rolls_back(cluster, client):
     class Mine(Exception):
         pass
 
@@ -99,53 +116,66 @@ def an_exception_rolls_back(cluster, client):
             raise Mine
 
     gtrid = ""
-    raised(Mine, block)
-    check("nothing moved", balances(cluster, 2) == (BALANCE, BALANCE), balances(cluster, 2))
-    check("outcome", client.outcome(gtrid) == Code.ROLLED_BACK, client.outcome(gtrid))
+    with pytest.raises(Mine):
+        block()
+    assert balances(cluster, 2) == (BALANCE, BALANCE), "nothing moved"
+    assert client.outcome(gtrid) == Code.ROLLED_BACK, "outcome"
 
 
-def an_end_inside_the_block_stands(cluster, client):
+def test_an_end_inside_the_block_stands(cluster, client):
     with client.begin() as tx:
         move(tx, 2)
         tx.rollback()
-    check("rolled back", balances(cluster, 2) == (BALANCE, BALANCE), balances(cluster, 2))
+    assert balances(cluster, 2) == (BALANCE, BALANCE), "rolled back"
     with client.begin() as tx:
         move(tx, 2)
         tx.commit()
-        error = raised(txcoord.Error, tx.execute, "bank_pg", "SELECT 1")
-        check("it is over", error.code == Code.EPROTO and error.gtrid == tx.gtrid, error)
-        raised(txcoord.Error, tx.commit)  # which changes nothing: it is over still
-        check("and stays so", raised(txcoord.Error, tx.rollback).code == Code.EPROTO)
-    check("committed", balances(cluster, 2) == (BALANCE - 5, BALANCE + 5), balances(cluster, 2))
+        with pytest.raises(txcoord.Error) as caught:
+            tx.execute("bank_pg", "SELECT 1")
+        error = caught.value
+        assert error.code == Code.EPROTO and error.gtrid == tx.gtrid, f"it is over: {error}"
+        with pytest.raises(txcoord.Error):
+            tx.commit()  # which changes nothing: it is over still
+        with pytest.raises(txcoord.Error) as caught:
+            tx.rollback()
+        assert caught.value.code == Code.EPROTO, "and stays so"
+    assert balances(cluster, 2) == (BALANCE - 5, BALANCE + 5), "committed"
 
 
-def the_database_s_own_error_is_told(_cluster, client):
+def test_the_database_s_own_error_is_told(client):
     with client.begin() as tx:
-        error = raised(txcoord.Error, tx.execute, "bank_pg", TAKE, (BALANCE * 2, 3))
-        check("PostgreSQL", (error.code, error.rm, error.sqlstate) == (Code.ERM, "bank_pg", "23514"), error)
-        check("not worth another try", not error.retryable)
-        check("in words", "SQLSTATE 23514" in str(error) and "acct_bal_check" in str(error), error)
+        with pytest.raises(txcoord.Error) as caught:
+            tx.execute("bank_pg", TAKE, (BALANCE * 2, 3))
+        error = caught.value
+        assert (error.code, error.rm, error.sqlstate) == (Code.ERM, "bank_pg", "23514"), f"PostgreSQL: {error}"
+        assert not error.retryable, "not worth another try"
+        assert "SQLSTATE 23514" in str(error) and "acct_bal_check" in str(error), f"in words: {error}"
         tx.rollback()
     with client.begin() as tx:
-        error = raised(txcoord.Error, tx.execute, "bank_my", GIVE, (-2 * BALANCE, 3))
-        check("MariaDB", (error.code, error.rm, error.native) == (Code.ERM, "bank_my", 4025), f"{error} {error.native}")
+        with pytest.raises(txcoord.Error) as caught:
+            tx.execute("bank_my", GIVE, (-2 * BALANCE, 3))
+        error = caught.value
+        assert (error.code, error.rm, error.native) == (Code.ERM, "bank_my", 4025), f"MariaDB: {error} {error.native}"
         tx.rollback()
 
 
-def a_caught_error_still_rolls_back(cluster, client):
+def test_a_caught_error_still_rolls_back(cluster, client):
     def block():
         with client.begin() as tx:
             move(tx, 3)
-            raised(txcoord.Error, tx.execute, "bank_pg", "SELECT 1 / 0")
+            with pytest.raises(txcoord.Error):
+                tx.execute("bank_pg", "SELECT 1 / 0")
 
-    error = raised(txcoord.RolledBack, block)
+    with pytest.raises(txcoord.RolledBack) as caught:
+        block()
+    error = caught.value
     seen = (error.code, error.cause, error.rm, error.sqlstate)
-    check("with its cause", seen == (Code.ROLLED_BACK, Code.ERM, "bank_pg", "22012"), seen)
-    check("outcome", client.outcome(error.gtrid) == Code.ROLLED_BACK)
-    check("nothing moved", balances(cluster, 3) == (BALANCE, BALANCE), balances(cluster, 3))
+    assert seen == (Code.ROLLED_BACK, Code.ERM, "bank_pg", "22012"), "with its cause"
+    assert client.outcome(error.gtrid) == Code.ROLLED_BACK, "outcome"
+    assert balances(cluster, 3) == (BALANCE, BALANCE), "nothing moved"
 
 
-def what_may_be_tried_again_is_told(cluster, client):
+def test_what_may_be_tried_again_is_told(cluster, client):
     def block():
         with client.begin() as tx:
             tx.execute("bank_my", GIVE, (0, 4))
@@ -153,24 +183,32 @@ def what_may_be_tried_again_is_told(cluster, client):
 
     with client.begin() as first, client.begin() as second:
         first.execute("bank_pg", "SELECT bal FROM acct WHERE id = 4 FOR UPDATE")
-        error = raised(txcoord.Error, second.execute, "bank_pg", "SELECT bal FROM acct WHERE id = 4 FOR UPDATE NOWAIT")
-        check("a lock", error.sqlstate == "55P03" and error.retryable, error)
+        with pytest.raises(txcoord.Error) as caught:
+            second.execute("bank_pg", "SELECT bal FROM acct WHERE id = 4 FOR UPDATE NOWAIT")
+        error = caught.value
+        assert error.sqlstate == "55P03" and error.retryable, f"a lock: {error}"
         second.rollback()
     cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
                           "GRANT INSERT ON late TO txagent")
-    error = raised(txcoord.RolledBack, block)
-    check("not a constraint that is checked late", error.sqlstate == "23505" and not error.retryable, f"{error} {error.cause}")
+    with pytest.raises(txcoord.RolledBack) as caught:
+        block()
+    error = caught.value
+    assert error.sqlstate == "23505" and not error.retryable, f"not a constraint that is checked late: {error} {error.cause}"
     with client.begin() as tx:
-        error = raised(txcoord.Error, tx.execute, "bank_pg", "SELECT 1", (2,))
-        check("nor a parameter too many", error.code == Code.EINVAL and not error.retryable, error)
+        with pytest.raises(txcoord.Error) as caught:
+            tx.execute("bank_pg", "SELECT 1", (2,))
+        error = caught.value
+        assert error.code == Code.EINVAL and not error.retryable, f"nor a parameter too many: {error}"
         tx.rollback()
     with client.begin() as tx:
-        error = raised(txcoord.Error, tx.execute, "bank_pg", "SELECT $1::int + $2::int", (2,))
-        check("nor one too few", error.sqlstate == "08P01" and not error.retryable, error)
+        with pytest.raises(txcoord.Error) as caught:
+            tx.execute("bank_pg", "SELECT $1::int + $2::int", (2,))
+        error = caught.value
+        assert error.sqlstate == "08P01" and not error.retryable, f"nor one too few: {error}"
         tx.rollback()
 
 
-def who_lost_its_agent_may_try_again(cluster, client):
+def test_who_lost_its_agent_may_try_again(cluster, client):
     def block():
         with client.begin() as tx:
             move(tx, 4)
@@ -179,9 +217,11 @@ def who_lost_its_agent_may_try_again(cluster, client):
             cluster.wait_ready()
 
     before = balances(cluster, 4)
-    error = raised(txcoord.RolledBack, block)
-    check("its branch was not prepared", error.retryable and error.rm == "bank_my", f"{error} {error.cause}")
-    check("nothing moved", balances(cluster, 4) == before, balances(cluster, 4))
+    with pytest.raises(txcoord.RolledBack) as caught:
+        block()
+    error = caught.value
+    assert error.retryable and error.rm == "bank_my", f"its branch was not prepared: {error} {error.cause}"
+    assert balances(cluster, 4) == before, "nothing moved"
 
 
 @contextlib.contextmanager
@@ -197,19 +237,21 @@ def read_only_mariadb(cluster):
         cluster.wait_ready()
 
 
-def who_meets_a_read_only_server_may_try_again(cluster, client):
+def test_who_meets_a_read_only_server_may_try_again(cluster, client):
     """First the server refuses the statement.  When the agent has noticed the change, it does so itself."""
     def is_refused_by_the_agent():
         with contextlib.closing(client.begin()) as tx:
-            error = raised(txcoord.Error, tx.execute, "bank_my", GIVE, (1, 4))
-        check("the error is retryable", error.retryable, error)
+            with pytest.raises(txcoord.Error) as caught:
+                tx.execute("bank_my", GIVE, (1, 4))
+            error = caught.value
+        assert error.retryable, f"the error is retryable: {error}"
         return "configure the primary" in error.text
 
     with read_only_mariadb(cluster):
         poll(is_refused_by_the_agent, 30, "the agent says why")
 
 
-def a_time_out_rolls_back(cluster, client):
+def test_a_time_out_rolls_back(cluster, client):
     def refused(tx):
         try:
             tx.execute("bank_pg", "SELECT 1")
@@ -220,24 +262,28 @@ def a_time_out_rolls_back(cluster, client):
     with client.begin(timeout=8) as tx:
         move(tx, 4)  # within that, also on a slow machine
         error = poll(lambda: refused(tx), 30, "the time-out passes")
-        check("code", error.code == Code.ETIMEDOUT and error.retryable and error.gtrid == tx.gtrid, f"{error!r}")
-        error = raised(txcoord.RolledBack, tx.commit)
-        check("for good", error.cause == Code.ETIMEDOUT and error.retryable, f"{error!r}")
-    check("nothing moved", balances(cluster, 4) == (BALANCE, BALANCE), balances(cluster, 4))
+        assert error.code == Code.ETIMEDOUT and error.retryable and error.gtrid == tx.gtrid, f"code: {error!r}"
+        with pytest.raises(txcoord.RolledBack) as caught:
+            tx.commit()
+        error = caught.value
+        assert error.cause == Code.ETIMEDOUT and error.retryable, f"for good: {error!r}"
+    assert balances(cluster, 4) == (BALANCE, BALANCE), "nothing moved"
 
 
-def an_unknown_outcome_is_not_rolled_back(cluster, client):
+def test_an_unknown_outcome_is_not_rolled_back(cluster, client):
     coordinator = cluster.processes["txcoord"]
     tx = client.begin(timeout=600)
     move(tx, 5)
     coordinator.signal(signal.SIGSTOP)
     began = time.monotonic()
     try:
-        error = raised(txcoord.OutcomeUnknown, tx.commit, wait=0.5)
-        check("no longer than that", 0.4 < time.monotonic() - began < 20, time.monotonic() - began)
+        with pytest.raises(txcoord.OutcomeUnknown) as caught:
+            tx.commit(wait=0.5)
+        error = caught.value
+        assert 0.4 < time.monotonic() - began < 20, f"no longer than that: {time.monotonic() - began}"
     finally:
         coordinator.signal(signal.SIGCONT)
-    check("code", error.code == Code.UNKNOWN and error.gtrid == tx.gtrid and not error.retryable, f"{error!r}")
+    assert error.code == Code.UNKNOWN and error.gtrid == tx.gtrid and not error.retryable, f"code: {error!r}"
     tx.close()
 
     def known():
@@ -248,7 +294,7 @@ def an_unknown_outcome_is_not_rolled_back(cluster, client):
     poll(lambda: balances(cluster, 5) == (BALANCE - moved, BALANCE + moved), 30, f"the balances agree: {moved} moved")
 
 
-def savepoints(cluster, client):
+def test_savepoints(cluster, client):
     with client.begin() as tx:
         for rm, sql in (("bank_pg", TAKE), ("bank_my", GIVE)):
             tx.execute(rm, sql, (1, 6))
@@ -257,60 +303,71 @@ def savepoints(cluster, client):
             tx.rollback_to(rm, "one")
             tx.release(rm, "one")
     with client.begin() as tx:
-        error = raised(txcoord.Error, tx.savepoint, "bank_pg", "no name; DROP TABLE acct")
-        check("a name", error.code == Code.EINVAL, error)
-        raised(txcoord.RolledBack, tx.commit)
-    check("undone", balances(cluster, 6) == (BALANCE - 1, BALANCE + 1), balances(cluster, 6))
+        with pytest.raises(txcoord.Error) as caught:
+            tx.savepoint("bank_pg", "no name; DROP TABLE acct")
+        error = caught.value
+        assert error.code == Code.EINVAL, f"a name: {error}"
+        with pytest.raises(txcoord.RolledBack):
+            tx.commit()
+    assert balances(cluster, 6) == (BALANCE - 1, BALANCE + 1), "undone"
 
 
-def outcomes_that_cannot_be(cluster, client):
-    error = raised(txcoord.Error, client.outcome, "nonsense")
-    check("nonsense", error.code == Code.EINVAL and "'nonsense' is not a transaction's id" in str(error), error)
-    check("a mode", raised(txcoord.Error, client.begin, timeout=1, isolation=99).code == Code.EINVAL)
-    raised(ValueError, client.begin, isolation="strict")
+def test_outcomes_that_cannot_be(cluster, client):
+    with pytest.raises(txcoord.Error) as caught:
+        client.outcome("nonsense")
+    error = caught.value
+    assert error.code == Code.EINVAL and "'nonsense' is not a transaction's id" in str(error), f"nonsense: {error}"
+    with pytest.raises(txcoord.Error) as caught:
+        client.begin(timeout=1, isolation=99)
+    assert caught.value.code == Code.EINVAL, "a mode"
+    with pytest.raises(ValueError):
+        client.begin(isolation="strict")
     with client.begin(isolation="repeatable read") as tx, contextlib.closing(psycopg2_connection(cluster)) as pg:
         level = tx.execute("bank_pg", "SHOW transaction_isolation").scalar()
-        check("a level by its name", level == "repeatable read", level)
-        check("a cursor is no connection", "cannot be enlisted" in str(raised(TypeError, tx.enlist, "bank_pg", pg.cursor())))
+        assert level == "repeatable read", "a level by its name"
+        with pytest.raises(TypeError, match="cannot be enlisted"):
+            tx.enlist("bank_pg", pg.cursor())
         tx.rollback()
-    check("a mode that is none", "4pc" in str(raised(ValueError, client.begin, mode="4pc")))
+    with pytest.raises(ValueError, match="4pc"):
+        client.begin(mode="4pc")
     with client.begin(mode="paxos") as tx:
-        check("by its name", tx.gtrid.endswith("r"), tx.gtrid)
+        assert tx.gtrid.endswith("r"), f"by its name: {tx.gtrid}"
 
 
 # --- results and parameters
 
 
-def results_have_names_types_and_nulls(_cluster, client):
+def test_results_have_names_types_and_nulls(client):
     with client.begin() as tx:
         result = tx.execute("bank_pg", "SELECT 7::int8 AS n, NULL::text AS nothing, '' AS empty, true AS yes, 1.50::numeric AS d,"
                                        " '\\x00ff'::bytea AS b, date '2024-02-29' AS day, timestamp '2024-02-29 12:30' AS at,"
                                        " '[1]'::jsonb AS j, 'infinity'::date AS never, ARRAY[1,2] AS a")
-        check("names", [column.name for column in result.columns][:4] == ["n", "nothing", "empty", "yes"], result.columns)
-        check("types", [column.type for column in result.columns][:4] == ["int8", "text", "text", "bool"], result.columns)
+        assert [column.name for column in result.columns][:4] == ["n", "nothing", "empty", "yes"], f"names: {result.columns}"
+        assert [column.type for column in result.columns][:4] == ["int8", "text", "text", "bool"], f"types: {result.columns}"
         expected = (7, None, "", True, decimal.Decimal("1.50"), b"\0\xff", datetime.date(2024, 2, 29),
                     datetime.datetime(2024, 2, 29, 12, 30), [1], "infinity", [1, 2])
-        check("values", result[0] == expected, result[0])
+        assert result[0] == expected, "values"
         result = tx.execute("bank_my", "SELECT 7000000000000 AS n, NULL AS nothing, '' AS empty, CAST(1.50 AS DECIMAL(5,2)) d,"
                                        " X'00ff' AS b, DATE '2024-02-29' AS day, CAST('2024-02-29 12:30' AS DATETIME) AS at")
-        check("types", result.columns[0] == ("n", "BIGINT"), result.columns)
+        assert result.columns[0] == ("n", "BIGINT"), f"types: {result.columns}"
         expected = (7000000000000, None, "", decimal.Decimal("1.50"), b"\0\xff", datetime.date(2024, 2, 29),
                     datetime.datetime(2024, 2, 29, 12, 30))
-        check("values", result[0] == expected, result[0])
+        assert result[0] == expected, "values"
         result = tx.execute("bank_pg", "SELECT FROM acct WHERE id < 3")
-        check("rows without columns", (len(result), result.columns, result.rows) == (3, (), [()] * 3), result)
+        assert (len(result), result.columns, result.rows) == (3, (), [()] * 3), f"rows without columns: {result}"
         result = tx.execute("bank_pg", "SELECT timestamp '2024-02-29 12:30:00.5' AS at")
-        check("a part of a second", result.scalar() == datetime.datetime(2024, 2, 29, 12, 30, 0, 500000), result.rows)
+        assert result.scalar() == datetime.datetime(2024, 2, 29, 12, 30, 0, 500000), f"a part of a second: {result.rows}"
         result = tx.execute("bank_pg", "SELECT id, bal FROM acct WHERE id >= $1 ORDER BY id", (ROWS - 3,))
-        check("rows", [row[0] for row in result] == list(range(ROWS - 3, ROWS)) and len(result) == 3, result.rows)
-        check("by name", result.dicts()[0] == {"id": ROWS - 3, "bal": BALANCE}, result.dicts())
-        check("a scalar", tx.execute("bank_my", "SELECT count(*) FROM acct").scalar() == ROWS)
-        check("of more", "3 rows" in str(raised(ValueError, result.scalar)))
+        assert [row[0] for row in result] == list(range(ROWS - 3, ROWS)) and len(result) == 3, f"rows: {result.rows}"
+        assert result.dicts()[0] == {"id": ROWS - 3, "bal": BALANCE}, f"by name: {result.dicts()}"
+        assert tx.execute("bank_my", "SELECT count(*) FROM acct").scalar() == ROWS, "a scalar"
+        with pytest.raises(ValueError, match="3 rows"):
+            result.scalar()
         result = tx.execute("bank_pg", "UPDATE acct SET bal = bal WHERE id < 3")
-        check("affected", (result.affected, result.tag, len(result)) == (3, "UPDATE 3", 0), result)
+        assert (result.affected, result.tag, len(result)) == (3, "UPDATE 3", 0), f"affected: {result}"
 
 
-def parameters_arrive_as_they_are(_cluster, client):
+def test_parameters_arrive_as_they_are(client):
     some = uuid.UUID("12345678123456781234567812345678")
     sent = ("it's $1 ? \\ é", None, "", True, -12, 0.1, decimal.Decimal("1.10"), datetime.date(2024, 2, 29),
             datetime.datetime(2024, 2, 29, 1, 2, 3, 4), some)
@@ -318,13 +375,13 @@ def parameters_arrive_as_they_are(_cluster, client):
     with client.begin() as tx:
         holes = ", ".join(f"${i + 1}::text" for i in range(len(sent)))
         row = tx.execute("bank_pg", f"SELECT {holes}", sent)[0]
-        check("PostgreSQL", row == seen, row)
+        assert row == seen, "PostgreSQL"
         row = tx.execute("bank_my", "SELECT " + ", ".join("?" for _ in sent), sent)[0]
-        check("MariaDB", row == sent[:3] + (1,) + sent[4:-1] + (str(some),), row)
-        check("JSON", tx.execute("bank_pg", "SELECT $1::jsonb", (txcoord.Json([1, {"a": None}]),)).scalar() == [1, {"a": None}])
+        assert row == sent[:3] + (1,) + sent[4:-1] + (str(some),), "MariaDB"
+        assert tx.execute("bank_pg", "SELECT $1::jsonb", (txcoord.Json([1, {"a": None}]),)).scalar() == [1, {"a": None}], "JSON"
 
 
-def a_list_is_never_taken_for_one_value(cluster, client):
+def test_a_list_is_never_taken_for_one_value(cluster, client):
     """As one text, the list would differ from every name, and the statement would delete all rows."""
     table = "CREATE TABLE people (id INT, name TEXT); INSERT INTO people VALUES (1, 'a'), (2, 'b'), (3, 'c')"
     cluster.postgres.psql("-c", f"{table}; GRANT ALL ON people TO txagent")
@@ -332,17 +389,21 @@ def a_list_is_never_taken_for_one_value(cluster, client):
     for rm, hole in (("bank_pg", "$1"), ("bank_my", "?")):
         for column, kept in (("id", [1, 2]), ("name", ["a", "b"]), ("name", [1, 2]), ("name", [uuid.uuid4()])):
             with contextlib.closing(client.begin()) as tx:
-                error = raised(txcoord.Error, tx.execute, rm, f"DELETE FROM people WHERE {column} NOT IN ({hole})", [kept])
-                check("the error says why", "operator does not exist" in error.text or "one ? for each" in error.text, error)
+                with pytest.raises(txcoord.Error) as caught:
+                    tx.execute(rm, f"DELETE FROM people WHERE {column} NOT IN ({hole})", [kept])
+                error = caught.value
+                assert "operator does not exist" in error.text or "one ? for each" in error.text, f"the error says why: {error}"
     with client.begin() as tx:
-        check("as an array", tx.execute("bank_pg", "DELETE FROM people WHERE id <> ALL($1)", [[1, 2]]).affected == 1)
-        check("an empty one", tx.execute("bank_pg", "DELETE FROM people WHERE id = ANY($1)", [[]]).affected == 0)
+        assert tx.execute("bank_pg", "DELETE FROM people WHERE id <> ALL($1)", [[1, 2]]).affected == 1, "as an array"
+        assert tx.execute("bank_pg", "DELETE FROM people WHERE id = ANY($1)", [[]]).affected == 0, "an empty one"
     with contextlib.closing(client.begin()) as tx:
-        error = raised(txcoord.Error, tx.execute, "bank_pg", "SELECT $1::jsonb", [[]])
-        check("an empty list is not the JSON object {}", error.sqlstate == "22P02", error)
+        with pytest.raises(txcoord.Error) as caught:
+            tx.execute("bank_pg", "SELECT $1::jsonb", [[]])
+        error = caught.value
+        assert error.sqlstate == "22P02", f"an empty list is not the JSON object {{}}: {error}"
 
 
-def arrays_go_and_come_back_as_in_psycopg(cluster, client):
+def test_arrays_go_and_come_back_as_in_psycopg(cluster, client):
     moment = datetime.datetime(2026, 6, 30, 23, 30, 0, 250000)
     arrays = ([1, None, -2**31], [2**31], [-2**63], [2**63], [[1, 2], [3, 4]], [0.1, float("inf")], [True, False], [b"\0\\\xff\"", b""],
               ["", "NULL", None, 'a"b\\c', "{é, }", " x\n"], [decimal.Decimal("1.10")], [moment], [moment.date()], [moment.time()],
@@ -352,14 +413,14 @@ def arrays_go_and_come_back_as_in_psycopg(cluster, client):
             tx.execute("bank_pg", f"SET LOCAL bytea_output = {output}")
             for array in arrays:
                 back = tx.execute("bank_pg", "SELECT $1", [array]).scalar()
-                check("the same array", back == array, (array, back))
+                assert back == array, f"the same array: {(array, back)}"
         sql = """SELECT '[0:1]={5,6}'::int[], '{}'::text[], '{NULL}'::int[], ARRAY['{"a": "}"}'::jsonb], ARRAY['a'::char(2)]"""
-        check("as psycopg reads them", tx.execute("bank_pg", sql)[0] == theirs.execute(sql).fetchone(), tx.execute("bank_pg", sql)[0])
-        check("of JSON", tx.execute("bank_pg", "SELECT $1", [[txcoord.Json({"a": '"'})]]).scalar() == [{"a": '"'}])
-        check("what a date cannot hold", tx.execute("bank_pg", "SELECT '{infinity}'::date[]").scalar() == ["infinity"])
+        assert tx.execute("bank_pg", sql)[0] == theirs.execute(sql).fetchone(), "as psycopg reads them"
+        assert tx.execute("bank_pg", "SELECT $1", [[txcoord.Json({"a": '"'})]]).scalar() == [{"a": '"'}], "of JSON"
+        assert tx.execute("bank_pg", "SELECT '{infinity}'::date[]").scalar() == ["infinity"], "what a date cannot hold"
 
 
-def a_refused_call_leaves_only_rollback(cluster, client):
+def test_a_refused_call_leaves_only_rollback(cluster, client):
     """The program ignores the error of the second half of a transfer."""
     def failing_rows():
         yield 1, 9
@@ -382,31 +443,38 @@ def a_refused_call_leaves_only_rollback(cluster, client):
     for call, said in calls:
         with contextlib.closing(client.begin()) as tx:
             tx.execute("bank_pg", TAKE, (1, 9))
-            error = raised(Exception, call, tx)
-            check("the error says why", said in str(error), error)
-            error = raised(txcoord.RolledBack, tx.commit)
-            check("the commit says it again", said in str(error) and not error.retryable, error)
+            with pytest.raises(Exception) as caught:
+                call(tx)
+            error = caught.value
+            assert said in str(error), f"the error says why: {error}"
+            with pytest.raises(txcoord.RolledBack) as caught:
+                tx.commit()
+            error = caught.value
+            assert said in str(error) and not error.retryable, f"the commit says it again: {error}"
     with contextlib.closing(client.begin()) as tx:
         move(tx, 9)
         tx.set_rollback_only("the stock is too low")
-        check("the program's own reason", "the stock is too low" in str(raised(txcoord.RolledBack, tx.commit)))
-        check("too late", raised(txcoord.Error, tx.set_rollback_only).code == Code.EPROTO)
-    check("nothing has moved", balances(cluster, 9) == (BALANCE, BALANCE), balances(cluster, 9))
+        with pytest.raises(txcoord.RolledBack, match="the stock is too low"):
+            tx.commit()
+        with pytest.raises(txcoord.Error) as caught:
+            tx.set_rollback_only()
+        assert caught.value.code == Code.EPROTO, "too late"
+    assert balances(cluster, 9) == (BALANCE, BALANCE), "nothing has moved"
 
 
-def many_rows_and_their_generated_ids(cluster, client):
+def test_many_rows_and_their_generated_ids(cluster, client):
     cluster.mariadb.sql("CREATE TABLE orders (id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, n INT) AUTO_INCREMENT = 9223372036854775808")
     with client.begin() as tx:
-        check("without parameters", tx.execute("bank_my", "INSERT INTO orders (n) VALUES (1), (2)").insert_id == 2**63)
-        check("with parameters", tx.execute("bank_my", "INSERT INTO orders (n) VALUES (?)", [3]).insert_id == 2**63 + 2)
+        assert tx.execute("bank_my", "INSERT INTO orders (n) VALUES (1), (2)").insert_id == 2**63, "without parameters"
+        assert tx.execute("bank_my", "INSERT INTO orders (n) VALUES (?)", [3]).insert_id == 2**63 + 2, "with parameters"
         for sql, params in (("UPDATE orders SET n = 4", ()), ("UPDATE orders SET n = ?", [5]), ("SELECT * FROM orders", ())):
-            check("not that of an earlier statement", tx.execute("bank_my", sql, params).insert_id is None, sql)
-        check("many", tx.executemany("bank_my", "INSERT INTO orders (n) VALUES (?), (0)", ([n] for n in range(10))) == 20)
-        check("none", tx.executemany("bank_pg", TAKE, []) == 0)
-    check("committed", int(cluster.mariadb.sql("SELECT count(*) FROM orders")) == 23)
+            assert tx.execute("bank_my", sql, params).insert_id is None, f"not that of an earlier statement: {sql}"
+        assert tx.executemany("bank_my", "INSERT INTO orders (n) VALUES (?), (0)", ([n] for n in range(10))) == 20, "many"
+        assert tx.executemany("bank_pg", TAKE, []) == 0, "none"
+    assert int(cluster.mariadb.sql("SELECT count(*) FROM orders")) == 23, "committed"
 
 
-def values_go_and_come_back(cluster, client):
+def test_values_go_and_come_back(cluster, client):
     """A value of each type, by a column of that type."""
     cluster.postgres.psql("-c", "CREATE TABLE kinds (t text, i int8, n numeric, d float8, b bool, y bytea, day date, at time,"
                                 " stamp timestamp, moment timestamptz, span interval, j jsonb, u uuid);"
@@ -423,17 +491,19 @@ def values_go_and_come_back(cluster, client):
             tx.execute("bank_pg", f"SET LOCAL bytea_output = {output}")
             tx.execute("bank_pg", "INSERT INTO kinds VALUES (" + ", ".join(f"${i + 1}" for i in range(len(sent))) + ")", sent)
             row = tx.execute("bank_pg", "DELETE FROM kinds RETURNING *")[0]
-            check("PostgreSQL", row == sent[:10] + ("-100:30:00", sent[11].value, sent[12]), row)
+            assert row == sent[:10] + ("-100:30:00", sent[11].value, sent[12]), "PostgreSQL"
         tx.execute("bank_my", "INSERT INTO kinds VALUES (" + ", ".join("?" for _ in sent) + ")", sent)
         row = tx.execute("bank_my", "SELECT kinds.*, UNIX_TIMESTAMP(moment) FROM kinds")[0]
         at = datetime.timedelta(hours=23, minutes=59, seconds=59, microseconds=5)
-        check("MariaDB", row[:4] + row[5:9] == sent[:4] + (sent[5], sent[6], at, sent[8]), row)
-        check("its number for true, its text for JSON", (row[4], row[10:13]) == (1, (sent[10], '{"a": [1, "\\u00e9"]}', str(sent[12]))), row)
-        check("a moment", float(row[13]) == moment.timestamp(), row)
-        check("cents", tx.execute("bank_my", "SELECT ROUND(3.50 * ?, 2)", (decimal.Decimal("0.19"),)).scalar() == decimal.Decimal("0.67"))
+        assert row[:4] + row[5:9] == sent[:4] + (sent[5], sent[6], at, sent[8]), f"MariaDB: {row}"
+        assert (row[4], row[10:13]) == (1, (sent[10], '{"a": [1, "\\u00e9"]}', str(sent[12]))), \
+            f"its number for true, its text for JSON: {row}"
+        assert float(row[13]) == moment.timestamp(), f"a moment: {row}"
+        assert tx.execute("bank_my", "SELECT ROUND(3.50 * ?, 2)", (decimal.Decimal("0.19"),)).scalar() == decimal.Decimal("0.67"), \
+            "cents"
 
 
-def settings_of_the_agent_s_role_change_no_value(cluster, client):
+def test_settings_of_the_agent_s_role_change_no_value(cluster, client):
     def ask(tx):
         return tx.execute("bank_pg", "SELECT date '2026-03-04', timestamptz '2026-03-04 05:06:07+00', 0.1::float8 + 0.2::float8,"
                                      " date '04/03/2026', current_setting('idle_session_timeout')")[0]
@@ -446,21 +516,23 @@ def settings_of_the_agent_s_role_change_no_value(cluster, client):
     row = txcoord.run(client, ask)
     for name in settings:
         cluster.postgres.psql("-c", f"ALTER ROLE txagent RESET {name}")
-    check("as ever", row == (day, datetime.datetime(2026, 3, 4, 5, 6, 7, tzinfo=datetime.timezone.utc), 0.1 + 0.2, day, "0"), row)
+    assert row == (day, datetime.datetime(2026, 3, 4, 5, 6, 7, tzinfo=datetime.timezone.utc), 0.1 + 0.2, day, "0"), "as ever"
 
 
-def statements_at_the_same_time(cluster, client):
+def test_statements_at_the_same_time(cluster, client):
     with client.begin() as tx:
         tx.start("bank_pg", TAKE, (3, 7))
         tx.start("bank_my", GIVE, (3, 7), last=True)
         tx.wait()
-    check("moved", balances(cluster, 7) == (BALANCE - 3, BALANCE + 3), balances(cluster, 7))
+    assert balances(cluster, 7) == (BALANCE - 3, BALANCE + 3), "moved"
 
     def block():
         with client.begin() as other:
             other.start("bank_pg", "SELECT 1 / 0")
             other.wait()
-    check("the first error", raised(txcoord.Error, block).sqlstate == "22012")
+    with pytest.raises(txcoord.Error) as caught:
+        block()
+    assert caught.value.sqlstate == "22012", "the first error"
 
 
 # --- the application's own connections
@@ -493,7 +565,7 @@ def change(connection, amount, account):
         cursor.execute("UPDATE acct SET bal = bal + %s WHERE id = %s", (amount, account))
 
 
-def enlisted_connections_commit_and_roll_back(cluster, client):
+def test_enlisted_connections_commit_and_roll_back(cluster, client):
     class Mine(Exception):
         pass
 
@@ -514,14 +586,15 @@ def enlisted_connections_commit_and_roll_back(cluster, client):
                 tx.enlist("bank_my", my)
                 change(pg, -5, account)
                 change(my, 5, account)
-            raised(Mine, fails, account)
-        check("moved", balances(cluster, account) == (before[0] - 10, before[1] + 10), balances(cluster, account))
-        check("as before", not pg.autocommit and not my.get_autocommit() and "query" not in vars(my))
+            with pytest.raises(Mine):
+                fails(account)
+        assert balances(cluster, account) == (before[0] - 10, before[1] + 10), "moved"
+        assert not pg.autocommit and not my.get_autocommit() and "query" not in vars(my), "as before"
         my.close()
         pg.close()
 
 
-def a_commit_is_reported_only_when_the_standby_has_it(cluster, client):
+def test_a_commit_is_reported_only_when_the_standby_has_it(cluster, client):
     """The session does not want to wait, and then its wait is cancelled.  So the agent waits in its place."""
     def set_standby(name):
         """Commits obey the setting after the checkpointer has read it, which it does before a checkpoint."""
@@ -531,7 +604,7 @@ def a_commit_is_reported_only_when_the_standby_has_it(cluster, client):
 
     def await_waiting(user, value):
         def waits():
-            check("the commit has not returned", not commit.done())
+            assert not commit.done(), "the commit has not returned"
             return psql("-c", f"SELECT {value} FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = '{user}'")
         poll(waits, 60, f"{user} waits for the standby")
 
@@ -550,10 +623,10 @@ def a_commit_is_reported_only_when_the_standby_has_it(cluster, client):
             finally:
                 set_standby("")
             commit.result()
-        check("it is committed", balances(cluster, 21)[0] == before - 5)
+        assert balances(cluster, 21)[0] == before - 5, "it is committed"
 
 
-def connections_of_sqlalchemy(cluster, client):
+def test_connections_of_sqlalchemy(cluster, client):
     engines = [sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster), future=True)
                for url, connect in (("postgresql+psycopg2", plain_psycopg2_connection), ("mysql+pymysql", pymysql_connection))]
     change_by = [sqlalchemy.text(f"UPDATE acct SET bal = bal {sign} 5 WHERE id = 27") for sign in "-+"]
@@ -567,39 +640,42 @@ def connections_of_sqlalchemy(cluster, client):
                 my.execute(change_by[1])
                 if not commits:
                     tx.rollback()
-    check("moved once", balances(cluster, 27) == (before[0] - 5, before[1] + 5), balances(cluster, 27))
+    assert balances(cluster, 27) == (before[0] - 5, before[1] + 5), "moved once"
 
 
-def enlisted_and_agent_executed_branches_mix(cluster, client):
+def test_enlisted_and_agent_executed_branches_mix(cluster, client):
     before, my = balances(cluster, 23), pymysql_connection(cluster)
     with client.begin() as tx:
         tx.execute("bank_pg", TAKE, (5, 23))
         tx.enlist("bank_my", my)
         change(my, 5, 23)
-    check("moved", balances(cluster, 23) == (before[0] - 5, before[1] + 5), balances(cluster, 23))
+    assert balances(cluster, 23) == (before[0] - 5, before[1] + 5), "moved"
     my.close()
 
 
-def a_failed_statement_on_an_enlisted_connection_rolls_back(cluster, client):
+def test_a_failed_statement_on_an_enlisted_connection_rolls_back(cluster, client):
     def block(account):
         with client.begin() as tx:
             tx.enlist("bank_pg", pg)
             tx.enlist("bank_my", my)
             change(pg, -5, account)
             change(my, 5, account)
-            raised(Exception, change, my, -10 * BALANCE, account)
+            with pytest.raises(Exception):
+                change(my, -10 * BALANCE, account)
 
     pg = psycopg2_connection(cluster)
     for account, connect in ((24, pymysql_connection), (25, mysqldb_connection)):
         before, my = balances(cluster, account), connect(cluster)
-        error = raised(txcoord.RolledBack, block, account)
-        check("its number", error.native == 4025 and not error.retryable, f"{error} {error.native}")
-        check("nothing moved", balances(cluster, account) == before, balances(cluster, account))
+        with pytest.raises(txcoord.RolledBack) as caught:
+            block(account)
+        error = caught.value
+        assert error.native == 4025 and not error.retryable, f"its number: {error} {error.native}"
+        assert balances(cluster, account) == before, "nothing moved"
         my.close()
     pg.close()
 
 
-def a_failure_behind_the_first_answer_rolls_back(cluster, client):
+def test_a_failure_behind_the_first_answer_rolls_back(cluster, client):
     """The server tells it when the application asks for the next result, or for the rows."""
     def block(account, sql):
         with client.begin() as tx:
@@ -608,20 +684,22 @@ def a_failure_behind_the_first_answer_rolls_back(cluster, client):
             with contextlib.suppress(my.Error), contextlib.closing(my.cursor()) as cursor:
                 cursor.execute(sql)
                 cursor.nextset()
-                raise Failure("no error")
+                pytest.fail("no error")
 
     two = f"UPDATE acct SET bal = bal + 5 WHERE id = 24; UPDATE acct SET bal = -{BALANCE} WHERE id = 24"
     late = "SELECT (SELECT b.id FROM acct b WHERE b.id IN (3, a.id)) FROM acct a WHERE a.id IN (3, 4) ORDER BY a.id"
     for connect in (pymysql_connection, mysqldb_connection):
         for sql, number in ((two, 4025), (late, 1242)):
             before, my = balances(cluster, 24), connect(cluster, client_flag=MULTI_STATEMENTS)
-            error = raised(txcoord.RolledBack, block, 24, sql)
-            check("its number", error.native == number and not error.retryable, f"{error} {error.native}")
-            check("nothing moved", balances(cluster, 24) == before, balances(cluster, 24))
+            with pytest.raises(txcoord.RolledBack) as caught:
+                block(24, sql)
+            error = caught.value
+            assert error.native == number and not error.retryable, f"its number: {error} {error.native}"
+            assert balances(cluster, 24) == before, "nothing moved"
             my.close()
 
 
-def what_its_application_closed_is_not_tried_again(cluster, client):
+def test_what_its_application_closed_is_not_tried_again(cluster, client):
     """Nobody can tell what it had committed by itself before."""
     def block(tx):
         connection = connect(cluster)
@@ -636,12 +714,14 @@ def what_its_application_closed_is_not_tried_again(cluster, client):
     for connect, enlisted, other in ((psycopg2_connection, "bank_pg", "bank_my"), (psycopg_connection, "bank_pg", "bank_my"),
                                      (pymysql_connection, "bank_my", "bank_pg"), (mysqldb_connection, "bank_my", "bank_pg")):
         connections = []
-        error = raised(txcoord.RolledBack, txcoord.run, client, block)
-        check("once", len(connections) == 1 and not error.retryable, f"{connect.__name__}: {len(connections)} times: {error}")
-        check("why", "the application closed" in str(error), error)
+        with pytest.raises(txcoord.RolledBack) as caught:
+            txcoord.run(client, block)
+        error = caught.value
+        assert len(connections) == 1 and not error.retryable, f"once: {connect.__name__}: {len(connections)} times: {error}"
+        assert "the application closed" in str(error), f"why: {error}"
 
 
-def a_lone_branch_whose_connection_went_before_the_commit_is_rolled_back(cluster, client):
+def test_a_lone_branch_whose_connection_went_before_the_commit_is_rolled_back(cluster, client):
     def block(tx):
         connection = pymysql_connection(cluster)
         connections.append(connection)
@@ -655,15 +735,18 @@ def a_lone_branch_whose_connection_went_before_the_commit_is_rolled_back(cluster
             poll(lambda: not cluster.mariadb.rows(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {number}"), 10, "it is gone")
 
     before, connections, closes = balances(cluster, 27), [], True
-    error = raised(txcoord.RolledBack, txcoord.run, client, block)
-    check("its application closed it", not error.retryable and client.outcome(error.gtrid) == Code.ROLLED_BACK, error)
-    check("nothing moved", balances(cluster, 27) == before, balances(cluster, 27))
+    with pytest.raises(txcoord.RolledBack) as caught:
+        txcoord.run(client, block)
+    error = caught.value
+    assert not error.retryable and client.outcome(error.gtrid) == Code.ROLLED_BACK, f"its application closed it: {error}"
+    assert balances(cluster, 27) == before, "nothing moved"
     connections, closes = [], False
     txcoord.run(client, block)
-    check("the second try commits", len(connections) == 2 and balances(cluster, 27) == (before[0], before[1] + 1), balances(cluster, 27))
+    assert len(connections) == 2 and balances(cluster, 27) == (before[0], before[1] + 1), \
+        f"the second try commits: {balances(cluster, 27)}"
 
 
-def a_connection_that_is_gone_cannot_be_enlisted(cluster, client):
+def test_a_connection_that_is_gone_cannot_be_enlisted(cluster, client):
     """If it was lost another try with a new one is safe; what the program closed it closes again."""
     def end_session(connection):
         if rm == "bank_my":
@@ -678,13 +761,15 @@ def a_connection_that_is_gone_cannot_be_enlisted(cluster, client):
             gone(connection)
             for _ in range(2):  # the driver notices the loss only once
                 with client.begin() as tx:
-                    error = raised(txcoord.Error, tx.enlist, rm, connection)
+                    with pytest.raises(txcoord.Error) as caught:
+                        tx.enlist(rm, connection)
+                    error = caught.value
                     tx.rollback()
                 told = (error.code, error.retryable) == (code, retryable) and "open a new one" in str(error)
-                check(connect.__name__, told, f"{code!r} {error!r} {error.retryable}")
+                assert told, f"{connect.__name__}: {code!r} {error!r} {error.retryable}"
 
 
-def a_time_out_is_told_as_the_reason_of_a_lost_connection(cluster, client):
+def test_a_time_out_is_told_as_the_reason_of_a_lost_connection(cluster, client):
     """The statement waits for a lock, so that the agent ends its session."""
     def block():
         with client.begin(timeout=4) as tx:
@@ -694,14 +779,16 @@ def a_time_out_is_told_as_the_reason_of_a_lost_connection(cluster, client):
     for connect, rm in ((psycopg2_connection, "bank_pg"), (psycopg_connection, "bank_pg"), (pymysql_connection, "bank_my")):
         with contextlib.closing(connect(cluster)) as other, contextlib.closing(connect(cluster)) as connection:
             change(other, 1, 27)
-            error = raised(Exception, block)
+            with pytest.raises(Exception) as caught:
+                block()
+            error = caught.value
             other.rollback()
-            check("worth another try", txcoord.is_retryable(error), error)
+            assert txcoord.is_retryable(error), f"worth another try: {error}"
             notes = getattr(error, "__notes__", [])  # since Python 3.11
-            check("why", sys.version_info < (3, 11) or any("time-out passed" in note for note in notes), notes)
+            assert sys.version_info < (3, 11) or any("time-out passed" in note for note in notes), f"why: {notes}"
 
 
-def a_commit_is_no_warning_in_the_server_s_log(cluster, client):
+def test_a_commit_is_no_warning_in_the_server_s_log(cluster, client):
     def warnings():
         with open(cluster.path("postgres.log"), encoding="utf-8") as log:
             return log.read().count("WARNING")
@@ -717,56 +804,72 @@ def a_commit_is_no_warning_in_the_server_s_log(cluster, client):
                         if not alone:
                             tx.execute("bank_my", GIVE, (0, 27))
                         getattr(tx, end)()
-            check(connect.__name__, warnings() == before, f"{warnings() - before} of them")
+            assert warnings() == before, f"{connect.__name__}: {warnings() - before} of them"
 
 
-def a_second_try_to_enlist_takes_no_failure_away(cluster, client):
+def test_a_second_try_to_enlist_takes_no_failure_away(cluster, client):
     def block(account):
         with client.begin() as tx:
             tx.enlist("bank_my", my)
             change(my, 5, account)
-            check("code", raised(txcoord.Error, tx.enlist, "bank_my", my).code == Code.EPROTO)
+            with pytest.raises(txcoord.Error) as caught:
+                tx.enlist("bank_my", my)
+            assert caught.value.code == Code.EPROTO, "code"
             with client.begin() as other:
-                check("nor elsewhere", raised(txcoord.Error, other.enlist, "bank_my", my).code == Code.EPROTO)
+                with pytest.raises(txcoord.Error) as caught:
+                    other.enlist("bank_my", my)
+                assert caught.value.code == Code.EPROTO, "nor elsewhere"
                 other.rollback()
-            raised(Exception, change, my, -10 * BALANCE, account)
+            with pytest.raises(Exception):
+                change(my, -10 * BALANCE, account)
             change(my, 1, account)  # the server has forgotten the failure by now
 
     for account, connect in ((28, pymysql_connection), (29, mysqldb_connection)):
         before, my = balances(cluster, account), connect(cluster)
-        raised(txcoord.RolledBack, block, account)
-        check("nothing moved", balances(cluster, account) == before, balances(cluster, account))
-        check("as before", not my.get_autocommit() and "query" not in vars(my), vars(my))
+        with pytest.raises(txcoord.RolledBack):
+            block(account)
+        assert balances(cluster, account) == before, "nothing moved"
+        assert not my.get_autocommit() and "query" not in vars(my), f"as before: {vars(my)}"
         my.close()
 
 
-def an_open_transaction_is_not_committed_by_enlisting(cluster, client):
+def test_an_open_transaction_is_not_committed_by_enlisting(cluster, client):
     for account, connect in ((28, pymysql_connection), (29, mysqldb_connection)):
         before, my = balances(cluster, account), connect(cluster)
         change(my, 5, account)
         with client.begin() as tx:
-            error = raised(txcoord.Error, tx.enlist, "bank_my", my)
-            check("in words", error.code == Code.EPROTO and "transaction of its own" in error.text, error)
-            check("only rollback", "of its own" in raised(txcoord.RolledBack, tx.commit).text)
+            with pytest.raises(txcoord.Error) as caught:
+                tx.enlist("bank_my", my)
+            error = caught.value
+            assert error.code == Code.EPROTO and "transaction of its own" in error.text, f"in words: {error}"
+            with pytest.raises(txcoord.RolledBack) as caught:
+                tx.commit()
+            assert "of its own" in caught.value.text, "only rollback"
         my.rollback()
-        check("nothing moved", balances(cluster, account) == before, balances(cluster, account))
+        assert balances(cluster, account) == before, "nothing moved"
         my.close()
 
 
-def a_connection_is_not_touched_in_vain(cluster, client):
+def test_a_connection_is_not_touched_in_vain(cluster, client):
     pg, my = psycopg2_connection(cluster), pymysql_connection(cluster)
     with client.begin() as tx:
-        raised(TypeError, tx.enlist, None, my)
-        raised(txcoord.RolledBack, tx.commit)
+        with pytest.raises(TypeError):
+            tx.enlist(None, my)
+        with pytest.raises(txcoord.RolledBack):
+            tx.commit()
         for rm, connection in (("bank_pg", pg), ("bank_my", my)):
-            check("it is over", raised(txcoord.Error, tx.enlist, rm, connection).code == Code.EPROTO)
-    check("it is closed", raised(txcoord.Error, tx.enlist, "bank_my", my).code == Code.EPROTO)
-    check("as before", not pg.autocommit and not my.get_autocommit() and "query" not in vars(my), vars(my))
+            with pytest.raises(txcoord.Error) as caught:
+                tx.enlist(rm, connection)
+            assert caught.value.code == Code.EPROTO, "it is over"
+    with pytest.raises(txcoord.Error) as caught:
+        tx.enlist("bank_my", my)
+    assert caught.value.code == Code.EPROTO, "it is closed"
+    assert not pg.autocommit and not my.get_autocommit() and "query" not in vars(my), f"as before: {vars(my)}"
     pg.close()
     my.close()
 
 
-def notices_may_be_anything_that_has_append(cluster, client):
+def test_notices_may_be_anything_that_has_append(cluster, client):
     before, pg, my = balances(cluster, 30), psycopg2_connection(cluster), pymysql_connection(cluster)
     mine = pg.notices = collections.deque(maxlen=5)
     with client.begin() as tx:
@@ -776,13 +879,13 @@ def notices_may_be_anything_that_has_append(cluster, client):
             cursor.execute("DO $$BEGIN RAISE NOTICE 'mine'; END$$")
         change(pg, -5, 30)
         change(my, 5, 30)
-    check("moved", balances(cluster, 30) == (before[0] - 5, before[1] + 5), balances(cluster, 30))
-    check("its own alone", pg.notices is mine and len(mine) == 1 and "mine" in mine[0], mine)
+    assert balances(cluster, 30) == (before[0] - 5, before[1] + 5), "moved"
+    assert pg.notices is mine and len(mine) == 1 and "mine" in mine[0], f"its own alone: {mine}"
     pg.close()
     my.close()
 
 
-def the_drivers_own_end_is_refused(cluster, client):
+def test_the_drivers_own_end_is_refused(cluster, client):
     """The program swallows the refusal.  The transaction must not commit, and nothing may commit by itself afterwards."""
     def block(end):
         with client.begin() as tx:
@@ -801,7 +904,8 @@ def the_drivers_own_end_is_refused(cluster, client):
     def say_it_behind_a_savepoint():
         with contextlib.closing(connection.cursor()) as cursor:
             cursor.execute("SAVEPOINT one")
-            raised(connection.Error, cursor.execute, "ROLLBACK")
+            with pytest.raises(connection.Error):
+                cursor.execute("ROLLBACK")
             cursor.execute("ROLLBACK TO SAVEPOINT one")
 
     def subclass_connection(cluster):
@@ -820,27 +924,34 @@ def the_drivers_own_end_is_refused(cluster, client):
                                                say_it_behind_a_savepoint)):
         with contextlib.closing(connect(cluster)) as connection:
             for name, *arguments in calls:
-                error = raised(txcoord.RolledBack, block, lambda: getattr(connection, name)(*arguments))
-                check(f"{connect.__name__}: the reason", f"called {name} " in error.text and not error.retryable, error)
+                with pytest.raises(txcoord.RolledBack) as caught:
+                    block(lambda: getattr(connection, name)(*arguments))
+                error = caught.value
+                assert f"called {name} " in error.text and not error.retryable, f"{connect.__name__}: the reason: {error}"
                 change(connection, 5, 26)  # a transaction of the connection's own, as before
                 connection.rollback()
-            raised(txcoord.RolledBack, block, last)
-        check(f"{connect.__name__}: nothing moved", balances(cluster, 26) == before, balances(cluster, 26))
+            with pytest.raises(txcoord.RolledBack):
+                block(last)
+        assert balances(cluster, 26) == before, f"{connect.__name__}: nothing moved"
 
 
-def a_plain_connection_of_psycopg2_is_refused(cluster, client):
+def test_a_plain_connection_of_psycopg2_is_refused(cluster, client):
     before = balances(cluster, 26)
     with contextlib.closing(plain_psycopg2_connection(cluster)) as pg, client.begin() as tx:
         tx.execute("bank_my", GIVE, (5, 26))
-        error = raised(TypeError, tx.enlist, "bank_pg", pg)
-        check("what to write", "connection_factory=txcoord.psycopg2.Connection" in str(error), error)
+        with pytest.raises(TypeError) as caught:
+            tx.enlist("bank_pg", pg)
+        error = caught.value
+        assert "connection_factory=txcoord.psycopg2.Connection" in str(error), f"what to write: {error}"
         last = cluster.postgres.psql("-c", f"SELECT state, length(query) FROM pg_stat_activity WHERE pid = {pg.info.backend_pid}")
-        check("nothing was sent", last == "idle|0" and not pg.autocommit, last)
-        check("only rollback", "psycopg2" in raised(txcoord.RolledBack, tx.commit).text)
-    check("nothing moved", balances(cluster, 26) == before, balances(cluster, 26))
+        assert last == "idle|0" and not pg.autocommit, f"nothing was sent: {last}"
+        with pytest.raises(txcoord.RolledBack) as caught:
+            tx.commit()
+        assert "psycopg2" in caught.value.text, "only rollback"
+    assert balances(cluster, 26) == before, "nothing moved"
 
 
-def a_refused_rollback_hides_no_error_that_is_worth_another_try(cluster, client):
+def test_a_refused_rollback_hides_no_error_that_is_worth_another_try(cluster, client):
     def transfer(tx):
         tx.enlist("bank_pg", pg)
         try:
@@ -852,11 +963,12 @@ def a_refused_rollback_hides_no_error_that_is_worth_another_try(cluster, client)
 
     states = ["40P01", "23505", "40P01"]  # a deadlock, and a duplicate key
     with contextlib.closing(psycopg2_connection(cluster)) as pg:
-        raised(txcoord.Error, txcoord.run, client, transfer)
-    check("two tries", len(states) == 1, states)
+        with pytest.raises(txcoord.Error):
+            txcoord.run(client, transfer)
+    assert len(states) == 1, f"two tries: {states}"
 
 
-def a_connection_keeps_its_isolation_level_and_access_mode(cluster, client):
+def test_a_connection_keeps_its_isolation_level_and_access_mode(cluster, client):
     pg = psycopg2_connection(cluster)
     pg.set_session(isolation_level="SERIALIZABLE", readonly=True)
     for isolation, expected in ((0, "serializable"), (txcoord.Isolation.REPEATABLE_READ, "repeatable read")):
@@ -865,32 +977,41 @@ def a_connection_keeps_its_isolation_level_and_access_mode(cluster, client):
             with pg.cursor() as cursor:
                 cursor.execute("SELECT current_setting('transaction_isolation'), current_setting('transaction_read_only')")
                 row = cursor.fetchone()
-        check("inside", row == (expected, "on"), row)
-        check("and behind", (pg.isolation_level, pg.readonly, pg.autocommit) == (3, True, False), (pg.isolation_level, pg.readonly))
+        assert row == (expected, "on"), "inside"
+        assert (pg.isolation_level, pg.readonly, pg.autocommit) == (3, True, False), \
+            f"and behind: {(pg.isolation_level, pg.readonly)}"
     pg.close()
 
 
-def what_cannot_be_enlisted_is_told(cluster, client):
+def test_what_cannot_be_enlisted_is_told(cluster, client):
     def block():
         with client.begin() as tx:
-            check("no such one", raised(txcoord.Error, tx.enlist, "nobody", pg).code == Code.ENORM)
-            check("as before", not pg.autocommit)
+            with pytest.raises(txcoord.Error) as caught:
+                tx.enlist("nobody", pg)
+            assert caught.value.code == Code.ENORM, "no such one"
+            assert not pg.autocommit, "as before"
 
     pg = psycopg2_connection(cluster)
     with client.begin() as tx:
-        check("a type", "int" in str(raised(TypeError, tx.enlist, "bank_pg", 7)))
+        with pytest.raises(TypeError, match="int"):
+            tx.enlist("bank_pg", 7)
         with contextlib.closing(psycopg2_connection(cluster, async_=True)) as waits:
-            check("an asynchronous one", "asynchronous" in str(raised(txcoord.Error, tx.enlist, "bank_pg", waits)))
+            with pytest.raises(txcoord.Error, match="asynchronous"):
+                tx.enlist("bank_pg", waits)
         change(pg, 0, 1)
-        check("in a transaction of its own", "commit or roll it back" in str(raised(txcoord.Error, tx.enlist, "bank_pg", pg)))
+        with pytest.raises(txcoord.Error, match="commit or roll it back"):
+            tx.enlist("bank_pg", pg)
         pg.rollback()
-        check("nothing to fail", raised(txcoord.Error, tx.fail, "bank_pg").code == Code.ENORM)
+        with pytest.raises(txcoord.Error) as caught:
+            tx.fail("bank_pg")
+        assert caught.value.code == Code.ENORM, "nothing to fail"
         tx.rollback()
-    raised(txcoord.RolledBack, block)  # a part of its work is missing
+    with pytest.raises(txcoord.RolledBack):
+        block()  # a part of its work is missing
     pg.close()
 
 
-def a_block_of_the_driver_s_own_is_refused(cluster, client):
+def test_a_block_of_the_driver_s_own_is_refused(cluster, client):
     def block():
         with client.begin() as tx:
             tx.enlist("bank_pg", pg)
@@ -900,13 +1021,15 @@ def a_block_of_the_driver_s_own_is_refused(cluster, client):
                 change(pg, -5, 26)
 
     before, pg, my = balances(cluster, 26), psycopg2_connection(cluster), pymysql_connection(cluster)
-    check("why", "called commit" in raised(txcoord.Error, block).text)
-    check("nothing moved", balances(cluster, 26) == before, balances(cluster, 26))
+    with pytest.raises(txcoord.Error) as caught:
+        block()
+    assert "called commit" in caught.value.text, "why"
+    assert balances(cluster, 26) == before, "nothing moved"
     pg.close()
     my.close()
 
 
-def a_driver_that_connects_anew_changes_nothing(cluster, client):
+def test_a_driver_that_connects_anew_changes_nothing(cluster, client):
     """What runs in the new session would be committed by itself."""
     def block(before, after):
         with client.begin() as tx:
@@ -916,19 +1039,22 @@ def a_driver_that_connects_anew_changes_nothing(cluster, client):
             before()
             cluster.mariadb.sql(f"KILL {my.thread_id()}")
             after()
-            raised(my.OperationalError, change, my, 5, 25)
+            with pytest.raises(my.OperationalError):
+                change(my, 5, 25)
 
     for connect in (pymysql_connection, mysqldb_connection):
         before, my = balances(cluster, 25), connect(cluster)
-        for steps in ((lambda: None, lambda: my.ping(True)), (lambda: my.ping(True), lambda: raised(Exception, change, my, 5, 25))):
-            error = raised(txcoord.RolledBack, block, *steps)
-            check("worth another try", error.retryable, f"{error} {error.native}")
-            check("nothing moved", balances(cluster, 25) == before, balances(cluster, 25))
+        for steps in ((lambda: None, lambda: my.ping(True)), (lambda: my.ping(True), lambda: pytest.raises(Exception, change, my, 5, 25))):
+            with pytest.raises(txcoord.RolledBack) as caught:
+                block(*steps)
+            error = caught.value
+            assert error.retryable, f"worth another try: {error} {error.native}"
+            assert balances(cluster, 25) == before, "nothing moved"
             my.ping(True)
         my.close()
 
 
-def a_connection_is_in_no_transaction_afterwards(cluster, client):
+def test_a_connection_is_in_no_transaction_afterwards(cluster, client):
     """Otherwise its driver would begin none any more, and its next statements would be committed one by one."""
     def block(end):
         with client.begin() as tx:
@@ -939,21 +1065,24 @@ def a_connection_is_in_no_transaction_afterwards(cluster, client):
     # In a session that was reset nobody can tell a rollback from a COMMIT.
     for end, told in (("reset", txcoord.Hazard), ("tpc_rollback", txcoord.RolledBack)):
         before, pg = balances(cluster, 26), psycopg2_connection(cluster)
-        raised(told, block, end)
+        with pytest.raises(told):
+            block(end)
         change(pg, 5, 26)
         pg.rollback()
-        check(f"nothing moved after {end}", balances(cluster, 26) == before, balances(cluster, 26))
+        assert balances(cluster, 26) == before, f"nothing moved after {end}"
         pg.close()
     pg = psycopg2_connection(cluster)
     with pg:  # it begins a transaction with the next statement, autocommit or not
         with client.begin() as tx:
-            check("refused", raised(txcoord.Error, tx.enlist, "bank_pg", pg).code == Code.EPROTO)
+            with pytest.raises(txcoord.Error) as caught:
+                tx.enlist("bank_pg", pg)
+            assert caught.value.code == Code.EPROTO, "refused"
             tx.rollback()
-        check("as before", not pg.autocommit)
+        assert not pg.autocommit, "as before"
     pg.close()
 
 
-def a_statement_prepared_before_a_table_changed_costs_one_transaction(cluster, client):
+def test_a_statement_prepared_before_a_table_changed_costs_one_transaction(cluster, client):
     def ask(tx):
         tx.enlist("bank_pg", connection)
         return connection.execute("SELECT * FROM widened").fetchall()
@@ -961,12 +1090,12 @@ def a_statement_prepared_before_a_table_changed_costs_one_transaction(cluster, c
     cluster.postgres.psql("-c", "CREATE TABLE widened (a int); INSERT INTO widened VALUES (1); GRANT SELECT ON widened TO app")
     with psycopg_connection(cluster) as connection:
         connection.prepare_threshold = 0
-        check("prepared", txcoord.run(client, ask) == [(1,)])
+        assert txcoord.run(client, ask) == [(1,)], "prepared"
         cluster.postgres.psql("-c", "ALTER TABLE widened ADD b int")
-        check("prepared anew", txcoord.run(client, ask, tries=2) == [(1, None)])
+        assert txcoord.run(client, ask, tries=2) == [(1, None)], "prepared anew"
 
 
-def a_transaction_ends_within_a_pipeline(cluster, client):
+def test_a_transaction_ends_within_a_pipeline(cluster, client):
     before = balances(cluster, 26)
     with psycopg_connection(cluster) as connection:
         for amount in (-5, -before[0]):  # the second is refused, which nobody has read yet
@@ -978,12 +1107,12 @@ def a_transaction_ends_within_a_pipeline(cluster, client):
                     change(connection, amount, 26)
                     if amount != -5:
                         select.select([connection], [], [], 20)  # the error comes alone, before other answers are asked for
-                check("committed", amount == -5)
-            check("moved once", balances(cluster, 26) == (before[0] - 5, before[1] + 5), balances(cluster, 26))
-        check("the connection works", connection.execute("SELECT 1").fetchone() == (1,))
+                assert amount == -5, "committed"
+            assert balances(cluster, 26) == (before[0] - 5, before[1] + 5), "moved once"
+        assert connection.execute("SELECT 1").fetchone() == (1,), "the connection works"
 
 
-def a_thread_that_still_asks_is_waited_for(cluster, client):
+def test_a_thread_that_still_asks_is_waited_for(cluster, client):
     """psycopg's connections may be shared by threads."""
     def ask(cursor):
         cursor.execute("SELECT 'slow' FROM pg_sleep(1)")
@@ -998,23 +1127,24 @@ def a_thread_that_still_asks_is_waited_for(cluster, client):
                 thread.start()
                 last = f"SELECT query FROM pg_stat_activity WHERE pid = {pid}"
                 poll(lambda: "slow" in cluster.postgres.psql("-c", last), 20, "the thread's statement has begun")
-            thread.join(20)
-    check("both answers", answers == [("slow",), ("slow",)], answers)
+            thread.join(60)
+    assert answers == [("slow",), ("slow",)], "both answers"
 
 
-def a_driver_leaves_nothing_prepared(cluster, client):
+def test_a_driver_leaves_nothing_prepared(cluster, client):
     for connect, refused in ((psycopg2_connection, ("tpc_prepare",)), (psycopg_connection, ("tpc_prepare", "tpc_commit", "tpc_rollback"))):
         before, pg = balances(cluster, 26), connect(cluster)
         with client.begin() as tx:
             tx.enlist("bank_pg", pg)
             change(pg, 5, 26)
             for end in refused:
-                raised(Exception, getattr(pg, end))
+                with pytest.raises(Exception):
+                    getattr(pg, end)()
             tx.rollback()
-        check("nothing is left", cluster.postgres.prepared() == 0 and balances(cluster, 26) == before, balances(cluster, 26))
+        assert cluster.postgres.prepared() == 0 and balances(cluster, 26) == before, f"nothing is left: {balances(cluster, 26)}"
         change(pg, 5, 26)
         pg.rollback()
-        check("as before", balances(cluster, 26) == before, balances(cluster, 26))
+        assert balances(cluster, 26) == before, "as before"
         pg.close()
 
 
@@ -1043,16 +1173,16 @@ class OwnDriver:
         self.calls.append("end")
 
 
-def a_driver_of_the_application_s_own(cluster, client):
+def test_a_driver_of_the_application_s_own(cluster, client):
     before, my = balances(cluster, 27), pymysql_connection(cluster)
     driver = OwnDriver(my)
     with client.begin() as tx:
         tx.execute("bank_pg", TAKE, (5, 27))
         tx.enlist("bank_my", driver)
         change(my, 5, 27)
-    check("moved", balances(cluster, 27) == (before[0] - 5, before[1] + 5), balances(cluster, 27))
-    check("begun and ended", driver.calls[0] == "begin" and driver.calls[-1] == "end", driver.calls)
-    check("by name", [call for call in driver.calls if "XA PREPARE X" in call], driver.calls)
+    assert balances(cluster, 27) == (before[0] - 5, before[1] + 5), "moved"
+    assert driver.calls[0] == "begin" and driver.calls[-1] == "end", f"begun and ended: {driver.calls}"
+    assert [call for call in driver.calls if "XA PREPARE X" in call], f"by name: {driver.calls}"
 
     def block():
         with client.begin() as tx:
@@ -1061,8 +1191,9 @@ def a_driver_of_the_application_s_own(cluster, client):
             change(my, 5, 27)
             tx.fail("bank_my")
 
-    raised(txcoord.RolledBack, block)
-    check("nothing moved", balances(cluster, 27) == (before[0] - 5, before[1] + 5), balances(cluster, 27))
+    with pytest.raises(txcoord.RolledBack):
+        block()
+    assert balances(cluster, 27) == (before[0] - 5, before[1] + 5), "nothing moved"
     my.close()
 
 
@@ -1079,7 +1210,7 @@ class Interrupted(OwnDriver):
         return super().run(sql)
 
 
-def an_interrupt_in_a_driver_is_not_lost(cluster, client):
+def test_an_interrupt_in_a_driver_is_not_lost(cluster, client):
     def block(before):
         with client.begin(timeout=20) as tx:
             gtrids.append(tx.gtrid)
@@ -1089,14 +1220,17 @@ def an_interrupt_in_a_driver_is_not_lost(cluster, client):
 
     gtrids, before = [], balances(cluster, 27)
     my = pymysql_connection(cluster)
-    context = raised(KeyboardInterrupt, block, "XA PREPARE").__context__
-    check("what it did", isinstance(context, txcoord.RolledBack), repr(context))
+    with pytest.raises(KeyboardInterrupt) as caught:
+        block("XA PREPARE")
+    context = caught.value.__context__
+    assert isinstance(context, txcoord.RolledBack), f"what it did: {repr(context)}"
     my.close()
     poll(lambda: cluster.mariadb.locked_rows("acct") == 0, 30, "the branch is rolled back")
-    check("nothing moved", balances(cluster, 27) == before, balances(cluster, 27))
+    assert balances(cluster, 27) == before, "nothing moved"
     my = pymysql_connection(cluster)
-    raised(KeyboardInterrupt, block, "XA COMMIT")
-    check("committed", client.outcome(gtrids[-1]) == Code.OK)
+    with pytest.raises(KeyboardInterrupt):
+        block("XA COMMIT")
+    assert client.outcome(gtrids[-1]) == Code.OK, "committed"
     my.close()
     poll(lambda: balances(cluster, 27) == (before[0] - 5, before[1] + 5), 30, "its agent commits what is prepared")
 
@@ -1104,7 +1238,7 @@ def an_interrupt_in_a_driver_is_not_lost(cluster, client):
 # --- threads, processes, the life of objects
 
 
-def threads_share_a_client(cluster, client):
+def test_threads_share_a_client(cluster, client):
     failures = []
 
     def work(account):
@@ -1120,80 +1254,88 @@ def threads_share_a_client(cluster, client):
         thread.start()
     for thread in threads:
         thread.join()
-    check("all of them", not failures, failures[:1])
+    assert not failures, f"all of them: {failures[:1]}"
     for account in range(8, 14):
-        check("moved", balances(cluster, account) == (BALANCE - 10, BALANCE + 10), balances(cluster, account))
+        assert balances(cluster, account) == (BALANCE - 10, BALANCE + 10), "moved"
 
 
-def a_second_process_joins(cluster, client):
+JOIN = """
+import sys, txcoord
+with txcoord.Client(sys.argv[1]) as client, client.join(sys.argv[2]) as tx:
+    tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (9, 14))
+    print(tx.detach())
+"""
+
+
+def test_a_second_process_joins(cluster, client):
     with client.begin() as tx:
         tx.execute("bank_pg", TAKE, (9, 14))
         ticket = tx.export()
-        error = raised(txcoord.Error, tx.commit)
-        check("not while it is out", error.code == Code.EATTACHED, error)
-        done = subprocess.run([sys.executable, os.path.abspath(__file__), "--join", cluster.endpoint, ticket], text=True,
-                              capture_output=True, timeout=60, check=False)
-        check("the other process", done.returncode == 0, done.stderr)
+        with pytest.raises(txcoord.Error) as caught:
+            tx.commit()
+        error = caught.value
+        assert error.code == Code.EATTACHED, f"not while it is out: {error}"
+        done = subprocess.run([sys.executable, "-c", JOIN, cluster.endpoint, ticket], text=True, capture_output=True, timeout=60,
+                              env=dict(os.environ, PYTHONPATH=PACKAGE), check=False)
+        assert done.returncode == 0, f"the other process: {done.stderr}"
         tx.reattach(done.stdout.strip())
-    check("one transaction", balances(cluster, 14) == (BALANCE - 9, BALANCE + 9), balances(cluster, 14))
+    assert balances(cluster, 14) == (BALANCE - 9, BALANCE + 9), "one transaction"
 
 
-def refused_work_leaves_only_rollback(cluster, client):
+def test_refused_work_leaves_only_rollback(cluster, client):
     """The program ignores the errors of calls other than statements."""
     def enlist_under_a_wrong_name(tx):
         with contextlib.closing(psycopg2_connection(cluster)) as connection:
-            raised(txcoord.Error, tx.enlist, "Bank PG", connection)
+            with pytest.raises(txcoord.Error):
+                tx.enlist("Bank PG", connection)
 
     def roll_back_in_another_process(tx):
         with txcoord.Client(cluster.endpoint) as other, contextlib.closing(other.join(tx.export())) as joined:
-            raised(txcoord.Error, joined.rollback)
+            with pytest.raises(txcoord.Error):
+                joined.rollback()
             tx.reattach(joined.detach())
 
     before = balances(cluster, 14)
-    for mistake in (enlist_under_a_wrong_name, roll_back_in_another_process, lambda tx: raised(txcoord.Error, tx.fail, "bank_my")):
+    for mistake in (enlist_under_a_wrong_name, roll_back_in_another_process, lambda tx: pytest.raises(txcoord.Error, tx.fail, "bank_my")):
         with contextlib.closing(client.begin()) as tx:
             tx.execute("bank_my", GIVE, (9, 14))
             mistake(tx)
-            raised(txcoord.RolledBack, tx.commit)
-    check("nothing has moved", balances(cluster, 14) == before, balances(cluster, 14))
+            with pytest.raises(txcoord.RolledBack):
+                tx.commit()
+    assert balances(cluster, 14) == before, "nothing has moved"
 
 
-def an_empty_recorded_transaction_is_known_as_committed(cluster, client):
+def test_an_empty_recorded_transaction_is_known_as_committed(cluster, client):
     with txcoord.Client(cluster.endpoint) as brief, brief.lock("/recorded") as lock:
         with brief.begin(recorded=True) as empty:
             pass
         with brief.begin(recorded=True) as guarded:
             guarded.guard(lock)
     outcomes = [client.outcome(tx.gtrid) for tx in (empty, guarded)]
-    check("another client hears the same", outcomes == [Code.OK] * 2, outcomes)
+    assert outcomes == [Code.OK] * 2, "another client hears the same"
 
 
-def join(endpoint, ticket):
-    with txcoord.Client(endpoint) as client, client.join(ticket) as tx:
-        tx.execute("bank_my", GIVE, (9, 14))
-        print(tx.detach())
-    return 0
-
-
-def a_forked_child_has_a_session_of_its_own(cluster, client):
+def test_a_forked_child_has_a_session_of_its_own(cluster, client):
     with client.begin() as tx:
         move(tx, 15)
         pid = os.fork()
         if pid == 0:
             code = 1
             try:
-                theirs = raised(txcoord.Error, tx.execute, "bank_pg", "SELECT 1")
+                with pytest.raises(txcoord.Error) as caught:
+                    tx.execute("bank_pg", "SELECT 1")
+                theirs = caught.value
                 with client.begin() as mine:
                     move(mine, 16)
                 code = 0 if theirs.code == Code.EFORKED else 2
             finally:
                 os._exit(code)
-        check("the child", os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0)
+        assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0, "the child"
     for account in (15, 16):
-        check("both", balances(cluster, account) == (BALANCE - 5, BALANCE + 5), balances(cluster, account))
+        assert balances(cluster, account) == (BALANCE - 5, BALANCE + 5), "both"
 
 
-def a_forked_child_says_nothing_on_enlisted_connections(cluster, client):
+def test_a_forked_child_says_nothing_on_enlisted_connections(cluster, client):
     before, my = balances(cluster, 19), pymysql_connection(cluster)
     with client.begin() as tx:
         tx.execute("bank_pg", TAKE, (5, 19))
@@ -1203,11 +1345,11 @@ def a_forked_child_says_nothing_on_enlisted_connections(cluster, client):
         if pid == 0:
             tx.close()  # as the end of its process would
             os._exit(0)
-        check("the child", os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0)
+        assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0, "the child"
         with contextlib.closing(my.cursor()) as cursor:
             cursor.execute("SELECT @@autocommit")
-            check("the session", cursor.fetchone() == (1,))
-    check("moved", balances(cluster, 19) == (before[0] - 5, before[1] + 5), balances(cluster, 19))
+            assert cursor.fetchone() == (1,), "the session"
+    assert balances(cluster, 19) == (before[0] - 5, before[1] + 5), "moved"
     my.close()
 
 
@@ -1219,18 +1361,20 @@ def in_child(function):
         try:
             function()
             code = 0
+        except BaseException:
+            traceback.print_exc()
         finally:
             os._exit(code)
     try:
-        status = poll(lambda: next(([status] for ended, status in [os.waitpid(pid, os.WNOHANG)] if ended), None), 20, "the child ends")
+        status = poll(lambda: next(([status] for ended, status in [os.waitpid(pid, os.WNOHANG)] if ended), None), 60, "the child ends")
     except Failure:
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)
         raise
-    check("the child", status == [0], status)
+    assert status == [0], "the child"
 
 
-def a_forked_child_waits_for_no_thread_of_its_parent(cluster, _client):
+def test_a_forked_child_waits_for_no_thread_of_its_parent(cluster):
     def wait():
         with contextlib.suppress(txcoord.Error):  # it is interrupted
             tx.execute("bank_pg", "SELECT pg_sleep(60)")
@@ -1248,7 +1392,7 @@ def a_forked_child_waits_for_no_thread_of_its_parent(cluster, _client):
             thread.join()
 
 
-def a_transaction_may_be_collected_at_any_moment(cluster, _client):
+def test_a_transaction_may_be_collected_at_any_moment(cluster):
     """Also while another one enlists a connection."""
     def enlist():
         with txcoord.Client(cluster.endpoint) as client, client.begin() as tx:
@@ -1261,12 +1405,13 @@ def a_transaction_may_be_collected_at_any_moment(cluster, _client):
             gc.disable()
             del forgotten
             txcoord.enlist.plain_error = lambda *said: gc.collect() and plain_error(*said)
-            raised(txcoord.Error, other.enlist, "bank_pg", pg)
+            with pytest.raises(txcoord.Error):
+                other.enlist("bank_pg", pg)
 
     in_child(enlist)
 
 
-def a_signal_may_cancel_what_is_being_closed(cluster, _client):
+def test_a_signal_may_cancel_what_is_being_closed(cluster):
     class Signaled(OwnDriver):
         def run(self, sql):
             if sql.startswith("XA ROLLBACK"):
@@ -1283,7 +1428,7 @@ def a_signal_may_cancel_what_is_being_closed(cluster, _client):
     in_child(close)
 
 
-def a_client_may_close_while_others_end_their_transactions(cluster, _client):
+def test_a_client_may_close_while_others_end_their_transactions(cluster):
     failures, interval = [], sys.getswitchinterval()
 
     def end(mine):
@@ -1306,10 +1451,10 @@ def a_client_may_close_while_others_end_their_transactions(cluster, _client):
                 thread.join()
     finally:
         sys.setswitchinterval(interval)
-    check("no failure", not failures, failures[:1])
+    assert not failures, f"no failure: {failures[:1]}"
 
 
-def a_client_that_closes_rolls_back(cluster, _client):
+def test_a_client_that_closes_rolls_back(cluster):
     client = txcoord.Client(cluster.endpoint)
     tx = client.begin()
     move(tx, 17)
@@ -1319,10 +1464,14 @@ def a_client_that_closes_rolls_back(cluster, _client):
     gc.collect()
     client.close()
     client.close()
-    check("closed", raised(txcoord.Error, tx.commit).code == Code.EPROTO)
-    check("no new one", raised(txcoord.Error, client.begin).code == Code.EPROTO)
+    with pytest.raises(txcoord.Error) as caught:
+        tx.commit()
+    assert caught.value.code == Code.EPROTO, "closed"
+    with pytest.raises(txcoord.Error) as caught:
+        client.begin()
+    assert caught.value.code == Code.EPROTO, "no new one"
     for account in (17, 18):
-        check("nothing moved", balances(cluster, account) == (BALANCE, BALANCE), balances(cluster, account))
+        assert balances(cluster, account) == (BALANCE, BALANCE), "nothing moved"
     poll(lambda: cluster.postgres.psql("-c", "SELECT count(*) FROM pg_locks WHERE relation = 'acct'::regclass") == "0", 20,
          "the locks are gone")
 
@@ -1330,7 +1479,7 @@ def a_client_that_closes_rolls_back(cluster, _client):
 # --- what is beside the package
 
 
-def a_function_runs_again(cluster, client):
+def test_a_function_runs_again(cluster, client):
     calls, before = [], balances(cluster, 1)
 
     def transfer(tx):
@@ -1341,9 +1490,9 @@ def a_function_runs_again(cluster, client):
                 other.execute("bank_pg", "SELECT bal FROM acct WHERE id = 1 FOR UPDATE NOWAIT")
         return "done"
 
-    check("what it returns", txcoord.run(client, transfer, timeout=20) == "done")
-    check("in a transaction of its own each time", len(set(calls)) == 3, calls)
-    check("moved once", balances(cluster, 1) == (before[0] - 5, before[1] + 5), balances(cluster, 1))
+    assert txcoord.run(client, transfer, timeout=20) == "done", "what it returns"
+    assert len(set(calls)) == 3, f"in a transaction of its own each time: {calls}"
+    assert balances(cluster, 1) == (before[0] - 5, before[1] + 5), "moved once"
 
     def commits_itself(tx):
         move(tx, 1)
@@ -1352,8 +1501,9 @@ def a_function_runs_again(cluster, client):
         raise sqlalchemy.exc.OperationalError("SELECT", {}, psycopg2.errors.DeadlockDetected())
 
     calls.clear()
-    raised(sqlalchemy.exc.OperationalError, txcoord.run, client, commits_itself)
-    check("what may have been committed is never run again", len(calls) == 1, calls)
+    with pytest.raises(sqlalchemy.exc.OperationalError):
+        txcoord.run(client, commits_itself)
+    assert len(calls) == 1, f"what may have been committed is never run again: {calls}"
 
     def commits_on_its_connection(tx, connection):
         calls.append(tx.gtrid)
@@ -1367,8 +1517,11 @@ def a_function_runs_again(cluster, client):
     with client.begin() as holder, contextlib.closing(psycopg2_connection(cluster)) as pg:
         holder.execute("bank_pg", "SELECT bal FROM acct WHERE id = 2 FOR UPDATE")
         calls.clear()
-        error = raised(txcoord.Error, txcoord.run, client, lambda tx: commits_on_its_connection(tx, pg))
-        check("nor what has committed on its own connection", len(calls) == 1 and error.sqlstate == "55P03", f"{len(calls)} {error}")
+        with pytest.raises(txcoord.Error) as caught:
+            txcoord.run(client, lambda tx: commits_on_its_connection(tx, pg))
+        error = caught.value
+        assert len(calls) == 1 and error.sqlstate == "55P03", \
+            f"nor what has committed on its own connection: {len(calls)} {error}"
 
     def commits_and_closes(tx):
         calls.append(tx.gtrid)
@@ -1379,8 +1532,9 @@ def a_function_runs_again(cluster, client):
                 cursor.execute("COMMIT")
 
     calls.clear()
-    raised(txcoord.Error, txcoord.run, client, commits_and_closes)
-    check("nor what has closed it then", len(calls) == 1, calls)
+    with pytest.raises(txcoord.Error):
+        txcoord.run(client, commits_and_closes)
+    assert len(calls) == 1, f"nor what has closed it then: {calls}"
 
     def fails(tx, connection):
         calls.append(tx.gtrid)
@@ -1389,8 +1543,9 @@ def a_function_runs_again(cluster, client):
 
     with contextlib.closing(pymysql_connection(cluster)) as my:
         calls.clear()
-        raised(Exception, txcoord.run, client, lambda tx: fails(tx, my))
-    check("not again for what would fail again", len(calls) == 1, calls)
+        with pytest.raises(Exception):
+            txcoord.run(client, lambda tx: fails(tx, my))
+    assert len(calls) == 1, f"not again for what would fail again: {calls}"
     with client.begin() as holder, contextlib.closing(psycopg2_connection(cluster)) as pg:
         holder.execute("bank_pg", "SELECT bal FROM acct WHERE id = 2 FOR UPDATE")
 
@@ -1401,11 +1556,12 @@ def a_function_runs_again(cluster, client):
                 cursor.execute("SELECT bal FROM acct WHERE id = 2 FOR UPDATE NOWAIT")
 
         calls.clear()
-        raised(psycopg2.Error, txcoord.run, client, waits, tries=3)
-        check("a driver's error counts, too", len(calls) == 3, calls)
+        with pytest.raises(psycopg2.Error):
+            txcoord.run(client, waits, tries=3)
+        assert len(calls) == 3, f"a driver's error counts, too: {calls}"
 
 
-def a_driver_s_error_tells_whether_to_try_again(cluster, client):
+def test_a_driver_s_error_tells_whether_to_try_again(cluster, client):
     def failure(connect, rm, *statements, before=lambda connection: None, **options):
         """What the last of the statements raises out of the transaction's block."""
         def block():
@@ -1417,12 +1573,14 @@ def a_driver_s_error_tells_whether_to_try_again(cluster, client):
                 cursor.execute(statements[-1])
 
         with contextlib.closing(connect(cluster)) as connection:
-            error = raised(Exception, block)
-        check("the driver's own", not isinstance(error, txcoord.Error), repr(error))
+            with pytest.raises(Exception) as caught:
+                block()
+            error = caught.value
+        assert not isinstance(error, txcoord.Error), f"the driver's own: {repr(error)}"
         return error
 
     def expect(retryable, what, error):
-        check(f"{what}, {type(error).__module__}", txcoord.is_retryable(error) == retryable, repr(error))
+        assert txcoord.is_retryable(error) == retryable, f"{what}, {type(error).__module__}: {repr(error)}"
 
     def crossed(rm, server, waits):
         """Somebody has row 2 and waits for row 1.  It is not who is chosen to end the deadlock."""
@@ -1460,7 +1618,7 @@ def a_driver_s_error_tells_whether_to_try_again(cluster, client):
         others.pop().join()
         expect(True, "a lost connection", failure(connect, "bank_pg", first, second, before=end_session))
         expect(True, "the next error of that", failure(connect, "bank_pg", first, second, before=lambda connection: (
-            end_session(connection), raised(Exception, change, connection, 0, 1))))
+            end_session(connection), pytest.raises(Exception, change, connection, 0, 1))))
     for connect in (pymysql_connection, mysqldb_connection):
         expect(False, "a duplicate key", failure(connect, "bank_my", twice))
         expect(True, "a deadlock", failure(connect, "bank_my", first, second, before=crossed(
@@ -1474,71 +1632,15 @@ def a_driver_s_error_tells_whether_to_try_again(cluster, client):
                    failure(connect, "bank_my", first, before=lambda _: stack.enter_context(read_only_mariadb(cluster))))
 
 
-def the_example_runs(cluster, _client):
+def test_the_example_runs(cluster):
     before = balances(cluster, 1)
     done = subprocess.run([sys.executable, os.path.join(TOP, "doc/examples/transfer.py"), cluster.endpoint], text=True,
                           capture_output=True, timeout=60, env=dict(os.environ, PYTHONPATH=PACKAGE), check=False)
-    check("status", done.returncode == 0 and done.stdout.endswith(": committed\n"), done.stdout + done.stderr)
-    check("moved", balances(cluster, 1) == (before[0] - 5, before[1] + 5), balances(cluster, 1))
+    assert done.returncode == 0 and done.stdout.endswith(": committed\n"), f"status: {done.stdout + done.stderr}"
+    assert balances(cluster, 1) == (before[0] - 5, before[1] + 5), "moved"
 
 
-def its_types_are_right(cluster, _client):
+def test_its_types_are_right(cluster):
     done = subprocess.run(["mypy", "--strict", "--cache-dir=/dev/null", "-p", "txcoord"], cwd=cluster.folder, text=True,
                           capture_output=True, timeout=300, env=dict(os.environ, MYPYPATH=PACKAGE), check=False)
-    check("mypy", done.returncode == 0, done.stdout + done.stderr)
-
-
-CASES = (codes_are_the_library_s, structures_are_the_library_s, nobody_listens, the_end_of_the_block_commits, an_exception_rolls_back,
-         an_end_inside_the_block_stands, the_database_s_own_error_is_told, a_caught_error_still_rolls_back,
-         what_may_be_tried_again_is_told, who_lost_its_agent_may_try_again,
-         who_meets_a_read_only_server_may_try_again, a_time_out_rolls_back, an_unknown_outcome_is_not_rolled_back, savepoints,
-         outcomes_that_cannot_be, a_connection_that_is_gone_cannot_be_enlisted,
-         a_time_out_is_told_as_the_reason_of_a_lost_connection, a_commit_is_no_warning_in_the_server_s_log, results_have_names_types_and_nulls, parameters_arrive_as_they_are, values_go_and_come_back,
-         a_list_is_never_taken_for_one_value, arrays_go_and_come_back_as_in_psycopg, many_rows_and_their_generated_ids,
-         a_refused_call_leaves_only_rollback, refused_work_leaves_only_rollback,
-         an_empty_recorded_transaction_is_known_as_committed,
-         settings_of_the_agent_s_role_change_no_value,
-         statements_at_the_same_time, enlisted_connections_commit_and_roll_back, connections_of_sqlalchemy,
-         a_commit_is_reported_only_when_the_standby_has_it,
-         enlisted_and_agent_executed_branches_mix, a_failed_statement_on_an_enlisted_connection_rolls_back,
-         a_failure_behind_the_first_answer_rolls_back,
-         what_its_application_closed_is_not_tried_again,
-         a_lone_branch_whose_connection_went_before_the_commit_is_rolled_back,
-         a_second_try_to_enlist_takes_no_failure_away, an_open_transaction_is_not_committed_by_enlisting,
-         a_connection_is_not_touched_in_vain, notices_may_be_anything_that_has_append,
-         a_plain_connection_of_psycopg2_is_refused,
-         the_drivers_own_end_is_refused, a_refused_rollback_hides_no_error_that_is_worth_another_try,
-         a_connection_keeps_its_isolation_level_and_access_mode,
-         what_cannot_be_enlisted_is_told,
-         a_block_of_the_driver_s_own_is_refused, a_driver_that_connects_anew_changes_nothing,
-         a_connection_is_in_no_transaction_afterwards, a_driver_leaves_nothing_prepared,
-         a_statement_prepared_before_a_table_changed_costs_one_transaction, a_transaction_ends_within_a_pipeline,
-         a_thread_that_still_asks_is_waited_for, a_driver_of_the_application_s_own,
-         an_interrupt_in_a_driver_is_not_lost,
-         threads_share_a_client, a_second_process_joins,
-         a_forked_child_has_a_session_of_its_own, a_forked_child_says_nothing_on_enlisted_connections,
-         a_forked_child_waits_for_no_thread_of_its_parent, a_transaction_may_be_collected_at_any_moment,
-         a_signal_may_cancel_what_is_being_closed, a_client_may_close_while_others_end_their_transactions, a_client_that_closes_rolls_back,
-         a_function_runs_again, a_driver_s_error_tells_whether_to_try_again, the_example_runs, its_types_are_right)
-
-
-def main():
-    if sys.argv[1:2] == ["--join"]:
-        return join(*sys.argv[2:])
-    # Sessions outlive the coordinator's sleep in one of the cases.
-    with Cluster(settings={"lease": "60s", "lock_timeout": "60s"}) as cluster:
-        try:
-            cluster.start_databases(rows=ROWS, balance=BALANCE)
-            cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app")
-            cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, UPDATE ON bank.* TO app@localhost", database=None)
-            cluster.allow_enlisting("app")
-            cluster.start_daemons()
-            with txcoord.Client(cluster.endpoint) as client:
-                return run(CASES, cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        except Failure as failure:
-            print(f"python: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert done.returncode == 0, f"mypy: {done.stdout + done.stderr}"

@@ -1,23 +1,17 @@
-#!/usr/bin/python3
 """Enlisted connections of mysql-connector-python.  Debian 12 does not have this driver, so `make check` does not run this test.
 
-usage: PYTHONPATH=FOLDER_WITH_THE_DRIVER tests/system/python/test_python_connector.py [PATTERN]      from the build folder
+To run it, put the directory with the driver in PYTHONPATH.
 """
 import contextlib
-import os
-import sys
 
-import mysql.connector
-import mysql.connector.pooling
+import pytest
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from enlisted import accounts  # noqa: E402
+import txcoord
+from cases import balances
+from cluster import Cluster
+from enlisted import accounts
+
+connector = pytest.importorskip("mysql.connector", reason="put mysql-connector-python in PYTHONPATH")
 
 GIVE = "UPDATE acct SET bal = bal + 5 WHERE id = 1"
 DUPLICATE = "UPDATE acct SET id = 1 WHERE id = 2"
@@ -28,7 +22,7 @@ def account(cluster):
 
 
 def connect(cluster):
-    return contextlib.closing(mysql.connector.connect(**account(cluster)))
+    return contextlib.closing(connector.connect(**account(cluster)))
 
 
 def transfer(client, connection, then=lambda: None):
@@ -43,84 +37,97 @@ def transfer(client, connection, then=lambda: None):
 def moves(cluster, amount):
     before = balances(cluster)
     yield
-    check(f"{amount} moved", balances(cluster) == (before[0] - amount, before[1] + amount), (before, balances(cluster)))
+    assert balances(cluster) == (before[0] - amount, before[1] + amount), f"{amount} moved: {(before, balances(cluster))}"
 
 
-def it_commits_and_rolls_back(cluster, client):
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster() as cluster:
+        cluster.start_databases(rows=10)
+        accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
+def test_it_commits_and_rolls_back(cluster, client):
     with connect(cluster) as my, moves(cluster, 10):
         for _ in range(2):
             transfer(client, my)
-            raised(ZeroDivisionError, transfer, client, my, lambda: 1 / 0)
-        check("as before", not my.autocommit and "cmd_query" not in vars(my))
+            with pytest.raises(ZeroDivisionError):
+                transfer(client, my, lambda: 1 / 0)
+        assert not my.autocommit and "cmd_query" not in vars(my), "as before"
 
 
-def a_caught_failure_rolls_back(cluster, client):
-    def caught():
-        with contextlib.suppress(mysql.connector.IntegrityError):
+def test_a_caught_failure_rolls_back(cluster, client):
+    def swallow():
+        with contextlib.suppress(connector.IntegrityError):
             fail()
 
     with connect(cluster) as my, moves(cluster, 0):
         for fail in (lambda: my.cursor().execute(DUPLICATE), lambda: my.cursor(prepared=True).execute(DUPLICATE),
                      lambda: list(my.cmd_query_iter(f"{GIVE}; {DUPLICATE}"))):
-            error = raised(txcoord.RolledBack, transfer, client, my, caught)
-            check("its number", error.native == 1062 and not error.retryable, error)
+            with pytest.raises(txcoord.RolledBack) as caught:
+                transfer(client, my, swallow)
+            error = caught.value
+            assert error.native == 1062 and not error.retryable, f"its number: {error}"
 
 
-def the_drivers_own_ends_are_refused(cluster, client):
+def test_the_drivers_own_ends_are_refused(cluster, client):
     with connect(cluster) as my, moves(cluster, 0):
         for end in ("commit", "rollback", "reset_session", "cmd_reset_connection"):
-            raised(txcoord.RolledBack, transfer, client, my, lambda end=end: raised(txcoord.Error, getattr(my, end)))
+            with pytest.raises(txcoord.RolledBack):
+                transfer(client, my, lambda end=end: pytest.raises(txcoord.Error, getattr(my, end)))
 
 
-def a_new_session_changes_nothing(cluster, client):
+def test_a_new_session_changes_nothing(cluster, client):
     def go_on():
         cluster.mariadb.sql(f"KILL {my.connection_id}")
         my.ping(reconnect=True)
         my.cursor().execute(GIVE)
 
     with connect(cluster) as my, moves(cluster, 0):
-        check("worth another try", txcoord.is_retryable(raised(mysql.connector.Error, transfer, client, my, go_on)))
+        with pytest.raises(connector.Error) as caught:
+            transfer(client, my, go_on)
+        assert txcoord.is_retryable(caught.value), "worth another try"
 
 
-def lost_is_not_closed(cluster, client):
+def test_lost_is_not_closed(cluster, client):
     with moves(cluster, 0):
         for gone, retryable in ((lambda: cluster.mariadb.sql(f"KILL {my.connection_id}"), True), (lambda: my.close(), False)):
             with connect(cluster) as my:
-                error = raised(txcoord.RolledBack, transfer, client, my, gone)
-                check("at the commit", error.retryable == retryable, error)
-                error = raised(txcoord.Error, transfer, client, my)
-                check("when it is enlisted", error.retryable == retryable and "open a new one" in error.text, error)
+                with pytest.raises(txcoord.RolledBack) as caught:
+                    transfer(client, my, gone)
+                error = caught.value
+                assert error.retryable == retryable, f"at the commit: {error}"
+                with pytest.raises(txcoord.Error) as caught:
+                    transfer(client, my)
+                error = caught.value
+                assert error.retryable == retryable and "open a new one" in error.text, f"when it is enlisted: {error}"
 
 
-def a_result_that_was_not_read(cluster, client):
+def test_a_result_that_was_not_read(cluster, client):
     with connect(cluster) as my, moves(cluster, 0):
-        error = raised(txcoord.RolledBack, transfer, client, my, lambda: my.cursor().execute("SELECT * FROM acct"))
-        check("another try does the same", not error.retryable, error)
+        with pytest.raises(txcoord.RolledBack) as caught:
+            transfer(client, my, lambda: my.cursor().execute("SELECT * FROM acct"))
+        error = caught.value
+        assert not error.retryable, f"another try does the same: {error}"
 
 
-def a_pool_lends_no_open_branch(cluster, client):
+def test_a_pool_lends_no_open_branch(cluster, client):
     def give_back():
         my.close()
-        raised(mysql.connector.PoolError, pool.get_connection)
+        with pytest.raises(connector.PoolError):
+            pool.get_connection()
 
     for reset in (True, False):
-        pool = mysql.connector.pooling.MySQLConnectionPool(pool_size=1, pool_reset_session=reset, **account(cluster))
+        pool = connector.pooling.MySQLConnectionPool(pool_size=1, pool_reset_session=reset, **account(cluster))
         with moves(cluster, 10):
             for _ in range(2):
                 my = pool.get_connection()
                 transfer(client, my, give_back)
-
-
-def main():
-    with Cluster() as cluster:
-        cluster.start_databases(rows=10)
-        accounts(cluster)
-        cluster.start_daemons()
-        with txcoord.Client(cluster.endpoint) as client:
-            return run([it_commits_and_rolls_back, a_caught_failure_rolls_back, the_drivers_own_ends_are_refused,
-                        a_new_session_changes_nothing, lost_is_not_closed, a_result_that_was_not_read, a_pool_lends_no_open_branch],
-                       cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

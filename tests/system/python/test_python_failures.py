@@ -1,8 +1,4 @@
-#!/usr/bin/python3
-"""The Python package when something goes wrong around a program's own connections.  (By Debian's Python, whose modules are Debian's.)
-
-usage: tests/system/python/test_python_failures.py [PATTERN]      from the build folder
-"""
+"""The Python package when something goes wrong around a program's own connections."""
 import _thread
 import contextlib
 import os
@@ -11,22 +7,20 @@ import sys
 import threading
 from unittest import mock
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), os.path.join(TOP, "contrib", "python")]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import MySQLdb.connections  # noqa: E402
-import psycopg  # noqa: E402
-import psycopg2  # noqa: E402
-import pymysql  # noqa: E402
-import sqlalchemy  # noqa: E402
-import txcoord  # noqa: E402
-import txcoord.psycopg2  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Cluster, Failure  # noqa: E402
-from enlisted import accounts  # noqa: E402
-from txcoord import Code, uninterrupted  # noqa: E402
-from txcoord.enlist import Enlisted  # noqa: E402
+import MySQLdb.connections
+import psycopg
+import psycopg2
+import pymysql
+import pytest
+import sqlalchemy
+
+import txcoord
+import txcoord.psycopg2
+from cases import balances
+from cluster import Cluster
+from enlisted import accounts
+from txcoord import Code, uninterrupted
+from txcoord.enlist import Enlisted
 
 PACKAGE = os.path.dirname(txcoord.__file__)
 ROWS, BALANCE = 10, 1000000
@@ -56,6 +50,21 @@ PAIRS = ((psycopg2_connection, pymysql_connection), (psycopg_connection, mysqldb
 def change(connection, amount, account):
     with contextlib.closing(connection.cursor()) as cursor:
         cursor.execute("UPDATE acct SET bal = bal + %s WHERE id = %s", (amount, account))
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster(settings={"lease": "60s"}) as cluster:
+        cluster.start_databases(rows=ROWS, balance=BALANCE)
+        accounts(cluster)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
 
 
 # --- signal handlers that raise
@@ -111,14 +120,15 @@ def late(*_):
     raise Late
 
 
-def an_interrupt_at_any_step_is_raised_and_tears_nothing(cluster, client):
+@pytest.mark.timeout(0)  # The test has its own handler for SIGALRM.
+def test_an_interrupt_at_any_step_is_raised_and_tears_nothing(cluster, client):
     signal.signal(signal.SIGALRM, late)
     kinds = (signal.SIGINT, KeyboardInterrupt), (signal.SIGALRM, Late)
     for account, (connects, (number, kind)) in enumerate(zip(PAIRS, kinds), 1):
         with contextlib.ExitStack() as stack:
             pg, my, *others = [stack.enter_context(contextlib.closing(connect(cluster))) for connect in 2 * connects]
             steps = interrupt_each_step(client, account, (pg, my), others, number, kind)
-        check("steps", steps > 100, steps)
+        assert steps > 100, "steps"
 
 
 def interrupt_each_step(client, account, enlisted, others, number, kind):
@@ -137,7 +147,7 @@ def interrupt_each_step(client, account, enlisted, others, number, kind):
         if interrupter.left > 0:
             return n
         where = f"{type(enlisted[0]).__module__}, step {n}"
-        check(f"raised: {where}", interrupted)
+        assert interrupted, f"raised: {where}"
         tx.close()  # the interrupt may have come before the block had begun
         if tx.outcome == Code.OK:
             moved = moved[0] - 1, moved[1] + 1
@@ -145,10 +155,10 @@ def interrupt_each_step(client, account, enlisted, others, number, kind):
             change(connection, 1, account)  # in a transaction of its own, as before
             connection.rollback()
         seen = balances_by(others, account)
-        check(f"balances: {where}", seen == moved, f"{seen}, not {moved}")
+        assert seen == moved, f"balances: {where}: {seen}, not {moved}"
 
 
-def a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
+def test_a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
     """Python drops what leaves a function that C has called."""
     def dies(self, argument, sql, reply):
         if verb in sql:
@@ -166,12 +176,15 @@ def a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
     for verb, kind in ((b"XA START", txcoord.Error), (b"XA PREPARE", txcoord.RolledBack), (b"PREPARE TRANSACTION", txcoord.RolledBack)):
         with contextlib.closing(psycopg2_connection(cluster)) as pg, contextlib.closing(pymysql_connection(cluster)) as my, \
                 mock.patch.object(Enlisted, "_run", dies), mock.patch.object(sys, "unraisablehook"):
-            error = raised(kind, transfer)
-            check("why", "lost" in str(error), error)
-        check(f"nothing moved: {verb}", balances(cluster, 3) == (BALANCE, BALANCE), balances(cluster, 3))
+            with pytest.raises(kind) as caught:
+                transfer()
+            error = caught.value
+            assert "lost" in str(error), f"why: {error}"
+        assert balances(cluster, 3) == (BALANCE, BALANCE), f"nothing moved: {verb}"
 
 
-def an_interrupted_function_is_not_run_again(cluster, client):
+@pytest.mark.timeout(0)  # The test has its own handler for SIGALRM.
+def test_an_interrupted_function_is_not_run_again(cluster, client):
     def transfer(tx):
         calls.append(tx)
         tx.enlist("bank_pg", pg)
@@ -184,14 +197,14 @@ def an_interrupted_function_is_not_run_again(cluster, client):
                 calls, interrupter = [], Interrupter(number, n)
                 with contextlib.suppress(kind), interrupter.at_work():
                     txcoord.run(client, transfer, timeout=20)
-                    check(f"raised at step {n}", interrupter.left > 0)
-                check(f"no second time after step {n}", len(calls) <= 1, len(calls))
+                    assert interrupter.left > 0, f"raised at step {n}"
+                assert len(calls) <= 1, f"no second time after step {n}"
 
 
 # --- errors that a program catches
 
 
-def a_caught_error_is_not_worth_another_try(cluster, client):
+def test_a_caught_error_is_not_worth_another_try(cluster, client):
     """The function would meet it each time."""
     def duplicates(tx):
         calls.append(tx)
@@ -209,12 +222,14 @@ def a_caught_error_is_not_worth_another_try(cluster, client):
             for function, says in ((duplicates, ("25P02", 0) if rm == "bank_pg" else ("", 1062)), (reports, ("", 0))):
                 calls = []
                 with contextlib.closing(connect(cluster)) as connection:
-                    error = raised(txcoord.RolledBack, txcoord.run, client, function, timeout=20)
-                check("once", len(calls) == 1 and not error.retryable, f"{rm}, {function.__name__}: {len(calls)} {error}")
-                check("why", (error.cause, error.sqlstate, error.native) == (Code.ERM, *says), repr(error))
+                    with pytest.raises(txcoord.RolledBack) as caught:
+                        txcoord.run(client, function, timeout=20)
+                    error = caught.value
+                assert len(calls) == 1 and not error.retryable, f"once: {rm}, {function.__name__}: {len(calls)} {error}"
+                assert (error.cause, error.sqlstate, error.native) == (Code.ERM, *says), f"why: {repr(error)}"
 
 
-def the_database_s_words_are_told(cluster, client):
+def test_the_database_s_words_are_told(cluster, client):
     def block(connect):
         with contextlib.closing(connect(cluster)) as connection, client.begin(timeout=20) as tx:
             tx.enlist("bank_pg", connection)
@@ -223,8 +238,10 @@ def the_database_s_words_are_told(cluster, client):
     cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
                                 "GRANT INSERT ON late TO app")
     for connect in (psycopg2_connection, psycopg_connection):
-        error = raised(txcoord.RolledBack, block, connect)
-        check("text", error.text == 'duplicate key value violates unique constraint "late_i_key"', repr(error))
+        with pytest.raises(txcoord.RolledBack) as caught:
+            block(connect)
+        error = caught.value
+        assert error.text == 'duplicate key value violates unique constraint "late_i_key"', f"text: {repr(error)}"
 
 
 # --- sessions that end
@@ -241,7 +258,7 @@ def is_closed(connection):
     return not connection.open if isinstance(connection, pymysql.Connection) else bool(connection.closed)
 
 
-def a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluster, client):
+def test_a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluster, client):
     """As when the database is started again.  A program connects anew if its driver says that the connection is closed."""
     def restart_pg(_connection):
         cluster.postgres.process.signal(signal.SIGQUIT)
@@ -272,13 +289,13 @@ def a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluster, cl
             connection, ended = connect(cluster, autocommit=autocommit), []
             with mock.patch.object(Enlisted, "_release", release):
                 txcoord.run(client, move, timeout=20)
-                check("ended", ended)
+                assert ended, "ended"
                 txcoord.run(client, move, timeout=20, tries=14)
             connection.close()
-    check("moved", balances(cluster, 5) == (moved[0] + 8, moved[1] + 8), balances(cluster, 5))
+    assert balances(cluster, 5) == (moved[0] + 8, moved[1] + 8), "moved"
 
 
-def an_idle_session_that_ended_is_worth_another_try(cluster, client):
+def test_an_idle_session_that_ended_is_worth_another_try(cluster, client):
     def move(tx):
         nonlocal connection
         if is_closed(connection):
@@ -297,10 +314,10 @@ def an_idle_session_that_ended_is_worth_another_try(cluster, client):
                 cluster.mariadb.sql(f"KILL {connection.thread_id()}")
             txcoord.run(client, move, timeout=20)
             connection.close()
-    check("moved", balances(cluster, 8) == (moved[0] + 8, moved[1] + 8), balances(cluster, 8))
+    assert balances(cluster, 8) == (moved[0] + 8, moved[1] + 8), "moved"
 
 
-def a_function_rides_through_a_restart(cluster, client):
+def test_a_function_rides_through_a_restart(cluster, client):
     """It connects in vain first; then its session ends in the middle of its work."""
     def work(tx):
         nonlocal connection
@@ -326,13 +343,13 @@ def a_function_rides_through_a_restart(cluster, client):
         server.kill()
         txcoord.run(client, work, timeout=20, tries=14)
         connection.close()
-    check("moved", balances(cluster, 6) == (moved[0] + 2, moved[1] + 2), balances(cluster, 6))
+    assert balances(cluster, 6) == (moved[0] + 2, moved[1] + 2), "moved"
 
 
 # --- pools
 
 
-def a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_place(cluster, client):
+def test_a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_place(cluster, client):
     def too_early():
         with client.begin(timeout=20) as tx, engine.connect() as connection:
             tx.enlist(rm, connection)
@@ -346,13 +363,15 @@ def a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_place(c
             engine = sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster), future=True, pool_size=1,
                                               max_overflow=0, pool_timeout=1)
             for _ in range(3):
-                error = raised(txcoord.Error, too_early)
-                check("what to do", "before the transaction's" in str(error), error)
+                with pytest.raises(txcoord.Error) as caught:
+                    too_early()
+                error = caught.value
+                assert "before the transaction's" in str(error), f"what to do: {error}"
             with engine.connect() as connection, client.begin(timeout=20) as tx:
                 tx.enlist(rm, connection)
                 connection.execute(sqlalchemy.text("UPDATE acct SET bal = bal + 1 WHERE id = 7"))
             engine.dispose()
-    check("moved once", balances(cluster, 7) == (before[0] + 1, before[1] + 2), balances(cluster, 7))
+    assert balances(cluster, 7) == (before[0] + 1, before[1] + 2), "moved once"
 
 
 def balances_by(connections, account):
@@ -365,28 +384,3 @@ def balance(connection, account):
         (seen,) = cursor.fetchone()
     connection.rollback()
     return seen
-
-
-CASES = (an_interrupt_at_any_step_is_raised_and_tears_nothing, an_interrupted_function_is_not_run_again,
-         a_driver_that_does_not_answer_has_not_succeeded, a_caught_error_is_not_worth_another_try,
-         the_database_s_words_are_told, a_session_that_ends_behind_a_commit_costs_no_connection_for_good,
-         an_idle_session_that_ended_is_worth_another_try, a_function_rides_through_a_restart,
-         a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_place)
-
-
-def main():
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background processes ignore it otherwise
-    with Cluster(settings={"lease": "60s"}) as cluster:
-        try:
-            cluster.start_databases(rows=ROWS, balance=BALANCE)
-            accounts(cluster)
-            cluster.start_daemons()
-            with txcoord.Client(cluster.endpoint) as client:
-                return run(CASES, cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        except Failure as failure:
-            print(f"python_failures: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())

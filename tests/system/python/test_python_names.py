@@ -1,8 +1,4 @@
-#!/usr/bin/python3
-"""Nodes, watches, locks and guarded commits in the Python package, and the example election.py.
-
-usage: tests/system/python/test_python_names.py [PATTERN]      from the build folder
-"""
+"""Nodes, watches, locks and guarded commits in the Python package, and the example election.py."""
 import asyncio
 import contextlib
 import functools
@@ -13,17 +9,14 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-sys.dont_write_bytecode = True
-TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
-PACKAGE = os.path.join(TOP, "contrib", "python")
-sys.path[:0] = [os.path.join(TOP, "tests", "lib"), PACKAGE]
-os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
-import txcoord  # noqa: E402
-import txcoord.aio  # noqa: E402
-from cases import balances, check, raised, run  # noqa: E402
-from cluster import Cluster, Failure, Process, poll  # noqa: E402
-from txcoord import NO_NODE, Code, Conflict, Locked, LockLost, LockState, NoNode, RolledBack  # noqa: E402
-from txcoord.native import lib  # noqa: E402
+import pytest
+
+import txcoord
+import txcoord.aio
+from cases import PYTHONPATH, TOP, balances
+from cluster import Cluster, Process, poll
+from txcoord import NO_NODE, Code, Conflict, LockLost, LockState, Locked, NoNode, RolledBack
+from txcoord.native import lib
 
 BALANCE, PATIENCE = 100000, 40
 
@@ -53,80 +46,116 @@ def move(tx, account):
     tx.execute("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = ?", (account,))
 
 
+@pytest.fixture(scope="module")
+def cluster():
+    # Two cases wait for the end of a lease.  In all others, locks must outlast a pause of a busy machine.
+    with Cluster(settings={"lease": "8s", "lock_timeout": "60s"}) as cluster:
+        cluster.start_databases(rows=3, balance=BALANCE)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with txcoord.Client(cluster.endpoint) as client:
+        yield client
+
+
 # --- nodes and watches
 
 
-def nodes_are_put_read_and_deleted(_cluster, client):
-    check("an empty list", client.list_nodes("/n/") == [])
-    check("no node", not raised(NoNode, client.get_node, "/n/b").retryable)
+def test_nodes_are_put_read_and_deleted(client):
+    assert client.list_nodes("/n/") == [], "an empty list"
+    with pytest.raises(NoNode) as caught:
+        client.get_node("/n/b")
+    assert not caught.value.retryable, "no node"
     first = client.put_node("/n/b", "grüß", expected=NO_NODE)
     node = client.get_node("/n/b")
-    check("text", (node.name, node.data, node.text, node.version) == ("/n/b", "grüß".encode(), "grüß", first), node)
-    check("it exists", raised(Conflict, client.put_node, "/n/b", "x", expected=NO_NODE).retryable)
+    assert (node.name, node.data, node.text, node.version) == ("/n/b", "grüß".encode(), "grüß", first), f"text: {node}"
+    with pytest.raises(Conflict) as caught:
+        client.put_node("/n/b", "x", expected=NO_NODE)
+    assert caught.value.retryable, "it exists"
     for data in (b"\0\xff\0", bytearray(b"ab"), memoryview(b"abcd").cast("H"), b"", bytes(4096)):
         client.put_node("/n/a", data)
-        check("bytes", client.get_node("/n/a").data == bytes(data), data)
-    check("sorted by name", [one.name for one in client.list_nodes("/n/")] == ["/n/a", "/n/b"])
+        assert client.get_node("/n/a").data == bytes(data), f"bytes: {data}"
+    assert [one.name for one in client.list_nodes("/n/")] == ["/n/a", "/n/b"], "sorted by name"
     second = client.put_node("/n/b", "x", expected=first)
-    raised(Conflict, client.delete_node, "/n/b", expected=first)
+    with pytest.raises(Conflict):
+        client.delete_node("/n/b", expected=first)
     client.delete_node("/n/b", expected=second)
-    raised(NoNode, client.delete_node, "/n/b")
+    with pytest.raises(NoNode):
+        client.delete_node("/n/b")
 
 
-def wrong_arguments_are_refused(_cluster, client):
-    raised(TypeError, client.put_node, "/w", 5)
-    raised(ValueError, client.put_node, "/w", "x", expected=-1)
-    raised(ValueError, client.put_node, "/w\0x", "x")
-    raised(ValueError, client.lock, "/w", timeout=-1)
-    check("too large", raised(txcoord.Error, client.put_node, "/w", bytes(4097)).code == Code.ELIMIT)
+def test_wrong_arguments_are_refused(client):
+    with pytest.raises(TypeError):
+        client.put_node("/w", 5)
+    with pytest.raises(ValueError):
+        client.put_node("/w", "x", expected=-1)
+    with pytest.raises(ValueError):
+        client.put_node("/w\0x", "x")
+    with pytest.raises(ValueError):
+        client.lock("/w", timeout=-1)
+    with pytest.raises(txcoord.Error) as caught:
+        client.put_node("/w", bytes(4097))
+    assert caught.value.code == Code.ELIMIT, "too large"
     for call in (client.get_node, client.list_nodes, client.lock):
-        check("a name", "must begin with '/'" in raised(txcoord.Error, call, "w").text)
+        with pytest.raises(txcoord.Error) as caught:
+            call("w")
+        assert "must begin with '/'" in caught.value.text, "a name"
     with client.begin() as tx:
-        raised(TypeError, tx.guard, "/w")
-        raised(RolledBack, tx.commit)
+        with pytest.raises(TypeError):
+            tx.guard("/w")
+        with pytest.raises(RolledBack):
+            tx.commit()
     with client.begin() as tx:
-        raised(AttributeError, tx.guard, None)
-        raised(RolledBack, tx.commit)
+        with pytest.raises(AttributeError):
+            tx.guard(None)
+        with pytest.raises(RolledBack):
+            tx.commit()
 
 
-def a_watch_gives_each_change_once(cluster, client):
+def test_a_watch_gives_each_change_once(cluster, client):
     client.put_node("/watch/a", "1")
     watch = client.watch("/watch/")
-    check("first all nodes", [node.text for node in next(watch)] == ["1"])
+    assert [node.text for node in next(watch)] == ["1"], "first all nodes"
     with txcoord.Client(cluster.endpoint) as other:
         step = apart(next, watch)
         until_waiting(client)
         other.put_node("/elsewhere", "x")
         other.put_node("/watch/b", "2", ephemeral=True)
         nodes = step.result(PATIENCE)
-        check("the change", [(node.text, node.ephemeral, node.deleted) for node in nodes] == [("2", True, False)], nodes)
+        assert [(node.text, node.ephemeral, node.deleted) for node in nodes] == [("2", True, False)], f"the change: {nodes}"
     nodes = next(watch)
-    check("gone with its session", [(node.name, node.deleted) for node in nodes] == [("/watch/b", True)], nodes)
-    check("a time-out", next(client.watch("/watch/", after=nodes.position, timeout=0.05)) == [])
+    assert [(node.name, node.deleted) for node in nodes] == [("/watch/b", True)], f"gone with its session: {nodes}"
+    assert next(client.watch("/watch/", after=nodes.position, timeout=0.05)) == [], "a time-out"
     watch = client.watch("/watch/", after=nodes.position + (1 << 50))  # the coordinator does not know this position
-    raised(txcoord.Forgotten, next, watch)
-    check("all nodes again", [node.name for node in next(watch)] == ["/watch/a"])
+    with pytest.raises(txcoord.Forgotten):
+        next(watch)
+    assert [node.name for node in next(watch)] == ["/watch/a"], "all nodes again"
 
 
 # --- locks
 
 
-def locks_exclude_and_are_released(_cluster, client):
+def test_locks_exclude_and_are_released(client):
     with client.lock("/l") as first:
-        check("held", first.state == first.wait(timeout=0.01) == first.wait(LockState.UNCERTAIN) == LockState.HELD)
-        check("not retryable", not raised(Locked, client.lock, "/l", shared=True, timeout=0.05).retryable)
-    check("released", first.state == first.wait() == LockState.LOST)
+        assert first.state == first.wait(timeout=0.01) == first.wait(LockState.UNCERTAIN) == LockState.HELD, "held"
+        with pytest.raises(Locked) as caught:
+            client.lock("/l", shared=True, timeout=0.05)
+        assert not caught.value.retryable, "not retryable"
+    assert first.state == first.wait() == LockState.LOST, "released"
     first.release()
     with contextlib.suppress(KeyError), client.lock("/l", shared=True, timeout=0) as second:
-        check("a higher sequencer", second.sequencer > first.sequencer > 0)
-        check("shared", is_free(client, "/l", shared=True) and not is_free(client, "/l"))
+        assert second.sequencer > first.sequencer > 0, "a higher sequencer"
+        assert is_free(client, "/l", shared=True) and not is_free(client, "/l"), "shared"
         raise KeyError
-    check("released by an exception", is_free(client, "/l"))
+    assert is_free(client, "/l"), "released by an exception"
     client.lock("/l").wait(timeout=0)
     apart(client.lock, "/l", timeout=PATIENCE).result()  # the forgotten one is released, without a further call of this thread
 
 
-def a_commit_checks_guards_and_nodes(cluster, client):
+def test_a_commit_checks_guards_and_nodes(cluster, client):
     client.put_node("/t/old", "x")
     with client.lock("/t") as lock, client.begin() as tx:
         tx.guard(lock.name, lock.sequencer)
@@ -134,7 +163,7 @@ def a_commit_checks_guards_and_nodes(cluster, client):
         tx.put_node("/t/n", "1", ephemeral=True)
         tx.delete_node("/t/old")
         move(tx, 2)
-    check("the nodes", [(node.name, node.ephemeral) for node in client.list_nodes("/t/")] == [("/t/n", True)])
+    assert [(node.name, node.ephemeral) for node in client.list_nodes("/t/")] == [("/t/n", True)], "the nodes"
     tries = []
 
     def attempt(add, tx):
@@ -147,30 +176,14 @@ def a_commit_checks_guards_and_nodes(cluster, client):
                              (Conflict, 3, lambda tx: tx.put_node("/t/n", "2", expected=1)),
                              (Conflict, 3, lambda tx: tx.delete_node("/t/n", expected=1))):
         tries.clear()
-        error = raised(kind, txcoord.run, client, functools.partial(attempt, add), tries=3)
-        check("only a conflict is tried again", isinstance(error, RolledBack) and len(tries) == count, (error, tries))
-    check("one transfer", balances(cluster, 2) == (BALANCE - 1, BALANCE + 1), balances(cluster, 2))
+        with pytest.raises(kind) as caught:
+            txcoord.run(client, functools.partial(attempt, add), tries=3)
+        error = caught.value
+        assert isinstance(error, RolledBack) and len(tries) == count, f"only a conflict is tried again: {(error, tries)}"
+    assert balances(cluster, 2) == (BALANCE - 1, BALANCE + 1), "one transfer"
 
 
-def a_silent_coordinator_makes_a_lock_uncertain(cluster, client):
-    with txcoord.Client(cluster.endpoint, request_timeout=5) as other:
-        client.put_node("/c", "1")
-        check("cached", other.get_node("/c", cached=True).text == "1")
-        client.put_node("/c", "2")
-        check("never stale", other.get_node("/c", cached=True).text == "2")
-        lock = other.lock("/silent")
-        cluster.group.process(1).signal(signal.SIGSTOP)
-        try:
-            put, get = apart(other.put_node, "/silent", "x"), apart(other.get_node, "/c")
-            check("uncertain", lock.wait(timeout=PATIENCE) == LockState.UNCERTAIN)
-            check("a put", not raised(txcoord.OutcomeUnknown, put.result, PATIENCE).retryable)
-            check("a get", raised(txcoord.Error, get.result, PATIENCE).code == Code.ETIMEDOUT)
-        finally:
-            cluster.group.process(1).signal(signal.SIGCONT)
-        check("no longer uncertain", lock.wait(LockState.UNCERTAIN, timeout=PATIENCE) != LockState.UNCERTAIN)
-
-
-def a_forked_child_leaves_its_parent_s_lock_alone(_cluster, client):
+def test_a_forked_child_leaves_its_parent_s_lock_alone(client):
     with client.lock("/fork") as lock:
         waiter = apart(lock.wait)
         until_waiting(client)
@@ -185,9 +198,9 @@ def a_forked_child_leaves_its_parent_s_lock_alone(_cluster, client):
                 os._exit(0 if lost and not free else 1)
             finally:
                 os._exit(2)
-        check("the child", os.waitpid(child, 0)[1] == 0)
-        check("the parent", lock.state == LockState.HELD and not is_free(client, "/fork") and not waiter.done())
-    check("release ends a wait", waiter.result(PATIENCE) == LockState.LOST)
+        assert os.waitpid(child, 0)[1] == 0, "the child"
+        assert lock.state == LockState.HELD and not is_free(client, "/fork") and not waiter.done(), "the parent"
+    assert waiter.result(PATIENCE) == LockState.LOST, "release ends a wait"
 
 
 # --- waits that end early
@@ -198,21 +211,23 @@ def ctrl_c(when):
     signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
 
 
-def ctrl_c_ends_a_wait(_cluster, client):
+def test_ctrl_c_ends_a_wait(client):
     watch = client.watch("/int", after=client.list_nodes("/int").position)
     with client.lock("/int", shared=True) as lock:
         apart(ctrl_c, lambda: until_queued(client, "/int"))
-        raised(KeyboardInterrupt, client.lock, "/int")
+        with pytest.raises(KeyboardInterrupt):
+            client.lock("/int")
         poll(lambda: is_free(client, "/int", shared=True), PATIENCE, "the request has left the queue")
         for call in (lock.wait, watch.__next__):
             apart(ctrl_c, lambda: until_waiting(client))
-            raised(KeyboardInterrupt, call)
-        check("still held", lock.state == LockState.HELD)
+            with pytest.raises(KeyboardInterrupt):
+                call()
+        assert lock.state == LockState.HELD, "still held"
     client.put_node("/int", "1")
-    check("the watch goes on", [node.text for node in next(watch)] == ["1"])
+    assert [node.text for node in next(watch)] == ["1"], "the watch goes on"
 
 
-def a_waiting_lock_keeps_its_place(cluster, client):
+def test_a_waiting_lock_keeps_its_place(cluster, client):
     holder, handled = client.lock("/queue", shared=True), threading.Event()
 
     def queue_behind():
@@ -228,11 +243,11 @@ def a_waiting_lock_keeps_its_place(cluster, client):
     signal.signal(signal.SIGUSR1, lambda *_: handled.set())
     later = apart(queue_behind)
     with client.lock("/queue", timeout=PATIENCE) as lock:
-        check("a signal handler runs meanwhile", handled.is_set())
-    check("in order", later.result(PATIENCE) > lock.sequencer)
+        assert handled.is_set(), "a signal handler runs meanwhile"
+    assert later.result(PATIENCE) > lock.sequencer, "in order"
 
 
-def close_ends_the_waits_of_other_threads(cluster, client):
+def test_close_ends_the_waits_of_other_threads(cluster, client):
     with client.lock("/close/busy", shared=True):
         for _ in range(20):  # close meets the calls at different steps
             other = txcoord.Client(cluster.endpoint)
@@ -242,10 +257,13 @@ def close_ends_the_waits_of_other_threads(cluster, client):
             until_waiting(other, 3)
             other.close()
             for call in calls:
-                check("closed", "the client is closed" in raised(txcoord.Error, call.result, PATIENCE).text)
-            check("lost", state.result(PATIENCE) == LockState.LOST)
-            raised(LockLost, lock.__exit__, None, None, None)
-        check("nothing waits", is_free(client, "/close/busy", shared=True))
+                with pytest.raises(txcoord.Error) as caught:
+                    call.result(PATIENCE)
+                assert "the client is closed" in caught.value.text, "closed"
+            assert state.result(PATIENCE) == LockState.LOST, "lost"
+            with pytest.raises(LockLost):
+                lock.__exit__(None, None, None)
+        assert is_free(client, "/close/busy", shared=True), "nothing waits"
 
 
 @contextlib.contextmanager
@@ -263,63 +281,69 @@ def behind(function, action):
         yield
 
 
-def ctrl_c_at_the_last_moment_loses_nothing(_cluster, client):
+def test_ctrl_c_at_the_last_moment_loses_nothing(client):
     def interrupt():
         ctrl_c(lambda: None)
         poll(lambda: all(wait._canceled for wait in client._waits), PATIENCE, "the call is canceled")
 
     with behind("txc_lock_acquire", interrupt):
-        kept = raised(KeyboardInterrupt, client.lock, "/late")  # its traceback keeps the Lock alive
-    check("the lock is released", is_free(client, "/late"), kept)
+        with pytest.raises(KeyboardInterrupt) as caught:
+            client.lock("/late")
+        kept = caught.value  # its traceback keeps the Lock alive
+    assert is_free(client, "/late"), f"the lock is released: {kept}"
     watch = client.watch("/late", after=client.list_nodes("/late").position, timeout=0)
     client.put_node("/late", "1")
     with behind("txc_node_watch", interrupt):
-        raised(KeyboardInterrupt, next, watch)
-    check("the change is given again", [node.text for node in next(watch)] == ["1"])
+        with pytest.raises(KeyboardInterrupt):
+            next(watch)
+    assert [node.text for node in next(watch)] == ["1"], "the change is given again"
 
 
 # --- asyncio
 
 
-def in_asyncio(case):
-    """Gives the case an asynchronous client, too."""
-    async def main(cluster, client):
+def in_event_loop(coroutine):
+    """Makes a test of a coroutine function, which gets the client and an asynchronous one."""
+    async def with_clients(cluster, client):
         async with txcoord.aio.Client(cluster.endpoint, request_timeout=PATIENCE) as aio:
-            await case(client, aio)
+            await coroutine(client, aio)
 
-    return functools.wraps(case)(lambda *arguments: asyncio.run(main(*arguments)))
+    def test(cluster, client):
+        asyncio.run(with_clients(cluster, client))
+
+    return test
 
 
 async def failure(awaitable):
     return (await asyncio.gather(awaitable, return_exceptions=True))[0]
 
 
-@in_asyncio
-async def asyncio_has_the_same_calls(client, aio):
+@in_event_loop
+async def test_asyncio_has_the_same_calls(client, aio):
     version = await aio.put_node("/aio/a", "1", expected=NO_NODE, ephemeral=True)
-    check("get", (await aio.get_node("/aio/a", cached=True)).ephemeral)
-    check("delete", isinstance(await failure(aio.delete_node("/aio/a", expected=NO_NODE)), Conflict))
+    assert (await aio.get_node("/aio/a", cached=True)).ephemeral, "get"
+    assert isinstance(await failure(aio.delete_node("/aio/a", expected=NO_NODE)), Conflict), "delete"
     async with aio.lock("/aio") as lock, aio.begin() as tx:
-        check("held", lock.state == await lock.wait(timeout=0) == LockState.HELD)
-        check("locked", isinstance(await failure(aio.lock("/aio", timeout=0)), Locked))
+        assert lock.state == await lock.wait(timeout=0) == LockState.HELD, "held"
+        assert isinstance(await failure(aio.lock("/aio", timeout=0)), Locked), "locked"
         await tx.guard(lock)
         await tx.check_node("/aio/a", version)
         await tx.delete_node("/aio/a", expected=version)
         await tx.put_node("/aio/b", b"2")
-    check("the nodes", [node.text for node in await aio.list_nodes("/aio/")] == ["2"])
+    assert [node.text for node in await aio.list_nodes("/aio/")] == ["2"], "the nodes"
     lock = await aio.lock("/aio", shared=True, timeout=0)
-    check("shared", is_free(client, "/aio", shared=True) and not is_free(client, "/aio"))
+    assert is_free(client, "/aio", shared=True) and not is_free(client, "/aio"), "shared"
     del lock
     await asyncio.to_thread(poll, lambda: is_free(client, "/aio"), PATIENCE, "a forgotten lock is released")
 
 
-@in_asyncio
-async def a_cancelled_task_stops_waiting(client, aio):
+@in_event_loop
+async def test_a_cancelled_task_stops_waiting(client, aio):
     async def cancel(awaitable, *when):
         task = asyncio.ensure_future(awaitable)
         await asyncio.to_thread(*when)
         task.cancel()
-        check("cancelled", isinstance(await failure(task), asyncio.CancelledError))
+        assert isinstance(await failure(task), asyncio.CancelledError), "cancelled"
 
     watch = aio.watch("/cancel", after=client.list_nodes("/cancel").position)
     async with aio.lock("/cancel", shared=True) as lock:
@@ -338,32 +362,32 @@ async def a_cancelled_task_stops_waiting(client, aio):
         return await failure(task)
 
     await cancel_too_late(watch.__anext__(), lambda: client.put_node("/cancel", "1"))
-    check("the position has not moved", watch.position < client.get_node("/cancel").version)
-    check("the change is given again", [node.text for node in await watch.__anext__()] == ["1"])
+    assert watch.position < client.get_node("/cancel").version, "the position has not moved"
+    assert [node.text for node in await watch.__anext__()] == ["1"], "the change is given again"
     holder = client.lock("/cancel")
     kept = await cancel_too_late(aio.lock("/cancel"), holder.release)
-    check("the lock is released", is_free(client, "/cancel"), kept)
+    assert is_free(client, "/cancel"), f"the lock is released: {kept}"
 
 
 # --- the example
 
 
-def the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
+def test_the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
     workers = {}
 
     def start(address):
         workers[address] = Process([sys.executable, "-B", os.path.join(TOP, "doc/examples/election.py"), address,
-                                    cluster.endpoint], cluster.path(f"{address}.log"), env=dict(os.environ, PYTHONPATH=PACKAGE))
+                                    cluster.endpoint], cluster.path(f"{address}.log"), env=dict(os.environ, PYTHONPATH=PYTHONPATH))
         cluster.others.append(workers[address])
 
     def said(address, words):
-        check(f"{address} runs", workers[address].running(), cluster.tail(address))
+        assert workers[address].running(), f"{address} runs: {cluster.tail(address)}"
         return [line for line in cluster.tail(address, 1000).splitlines() if words in line]
 
     def elected(among):
         """Waits until one of them moves money, and all of them know its address."""
         leaders = poll(lambda: [one for one in among if said(one, "moved")], PATIENCE, "a leader works")
-        check("one leader", len(leaders) == 1, leaders)
+        assert len(leaders) == 1, f"one leader: {leaders}"
         poll(lambda: all(said(one, f"the leader is {leaders[0]}") for one in among), PATIENCE, "all know the leader")
         return leaders[0], among - set(leaders)
 
@@ -377,37 +401,37 @@ def the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
     last, _ = elected(others)
     workers[stopped].signal(signal.SIGCONT)
     poll(lambda: said(stopped, "no longer the leader") and said(stopped, f"the leader is {last}"), PATIENCE, "it learns")
-    check("at most a commit from before the stop", len(said(stopped, "moved")) <= before + 1, cluster.tail(stopped))
-    check("the node", client.get_node("/bank/leader").text == last)
+    assert len(said(stopped, "moved")) <= before + 1, f"at most a commit from before the stop: {cluster.tail(stopped)}"
+    assert client.get_node("/bank/leader").text == last, "the node"
     for address in (stopped, last):
         workers[address].signal(signal.SIGINT)
         poll(lambda: not workers[address].running(), PATIENCE, "Ctrl-C ends a worker")
     with client.lock("/bank/leader", timeout=PATIENCE):  # all its transactions have ended
         pg, my = balances(cluster, 1)
-    check("the money adds up", pg + my == 2 * BALANCE and my >= BALANCE + 3, (pg, my))
+    assert pg + my == 2 * BALANCE and my >= BALANCE + 3, f"the money adds up: {(pg, my)}"
     poll(lambda: not client.list_nodes("/bank/"), PATIENCE, "the node is deleted")
 
 
-CASES = (nodes_are_put_read_and_deleted, wrong_arguments_are_refused, a_watch_gives_each_change_once, locks_exclude_and_are_released,
-         a_commit_checks_guards_and_nodes, a_forked_child_leaves_its_parent_s_lock_alone, ctrl_c_ends_a_wait,
-         a_waiting_lock_keeps_its_place, close_ends_the_waits_of_other_threads, ctrl_c_at_the_last_moment_loses_nothing,
-         asyncio_has_the_same_calls, a_cancelled_task_stops_waiting, the_example_replaces_a_killed_and_a_stopped_leader,
-         a_silent_coordinator_makes_a_lock_uncertain)
+# --- the last test, because the session of the shared client may end in it
 
 
-def main():
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's background processes ignore it otherwise
-    # Two cases wait for the end of a lease.  In all others, locks must outlast a pause of a busy machine.
-    with Cluster(settings={"lease": "8s", "lock_timeout": "60s"}) as cluster:
+def test_a_silent_coordinator_makes_a_lock_uncertain(cluster, client):
+    with txcoord.Client(cluster.endpoint, request_timeout=5) as other:
+        client.put_node("/c", "1")
+        assert other.get_node("/c", cached=True).text == "1", "cached"
+        client.put_node("/c", "2")
+        assert other.get_node("/c", cached=True).text == "2", "never stale"
+        lock = other.lock("/silent")
+        cluster.group.process(1).signal(signal.SIGSTOP)
         try:
-            cluster.start_databases(rows=3, balance=BALANCE)
-            cluster.start_daemons()
-            with txcoord.Client(cluster.endpoint) as client:
-                return run(CASES, cluster, client, pattern=sys.argv[1] if len(sys.argv) > 1 else None)
-        except Failure as failure:
-            print(f"python_names: {failure}", file=sys.stderr)
-            return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+            put, get = apart(other.put_node, "/silent", "x"), apart(other.get_node, "/c")
+            assert lock.wait(timeout=PATIENCE) == LockState.UNCERTAIN, "uncertain"
+            with pytest.raises(txcoord.OutcomeUnknown) as caught:
+                put.result(PATIENCE)
+            assert not caught.value.retryable, "a put"
+            with pytest.raises(txcoord.Error) as caught:
+                get.result(PATIENCE)
+            assert caught.value.code == Code.ETIMEDOUT, "a get"
+        finally:
+            cluster.group.process(1).signal(signal.SIGCONT)
+        assert lock.wait(LockState.UNCERTAIN, timeout=PATIENCE) != LockState.UNCERTAIN, "no longer uncertain"
