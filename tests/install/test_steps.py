@@ -16,7 +16,7 @@ import tempfile
 import pytest
 import yaml
 
-from cases import TOP
+from paths import TOP
 from processes import Process, poll
 
 pytestmark = pytest.mark.timeout(0)  # Downloads and whole builds take long.  contrib/check has a limit for the suite.

@@ -18,7 +18,7 @@ from group import Group
 from processes import Failure, Process, poll
 from transfer import is_stopped
 
-__all__ = ["Cluster", "Failure", "Process", "poll"]
+__all__ = ["Cluster", "Failure", "Process", "balances", "poll"]
 
 
 class Cluster:
@@ -278,3 +278,9 @@ rm
     def tail(self, name, lines=15):
         with open(self.path(f"{name}.log"), encoding="utf-8", errors="replace") as file:
             return "".join(file.readlines()[-lines:])
+
+
+def balances(cluster, account=1):
+    """Returns the balances of an account in PostgreSQL and in MariaDB."""
+    sql = f"SELECT bal FROM acct WHERE id = {account}"
+    return int(cluster.postgres.psql("-c", sql)), int(cluster.mariadb.sql(sql))

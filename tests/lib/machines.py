@@ -8,8 +8,8 @@ import os
 import shutil
 import subprocess
 
-from cases import TOP
 from network import HUB
+from paths import TOP
 from processes import Failure, Process, poll
 
 BOOT = """

@@ -49,11 +49,6 @@ def pytest_collection(session):
     os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
 
 
-def pytest_ignore_collect(collection_path):
-    """An executable module still has a main() of its own."""
-    return (collection_path.is_file() and os.access(collection_path, os.X_OK)) or None
-
-
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport():
     """Adds the last lines of each daemon's log to the report of a failure."""

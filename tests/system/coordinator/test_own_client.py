@@ -1,8 +1,7 @@
 """A client that knows nothing of txcoord but src/wire/txcoord.proto: it transfers money between both banks."""
 import pytest
 
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from wire import Peer
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cases import TOP
+from paths import TOP
 
 RUN = f"{TOP}/tests/bench/run"
 

@@ -13,10 +13,10 @@ import threading
 
 import pytest
 
-from cases import TOP
 from cluster import Cluster, Failure, poll
 from copies import LEASE, Case, Template, lead_to_mariadb, parts_of, play, start
 from fates import judge, prepared, worst_of_each
+from paths import TOP
 from transfer import balances, transferred
 
 MANUAL = os.path.join(TOP, "doc", "operations.md")

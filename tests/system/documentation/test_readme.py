@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cases import TOP
+from paths import TOP
 
 BALANCE = 'psql -At -c "SELECT \'balance \' || bal FROM acct WHERE id = 1"\n'
 # The examples listen on a port that another program may have.

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cases import TOP
+from paths import TOP
 
 pytestmark = pytest.mark.skipif(not (shutil.which("mkdocs") and shutil.which("mandoc")), reason="run contrib/packages site")
 

@@ -17,8 +17,8 @@ import pytest
 import txcoord
 import txcoord.psycopg2
 from address import Address
-from cases import PYTHONPATH
 from cluster import Cluster, poll
+from paths import PYTHONPATH
 from transfer import Transfer, balances, prepared, transferred
 
 SERVERS = 12

@@ -10,8 +10,7 @@ import pytest
 
 import fates
 import txcoord
-from cases import balances
-from cluster import Cluster, Failure, poll
+from cluster import Cluster, Failure, balances, poll
 from silence import Proxy, Trap
 from txcoord import Code
 

@@ -16,9 +16,9 @@ import psycopg2
 import pymysql
 import pytest
 
-from cases import TOP, balances
-from cluster import poll
+from cluster import balances, poll
 from databases import MYSQLD, free_port
+from paths import TOP
 from shop import Answer, Gate, Proxy, Shop, read, send
 
 MAX_TRANSACTIONS = 8

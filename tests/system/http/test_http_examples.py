@@ -11,8 +11,7 @@ import sys
 
 import pytest
 
-from cases import balances
-from cluster import poll
+from cluster import balances, poll
 from shop import EXAMPLES, Shop, example
 
 order = example("order")

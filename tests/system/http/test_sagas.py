@@ -7,15 +7,14 @@ import sys
 import threading
 import time
 import unittest.mock
-import warnings
 
 import psycopg2
 import pytest
 
 import txcoord
 import txcoord.psycopg2
-from cases import PYTHONPATH, TOP, balances
-from cluster import Process, poll
+from cluster import Process, balances, poll
+from paths import PYTHONPATH, TOP
 from saga_order import ORDER, STEPS
 from shop import TOKEN, Answer, Shop, read, send
 from txcoord.saga import Abort, Later, Saga, Step
@@ -241,6 +240,7 @@ def test_a_step_that_fails_after_a_part_has_committed_is_not_repeated(shop, clie
     assert record.state == "stuck" and "everywhere" in record.error, f"stuck: {record}"
 
 
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 def test_an_undo_whose_body_has_not_run_is_not_recorded(client):
     async def coroutine(*_):
         pass
@@ -252,9 +252,7 @@ def test_an_undo_whose_body_has_not_run_is_not_recorded(client):
         yield
 
     for undo in (coroutine, generator, asynchronous_generator):
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", RuntimeWarning)  # "never awaited"
-            record = finish(client, Saga(undo.__name__, [Step("a", move(0), undo), Step("b", raising(Abort()))], tries=1, **TABLES[0]))
+        record = finish(client, Saga(undo.__name__, [Step("a", move(0), undo), Step("b", raising(Abort()))], tries=1, **TABLES[0]))
         assert record.state == "stuck" and "has not run" in record.error, f"{undo.__name__}: {record}"
 
 

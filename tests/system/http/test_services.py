@@ -11,8 +11,8 @@ import psycopg2
 import pytest
 
 import txcoord
-from cases import TOP, balances
-from cluster import poll
+from cluster import balances, poll
+from paths import TOP
 from shop import TOKEN, Answer, Payment, Proxy, Shop, example, read, send
 
 order = example("order")

@@ -13,8 +13,7 @@ import subprocess
 import pytest
 
 from bank import ACCOUNTS, BALANCE
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from enlisted import accounts, is_stopped
 from keys import Keyed
 

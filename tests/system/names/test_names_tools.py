@@ -12,10 +12,10 @@ from unittest import mock
 import pytest
 
 import txcoord
-from cases import PYTHONPATH, balances
-from cluster import Cluster, Process, poll
+from cluster import Cluster, Process, balances, poll
 from databases import free_port
 from keys import Keyed
+from paths import PYTHONPATH
 from processes import has_ended
 from shop import listens
 from txcoord.codes import Code

@@ -12,9 +12,9 @@ import urllib.request
 import pytest
 
 import txcoord
-from cases import TOP
 from cluster import Cluster, Process, poll
 from network import Loopback
+from paths import TOP
 
 MONITORING = os.path.join(TOP, "contrib", "monitoring")
 

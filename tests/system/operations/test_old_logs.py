@@ -8,8 +8,7 @@ import time
 
 import pytest
 
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from transfer import is_stopped
 
 KINDS = ("pg", "my")

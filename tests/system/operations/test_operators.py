@@ -10,8 +10,7 @@ import time
 
 import pytest
 
-from cases import balances
-from cluster import Cluster, Failure, poll
+from cluster import Cluster, Failure, balances, poll
 from transfer import Transfer, is_stopped
 
 KINDS = {"pg": "bank_pg", "my": "bank_my"}

@@ -11,8 +11,7 @@ import pytest
 
 import txcoord
 import txcoord.psycopg2
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from enlisted import accounts
 from transfer import prepared
 from txcoord import Code

@@ -27,8 +27,8 @@ from sqlalchemy.orm import Session, scoped_session, sessionmaker
 import txcoord
 import txcoord.django
 import txcoord.sqlalchemy
-from cases import PYTHONPATH, TOP, balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
+from paths import PYTHONPATH, TOP
 from transfer_sqlalchemy import Payee, Payer
 from txcoord import Code
 from txcoord.django import atomic

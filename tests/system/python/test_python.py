@@ -25,8 +25,8 @@ import sqlalchemy
 
 import txcoord
 import txcoord.psycopg2
-from cases import TOP, balances
-from cluster import Cluster, Failure, poll
+from cluster import Cluster, Failure, balances, poll
+from paths import TOP
 from txcoord import Code, native
 
 PACKAGE = os.path.join(TOP, "contrib", "python")

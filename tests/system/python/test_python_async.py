@@ -18,8 +18,8 @@ import sqlalchemy
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
 import txcoord.aio
-from cases import PYTHONPATH, TOP, balances
-from cluster import Cluster, Process, poll
+from cluster import Cluster, Process, balances, poll
+from paths import PYTHONPATH, TOP
 from txcoord import Code
 
 ROWS, BALANCE, WAITERS = 61, 1000, 60

@@ -7,8 +7,7 @@ import contextlib
 import pytest
 
 import txcoord
-from cases import balances
-from cluster import Cluster
+from cluster import Cluster, balances
 from enlisted import accounts
 
 connector = pytest.importorskip("mysql.connector", reason="put mysql-connector-python in PYTHONPATH")

@@ -16,8 +16,7 @@ import sqlalchemy
 
 import txcoord
 import txcoord.psycopg2
-from cases import balances
-from cluster import Cluster
+from cluster import Cluster, balances
 from enlisted import accounts
 from txcoord import Code, uninterrupted
 from txcoord.enlist import Enlisted

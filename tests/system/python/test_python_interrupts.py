@@ -9,8 +9,8 @@ import sys
 
 import pytest
 
-from cases import PYTHONPATH
 from cluster import Cluster
+from paths import PYTHONPATH
 
 PROGRAM = os.path.join(os.path.dirname(__file__), "interrupted_rounds.py")
 KINDS = ("signals", "forks", "greenlets", "tasks")

@@ -13,8 +13,8 @@ import pytest
 
 import txcoord
 import txcoord.aio
-from cases import PYTHONPATH, TOP, balances
-from cluster import Cluster, Process, poll
+from cluster import Cluster, Process, balances, poll
+from paths import PYTHONPATH, TOP
 from txcoord import NO_NODE, Code, Conflict, LockLost, LockState, Locked, NoNode, RolledBack
 from txcoord.native import lib
 

@@ -14,8 +14,8 @@ import pytest
 
 import lone_programs
 import txcoord
-from cases import PYTHONPATH, balances
-from cluster import Cluster, Process, poll
+from cluster import Cluster, Process, balances, poll
+from paths import PYTHONPATH
 
 PATIENCE = 60  # seconds
 REQUESTS = 6

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from cases import TOP
+from paths import TOP
 
 
 @pytest.fixture(scope="session")

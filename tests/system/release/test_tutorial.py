@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cases import TOP
 from dev import Dev, two_servers
+from paths import TOP
 from processes import poll
 
 README = Path(TOP, "README.md").read_text()

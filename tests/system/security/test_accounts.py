@@ -13,10 +13,10 @@ import pymysql
 import pytest
 
 import txcoord
-from cases import TOP, balances
-from cluster import Cluster, Failure, poll
+from cluster import Cluster, Failure, balances, poll
 from databases import set_up
 from keys import Keyed
+from paths import TOP
 
 BALANCE = 1000
 CONNECTIONS = 3  # of each agent

@@ -19,10 +19,10 @@ import zmq
 
 import network
 import txcoord
-from cases import TOP
 from cluster import Cluster, poll
 from curve import RawCurve
 from keys import Keyed, KeyedPeer
+from paths import TOP
 from wire import VERSION, Peer
 
 EPERM = -30

@@ -7,8 +7,7 @@ import subprocess
 
 import pytest
 
-from cases import balances
-from cluster import Cluster, Failure, poll
+from cluster import Cluster, Failure, balances, poll
 from databases import free_port, setup_command
 from enlisted import configuration
 

@@ -14,9 +14,9 @@ import tempfile
 import pytest
 
 import network
-from cases import TOP
 from databases import MariaDb, Postgres
 from machines import Machines
+from paths import TOP
 from processes import poll
 
 PAGE = pathlib.Path(TOP, "doc/cluster.md").read_text(encoding="utf-8").replace("10.0.0.", "10.77.0.")

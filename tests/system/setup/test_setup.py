@@ -21,9 +21,9 @@ import pytest
 import own_connections
 import txcoord
 from address import Address
-from cases import PYTHONPATH, TOP, balances
-from cluster import Cluster, Failure, Process, poll
+from cluster import Cluster, Failure, Process, balances, poll
 from databases import MYSQLD, MariaDb, Postgres, setup_command
+from paths import PYTHONPATH, TOP
 
 BALANCE = 1000
 PASSWORD = "the master's"

@@ -12,8 +12,8 @@ from pathlib import Path
 import pexpect
 import pytest
 
-from cases import TOP
 from cluster import Cluster, poll
+from paths import TOP
 
 PATIENCE = 60
 NOBODY = "ipc:///nowhere/at/all"

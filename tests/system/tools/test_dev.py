@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from cases import TOP
 from databases import Postgres
 from dev import ENCODED_PASSWORD, PASSWORD, Dev, two_servers
+from paths import TOP
 from processes import poll
 
 BUILD = os.environ["TXC_BUILD"]

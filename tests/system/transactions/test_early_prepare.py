@@ -5,8 +5,7 @@ import subprocess
 import pytest
 
 import txcoord
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from copies import SMALL
 
 

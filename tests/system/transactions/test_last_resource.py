@@ -7,8 +7,7 @@ import subprocess
 
 import pytest
 
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from enlisted import accounts, configuration
 
 AMOUNT = 5

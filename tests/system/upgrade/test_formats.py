@@ -13,8 +13,8 @@ import pytest
 from google.protobuf import descriptor_pb2
 
 import txcoord
-from cases import TOP
 from cluster import Cluster, poll
+from paths import TOP
 
 RELEASES = os.path.join(TOP, "tests", "formats")
 PROTO = os.path.join(TOP, "src", "wire", "txcoord.proto")

@@ -5,8 +5,7 @@ import subprocess
 
 import pytest
 
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 
 
 def program(cluster, name, *arguments, **environment):

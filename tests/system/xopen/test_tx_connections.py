@@ -12,8 +12,7 @@ import subprocess
 import pytest
 
 from bank import ACCOUNTS, BALANCE
-from cases import balances
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from enlisted import VERBS, EnlistBank, accounts, asleep, configuration, crash, kill
 
 SHORT = ("kill after XA PREPARE", "kill before XA COMMIT", "postgres killed")
