@@ -2,6 +2,7 @@
 noinst_LTLIBRARIES += src/daemon/libdaemon.la
 src_daemon_libdaemon_la_SOURCES = \
 	src/daemon/settings.c src/daemon/settings.h \
+	src/daemon/activity_limits.h \
 	src/daemon/crash.c src/daemon/crash.h \
 	src/daemon/notify.c src/daemon/notify.h \
 	src/daemon/options.c src/daemon/options.h \

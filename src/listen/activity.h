@@ -14,12 +14,7 @@
 #include <jansson.h>
 
 #include "core/coordinator/replica.h"
-
-enum {
-    ACTIVITY_STEP_MS = 2000, /* events are counted in steps of this length */
-    ACTIVITY_STEPS = 300,
-    ACTIVITY_ROLLBACKS = 200 /* the newest rollbacks are kept with their reasons */
-};
+#include "daemon/activity_limits.h"
 
 typedef struct activity activity_t;
 

@@ -7,8 +7,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/coordinator/replica.h"
+#include "daemon/activity_limits.h"
 #include "daemon/system.h"
-#include "listen/activity.h"
 #include "tools/admin.h"
 
 typedef struct s_step {
