@@ -82,6 +82,9 @@ uint64_t net_keyring (const net_t *self, const char **key);
 const char *net_trouble (const net_t *self);
 /* Returns why the handshake of the connection with this route fails, or "". */
 const char *net_trouble_of (const net_t *self, uint64_t route);
+/* True if the route needs no keys, or if its last handshake has succeeded.  net_flush keeps this up to date.
+ * A message that is sent earlier is lost if the handshake fails. */
+bool net_is_accepted (const net_t *self, uint64_t route);
 /* True if the route's last handshake failed because the peer's keyring lacks this process's key. */
 bool net_is_refused (const net_t *self, uint64_t route);
 

@@ -265,6 +265,14 @@ const char *net_trouble_of (const net_t *self, uint64_t number)
     return call ? call->trouble : "";
 }
 
+bool net_is_accepted (const net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    const call_t *call = route ? route->call : NULL;
+    return route && (!call || call->accepted);
+}
+
 bool net_is_refused (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);

@@ -13,7 +13,7 @@
 #include "net/calls.h"
 
 enum {
-    LOOK_MS = 50,  /* how often to check for failed handshakes of connections with keys */
+    LOOK_MS = 20,  /* how often to check the handshakes of connections with keys */
     PAUSE_MS = 50, /* the pause before a daemon that has refused is asked again */
     BUDGET = 16
 };
@@ -21,7 +21,8 @@ enum {
 typedef struct s_place {
     char endpoint[ENDPOINT_MAX + 1];
     uint64_t route; /* 0: not connected yet */
-    bool waiting;   /* the request was sent, and the answer has not come */
+    bool waiting;   /* the daemon was asked, and the answer has not come */
+    bool unsent;    /* the request waits for the handshake of the connection */
     bool arrived;   /* an answer has come, and s_wait has not returned it yet */
     bool refused;   /* the daemon has answered that it does not lead, or is not ready */
     json_t *answer; /* the last one; NULL: none, or no JSON */
@@ -32,7 +33,6 @@ typedef struct s_asking {
     net_t *net;
     blob_t *body;
     uint64_t until_ms;
-    unsigned version; /* of the net */
     uint32_t n;
     s_place_t places[AGENTS_MAX];
 } s_asking_t;
@@ -87,7 +87,18 @@ static s_place_t *s_place (s_asking_t *self, const char *endpoint)
     return place;
 }
 
-/* Sends the request, unless this daemon still owes an answer.  A second copy could run the command twice. */
+/* Sends a request that waits, if the daemon has accepted the connection.  A failed handshake would lose an
+ * earlier message.  A request is never sent again without an answer, because the command could run twice. */
+static void s_send (s_asking_t *self, s_place_t *place)
+{
+    if (!place->unsent || !net_is_accepted (self->net, place->route))
+        return;
+    place->unsent = false;
+    net_send (self->net, place->route, &(msg_t){.type = MSG_ADMIN, .body = self->body});
+    net_flush (self->net);
+}
+
+/* Asks the daemon, unless it still owes an answer. */
 static int s_ask (s_asking_t *self, s_place_t *place, errinfo_t *error)
 {
     if (place->waiting)
@@ -96,12 +107,8 @@ static int s_ask (s_asking_t *self, s_place_t *place, errinfo_t *error)
         place->route = net_connect (self->net, place->endpoint, error);
     if (!place->route)
         return error->code;
-    msg_t message = {.type = MSG_ADMIN, .body = self->body};
-    int rc = net_send (self->net, place->route, &message);
-    if (rc != TXC_OK)
-        return error_set (error, rc, "%s: %s", place->endpoint, txc_strerror (rc));
-    net_flush (self->net);
-    place->waiting = true;
+    place->waiting = place->unsent = true;
+    s_send (self, place);
     return TXC_OK;
 }
 
@@ -122,20 +129,6 @@ static void s_visit (void *arg, const msg_t *message)
     }
 }
 
-/* Sends the unanswered requests again after a connection was made anew with another key.  This is safe if the
- * old connection was refused, because no daemon has read the request then. */
-static void s_repeat (s_asking_t *self)
-{
-    net_flush (self->net);
-    if (self->version == net_version (self->net))
-        return;
-    self->version = net_version (self->net);
-    for (uint32_t i = 0; i < self->n; i++)
-        if (self->places[i].waiting)
-            net_send (self->net, self->places[i].route, &(msg_t){.type = MSG_ADMIN, .body = self->body});
-    net_flush (self->net);
-}
-
 /* Receives answers until until_ms.  With `first`, returns the place of the first answer at once.  Otherwise,
  * or if no answer came, returns NULL. */
 static s_place_t *s_wait (s_asking_t *self, uint64_t until_ms, bool first)
@@ -151,7 +144,9 @@ static s_place_t *s_wait (s_asking_t *self, uint64_t until_ms, bool first)
             return NULL;
         net_poll (self->net, NULL, NULL, 0, (int) s_sooner (until_ms - now_ms, LOOK_MS));
         net_receive (self->net, s_visit, self, BUDGET);
-        s_repeat (self);
+        net_flush (self->net); /* also reads the results of handshakes */
+        for (uint32_t i = 0; i < self->n; i++)
+            s_send (self, &self->places[i]);
     }
 }
 

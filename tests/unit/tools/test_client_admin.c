@@ -1,8 +1,10 @@
 /* How txctl finds a daemon that answers, and the replica that leads. */
 #include "config.h"
 
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +13,7 @@
 #include <cmocka.h>
 
 #include "fake_peer.h"
+#include "net/net.h"
 #include "tools/admin.h"
 
 enum { REPLICAS = 3, SOON_MS = 1000, LATE_MS = 20000 };
@@ -210,6 +213,150 @@ static void all_are_asked_at_once (void **state)
     json_decref (request);
 }
 
+/* --- connections with keys, which are made anew after a failed handshake --------------------- */
+
+enum { OPERATOR, DAEMON, FORMER, KEYS, KEYRING = KEYS, DAEMONS_KEYRING, FILES };
+
+static char s_files[FILES][64];
+static key_pair_t s_keys[KEYS];
+
+/* A daemon with a key.  The test's thread serves it, while another thread asks. */
+typedef struct s_keyed {
+    net_t *net;
+    bool answers;
+    bool cuts;        /* after a request, the daemon refuses the operator's key once */
+    unsigned asked;   /* requests that the daemon has read */
+    unsigned refused; /* handshakes */
+    json_t *list, *heard;
+    uint32_t timeout_ms;
+    atomic_bool is_over;
+} s_keyed_t;
+
+static s_keyed_t s_keyed;
+
+static void s_admit (bool admits)
+{
+    FILE *file = fopen (s_files[DAEMONS_KEYRING], "w");
+    assert_non_null (file);
+    if (admits)
+        fprintf (file, "%s operator anna\n", s_keys[OPERATOR].public_key);
+    fclose (file);
+    assert_int_equal (net_reload_keyring (s_keyed.net, &s_error), TXC_OK);
+}
+
+/* Adds a key for the daemon's endpoint to the operator's keyring.  The last key is tried first. */
+static void s_expect (int key)
+{
+    FILE *file = fopen (s_files[KEYRING], "a");
+    assert_non_null (file);
+    fprintf (file, "%s replica 1 at=%s\n", s_keys[key].public_key, net_endpoint (s_keyed.net, 0));
+    fclose (file);
+}
+
+static void s_count_refusal (void *arg, const char *text)
+{
+    (void) arg, (void) text;
+    s_keyed.refused++;
+}
+
+static int s_setup_keyed (void **state)
+{
+    for (int i = 0; i < FILES; i++)
+        snprintf (s_files[i], sizeof s_files[i], "%s/file%d", s_folder, i);
+    for (int i = 0; i < KEYS; i++)
+        assert_int_equal (key_create (s_files[i], "a test", &s_keys[i], &s_error), TXC_OK);
+    s_keyed = (s_keyed_t){.net = net_new (&(net_config_t){.report = s_count_refusal}), .list = json_array()};
+    s_admit (true);
+    assert_int_equal (net_use_keys (s_keyed.net, s_files[DAEMON], s_files[DAEMONS_KEYRING], false, &s_error),
+                      TXC_OK);
+    assert_int_equal (net_bind (s_keyed.net, "tcp://127.0.0.1:*", false, &s_error), TXC_OK);
+    json_array_append_new (s_keyed.list, json_pack ("{s:s}", "endpoint", net_endpoint (s_keyed.net, 0)));
+    setenv ("TXCOORD_KEY", s_files[OPERATOR], 1);
+    setenv ("TXCOORD_KEYRING", s_files[KEYRING], 1);
+    return s_setup (state);
+}
+
+static int s_teardown_keyed (void **state)
+{
+    s_teardown (state);
+    net_destroy (&s_keyed.net);
+    json_decref (s_keyed.list);
+    json_decref (s_keyed.heard);
+    unsetenv ("TXCOORD_KEY");
+    unsetenv ("TXCOORD_KEYRING");
+    for (int i = 0; i < FILES; i++)
+        unlink (s_files[i]);
+    return 0;
+}
+
+static void *s_hear_all (void *arg)
+{
+    json_t *request = json_pack ("{s:s}", "command", "resolve");
+    json_decref (s_keyed.heard);
+    s_keyed.heard = tool_admin_hear_all (s_keyed.list, request, s_keyed.timeout_ms);
+    json_decref (request);
+    s_keyed.is_over = true;
+    return arg;
+}
+
+static void s_visit_keyed (void *arg, const msg_t *request)
+{
+    (void) arg;
+    s_keyed.asked++;
+    if (!s_keyed.answers)
+        return;
+    msg_t reply = {.type = MSG_ADMIN_REPLY, .body = blob_new (DONE, strlen (DONE))};
+    net_send (s_keyed.net, request->route, &reply);
+    blob_destroy (&reply.body);
+}
+
+/* Sends one command to all daemons of s_keyed.list, and serves the keyed one until the tool returns. */
+static void s_command (uint32_t timeout_ms)
+{
+    pthread_t thread;
+    s_keyed.timeout_ms = timeout_ms;
+    s_keyed.is_over = false;
+    assert_int_equal (pthread_create (&thread, NULL, s_hear_all, NULL), 0);
+    while (!s_keyed.is_over) {
+        unsigned asked = s_keyed.asked, refused = s_keyed.refused;
+        net_poll (s_keyed.net, NULL, NULL, 0, 10);
+        net_receive (s_keyed.net, s_visit_keyed, NULL, 16);
+        net_flush (s_keyed.net);
+        if (s_keyed.cuts && (s_keyed.asked > asked || s_keyed.refused > refused))
+            s_admit (s_keyed.refused > 0);
+    }
+    assert_int_equal (pthread_join (thread, NULL), 0);
+}
+
+static void second_key_of_a_daemon_carries_the_command_once (void **state)
+{
+    (void) state;
+    s_expect (DAEMON);
+    s_expect (FORMER);
+    s_keyed.answers = true;
+    s_command (LATE_MS);
+    assert_true (tool_admin_bool (json_array_get (s_keyed.heard, 0), "ok"));
+    assert_int_equal (s_keyed.asked, 1);
+}
+
+static void failed_handshake_with_another_daemon_repeats_no_command (void **state)
+{
+    (void) state;
+    s_expect (FORMER);
+    json_array_append_new (s_keyed.list, json_pack ("{s:s}", "endpoint", s_endpoints[0]));
+    s_command (SOON_MS);
+    assert_in_range (s_asked (0), 0, 1); /* 0: a busy machine has not delivered it in time */
+}
+
+static void failed_handshake_after_the_delivery_repeats_no_command (void **state)
+{
+    (void) state;
+    s_expect (DAEMON);
+    s_keyed.cuts = true;
+    s_command (2 * SOON_MS);
+    assert_in_range (s_keyed.asked, 0, 1);
+}
+
 int main (void)
 {
     if (!mkdtemp (s_folder))
@@ -221,7 +368,8 @@ int main (void)
                   "\"endpoint\": \"%s\"}}",
                   i + 1, s_endpoints[i]);
     }
-#define TEST(function) cmocka_unit_test_setup_teardown (function, s_setup, s_teardown)
+#define TEST(function)  cmocka_unit_test_setup_teardown (function, s_setup, s_teardown)
+#define KEYED(function) cmocka_unit_test_setup_teardown (function, s_setup_keyed, s_teardown_keyed)
     const struct CMUnitTest tests[] = {
         TEST (dead_endpoint_is_passed_over),
         TEST (leader_is_followed_wherever_it_is),
@@ -233,6 +381,9 @@ int main (void)
         TEST (other_refusals_are_final),
         TEST (silence_is_told),
         TEST (all_are_asked_at_once),
+        KEYED (second_key_of_a_daemon_carries_the_command_once),
+        KEYED (failed_handshake_with_another_daemon_repeats_no_command),
+        KEYED (failed_handshake_after_the_delivery_repeats_no_command),
     };
     int failed = cmocka_run_group_tests (tests, NULL, NULL);
     for (int i = 0; i < REPLICAS; i++)
