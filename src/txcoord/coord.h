@@ -48,9 +48,10 @@ typedef struct coord_queue {
 /* An answer to an operator that is held back until the requested change has taken effect. */
 typedef struct coord_held {
     uint64_t route, slot;
-    epoch_t epoch;     /* the epoch in which the change was proposed */
-    uint64_t until_ms; /* the deadline of a leadership transfer; 0: the answer waits for `slot` instead */
-    blob_t *body;
+    epoch_t epoch;      /* the epoch in which the change was proposed */
+    blob_t *body;       /* sent when `slot` is applied; NULL for a transfer of leadership */
+    uint32_t successor; /* of a transfer: the replica that is to lead; 0: any other */
+    uint64_t since_ms;  /* of a transfer: when it began */
 } coord_held_t;
 
 /* Another replica: a member, one that the configuration names, or one that asks to be made a member. */

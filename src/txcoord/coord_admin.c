@@ -434,7 +434,7 @@ static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
     coord_feed (self, &event);
     answer = s_take_answer (self, route);
     coord_carry_out (self);
-    coord_answer_hold (self, route, 0, answer);
+    coord_answer_hold (self, route, answer);
 }
 
 /* --- agents --------------------------------------------------------------------------------- */
@@ -461,7 +461,7 @@ static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request
                  "agent %s is forgotten: an operator says that the resource managers which it no longer "
                  "serves are gone",
                  name);
-    coord_answer_hold (self, route, 0,
+    coord_answer_hold (self, route,
                        json_pack ("{s:b, s:s}", "ok", 1, "text",
                                   "the agent is forgotten; the coordinator no longer waits for the resource "
                                   "managers that it has stopped serving"));
@@ -484,7 +484,7 @@ static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts that the log is an older copy",
                  who ? who : "?");
     coord_answer_hold (
-        self, route, 0,
+        self, route,
         json_pack ("{s:b, s:s}", "ok", 1, "text",
                    "the log is accepted as an older copy, and older sessions are closed; see txctl "
                    "in-doubt and txctl lost for their transactions"));
@@ -575,7 +575,7 @@ static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
         return;
     }
     report_line (REPORT_WARNING, NULL, "operator %.60s breaks the lock %s", who ? who : "?", lock);
-    coord_answer_hold (self, route, 0,
+    coord_answer_hold (self, route,
                        json_pack ("{s:b, s:s}", "ok", 1, "text",
                                   "the lock no longer waits for the transactions of its former holders"));
 }

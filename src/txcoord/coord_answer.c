@@ -7,6 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* How many election time-outs the answer to a transfer of leadership may wait. */
+enum {
+    HANDOVER_ELECTIONS = 3, /* while this replica leads; the core gives a transfer up after two */
+    VACANCY_ELECTIONS = 10  /* while no leader is known */
+};
+
 /* --- answers --------------------------------------------------------------------------- */
 
 static void s_send (coord_t *self, uint64_t route, blob_t *body)
@@ -69,41 +75,58 @@ bool coord_answer_may_hold (const coord_t *self)
     return self->n_held < COORD_HELD_MAX;
 }
 
-void coord_answer_hold (coord_t *self, uint64_t route, uint64_t until_ms, json_t *answer)
+void coord_answer_hold (coord_t *self, uint64_t route, json_t *answer)
 {
     replica_status_t status;
     replica_status (self->replica, &status);
     blob_t *body = s_encode (answer);
     if (body)
-        self->held[self->n_held++] = (coord_held_t){.route = route,
-                                                    .slot = status.proposed_slot,
-                                                    .epoch = status.epoch,
-                                                    .until_ms = until_ms,
-                                                    .body = body};
+        self->held[self->n_held++] =
+            (coord_held_t){.route = route, .slot = status.proposed_slot, .epoch = status.epoch, .body = body};
     coord_admin_held (self);
 }
 
-/* Answers a leadership transfer if it has succeeded or timed out.  Returns false if the answer must still
- * wait. */
-static bool s_answer_transfer (coord_t *self, const coord_held_t *held, bool leads)
+void coord_answer_hold_transfer (coord_t *self, uint64_t route, uint32_t successor)
 {
-    if (leads && self->now_ms < held->until_ms)
-        return false;
-    if (leads)
-        coord_answer (
-            self, held->route,
-            coord_answer_error (TXC_ENOTREADY,
-                                "the other replica did not take over in time: this replica still leads"));
+    self->held[self->n_held++] =
+        (coord_held_t){.route = route, .successor = successor, .since_ms = self->now_ms};
+    coord_admin_held (self);
+}
+
+/* Returns the replica that is known to have won an election, or 0.  A leader that hands over names its
+ * successor at once, but still has the promise to itself until the successor campaigns. */
+static uint32_t s_elected (const replica_status_t *status)
+{
+    return status->leader == status->promised.replica ? status->leader : 0;
+}
+
+/* Answers a transfer of leadership.  Returns false if the answer must still wait.  txctl repeats the request
+ * after each of these errors, at the replica that leads then. */
+static bool s_answer_transfer (coord_t *self, const coord_held_t *held, const replica_status_t *status)
+{
+    uint32_t elected = s_elected (status);
+    bool is_other = elected && elected != status->id;
+    bool is_wanted = held->successor ? elected == held->successor : is_other;
+    uint64_t elections = (self->now_ms - held->since_ms) / self->group.election_ms;
+    json_t *answer;
+    if (is_wanted)
+        answer = json_pack ("{s:b, s:o}", "ok", 1, "text", json_sprintf ("replica %u leads now", elected));
+    else if (status->leading && elections >= HANDOVER_ELECTIONS)
+        answer = coord_answer_error (TXC_ENOTREADY,
+                                     "the other replica did not take over in time: this replica still leads");
+    else if (is_other || elections >= VACANCY_ELECTIONS)
+        answer = coord_answer_not_leader (status);
     else
-        s_send (self, held->route, held->body);
+        return false;
+    coord_answer (self, held->route, answer);
     return true;
 }
 
 /* Answers a change if it was applied, or if leadership was lost.  Returns false if the answer must still
  * wait. */
-static bool s_answer_applied (coord_t *self, const coord_held_t *held, bool leads,
-                              const replica_status_t *status)
+static bool s_answer_applied (coord_t *self, const coord_held_t *held, const replica_status_t *status)
 {
+    bool leads = status->leading && epoch_compare (status->epoch, held->epoch) == 0;
     if (leads && held->slot > status->applied_slot)
         return false;
     if (leads)
@@ -122,9 +145,8 @@ void coord_admin_held (coord_t *self)
     size_t kept = 0;
     for (size_t i = 0; i < self->n_held; i++) {
         coord_held_t held = self->held[i];
-        bool leads = status.leading && epoch_compare (status.epoch, held.epoch) == 0;
-        bool answered = held.until_ms ? s_answer_transfer (self, &held, leads)
-                                      : s_answer_applied (self, &held, leads, &status);
+        bool answered =
+            held.body ? s_answer_applied (self, &held, &status) : s_answer_transfer (self, &held, &status);
         if (answered)
             blob_destroy (&held.body);
         else

@@ -13,10 +13,11 @@
 /* Sends an answer, and frees it. */
 void coord_answer (coord_t *self, uint64_t route, json_t *answer);
 
-/* Takes ownership of an answer, and sends it later.  If until_ms is 0, the answer waits until everything
- * proposed so far is applied.  Otherwise it waits until this replica no longer leads; if this has not
- * happened by until_ms, an error is sent instead. */
-void coord_answer_hold (coord_t *self, uint64_t route, uint64_t until_ms, json_t *answer);
+/* Takes ownership of an answer, and sends it when everything proposed so far is applied. */
+void coord_answer_hold (coord_t *self, uint64_t route, json_t *answer);
+
+/* Answers a transfer of leadership to `successor` (0: to any other replica) when its result is known. */
+void coord_answer_hold_transfer (coord_t *self, uint64_t route, uint32_t successor);
 
 /* Returns false if too many answers are held already. */
 bool coord_answer_may_hold (const coord_t *self);

@@ -93,15 +93,13 @@ static const char *s_why_not (const event_t *event, int rc)
         return "there is no such member, or it is the leader (run \"leader transfer\" first), or it is the "
                "last member";
     if (rc == TXC_EINVAL)
-        return transfer ? "there is no other member with this number" : "there is no such member";
+        return "there is no such member";
     return txc_strerror (rc);
 }
 
 static const char *s_done (const event_t *event)
 {
     switch (event->type) {
-    case EVENT_TRANSFER:
-        return "another replica leads now";
     case EVENT_MEMBER_ADD:
         return "the replica is a member now";
     case EVENT_MEMBER_REMOVE:
@@ -152,14 +150,17 @@ void coord_group_change (coord_t *self, uint64_t route, const json_t *request, u
         coord_answer (self, route, wrong ? coord_answer_error (TXC_EINVAL, wrong) : coord_answer_busy());
         return;
     }
-    int rc = coord_step (self, &event);
+    /* A transfer to the leader itself needs no work: txctl repeats a transfer whose end it has not seen. */
+    bool transfer = type == EVENT_TRANSFER;
+    int rc = transfer && event.replica == self->group.id ? TXC_OK : coord_step (self, &event);
     if (rc) {
         coord_answer (self, route, coord_answer_error (rc, s_why_not (&event, rc)));
         return;
     }
     report_line (REPORT_NOTICE, NULL, "operator's request: %s, replica %u",
                  json_string_value (json_object_get (request, "command")), event.replica);
-    bool transfer = type == EVENT_TRANSFER;
-    coord_answer_hold (self, route, transfer ? clock_ms() + 3 * (uint64_t) self->group.election_ms : 0,
-                       json_pack ("{s:b, s:s}", "ok", 1, "text", s_done (&event)));
+    if (transfer)
+        coord_answer_hold_transfer (self, route, event.replica);
+    else
+        coord_answer_hold (self, route, json_pack ("{s:b, s:s}", "ok", 1, "text", s_done (&event)));
 }

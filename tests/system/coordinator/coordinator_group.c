@@ -448,6 +448,50 @@ static void test_changes_that_make_no_sense (void **state)
     }
 }
 
+/* --- handing over --------------------------------------------------------------------------- */
+
+/* Asks replica i once to hand over to replica `to`, and returns the code of the answer. */
+static json_int_t s_transfer (int i, int to)
+{
+    char request[64];
+    snprintf (request, sizeof request, "{\"command\":\"leader-transfer\",\"replica\":%d}", to + 1);
+    const json_t *answer = peer_admin (&peers[i], request);
+    json_int_t code = s_number (answer, "code");
+    assert_int_equal (json_is_true (json_object_get (answer, "ok")), code == TXC_OK);
+    return code;
+}
+
+static void test_a_transfer_without_a_majority_is_no_success (void **state)
+{
+    (void) state;
+    s_start_three();
+    int leader = s_leader();
+    s_kill ((leader + 1) % 3);
+    s_kill ((leader + 2) % 3);
+    assert_int_equal (s_transfer (leader, (leader + 1) % 3), NOT_LEADER);
+}
+
+/* The leader has heard the dead replica a moment ago, so it steps down, and one of the living is elected. */
+static void test_a_transfer_to_a_dead_replica_is_no_success (void **state)
+{
+    (void) state;
+    s_start_three();
+    int leader = s_leader(), dead = (leader + 1) % 3;
+    s_await_caught_up (dead);
+    s_kill (dead);
+    json_int_t code = s_transfer (leader, dead);
+    assert_true (code == NOT_LEADER || code == NOT_READY);
+}
+
+/* txctl repeats a transfer whose end it has not seen, and may then reach the requested replica. */
+static void test_a_transfer_to_the_leader_is_a_success (void **state)
+{
+    (void) state;
+    s_configure (0, true, "");
+    world_serve (&w[0]);
+    assert_int_equal (s_transfer (s_leader(), 0), TXC_OK);
+}
+
 /* --- members -----------------------------------------------------------------------------------------------
  */
 
@@ -516,8 +560,10 @@ static void test_a_replica_moves (void **state)
     s_session (8); /* chosen with the one that has moved */
 }
 
-int main (void)
+int main (int argc, char **argv)
 {
+    if (argc > 1)
+        cmocka_set_test_filter (argv[1]);
 #define CASE(name) cmocka_unit_test_setup_teardown (name, s_set_up, s_tear_down)
     const struct CMUnitTest tests[] = {
         CASE (test_a_leader_is_replaced),
@@ -534,6 +580,9 @@ int main (void)
         CASE (test_the_last_one_stops_too),
         CASE (test_others_tell_who_leads),
         CASE (test_changes_that_make_no_sense),
+        CASE (test_a_transfer_without_a_majority_is_no_success),
+        CASE (test_a_transfer_to_a_dead_replica_is_no_success),
+        CASE (test_a_transfer_to_the_leader_is_a_success),
         CASE (test_a_group_of_one_grows_to_three),
         CASE (test_a_group_of_one_moves),
         CASE (test_a_replica_moves),
