@@ -20,6 +20,8 @@
 /* The limits of the server's types.  The server would silently change a value beyond them. */
 enum { S_DIGITS_MAX = 65, S_SCALE_MAX = 38, S_HOURS_MAX = 838 };
 
+enum { S_SHOWN_MAX = 60 /* characters of a wrong value in an error */ };
+
 enum {
     S_WRONG = 1 /* like an error number of the server: the connection is as good as before */
 };
@@ -208,7 +210,7 @@ static bool s_moment (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t 
 /* --- all of them --------------------------------------------------------------------------- */
 
 static const char *const s_names[] = {
-    [TXC_INTEGER] = "a whole number",
+    [TXC_INTEGER] = "a whole number of at most 65 digits",
     [TXC_DECIMAL] = "a number of at most 65 digits, 38 of them after the decimal point",
     [TXC_DOUBLE] = "a finite number",
     [TXC_BOOLEAN] = "0 or 1, f or t",
@@ -259,7 +261,7 @@ int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQ
     }
     if (good)
         return zoned ? s_localize (conn, offset, &value->time, error) : 0;
-    my_fail (error, TXC_RM_ERROR, TXC_EINVAL, "parameter %d must be %s, not \"%.60s\"", i + 1,
-             s_names[param->type], param->value);
+    my_fail (error, TXC_RM_ERROR, TXC_EINVAL, "parameter %d must be %s, not \"%.*s%s\"", i + 1,
+             s_names[param->type], S_SHOWN_MAX, param->value, param->size > S_SHOWN_MAX ? "..." : "");
     return S_WRONG;
 }

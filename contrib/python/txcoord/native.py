@@ -165,7 +165,10 @@ def make_error(info: ErrorInfo, gtrid: str = "", code: Optional[int] = None) -> 
     """The exception for an error of the library; valid beyond the library's next call.  code: the outcome that it is
     the cause of."""
     what = Code(info.code if code is None else code)
-    return error_class(what, info.code)(what, text(info.text), rm=text(info.rm), sqlstate=text(info.sqlstate), native=info.native,
+    said = text(info.text)
+    if info.code == Code.MIXED and gtrid and info.text == lib.txc_strerror(Code.MIXED):  # the coordinator sends no names
+        said += f"; the coordinator has reported the database in a warning with gtrid={gtrid}"
+    return error_class(what, info.code)(what, said, rm=text(info.rm), sqlstate=text(info.sqlstate), native=info.native,
                              retryable=bool(lib.txc_error_is_retryable(byref(info))), gtrid=gtrid, cause=Code(info.code))
 
 

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple, Union
 from .native import Param, Type
 
 _BYTES = (bytes, bytearray, memoryview)
+_LONGEST = datetime.timedelta(microseconds=2**63 - 1)  # PostgreSQL keeps the hours of an interval as 64 bits of microseconds
 
 
 @dataclasses.dataclass(frozen=True)
@@ -28,6 +29,9 @@ Parameter = Union[None, str, bytes, bytearray, memoryview, bool, int, float, dec
 
 def _duration(value: datetime.timedelta) -> str:
     """Writes the value in hours, which PostgreSQL reads as an interval, and MariaDB as a TIME."""
+    if abs(value) > _LONGEST:
+        raise ValueError(f"a timedelta can have at most {_LONGEST.days} days, not {abs(value).days}, because it is sent in hours: "
+                         "pass a shorter one, or in PostgreSQL a str such as '999999999 days'")
     seconds, fraction = divmod(abs(value) // datetime.timedelta(microseconds=1), 1000000)
     sign = "-" if value < datetime.timedelta(0) else ""
     return f"{sign}{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}.{fraction:06}"

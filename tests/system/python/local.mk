@@ -5,7 +5,8 @@ check_PROGRAMS += tests/system/python/python_layout
 PLAIN_TESTS += tests/system/python/test_python.py tests/system/python/test_python_async.py \
 	tests/system/python/test_python_failures.py tests/system/python/test_frameworks.py \
 	tests/system/python/test_differential.py tests/system/python/test_python_names.py \
-	tests/system/python/test_python_servers.py tests/system/python/test_python_interrupts.py
+	tests/system/python/test_python_servers.py tests/system/python/test_python_interrupts.py \
+	tests/system/python/test_python_errors.py
 endif
 endif
 EXTRA_DIST += tests/system/python/test_python.py tests/system/python/test_python_async.py \
@@ -13,6 +14,7 @@ EXTRA_DIST += tests/system/python/test_python.py tests/system/python/test_python
 	tests/system/python/test_differential.py tests/system/python/frameworks_current \
 	tests/system/python/test_python_connector.py tests/system/python/test_python_names.py \
 	tests/system/python/test_python_servers.py tests/system/python/test_python_interrupts.py \
-	tests/system/python/interrupted_rounds.py tests/system/python/lone_programs.py
+	tests/system/python/interrupted_rounds.py tests/system/python/lone_programs.py \
+	tests/system/python/test_python_errors.py
 
 tests_system_python_python_layout_SOURCES = tests/system/python/python_layout.c
