@@ -2,7 +2,7 @@
 if HAVE_CURL
 plugin_LTLIBRARIES += plugins/http/txc_rm_http.la
 plugins_http_txc_rm_http_la_SOURCES = plugins/http/http.h plugins/http/request.c plugins/http/switch.c \
-	plugins/shared/exact_json.h
+	plugins/shared/exact_json.h plugins/shared/numbers.c plugins/shared/numbers.h
 plugins_http_txc_rm_http_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 plugins_http_txc_rm_http_la_CFLAGS = $(AM_CFLAGS) $(CURL_CFLAGS) $(JANSSON_CFLAGS)
 plugins_http_txc_rm_http_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(CURL_LIBS) $(JANSSON_LIBS)

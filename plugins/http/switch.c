@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "http.h"
 #include "shared/exact_json.h"
+#include "shared/numbers.h"
 
 enum {
     XA_HEURRB = 6,
@@ -28,8 +29,7 @@ enum {
     CLOCK_SKEW_S = 60 /* by which the service's clock may be ahead of the agent's */
 };
 
-static const char *const s_keys[] = {"url",      "timeout_ms", "token_file", "ssl_ca",
-                                     "ssl_cert", "ssl_key",    NULL};
+static const char *const s_keys[] = {"url", "timeout", "token_file", "ssl_ca", "ssl_cert", "ssl_key", NULL};
 
 /* --- the resource manager ------------------------------------------------------------- */
 
@@ -77,15 +77,15 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
                                txc_rm_error_t *error)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    const char *url = config (arg, "url"), *timeout = config (arg, "timeout_ms");
-    char *end;
-    long timeout_ms = strtol (timeout ? timeout : "10000", &end, 10);
+    const char *url = config (arg, "url");
+    uint32_t timeout_ms = 10000;
+    const number_key_t numbers[] = {{"timeout", UNIT_MS, 100, 600000, &timeout_ms}, {0}};
     (void) name;
     if (!s_is_url (url))
         return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                           "url must be http://HOST/PATH or https://HOST/PATH, without a user or a query");
-    if (*end || timeout_ms < 100 || timeout_ms > 600000)
-        return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "timeout_ms must be 100 to 600000");
+    if (!numbers_read (numbers, config, arg, error))
+        return TXC_RM_ERROR;
     if (s_check_tls (url, config, arg, error) != TXC_RM_OK)
         return TXC_RM_ERROR;
     pthread_once (&once, s_init);

@@ -23,6 +23,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
 	plugins/mysql/url.c \
+	plugins/shared/numbers.c plugins/shared/numbers.h \
 	plugins/shared/my_sql.c plugins/shared/my_sql.h \
 	plugins/shared/my_tls.c plugins/shared/my_tls.h
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins

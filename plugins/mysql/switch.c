@@ -3,7 +3,6 @@
  */
 #include "config.h"
 
-#include <errno.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "shared/numbers.h"
 
 #include "my.h"
 
@@ -30,10 +30,10 @@ static const char *const s_keys[] = {"socket",
                                      "ssl_cert",
                                      "ssl_key",
                                      "ssl_verify",
-                                     "connect_timeout_ms",
-                                     "read_timeout_ms",
-                                     "fence_timeout_ms",
-                                     "takeover_ms",
+                                     "connect_timeout",
+                                     "read_timeout",
+                                     "fence_timeout",
+                                     "takeover",
                                      "statement_cache",
                                      "kill_procedure",
                                      NULL};
@@ -46,35 +46,18 @@ static char *s_text (txc_rm_config_fn *config, void *arg, const char *key)
     return value && *value ? mem_strdup (value) : NULL;
 }
 
-/* A whole number from low to high; unset: the value stays.  False, with error, if it is anything else. */
-static bool s_number (txc_rm_config_fn *config, void *arg, const char *key, uint32_t low, uint32_t high,
-                      uint32_t *value, txc_rm_error_t *error)
-{
-    const char *text = config (arg, key);
-    if (!text)
-        return true;
-    char *end;
-    errno = 0;
-    unsigned long long number = strtoull (text, &end, 10);
-    if (text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && number >= low && number <= high) {
-        *value = (uint32_t) number;
-        return true;
-    }
-    my_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%s = '%.64s': must be a whole number from %u to %u", key,
-             text, low, high);
-    return false;
-}
-
 static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
     uint32_t markers = 1;
-    bool good = s_number (config, arg, "port", 1, 65535, &rm->port, error) &&
-                s_number (config, arg, "markers", 0, 1, &markers, error) &&
-                s_number (config, arg, "connect_timeout_ms", 100, 600000, &rm->connect_timeout_ms, error) &&
-                s_number (config, arg, "read_timeout_ms", 1000, 86400000, &rm->read_timeout_ms, error) &&
-                s_number (config, arg, "fence_timeout_ms", 100, 600000, &rm->fence_timeout_ms, error) &&
-                s_number (config, arg, "takeover_ms", 3000, 86400000, &rm->takeover_ms, error) &&
-                s_number (config, arg, "statement_cache", 1, 10000, &rm->statement_cache, error);
+    const number_key_t keys[] = {{"port", UNIT_NONE, 1, 65535, &rm->port},
+                                 {"markers", UNIT_NONE, 0, 1, &markers},
+                                 {"connect_timeout", UNIT_MS, 100, 600000, &rm->connect_timeout_ms},
+                                 {"read_timeout", UNIT_MS, 1000, 86400000, &rm->read_timeout_ms},
+                                 {"fence_timeout", UNIT_MS, 100, 600000, &rm->fence_timeout_ms},
+                                 {"takeover", UNIT_MS, 3000, 86400000, &rm->takeover_ms},
+                                 {"statement_cache", UNIT_NONE, 1, 10000, &rm->statement_cache},
+                                 {0}};
+    bool good = numbers_read (keys, config, arg, error);
     rm->markers = markers != 0;
     return good;
 }
@@ -88,7 +71,8 @@ static bool s_read_tls (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_r
         return false;
     }
     uint32_t verify = rm->ssl_ca != NULL;
-    bool good = s_number (config, arg, "ssl_verify", 0, 1, &verify, error);
+    const number_key_t keys[] = {{"ssl_verify", UNIT_NONE, 0, 1, &verify}, {0}};
+    bool good = numbers_read (keys, config, arg, error);
     rm->tls.verify = verify != 0;
     return good;
 }

@@ -16,7 +16,7 @@
 /* The keys from S_FIRST_PARAMETER can follow the question mark. */
 static const char *const s_keys[MY_URL_KEYS] = {
     "user",         "password",      "host",   "port",     "database", "socket",     "password_file",
-    "default_file", "default_group", "ssl_ca", "ssl_cert", "ssl_key",  "ssl_verify", "connect_timeout_ms"};
+    "default_file", "default_group", "ssl_ca", "ssl_cert", "ssl_key",  "ssl_verify", "connect_timeout"};
 enum { S_USER, S_PASSWORD, S_HOST, S_PORT, S_DATABASE, S_FIRST_PARAMETER };
 
 /* Ends a text at this place.  Returns the rest, or NULL if there is no such place. */

@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "shared/numbers.h"
 
 static const char *const s_keys[] = {
     "conninfo",               /* libpq's connection string or URI, without a password */
@@ -19,27 +20,26 @@ static const char *const s_keys[] = {
     "recovery_user",          /* the recovery role [the work role's name + _recovery] */
     "recovery_password_file", /* the file with that role's password */
     "statement_cache",        /* texts kept for each connection [256], 0: none */
-    "fence_timeout_ms",       /* how long to wait until a session that is to end is gone [5000] */
-    "takeover_ms",            /* another agent whose session is silent for so long is dead [8000] */
+    "fence_timeout",          /* how long to wait until a session that is to end is gone [5s] */
+    "takeover",               /* another agent whose session is silent for so long is dead [8s] */
     NULL,
 };
 
-static bool s_number (txc_rm_config_fn *config, void *arg, const char *key, uint32_t usual, uint32_t max,
-                      uint32_t *value, txc_rm_error_t *error)
+static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
-    const char *text = config (arg, key);
-    *value = usual;
-    if (text == NULL)
-        return true;
-    char *end;
-    unsigned long number = strtoul (text, &end, 10);
-    if (text[0] < '0' || text[0] > '9' || *end || number > max) {
-        pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%s = %.40s: must be a number from 0 to %u", key, text,
-                 max);
-        return false;
-    }
-    *value = (uint32_t) number;
-    return true;
+    rm->statement_cache = 256;
+    rm->fence_timeout_ms = 5000;
+    rm->takeover_ms = 8000;
+    const number_key_t keys[] = {{"statement_cache", UNIT_NONE, 0, 100000, &rm->statement_cache},
+                                 {"fence_timeout", UNIT_MS, 1, 600000, &rm->fence_timeout_ms},
+                                 /* A running agent contacts the database every second. */
+                                 {"takeover", UNIT_MS, PG_TAKEOVER_MIN_MS, 86400000, &rm->takeover_ms},
+                                 /* The agent's own keys are compared with max_prepared_transactions.  The
+                                    second overrides the first. */
+                                 {"connections", UNIT_NONE, 0, UINT32_MAX, &rm->max_branches},
+                                 {"max_branches", UNIT_NONE, 0, UINT32_MAX, &rm->max_branches},
+                                 {0}};
+    return numbers_read (keys, config, arg, error);
 }
 
 static bool s_check_conninfo (const char *conninfo, txc_rm_error_t *error)
@@ -160,13 +160,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     txc_rm_t rm = {.magic = PG_RM_MAGIC, .first_host = PG_ANY_HOST};
     if (!PQisthreadsafe())
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "this libpq is not thread-safe");
-    if (!s_check_conninfo (config (arg, "conninfo"), error) ||
-        !s_number (config, arg, "statement_cache", 256, 100000, &rm.statement_cache, error) ||
-        !s_number (config, arg, "fence_timeout_ms", 5000, 600000, &rm.fence_timeout_ms, error) ||
-        !s_number (config, arg, "takeover_ms", 8000, 86400000, &rm.takeover_ms, error) ||
-        /* the agent's own keys: compared with max_prepared_transactions */
-        !s_number (config, arg, "connections", 0, UINT32_MAX, &rm.max_branches, error) ||
-        !s_number (config, arg, "max_branches", rm.max_branches, UINT32_MAX, &rm.max_branches, error))
+    if (!s_check_conninfo (config (arg, "conninfo"), error) || !s_numbers (&rm, config, arg, error))
         return TXC_RM_ERROR;
     rm.last_resource = s_is (config, arg, "last_resource", "1");
     rm.markers = !s_is (config, arg, "markers", "0");
@@ -174,13 +168,6 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
             "last_resource = 1 needs markers = 1: only its marker shows that a branch has committed");
-    if (rm.fence_timeout_ms == 0)
-        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "fence_timeout_ms must be at least 1");
-    if (rm.takeover_ms < PG_TAKEOVER_MIN_MS)
-        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "takeover_ms = %u: must be at least %d, because a running agent contacts the "
-                        "database every second",
-                        rm.takeover_ms, PG_TAKEOVER_MIN_MS);
     copy_text (rm.name, sizeof rm.name, name);
     rm.conninfo = mem_strdup (config (arg, "conninfo"));
     s_draw_application (&rm);

@@ -12,6 +12,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/bounds.h src/base/list.h \
 	src/base/mem.c src/base/mem.h \
 	src/base/parts.c src/base/parts.h \
+	src/base/unit.c src/base/unit.h \
 	src/base/txc_types.h src/base/version.h
 pkginclude_HEADERS += src/base/txc_codes.h src/base/txc_types.h
 # The public names of them in the source tree: links.

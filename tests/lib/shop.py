@@ -181,7 +181,7 @@ def add_shop(cluster, proxy=False):
         plugin = http
         url = "http://127.0.0.1:{between.server_port if proxy else payment.port}"
         token_file = "{token}"
-        timeout_ms = 5000
+        timeout = 5s
 """
     return payment, between
 

@@ -24,8 +24,13 @@ static void bad_configuration_is_refused (void **state)
 {
     (void) state;
     static const char *const bad[][5] = {
-        {"port", "0"},           {"port", "33o6"},         {"port", "-1"},
-        {"statement_cache", ""}, {"read_timeout_ms", "1"}, {"host", "h", "socket", "/s"},
+        {"port", "0"},
+        {"port", "33o6"},
+        {"port", "-1"},
+        {"statement_cache", ""},
+        {"read_timeout", "1ms"},
+        {"connect_timeout", "5000"},
+        {"host", "h", "socket", "/s"},
     };
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         txc_rm_t *rm = NULL;
@@ -321,7 +326,7 @@ static void silent_agent_does_not_keep_its_lock (void **state)
     (void) state;
     s_warnings_t warnings;
     txc_rm_error_t error;
-    txc_rm_t *silent = fx_open ("bank", "takeover_ms", "3000");
+    txc_rm_t *silent = fx_open ("bank", "takeover", "3s");
     txc_rm_conn_t *conn = fx_recovery (silent), *other = fx_recovery (fx_bank);
     assert_status (s_check (conn, &warnings, &error), TXC_RM_OK);
     assert_status (fx_rm->connection->ping (other, S_LOCK, &error), TXC_RM_OK);

@@ -306,7 +306,7 @@ static void s_lose_prepare (s_late_t *late)
 {
     /* MySQL gets XA PREPARE only after the marker, which would wait for the lock instead. */
     late->rm = fx_open_with (
-        "bank", (const char *[]){"read_timeout_ms", "3000", "markers", fx_is_mysql ? "0" : "1", NULL});
+        "bank", (const char *[]){"read_timeout", "3s", "markers", fx_is_mysql ? "0" : "1", NULL});
     fx_begin (&late->branch, fx_connect (late->rm));
     late->cable = dup (s_newest_socket());
     assert_true (late->cable >= 0);

@@ -337,7 +337,7 @@ static void server_that_does_not_greet_is_lost_in_time (void **state)
     void *result = rm;
     assert_int_equal (pthread_create (&thread, NULL, s_dial, rm), 0);
     clock_gettime (CLOCK_REALTIME, &until);
-    until.tv_sec += 20; /* connect_timeout_ms is 5,000 */
+    until.tv_sec += 20; /* connect_timeout is 5s */
     int late = pthread_timedjoin_np (thread, &result, &until);
     close (silent); /* Closing the socket ends a connect that still hangs, so the thread can be joined. */
     if (late)

@@ -27,9 +27,10 @@ static void test_a_wrong_configuration_is_refused_with_its_key (void **state)
         {{{"statement_cache", "many"}}, "statement_cache"},
         {{{"statement_cache", "-1"}}, "statement_cache"},
         {{{"statement_cache", "100001"}}, "statement_cache"},
-        {{{"fence_timeout_ms", "0"}}, "fence_timeout_ms"},
-        {{{"fence_timeout_ms", "5s"}}, "fence_timeout_ms"},
-        {{{"fence_timeout_ms", ""}}, "fence_timeout_ms"},
+        {{{"fence_timeout", "0"}}, "fence_timeout"},
+        {{{"fence_timeout", "5000"}}, "with its unit (ms, s, m or h) from 1ms to 10m"},
+        {{{"takeover", "2s"}}, "from 3s to 24h"},
+        {{{"fence_timeout", ""}}, "fence_timeout"},
         {{{"last_resource", "1"}, {"markers", "0"}}, "markers = 1"},
         {{{"conninfo", "service=bank"}}, "recovery_user"},
     };
@@ -262,8 +263,7 @@ static void test_only_a_silent_agent_loses_its_lock_and_all_its_sessions (void *
     branch_t b;
     begin (&b);
     assert_status (run (&b, DEBIT), TXC_RM_OK);
-    assert_status (open_rm ((config_t[]){{"takeover_ms", "3000"}, {NULL, NULL}}, &standby, &error),
-                   TXC_RM_OK);
+    assert_status (open_rm ((config_t[]){{"takeover", "3s"}, {NULL, NULL}}, &standby, &error), TXC_RM_OK);
     assert_status (plugin->connection->connect (standby, TXC_RM_RECOVERY, &second, &error), TXC_RM_OK);
     for (int i = 0; i < 5; i++) {
         assert_status (plugin->connection->ping (first, 1, &error), TXC_RM_OK);

@@ -16,7 +16,7 @@ from txcoord import Code
 
 BALANCE = 1000
 LOOK = 10  # seconds after which an agent looks whether a step is still worked on
-TAKEOVER = 6  # seconds: takeover_ms of this test
+TAKEOVER = 6  # seconds: the plugins' setting takeover in this test
 MOMENT = 2  # seconds for which a living agent is stopped
 TAKEN = "this agent has taken the lock in the database"  # in the log of a former standby
 
@@ -348,7 +348,7 @@ def prepare(cluster):
     cluster.proxies = {kind: Proxy(*both) for kind, both in sockets.items()}
     for kind, plain, proxied in (("pg", f"host={cluster.postgres.folder} ", f"host={cluster.path('proxy')} "),
                                  ("my", cluster.mariadb.socket, sockets["my"][0])):
-        direct = cluster.agent_config(kind).split("\nrm\n")[1] + f"        takeover_ms = {TAKEOVER * 1000}\n"
+        direct = cluster.agent_config(kind).split("\nrm\n")[1] + f"        takeover = {TAKEOVER}s\n"
         cluster.sections[f"{kind}_new"] = direct  # of the agent that replaces the other
         cluster.sections[kind] = direct.replace(plain, proxied)
     cluster.start_daemons()
