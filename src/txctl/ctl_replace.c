@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "net/keyring.h"
@@ -207,6 +208,14 @@ static bool s_has (replacement_t *self, const char *below, const char *name)
     return below[0] != '.' && access (files_path (&self->files, below, name), F_OK) == 0;
 }
 
+/* False for the directory of a machine, which has only a link to the keyring. */
+static bool s_has_own_keyring (replacement_t *self, const char *below)
+{
+    struct stat status;
+    return below[0] != '.' && lstat (files_path (&self->files, below, "keyring"), &status) == 0 &&
+           S_ISREG (status.st_mode);
+}
+
 /* Replaces every copy of the keyring, and writes the commands that give it to the running daemons. */
 static void s_write_keyrings (replacement_t *self, const char *keyring, FILE *commands)
 {
@@ -217,7 +226,7 @@ static void s_write_keyrings (replacement_t *self, const char *keyring, FILE *co
         files_fail (&self->files, strerror (errno));
     for (int i = 0; i < n; i++) {
         const char *name = entries[i]->d_name;
-        if (s_has (self, name, "keyring"))
+        if (s_has_own_keyring (self, name))
             files_replace (&self->files, name, "keyring", keyring);
         bool has_replica = s_has (self, name, "txcoord.cfg"), has_agent = s_has (self, name, "txagent.cfg");
         if ((has_replica || has_agent) && strcmp (name, self->host) != 0)

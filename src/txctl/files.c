@@ -60,6 +60,13 @@ void files_create (files_t *self, const char *below, const char *name, mode_t mo
         close (fd);
 }
 
+void files_link (files_t *self, const char *below, const char *name, const char *target)
+{
+    files_path (self, below, name);
+    if (!self->failed && symlink (target, self->path) != 0)
+        files_fail (self, strerror (errno));
+}
+
 void files_replace (files_t *self, const char *below, const char *name, const char *text)
 {
     char draft[PATH_MAX];

@@ -43,6 +43,9 @@ void files_make_directory (files_t *self, const char *below, const char *name);
 /* Writes a new file.  It is a failure if the file exists. */
 void files_create (files_t *self, const char *below, const char *name, mode_t mode, const char *text);
 
+/* Makes a new symbolic link. */
+void files_link (files_t *self, const char *below, const char *name, const char *target);
+
 /* Replaces a file that has no secrets.  A reader sees the old text or the new one. */
 void files_replace (files_t *self, const char *below, const char *name, const char *text);
 

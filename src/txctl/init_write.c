@@ -164,8 +164,8 @@ static void s_agent (init_t *self, unsigned machine)
     s_finish (self, host, "txagent.cfg", &text);
 }
 
-/* Writes the two files that every directory has.  key is NULL on a machine, whose keys belong to daemons. */
-static void s_client (init_t *self, const char *below, const char *key, const char *keyring)
+/* Writes client.cfg.  key is NULL on a machine, whose keys belong to daemons. */
+static void s_client (init_t *self, const char *below, const char *key)
 {
     text_t text;
     FILE *out = text_open (&text);
@@ -178,7 +178,6 @@ static void s_client (init_t *self, const char *below, const char *key, const ch
     if (key)
         fprintf (out, "key = ${CONFIG_DIR}/%s\n", key);
     s_finish (self, below, "client.cfg", &text);
-    files_create (&self->files, below, "keyring", 0644, keyring);
 }
 
 void init_write (init_t *self)
@@ -191,10 +190,14 @@ void init_write (init_t *self)
     text_t keyring;
     s_keys (self, text_open (&keyring));
     files_create (&self->files, ".", "keyring", 0644, text_close (&keyring));
-    s_client (self, INIT_APPLICATION, "application.key", keyring.bytes);
-    s_client (self, FILES_OPERATOR, "operator.key", keyring.bytes);
+    files_create (&self->files, INIT_APPLICATION, "keyring", 0644, keyring.bytes);
+    files_create (&self->files, FILES_OPERATOR, "keyring", 0644, keyring.bytes);
+    s_client (self, INIT_APPLICATION, "application.key");
+    s_client (self, FILES_OPERATOR, "operator.key");
     for (unsigned i = 0; i < self->n_machines; i++) {
-        s_client (self, self->machines[i], NULL, keyring.bytes);
+        /* A copy would become old, and the next installation would bring revoked keys back. */
+        files_link (&self->files, self->machines[i], "keyring", "../keyring");
+        s_client (self, self->machines[i], NULL);
         if (i < self->n_replicas)
             s_replica (self, i);
         if (machine_set_has (self->agents, i))

@@ -25,6 +25,7 @@ case "$*" in
 *) fail "usage: install [--init]" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "run this script as root"
+[ -e keyring ] || fail "keyring is a link that leads nowhere: copy the directory with scp -r, or cp -rL"
 for state in log journal; do
     [ ! -e $state ] || fail "a daemon has run in this directory: stop it, and move $PWD/$state to its place in /var/lib"
 done

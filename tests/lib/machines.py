@@ -31,7 +31,7 @@ export TXCOORD_CONFIG=/etc/txcoord/client.cfg
 exec nsenter --net=$ns/net --mount=$ns/mnt --uts=$ns/uts --pid=$ns/pid_for_children sh -c "cd /var/lib/root; $*"
 """
 SCP = """#!/bin/sh
-[ "$1" != -r ] || { option=$1; shift; }
+[ "$1" != -r ] || { option=-rL; shift; }  # scp follows links
 target=${2#*:}
 exec ssh "${2%%:*}" cp $option "$PWD/$1" "${target:-.}"
 """

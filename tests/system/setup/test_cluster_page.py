@@ -179,6 +179,13 @@ def test_nothing_is_overwritten(site):
     site.refused("ssh root@10.77.0.1 10.77.0.1/install --init")
 
 
+def test_a_machine_does_not_get_a_revoked_key_back(site):
+    """The script install takes the keyring that scp has brought."""
+    site.must("cp -a cluster changed; sed -i '/ monitor console$/d' changed/keyring")
+    site.must("scp -r changed/10.77.0.2 root@10.77.0.2:changed")
+    assert site.must("ssh root@10.77.0.2 cat changed/keyring") == site.must("cat changed/keyring")
+
+
 def test_a_running_replica_is_not_replaced(site):
     before = site.files("cluster")
     assert "runs: check the host" in site.refused("txctl replace cluster 10.77.0.3 --yes")
@@ -203,6 +210,7 @@ def test_a_lost_machine_is_replaced(site):
     assert re.findall(r"^    (.*)$", said[0], re.MULTILINE) == listed[1:], "replace prints the rest of the procedure"
     site.await_health()
     assert site.members() == [1, 2, 4]
+    assert os.path.islink(f"{site.home}/cluster/10.77.0.1/keyring")
     for host in glob.glob("10.*", root_dir=f"{site.home}/cluster"):
         for daemon in ("txcoord", "txagent"):
             site.must(f"ssh root@{host} runuser -u {daemon} -- {daemon} --config /etc/txcoord/{daemon}.cfg --check-config")
@@ -238,7 +246,7 @@ def test_a_directory_runs_by_hand_wherever_it_is(site):
     assert "run the same command again" in site.refused(init + "misspelt")
     assert "the account exists" in site.refused(init.replace("single", "other") + "two")
     site.must(init + "two")
-    site.must("mv single/localhost 'a copy'; chown -R nobody 'a copy'; mv single/application 'an application'")
+    site.must("cp -rL single/localhost 'a copy'; chown -R nobody 'a copy'; mv single/application 'an application'")
     start = "\n".join(commands("Without systemd")).replace("/srv/txcoord", "\"$PWD/a copy\"")
     pathlib.Path(site.home, "by_hand").write_text(start + r"""
 export TXCOORD_CONFIG='an application/client.cfg'
