@@ -179,6 +179,8 @@ static sql_status_t s_execute_alone (sql_shell_t *self, const char *rm, const ch
         return SQL_FAILED;
     }
     sql_status_t status = s_execute (self, rm, sql, true);
+    if (status == SQL_OK && sql_interrupt_is_pending()) /* the interrupt came while the rows were printed */
+        status = s_tell_canceled (self, true);
     if (status == SQL_OK) {
         bool quiet = self->quiet;
         self->quiet = true; /* that it was committed goes without saying */

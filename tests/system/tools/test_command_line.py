@@ -269,6 +269,20 @@ def test_ctrl_c_cancels_the_statement_and_keeps_the_shell(cluster, rm, sleep):
     assert int(ask(balance)) == before + 1, "only the last update is committed"
 
 
+def test_ctrl_c_while_the_rows_are_printed_prevents_the_commit(cluster):
+    """The terminal cannot hold the whole result, so txsql is still printing when the signal arrives."""
+    balance = "SELECT bal FROM acct WHERE id = 1"
+    before, shell = cluster.postgres.psql("-c", balance), sql_shell(cluster)
+    shell.sendline("@bank_pg UPDATE acct SET bal = bal + 1 WHERE id = 1 RETURNING repeat('xy ', 100000) AS text;")
+    shell.expect_exact("xy xy")
+    shell.kill(signal.SIGINT)
+    assert shell.expect_exact(["canceled: the statement's transaction is rolled back", "not canceled"]) == 0
+    shell.expect_exact("txsql> ")
+    shell.sendline("\\quit")
+    assert finish(shell)[0] == 0
+    assert cluster.postgres.psql("-c", balance) == before
+
+
 @pytest.mark.parametrize("rm, pattern", [("bank_pg", r"SELECT pg_terminate_backend\(\d+\);"), ("bank_my", r"KILL \d+;")])
 def test_waits_gives_the_statement_that_ends_the_wait(cluster, rm, pattern):
     driver = pytest.importorskip("psycopg2" if rm == "bank_pg" else "pymysql")
