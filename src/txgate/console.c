@@ -48,6 +48,8 @@ const console_file_t *console_file (const char *path)
 
 static char *s_text (json_t *answer, size_t *size)
 {
+    if (!answer) /* json_pack has refused the text of an error */
+        answer = json_pack ("{s:s}", "error", "the request has failed, and its error is not valid UTF-8");
     char *text = json_dumps (answer, JSON_COMPACT);
     json_decref (answer);
     *size = strlen (text);
