@@ -22,6 +22,7 @@ enum {
     PORT_TRIES = 5,
     ASK_MS = 5000,
     PROGRESS_MS = 2000, /* after this time, the user is told what the start waits for */
+    LOCKED_MS = 5000,   /* a database has noticed the end of the last start's agent within this time */
     ERROR_MS = 30000    /* an error that lasts so long ends the start */
 };
 
@@ -146,6 +147,20 @@ static void s_refuse_peer_authentication (const database_t *database, const char
             database->name, database->accounts[TXC_RM_WORK], database->accounts[TXC_RM_RECOVERY]);
 }
 
+/* The agent must not stay as a standby: it would take the database when the other cluster's agent restarts.
+ */
+static _Noreturn void s_refuse_standby (const instance_t *self, const database_t *database)
+{
+    dev_fail (DEV_FAILED,
+              "another agent serves %s under the name %s.\n"
+              "If it belongs to another txcoord dev, stop that one. To run beside it, choose another name "
+              "(NAME=URL), and first:\n"
+              "  rm %s\n"
+              "If the last start has lost its network, try again in ten seconds.",
+              database_describe (database), database->name,
+              text_for_shell (text_of ("%s/databases/%s.json", self->shown, database->name)));
+}
+
 /* A database of an earlier start may be gone for good, so its errors do not stop the start. */
 static void s_await (const instance_t *self, const database_t *database)
 {
@@ -156,7 +171,10 @@ static void s_await (const instance_t *self, const database_t *database)
         uint64_t now_ms = clock_ms();
         fine_ms = *why ? fine_ms : now_ms;
         s_refuse_peer_authentication (database, why);
-        if (!database->url && now_ms - fine_ms > PROGRESS_MS)
+        bool is_locked_out = strstr (why, "another agent serves") != NULL;
+        if (is_locked_out && now_ms - fine_ms > LOCKED_MS)
+            s_refuse_standby (self, database);
+        if (!database->url && !is_locked_out && now_ms - fine_ms > PROGRESS_MS)
             return;
         if (now_ms - fine_ms > ERROR_MS)
             dev_fail (DEV_FAILED, "the agent cannot serve %s: %s", database->name, why);

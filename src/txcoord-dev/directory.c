@@ -109,10 +109,16 @@ static void s_claim (instance_t *self)
         dev_fail (DEV_FAILED,
                   "another txcoord dev already runs in %s: stop it, or choose another --directory", absolute);
     }
-    if (access (directory_path (self, s_daemons_lock), F_OK) != 0 && !s_is_empty (absolute))
+    if (s_is_empty (absolute)) {
+        if (fchmod (self->directory_fd, 0700) != 0)
+            s_fail ("change the mode of", absolute);
+    } else if (access (directory_path (self, s_daemons_lock), F_OK) != 0)
         dev_fail (DEV_FAILED, "%s has other files: give --directory a new or empty directory", absolute);
-    if (fchmod (self->directory_fd, 0700) != 0)
-        s_fail ("change the mode of", absolute);
+    else if (status.st_mode & 077) /* its files and links can be a stranger's, for example from a checkout */
+        dev_fail (DEV_FAILED,
+                  "%s is open to other users, so txcoord dev did not leave it like this.\n"
+                  "Choose another --directory. If you trust its files: chmod 700 %s",
+                  absolute, text_for_shell (absolute));
 }
 
 /* The daemons inherit this lock.  After a kill -9 of their parent, they can take a moment longer to end. */

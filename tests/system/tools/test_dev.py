@@ -293,6 +293,28 @@ def test_a_directory_with_other_files_is_left_alone(servers, start, tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["notes"]
 
 
+def test_a_directory_that_others_can_have_filled_is_refused(servers, start, tmp_path):
+    """Such a directory can come with a checkout of somebody else's repository."""
+    planted, victim = tmp_path / ".txcoord", tmp_path / "victim"
+    victim.write_text("precious")
+    planted.mkdir()
+    planted.chmod(0o755)
+    (planted / "txcoord-dev.lock").touch()
+    (planted / ".gitignore.new").symlink_to(victim)
+    said = refusal(start(servers.pg_url))
+    assert victim.read_text() == "precious"
+    assert "chmod 700" in said
+
+
+def test_it_does_not_wait_to_take_a_database_from_another_cluster(servers, start):
+    assert start("--yes", servers.pg_url).ready().stop() == 0
+    other = start("--yes", "--directory", "other", servers.pg_url).ready()
+    dev = start()
+    poll(lambda: dev.child.poll() is not None or "Press Ctrl-C" in dev.said(), 120, "the start ends")
+    assert dev.child.poll() == 1 and "NAME=URL" in dev.said()
+    assert paste_example(other) == ["shop"]
+
+
 def test_it_says_what_a_new_postgresql_needs(servers, start):
     """The server has the defaults of Debian: no prepared transactions, and no passwords on its Unix socket."""
     server = Postgres(servers.cluster.path("new"), template="postgres")
