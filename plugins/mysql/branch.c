@@ -256,7 +256,9 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
     if (good)
         return TXC_RM_OK;
     conn->failed = true;
-    conn->n_texts = 0; /* a failed statement does not prove that the branch's texts are harmless */
+    /* A failed statement may have stopped before it changed the session.  So a clean session must not mark
+     * this branch's SQL texts as harmless. */
+    conn->n_texts = 0;
     return TXC_RM_ERROR;
 }
 

@@ -465,7 +465,7 @@ static void s_tell_restart (s_setup_t *self)
     PQclear (result);
 }
 
-/* txcoord dev starts its agent at once, so it cannot leave a restart for later. */
+/* The command txcoord dev starts its agent at once, so it cannot leave a restart for later. */
 static void s_require_prepared_transactions (s_setup_t *self)
 {
     if (!s_ask (self, "SELECT current_setting('max_prepared_transactions') = '0'", NULL))

@@ -58,7 +58,7 @@ int cluster_add_branches (const cluster_t *self, cluster_which_t which, const ch
 int cluster_add_open (const cluster_t *self, json_t *answer, errinfo_t *error);
 
 /* Adds to each element of the list, which has a "gtrid" or an empty one, the "client": its application's
- * process. */
+ * process.  It is "" until the leader has received a keepalive of the session, which carries the name. */
 int cluster_add_clients (const cluster_t *self, json_t *list, errinfo_t *error);
 
 /* Adds "waits" (the waits for locks), "unable" (resource managers that cannot list waits), and "silent". */

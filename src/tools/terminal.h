@@ -27,7 +27,8 @@ void tool_progress_start (const char *text);
 const char *tool_progress_stop (void);
 
 /* Replaces stdout and stderr with streams that erase the line before they write, so that the program can
- * print without stopping the line.  These streams have no fileno.  Call it before any output. */
+ * print without stopping the line.  txctl needs this because its commands wait and print by turns.  These
+ * streams have no fileno, and only glibc lets a program assign to stdout.  Call it before any output. */
 void tool_progress_yield_to_output (void);
 
 #endif

@@ -214,7 +214,7 @@ void coord_activity_round (coord_t *self, const replica_status_t *status);
 
 /* --- coord_stop.c */
 
-/* Begins an orderly stop, after SIGTERM. */
+/* Begins an orderly stop, after SIGTERM or SIGINT. */
 void coord_stop_begin (coord_t *self);
 
 /* True once the daemon may exit. */

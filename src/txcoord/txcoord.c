@@ -207,7 +207,7 @@ static int s_run (coord_t *self, bool init, const char *force)
     return rc;
 }
 
-/* `txcoord dev` is a program of its own, because it loads the drivers of databases. */
+/* Runs txcoord-dev in place of this process.  That program is separate, because it loads database drivers. */
 static int s_run_dev (char **argv)
 {
     char *program = program_find ("txcoord-dev");

@@ -71,7 +71,7 @@ void ctl_print_json (const json_t *answer);
 /* Sends a command that changes something, and prints the daemon's description of the result. */
 ctl_status_t ctl_do (const ctl_options_t *options, json_t *request);
 
-/* A column of a table: its heading, and the member that it shows; of those that end with "_ms" as a time. */
+/* A column of a table shows the JSON member `key`.  A key that ends with "_ms" is shown as a duration. */
 typedef struct ctl_column {
     const char *heading, *key;
 } ctl_column_t;

@@ -181,7 +181,7 @@ ctl_status_t ctl_list (const ctl_options_t *options, int n, char **words)
     return status;
 }
 
-/* Those that have only begun to end are no news. */
+/* Removes the transactions that are younger than older_ms, because they are not in doubt yet. */
 static void s_leave_out_young (json_t *answer, uint32_t older_ms)
 {
     json_t *transactions = json_object_get (answer, "transactions");

@@ -86,7 +86,7 @@ struct sim_branch {
     bool by_owner;    /* the application has committed the branch by its own SQL */
     bool journaled;   /* the agent's journal says that an operator has committed the branch */
     bool unnamed;     /* its application has reset the session's name, by which PostgreSQL shows the branch */
-    bool unserved;    /* prepared on a server that the leader has not accepted since */
+    bool unserved;    /* prepared only on a server other than the accepted one */
     bool reappeared;  /* the branch has ended, but is prepared in a copy of the database */
     bool vanished;    /* a copy of the database lacks the prepare, or the one-phase commit */
     bool was_listed;  /* a Commit record has listed it, even if the log has lost this record since */

@@ -527,7 +527,7 @@ function show_transaction(gtrid) {
   return [
     make("h1", { class: "id" }, gtrid),
     make("p", {}, known ? [badge(known.outcome === "pending" ? known.state : known.outcome), " ", known.client && `of ${known.client}`, " ", `(${known.mode})`]
-      : open ? [badge("open"), ` of ${open.client || "an application that is gone"}: its commit was not requested yet`]
+      : open ? [badge("open"), ` of ${open.client || "an application whose name is not known"}: its commit was not requested yet`]
         : branches.length ? [badge("in doubt", "warn"), " only its agents know it"]
           : rollback ? badge("rolled back") : shown?.gtrid === gtrid && shown.is_waiting ? "Asking the coordinator…" : "Neither the coordinator nor an agent knows it: it was never asked to commit, or its outcome is no longer kept."),
     label && soft(label),

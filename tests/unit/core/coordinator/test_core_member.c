@@ -402,7 +402,7 @@ static void s_behind_the_horizon_the_group_abstains (void **state)
     s_ask_group (world, &late);
     assert_int_equal (world_count (world, "+ELECTED") + world_count (world, "MEMBER_STATE"), 0);
     assert_int_equal (world_count (world, "DECIDED"), 0);
-    /* The group still answers for a transaction for which it has granted a number. */
+    /* The group still answers for a transaction for which it has logged an ELECTED record. */
     s_ask_group (world, &open);
     assert_true (world_count (world, "MEMBER_STATE") >= 1);
     /* A transaction with one branch cannot commit without the group, so the group may still roll it back. */
