@@ -199,9 +199,10 @@ static bool s_moment (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t 
         bool clock = param->type == TXC_DATETIME;
         time->time_type = clock ? MYSQL_TIMESTAMP_DATETIME : MYSQL_TIMESTAMP_DATE;
         good = s_date (&at, time);
-        if (good && clock && *at) /* a date alone is its midnight */
-            good = (*at == ' ' || *at == 'T') && (++at, s_clock (&at, 2, time)) && time->hour < 24 &&
-                   s_zone (&at, zoned, offset);
+        if (good && clock && (*at == ' ' || *at == 'T')) { /* a date alone is its midnight */
+            at++;
+            good = s_clock (&at, 2, time) && time->hour < 24 && s_zone (&at, zoned, offset);
+        }
         s_bind (bind, clock ? MYSQL_TYPE_DATETIME : MYSQL_TYPE_DATE, time, sizeof *time);
     }
     return good && at == param->value + param->size;

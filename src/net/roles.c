@@ -159,6 +159,17 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
     }
 }
 
+static bool s_allows_item (const principal_t *sender, const name_item_t *item, bool is_change)
+{
+    /* A key may release a lock even after it has lost the right to this name. */
+    if (is_change && item->kind == NAME_UNLOCK && *sender->names)
+        return true;
+    /* Caching needs a right to some name, because every cache makes a new leader wait. */
+    if (is_change && item->kind == NAME_CACHE)
+        return *sender->names || *sender->readable;
+    return principal_may_use (sender, item->name, item->kind != NAME_CHECK);
+}
+
 bool role_denies_names (const principal_t *sender, const msg_t *message)
 {
     if (message->type == MSG_NAMES_READ)
@@ -168,16 +179,9 @@ bool role_denies_names (const principal_t *sender, const msg_t *message)
         return false;
     bool change = message->type == MSG_NAMES_CHANGE; /* a commit compares the name of every item */
     name_items_t items = name_items_of (message->body);
-    for (name_item_t item; name_items_next (&items, &item);) {
-        /* A key may release a lock even after it has lost the right to this name.  Caching needs a right to
-         * some name, because every cache makes a new leader wait. */
-        bool may = (change && item.kind == NAME_UNLOCK && *sender->names) ||
-                   (change && item.kind == NAME_CACHE
-                        ? *sender->names || *sender->readable
-                        : principal_may_use (sender, item.name, item.kind != NAME_CHECK));
-        if (!may)
+    for (name_item_t item; name_items_next (&items, &item);)
+        if (!s_allows_item (sender, &item, change))
             return true;
-    }
     return false;
 }
 
