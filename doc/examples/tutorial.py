@@ -9,7 +9,7 @@ import signal
 import sys
 from pathlib import Path
 
-from sqlalchemy import CheckConstraint, Column, Integer, create_engine
+from sqlalchemy import CheckConstraint, Column, Integer, create_engine, event
 from sqlalchemy.engine import make_url
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.orm import Session, declarative_base
@@ -48,7 +48,10 @@ def connect(url, model):
     """Returns an engine. The first run also creates the table, and an account with 1000."""
     driver = "postgresql+psycopg2" if url.startswith("postgres") else "mysql+pymysql"
     engine = create_engine(make_url(url).set(drivername=driver), future=True)
-    model.metadata.create_all(engine)
+    try:
+        model.metadata.create_all(engine)
+    except DBAPIError as error:
+        sys.exit(f"cannot use {engine.url!r}: {str(error.orig).splitlines()[0]}")
     with Session(engine, future=True) as session, session.begin():
         if session.get(model, 1) is None:
             session.add(model(id=1, balance=1000))
@@ -61,19 +64,30 @@ def balance(engine, model):
         return f"{engine.url.database} has {session.get(model, 1, with_for_update=True).balance}"
 
 
-def crash_between_the_commits():
-    """Kills this process just before its second commit. This patches a private method: do not copy it into a program."""
-    run, commits = txcoord.enlist.Enlisted._run, []
+def crash_between_the_commits(engine, commits):
+    """Only for --crash: gives the engine connections that kill this process just before its second commit."""
+    driver, is_postgresql = engine.dialect.dbapi, engine.name == "postgresql"
 
-    def run_or_crash(self, argument, sql, reply):
-        if b"COMMIT PREPARED" in sql or b"XA COMMIT" in sql:
-            if commits:
-                print("one database has committed, the other has not: kill -9", flush=True)
-                os.kill(os.getpid(), signal.SIGKILL)
-            commits.append(sql)
-        run(self, argument, sql, reply)
+    class Cursor(driver.extensions.cursor if is_postgresql else driver.cursors.Cursor):
+        def execute(self, sql, *parameters):
+            if "COMMIT PREPARED" in sql or "XA COMMIT" in sql:
+                if commits:
+                    print("one database has committed, the other has not: kill -9", flush=True)
+                    os.kill(os.getpid(), signal.SIGKILL)
+                commits.append(sql)
+            return super().execute(sql, *parameters)
 
-    txcoord.enlist.Enlisted._run = run_or_crash
+    class Connection(driver.extensions.connection if is_postgresql else driver.connections.Connection):
+        def cursor(self, *_arguments, **_options):
+            return Cursor(self)
+
+    @event.listens_for(engine, "do_connect")
+    def connect(_dialect, _record, arguments, options):
+        if is_postgresql:
+            return driver.connect(*arguments, connection_factory=Connection, **options)
+        return Connection(*arguments, **options)
+
+    engine.dispose()
 
 
 def main():
@@ -88,7 +102,9 @@ def main():
         sys.exit(f"There is no {endpoint}: start txcoord dev in this directory first.")
     first, second = connect(options.urls[0], Payer), connect(options.urls[1], Payee)
     if options.crash:
-        crash_between_the_commits()
+        commits = []
+        for engine in first, second:
+            crash_between_the_commits(engine, commits)
     status = 0
     if not options.show:
         try:

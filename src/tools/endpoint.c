@@ -2,7 +2,9 @@
 
 #include "tools/endpoint.h"
 
+#include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -24,6 +26,18 @@ static const char *s_file (void)
     return access (installed, F_OK) == 0 ? installed : NULL;
 }
 
+/* The endpoint of `txcoord dev` is only suggested, because its file may have come with a foreign checkout. */
+static char *s_default (errinfo_t *error)
+{
+    bool is_missing = access (&TOOL_DEFAULT_ENDPOINT[strlen ("ipc://")], F_OK) != 0 && errno == ENOENT;
+    if (!is_missing || access (".txcoord/endpoint", F_OK) != 0)
+        return mem_strdup (TOOL_DEFAULT_ENDPOINT);
+    error_set (error, TXC_ECONN,
+               "there is no coordinator at " TOOL_DEFAULT_ENDPOINT
+               ". To reach txcoord dev, first run: export TXCOORD=$(cat .txcoord/endpoint)");
+    return NULL;
+}
+
 char *tool_endpoint_choose (const char *option, errinfo_t *error)
 {
     if (option && *option)
@@ -32,7 +46,7 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
     if (variable && *variable)
         return mem_strdup (variable);
     if (!s_file())
-        return mem_strdup (TOOL_DEFAULT_ENDPOINT);
+        return s_default (error);
     config_t *config = config_load (s_file(), s_keys, error);
     if (!config)
         return NULL;

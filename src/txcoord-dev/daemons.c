@@ -136,15 +136,18 @@ static void s_release_forgotten (const instance_t *self)
 }
 
 /* Debian's PostgreSQL lets only system users log in on its Unix socket, so waiting would not help. */
-static void s_refuse_peer_authentication (const database_t *database, const char *why)
+static void s_refuse_peer_authentication (const instance_t *self, const database_t *database, const char *why)
 {
     if (strstr (why, "Peer authentication failed"))
         dev_fail (
             DEV_FAILED,
             "%s: PostgreSQL accepts no passwords on its Unix socket.\n"
             "Write this line at the top of pg_hba.conf, reload PostgreSQL, and start txcoord dev again:\n"
-            "  local all %s,%s scram-sha-256",
-            database->name, database->accounts[TXC_RM_WORK], database->accounts[TXC_RM_RECOVERY]);
+            "  local all %s,%s scram-sha-256\n"
+            "Or forget this address, and give a URL with a password and the host 127.0.0.1:\n"
+            "  rm %s",
+            database->name, database->accounts[TXC_RM_WORK], database->accounts[TXC_RM_RECOVERY],
+            text_for_shell (text_of ("%s/databases/%s.json", self->shown, database->name)));
 }
 
 /* The agent must not stay as a standby: it would take the database when the other cluster's agent restarts.
@@ -170,7 +173,7 @@ static void s_await (const instance_t *self, const database_t *database)
     while (!s_is_served (self, database, why)) {
         uint64_t now_ms = clock_ms();
         fine_ms = *why ? fine_ms : now_ms;
-        s_refuse_peer_authentication (database, why);
+        s_refuse_peer_authentication (self, database, why);
         bool is_locked_out = strstr (why, "another agent serves") != NULL;
         if (is_locked_out && now_ms - fine_ms > LOCKED_MS)
             s_refuse_standby (self, database);

@@ -168,6 +168,7 @@ typedef struct run {
     const char *sql;   /* of a dry run */
     const char *tasks; /* lines for the user */
     bool has_new_account;
+    const char *failure; /* a message for the user; NULL: the setup has succeeded */
 } run_t;
 
 static const char *s_login (void *arg, txc_rm_account_t account, const char *user, bool is_new,
@@ -219,8 +220,28 @@ static bool s_ask_password (const instance_t *self, database_t *database)
     return true;
 }
 
+/* Debian and its relatives give postgres and root no password, so that the usual URLs cannot log in. */
+static const char *s_login_advice (const database_t *database, const txc_rm_error_t *error)
+{
+    bool is_refused = error->code == TXC_EPERM || strstr (error->text, "authentication failed") ||
+                      strstr (error->text, "FATAL:  role") || strstr (error->text, "Access denied") ||
+                      strstr (error->text, "command denied");
+    if (!is_refused)
+        return "";
+    return text_of ("\nThe URL needs an administrator who logs in with a password. To create one on this "
+                    "machine, with a\n"
+                    "password of your own in place of SECRET:\n"
+                    "  sudo %s\n"
+                    "Then the URL begins with %s://dev:SECRET@127.0.0.1",
+                    s_is_postgresql (database)
+                        ? "-u postgres psql -c \"CREATE USER dev SUPERUSER PASSWORD 'SECRET'\""
+                        : "mysql -e \"CREATE USER dev@localhost IDENTIFIED BY 'SECRET'; \\\n"
+                          "      GRANT ALL ON *.* TO dev@localhost WITH GRANT OPTION\"",
+                    s_is_postgresql (database) ? "postgresql" : "mysql");
+}
+
 /* The plugin is never unloaded, because drivers register handlers for the end of the process. */
-static run_t s_run_setup (const instance_t *self, database_t *database, bool dry_run)
+static run_t s_try_setup (const instance_t *self, database_t *database, bool dry_run)
 {
     module_t module = {0};
     errinfo_t problem;
@@ -240,9 +261,20 @@ static run_t s_run_setup (const instance_t *self, database_t *database, bool dry
         txc_rm_error_t error = {0};
         if (module.plugin->setup (&request, &error) == TXC_RM_OK)
             return run;
-        if (error.code != TXC_EPERM || !s_ask_password (self, database))
-            dev_fail (DEV_FAILED, "%s: %s%s", s_label (self, database), error.text, run.tasks);
+        if (error.code == TXC_EPERM && s_ask_password (self, database))
+            continue;
+        run.failure = text_of ("%s: %s%s%s", s_label (self, database), error.text, run.tasks,
+                               s_login_advice (database, &error));
+        return run;
     }
+}
+
+static run_t s_run_setup (const instance_t *self, database_t *database, bool dry_run)
+{
+    run_t run = s_try_setup (self, database, dry_run);
+    if (run.failure)
+        dev_fail (DEV_FAILED, "%s", run.failure);
+    return run;
 }
 
 /* --- what the directory remembers ----------------------------------------------------------- */
@@ -309,12 +341,27 @@ static void s_add_remembered (instance_t *self)
 
 /* --- the steps ------------------------------------------------------------------------------ */
 
-/* The accounts depend on the name, so this dry run has placeholders for them. */
-static const char *s_default_name (const instance_t *self, database_t *database)
+/* Tries every URL, so that one start reports the problems of all databases.  The accounts depend on the
+ * database's name, which only this dry run finds out, so it has placeholders for them. */
+static void s_reach_all (instance_t *self)
 {
-    database->accounts[TXC_RM_WORK] = "txdev";
-    database->passwords[TXC_RM_WORK] = database->passwords[TXC_RM_RECOVERY] = "";
-    s_run_setup (self, database, true);
+    bool has_failed = false;
+    for (size_t i = 0; i < self->n_databases; i++) {
+        database_t *database = &self->databases[i];
+        database->settings = json_object();
+        database->accounts[TXC_RM_WORK] = "txdev";
+        database->passwords[TXC_RM_WORK] = database->passwords[TXC_RM_RECOVERY] = "";
+        const char *failure = s_try_setup (self, database, true).failure;
+        if (failure)
+            dev_say ("%s", failure);
+        has_failed |= failure != NULL;
+    }
+    if (has_failed)
+        exit (DEV_FAILED);
+}
+
+static const char *s_default_name (const database_t *database)
+{
     char *name = text_of ("%.*s", RM_NAME_MAX, s_own_name (database));
     for (char *at = name; *at; at++)
         *at = isalnum ((unsigned char) *at) || *at == '-' ? (char) tolower (*at) : '_';
@@ -324,9 +371,8 @@ static const char *s_default_name (const instance_t *self, database_t *database)
 /* Finds out with a dry run where the URL leads, and whether the user must be asked. */
 static void s_inspect (instance_t *self, database_t *database)
 {
-    database->settings = json_object();
     if (!database->name)
-        database->name = s_default_name (self, database);
+        database->name = s_default_name (database);
     for (const database_t *other = self->databases; other < database; other++)
         if (strcmp (other->name, database->name) == 0)
             dev_fail (DEV_USAGE,
@@ -401,6 +447,7 @@ void databases_prepare (instance_t *self)
         dev_fail (DEV_FAILED, "cannot create %s/databases: %s", self->shown, strerror (errno));
     if (self->n_databases > 0)
         puts ("Connecting to the databases ...");
+    s_reach_all (self);
     for (size_t i = 0; i < self->n_databases; i++)
         s_inspect (self, &self->databases[i]);
     if (s_print_plan (self) && !self->yes)

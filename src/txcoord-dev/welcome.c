@@ -29,6 +29,7 @@ static const char *s_python_package (void)
     return package;
 }
 
+/* PyMySQL needs the package cryptography for the default authentication of MySQL. */
 static void s_print_packages (const instance_t *self)
 {
     const char *packages = "sqlalchemy";
@@ -36,6 +37,7 @@ static void s_print_packages (const instance_t *self)
         const char *driver = strchr (self->databases[i].driver, '+') + 1;
         const char *package = strcmp (driver, "psycopg2") == 0  ? "psycopg2-binary"
                               : strcmp (driver, "mysqldb") == 0 ? "mysqlclient"
+                              : strcmp (driver, "pymysql") == 0 ? "pymysql cryptography"
                                                                 : driver;
         if (!strstr (text_of ("%s ", packages), text_of (" %s ", package)))
             packages = text_of ("%s %s", packages, package);
@@ -87,7 +89,7 @@ void welcome_print (const instance_t *self, bool is_healthy)
     printf ("  Endpoint   %s\n", self->endpoint);
     if (self->port)
         printf ("  Console    http://127.0.0.1:%u/\n"
-                "  HTTP API   http://127.0.0.1:%u/v1 with the header Authorization: Bearer %s\n",
+                "  HTTP API   http://127.0.0.1:%u/v1 with the header 'Authorization: Bearer %s'\n",
                 self->port, self->port, self->key.secret_key);
     else
         puts ("  Console    none, because txgate is not installed");

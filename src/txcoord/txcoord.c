@@ -246,6 +246,8 @@ int main (int argc, char **argv)
     coord_t self = {.signal_fd = -1};
     int status;
     self.config = options_start (&daemon, argc, argv, &self.options, &status);
+    if (!self.config && argc == 1 && access (daemon.file, F_OK) != 0)
+        fputs ("To try txcoord without a configuration, run: txcoord dev\n", stderr);
     if (!self.config)
         return status;
     self.watchdog_ms = notify_watchdog_ms();

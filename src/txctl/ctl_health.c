@@ -203,6 +203,14 @@ static void s_print_coordinator (const json_t *status)
             tool_admin_int (counters, "commits"), tool_admin_int (counters, "aborts"));
 }
 
+static size_t s_count_unaccepted (const json_t *warnings)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < json_array_size (warnings); i++)
+        n += strcmp (tool_admin_text (json_array_get (warnings, i), "result"), "accepted") != 0;
+    return n;
+}
+
 static void s_print_databases (const json_t *status)
 {
     const json_t *rms = tool_admin_list (status, "rms");
@@ -211,7 +219,7 @@ static void s_print_databases (const json_t *status)
     json_array_foreach (rms, index, rm)
     {
         up += s_has_state (rm, "up");
-        warnings += json_array_size (tool_admin_list (rm, "warnings"));
+        warnings += s_count_unaccepted (tool_admin_list (rm, "warnings"));
     }
     s_print_label ("databases", TOOL_BOLD);
     if (n > 0)

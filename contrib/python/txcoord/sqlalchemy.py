@@ -79,6 +79,8 @@ class _SessionBlock(Block):
 
     @contextlib.contextmanager
     def begin(self, engines: Mapping[Any, str], guard: Optional[Acquisition]) -> Iterator[None]:
+        if not isinstance(engines, Mapping) or any(isinstance(engine, str) for engine in engines):
+            raise TypeError('engines must map each engine to its name in txcoord, as in {shop_engine: "shop"}')
         if self._session.twophase:
             raise InvalidRequestError("a session with twophase=True prepares by itself: a global transaction needs one without")
         try:

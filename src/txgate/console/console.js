@@ -295,7 +295,7 @@ const ending_table = (ending) => table(ending, [...WHO, ["age", (one) => duratio
   ["waits for", (one) => one.branches.filter((branch) => branch.waits).map((branch) => `${branch.rm}: ${branch.waits}`).join("; ")]],
 "No transaction is ending at this moment. A commit usually takes only milliseconds.");
 
-const NO_ROLLBACK = "No transaction was rolled back in the last ten minutes.";
+const NO_ROLLBACK = "The daemons have seen no rollback in the last ten minutes.";
 const count_in_doubt = () => new Set(in_doubt().map((branch) => branch.gtrid)).size;
 
 function show_parts({ rms = [], replicas = [], cluster }) {
@@ -315,9 +315,9 @@ function show_cluster() {
   const { status } = state, found = problems(), accepted = warnings(true), known = (value) => (state.error ? "–" : value);
   const kind = found.some((one) => one.bad) ? "bad" : found.length ? "warn" : "good";
   return [
-    make("h1", { class: kind }, found.length ? plural(found.length, "problem") : accepted.length ? plural(accepted.length, "accepted warning") : "All is well"),
+    make("h1", { class: kind }, found.length ? plural(found.length, "problem") : "All is well"),
     found.length ? found.map(show_problem) : soft("A leader serves the group, all databases are reached, and nothing is in doubt."),
-    accepted.map((one) => soft(`Accepted: ${one.title}. ${one.text}`)),
+    accepted.map((one) => soft(`Accepted in the agent's configuration: ${one.title}. ${one.text}`)),
     state.activity && [
       show_plots(),
       make("div", { class: "card tiles" }, tile(status.sessions, status.sessions === 1 ? "session" : "sessions"), tile(known(state.open.length), "open", "transactions"),
@@ -345,7 +345,7 @@ function show_rollbacks() {
   const most = [...alike.values()].sort((a, b) => b.length - a.length).slice(0, 5);
   return [
     make("h1", {}, "Recent rollbacks"),
-    soft("The newest 200 rollbacks of the last ten minutes."),
+    soft("The newest 200 rollbacks of the last ten minutes. If a program rolls back its own connections before the commit, no daemon sees that."),
     alike.size < state.rollbacks.length && [make("h2", {}, "Most frequent reasons"),
       table(most, [["count", (same) => String(same.length), "number"], ["last", (same) => clock(same[0].time_ms), "number"], ["reason, the last time", (same) => reason(same[0])]]),
       make("h2", {}, "Newest first")],

@@ -47,6 +47,12 @@ def test_a_program_loads_only_libraries_of_the_release(release, loaded, program)
     assert not outside(release, files)
 
 
+@pytest.mark.parametrize("page", ["README.md", "doc/tutorial.md"])
+def test_the_links_of_the_first_pages_lead_to_files(release, page):
+    targets = re.findall(r"\]\(([^):#]+)[)#]", (release / page).read_text())
+    assert targets and not [target for target in targets if not ((release / page).parent / target).exists()]
+
+
 def test_a_link_to_a_program_finds_the_plugins_of_the_release(release, loaded, cluster, tmp_path):
     (tmp_path / "txagent").symlink_to(release / "bin/txagent")
     config = cluster.write("release.cfg", re.sub(r" *plugins = .*\n", "", cluster.agent_config("both")))

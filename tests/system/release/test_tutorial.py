@@ -76,9 +76,9 @@ def offline_pip(tmp_path_factory):
     for path in DEBIAN.iterdir():
         if path.name.lower().startswith(("sqlalchemy", "greenlet", "psycopg2", "pymysql")):
             (packages / path.name).symlink_to(path)
-    alias = packages / "psycopg2_binary-2.9.dist-info"  # Debian has this package under the name psycopg2
-    alias.mkdir()
-    (alias / "METADATA").write_text("Metadata-Version: 2.1\nName: psycopg2-binary\nVersion: 2.9\n")
+    for name in "psycopg2_binary", "cryptography":  # Debian calls the first psycopg2, and only MySQL needs the second
+        (packages / f"{name}-3.dist-info").mkdir()
+        (packages / f"{name}-3.dist-info/METADATA").write_text(f"Metadata-Version: 2.1\nName: {name}\nVersion: 3\n")
     return {"PYTHONPATH": str(packages), "PIP_NO_INDEX": "1", "PIP_DISABLE_PIP_VERSION_CHECK": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 
 
@@ -137,9 +137,12 @@ def watch_a_lock_wait(reader, function):
     (shell, transfer), (lock, unlock) = blocks(section, "sh"), blocks(section, "txsql")
     console = reader.dev.field(r"^  Console +(\S+)")
 
-    def waits():
+    def shown(key):
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{console}api/cluster", timeout=120) as answer:
-            return [wait for wait in json.load(answer)["waits"] if wait["rm"] == "shop" and wait["waiter"] and wait["blocker"]]
+            return json.load(answer)[key]
+
+    def waits():
+        return [wait for wait in shown("waits") if wait["rm"] == "shop" and wait["waiter"] and wait["blocker"]]
 
     with reader.start(shell) as txsql:
         txsql.stdin.write(lock)
@@ -154,6 +157,7 @@ def watch_a_lock_wait(reader, function):
                 said = txsql.communicate(unlock, timeout=120)[0]
             assert txsql.returncode == 0, said
             assert without_ids(waiting.communicate(timeout=300)[0]) == without_ids(blocks(section, "text")[0])
+    poll(lambda: [one["gtrid"] for one in shown("rollbacks")] == said.split()[:1], 120, "the console shows only the rollback of txsql")
 
 
 def test_the_other_sections_print_what_the_tutorial_shows(reader):
@@ -165,7 +169,13 @@ def test_the_other_sections_print_what_the_tutorial_shows(reader):
     assert reader.run(function + crash).stdout.removesuffix("Killed\n") == crashed
     assert reader.run(function + show).stdout == shown
     watch_a_lock_wait(reader, function)
+    assert reader.run(*blocks("Ask whether all is well", "sh")).stdout.startswith("healthy\n")
     assert reader.servers.prepared() == (0, 0)
+
+
+def test_the_program_reports_a_refused_login_in_one_line(reader):
+    done = reader.run(blocks("Commit in both databases", "sh")[-1].replace("/billing", "/billing_misspelt"))
+    assert done.returncode == 1 and len(done.stdout.splitlines()) == 1 and "billing_misspelt" in done.stdout
 
 
 @pytest.fixture
@@ -179,6 +189,11 @@ def example(reader):
 def test_the_example_of_the_readme_commits(reader, example):
     reader.python(example)
     assert (reader.servers.pg("SELECT * FROM orders"), reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")
+
+
+def test_names_in_place_of_engines_are_explained(reader, example):
+    with pytest.raises(AssertionError, match="TypeError: .*each engine"):
+        reader.python(example.replace('{shop: "shop", billing: "billing"}', '{"shop": shop, "billing": billing}'))
 
 
 def test_the_example_of_the_readme_tries_again_with_another_gtrid(reader, example):

@@ -136,7 +136,7 @@ def test_first_and_second_start(servers, start, tmp_path):
     done = tool(dev, "txsql", text="\\begin\n@shop INSERT INTO later VALUES (1);\n@billing INSERT INTO later VALUES (1);\n\\commit\n")
     assert done.returncode == 0, done
 
-    console, key = dev.field(r"Console +(\S+)"), dev.field(r"Bearer (\S+)")
+    console, key = dev.field(r"Console +(\S+)"), dev.field(r"'Authorization: Bearer (\S+)'")
     http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     assert b"<html" in http.open(console).read()
     request = urllib.request.Request(f"{console}v1/transactions", b"{}", {"Authorization": f"Bearer {key}", "Content-Type": "application/json"})
@@ -267,6 +267,31 @@ def test_the_manual_says_how_another_account_can_enlist(servers, start, tmp_path
     assert paste_example(dev) == list(urls)
 
 
+def test_all_refused_logins_are_reported_with_a_remedy_that_works(servers, start):
+    """On Debian, the administrators have no password, so the URLs of the README cannot log in."""
+    dev = start("--yes", *(url.replace(ENCODED_PASSWORD, "wrong") for url in (servers.pg_url, servers.my_url)))
+    assert "database 1" in refusal(dev) and "database 2" in dev.said()
+    servers.pg(dev.field(r'psql -c "(.*?)"$').replace("'SECRET'", "'sesame'"))
+    servers.my(dev.field(r'mysql -e "(.*?)"$').replace("\\\n", "").replace("'SECRET'", "'sesame'"))
+    assert start("--yes", *(re.sub(r"//.*@", "//dev:sesame@", url) for url in (servers.pg_url, servers.my_url))).ready().stop() == 0
+
+
+def test_the_tools_beside_the_directory_say_how_to_reach_it(servers, start, tmp_path):
+    if os.path.exists("/run/txcoord/socket"):
+        pytest.skip("the tools would talk to the installed coordinator")
+    start("--yes", servers.my_url).ready()
+
+    def run(command):
+        return subprocess.run(command, shell=True, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=False)
+
+    for command in f"{BUILD}/src/txsql/txsql -c '@billing SELECT 1'", f"{BUILD}/src/txctl/txctl status":
+        advice = re.search(r"export TXCOORD=.*", run(command).stderr)
+        assert advice
+        done = run(f"{advice[0]}; {command}")
+        assert done.returncode == 0, done
+    assert "warnings" not in done.stdout, "txcoord dev has accepted the only warning"
+
+
 def test_a_missing_password_is_asked_for(servers, start):
     dev = start("--yes", servers.my_url.replace(f":{ENCODED_PASSWORD}", ""), typed="")
     dev.await_text("Password for")
@@ -333,6 +358,7 @@ def test_it_says_what_a_new_postgresql_needs(servers, start):
 
         dev = start("--yes", url)
         assert "pg_hba.conf" in refusal(dev)
+        assert (dev.cwd / dev.field(r"^  rm (\S+)")).exists(), "the other remedy, TCP, needs the name for another address"
         hba.write_text(dev.field(r"^  (local all .*?\n)") + hba.read_text())
         server.stop()
         server.start()
