@@ -92,8 +92,10 @@ int module_load (module_t *self, const char *folders, const char *name, errinfo_
     }
     char *path = s_find (folders, name);
     if (!path)
-        return error_set (error, TXC_ECONFIG, "there is no plugin '%.31s' (txc_rm_%.31s.so) in %.120s", name,
-                          name, folders);
+        return error_set (
+            error, TXC_ECONFIG,
+            "there is no plugin '%.31s' (Debian: txcoord-agent-%.31s): no txc_rm_%.31s.so in %.100s", name,
+            name, name, folders);
     self->handle = dlopen (path, RTLD_NOW | RTLD_LOCAL);
     const txc_rm_switch_t *(*entry) (void) = NULL;
     if (self->handle)

@@ -40,7 +40,10 @@ static const char *s_program (const char *name)
 {
     const char *path = s_keep (program_find (name));
     if (!path)
-        dev_fail (DEV_FAILED, "the program %s is missing: install it beside txcoord", name);
+        dev_fail (DEV_FAILED, "the program %s is missing: install it beside txcoord (Debian: %s)", name,
+                  strcmp (name, "txagent") == 0 ? "txcoord-agent"
+                  : strcmp (name, "txctl") == 0 ? "txcoord-tools"
+                                                : name);
     return path;
 }
 

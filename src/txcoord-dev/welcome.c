@@ -92,7 +92,7 @@ void welcome_print (const instance_t *self, bool is_healthy)
                 "  HTTP API   http://127.0.0.1:%u/v1 with the header 'Authorization: Bearer %s'\n",
                 self->port, self->port, self->key.secret_key);
     else
-        puts ("  Console    none, because txgate is not installed");
+        puts ("  Console    none, because txgate is not installed (Debian: txcoord-gate)");
     printf ("  Tools      export TXCOORD=%s    # then txsql, or txctl status\n",
             text_for_shell (self->endpoint));
     s_print_packages (self);

@@ -1,6 +1,7 @@
 """The tarball of programs and the wheel, which contrib/bundle makes, need nothing of this machine but its C library."""
 import os
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -93,3 +94,19 @@ def test_a_c_program_is_built_with_pkg_config(release, run, cluster, tmp_path):
 @pytest.mark.parametrize("library, driver", [("pg", "libpq.so.5"), ("mysql", "libmariadb.so.3")])
 def test_enlisted_connections_use_the_driver_of_the_program(release, run, library, driver):
     assert driver in run("patchelf", "--print-needed", release / f"lib/libtxcoord-{library}.so").stdout.split()
+
+
+def test_the_wheel_is_not_refused_on_a_system_where_it_works(release):
+    """Ubuntu 22.04 has glibc 2.35, and its pip goes by the name of the file."""
+    wheel, = release.glob("python/*.whl")
+    assert "manylinux_2_35_" in wheel.name
+
+
+@pytest.mark.parametrize("missing, package", [("bin/txagent", "txcoord-agent"), ("bin/txcoord-dev", "txcoord-tools"),
+                                              ("lib/txcoord/plugins/txc_rm_pgsql.so", "txcoord-agent-pgsql")])
+def test_txcoord_dev_names_the_package_of_a_missing_part(release, clean_environment, tmp_path, missing, package):
+    shutil.copytree(release, tmp_path / "part", symlinks=True, copy_function=os.link, ignore=shutil.ignore_patterns("share"))
+    (tmp_path / "part" / missing).unlink()
+    done = subprocess.run([tmp_path / "part/bin/txcoord", "dev", "postgres://127.0.0.1:1/shop"], cwd=tmp_path, env=clean_environment,
+                          capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode != 0 and f"(Debian: {package})" in done.stderr
