@@ -63,6 +63,8 @@ static bool s_split_parameters (my_url_t *self, char *parameters, txc_rm_error_t
 {
     for (char *key = parameters, *next; key; key = next) {
         next = s_cut (strchr (key, '&'));
+        if (!*key)
+            continue;
         char *value = s_cut (strchr (key, '='));
         if (strcmp (key, "charset") == 0) /* SQLAlchemy's URLs often have it; the agent always uses utf8mb4 */
             continue;
@@ -72,7 +74,9 @@ static bool s_split_parameters (my_url_t *self, char *parameters, txc_rm_error_t
             i++;
         if (i == MY_URL_KEYS || !value) {
             my_fail (error, TXC_RM_ERROR, TXC_EINVAL,
-                     "the parameter \"%.40s\" of the URL is not known, or has no value: see txctl(8)", key);
+                     "the parameter \"%.40s\" of the URL is not known, or has no value. For TLS, write "
+                     "ssl_ca=FILE or ssl_verify=1; txctl(8) lists the others",
+                     key);
             return false;
         }
         self->values[i] = value;

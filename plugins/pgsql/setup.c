@@ -549,10 +549,14 @@ static void s_check_url (s_setup_t *self)
     char *why = NULL;
     PQconninfoFree (PQconninfoParse (self->request->url, &why));
     bool is_safe = why && strstr (why, "invalid URI query parameter: ") == why;
-    if (why)
+    if (is_safe)
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
-                 "the URL is not valid (%.*s%s): write %% as %%25, and an IPv6 address in brackets",
-                 (int) strcspn (why, is_safe ? "\n" : ":\"\n"), why, is_safe ? "" : "...");
+                 "the URL is not valid (%.*s): leave it out, or use libpq's name for it, such as sslmode",
+                 (int) strcspn (why, "\n"), why);
+    else if (why)
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
+                 "the URL is not valid (%.*s...): write %% as %%25, and an IPv6 address in brackets",
+                 (int) strcspn (why, ":\"\n"), why);
     PQfreemem (why);
 }
 

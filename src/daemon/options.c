@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "daemon/report.h"
+#include "daemon/system.h"
 #include "daemon/usage.h"
 
 /* The exit codes of sysexits.h, which systemd prints by name. */
@@ -122,6 +123,7 @@ config_t *options_start (const daemon_t *daemon, int argc, char **argv, options_
 {
     s_command_line_t line = {.file = daemon->file};
     memset (options, 0, sizeof *options);
+    standard_files_reserve();
     report_init (daemon->name);
     *status = s_parse (daemon, argc, argv, options, &line);
     if (*status >= 0)

@@ -3,6 +3,7 @@
 #include "daemon/system.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <malloc.h>
 #include <signal.h>
 #include <sys/random.h>
@@ -68,6 +69,14 @@ uint64_t random64 (void)
         ASSERT (rc == sizeof value || errno == EINTR);
     }
     return value;
+}
+
+/* The file is read-only, so that a tool still notices that its output is lost. */
+void standard_files_reserve (void)
+{
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        if (fcntl (fd, F_GETFD) < 0 && open ("/dev/null", O_RDONLY) != fd)
+            return;
 }
 
 int signals_open (void)

@@ -16,6 +16,10 @@ void memory_setup (void);
  * Called in each round of a daemon's loop, by one thread. */
 void memory_give_back (uint64_t now_ms);
 
+/* Opens /dev/null for each of the descriptors 0, 1 and 2 that is closed.  Otherwise the next file or socket
+ * would get this number, and then the program's messages.  Call it before anything is opened. */
+void standard_files_reserve (void);
+
 /* A random number from the kernel, never 0. */
 uint64_t random64 (void);
 

@@ -239,10 +239,14 @@ static int s_write_expanded (FILE *out, const zpl_item_t *item, const char *file
                 item->path);
         copy_text (name, size + 1, at + 2);
         const char *text = s_variable (name, file, directory);
-        if (!text || s_has_control_character (text))
+        /* Scripts and containers pass a forgotten variable as empty, and "${STATE}/log" would be "/log". */
+        const char *fault = !text                            ? "is not set"
+                            : !*text                         ? "is empty"
+                            : s_has_control_character (text) ? "contains a control character"
+                                                             : NULL;
+        if (fault)
             return zpl_error (error, TXC_ECONFIG, file, item->line,
-                              "%.50s: the environment variable %.40s %s", item->path, name,
-                              text ? "contains a control character" : "is not set");
+                              "%.50s: the environment variable %.40s %s", item->path, name, fault);
         fputs (text, out);
         at += size + 2;
     }

@@ -204,6 +204,15 @@ static const char *s_plugin_of (const char *url)
     return NULL;
 }
 
+bool setup_url_is_ambiguous (const char *url)
+{
+    const char *address = strstr (url, "://");
+    ASSERT (address);
+    address += strlen ("://");
+    const char *last = strrchr (address, '@');
+    return last && last != address + strcspn (address, "@/?");
+}
+
 /* A name becomes a part of one line in txagent.cfg. */
 static bool s_is_name (const char *name)
 {
@@ -227,6 +236,8 @@ static int s_check_options (const setup_options_t *options, errinfo_t *error)
                           options->rm);
     if (!s_plugin_of (database->url))
         return error_set (error, TXC_EINVAL, "the URL must begin with postgres://, mariadb:// or mysql://");
+    if (setup_url_is_ambiguous (database->url))
+        return error_set (error, TXC_EINVAL, "the URL is ambiguous: %s", SETUP_URL_REMEDY);
     return TXC_OK;
 }
 

@@ -21,6 +21,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "plugin/module.h"
+#include "plugin/setup.h"
 #include "tools/admin.h"
 #include "txcoord-dev/dev.h"
 
@@ -37,14 +38,6 @@ static database_t *s_append (instance_t *self)
 }
 
 /* --- arguments ------------------------------------------------------------------------------ */
-
-/* A parser would take the rest of a password with @, / or ? for a host or a database, and show it in an
- * error. address: the URL behind "://". */
-static bool s_is_ambiguous (const char *address)
-{
-    const char *last = strrchr (address, '@');
-    return last && last != address + strcspn (address, "@/?");
-}
 
 /* A message must not repeat the argument, which can have a password. */
 void databases_add (instance_t *self, const char *argument)
@@ -72,12 +65,8 @@ void databases_add (instance_t *self, const char *argument)
             DEV_USAGE,
             "the URL of database %zu must begin with postgresql://, postgres://, mysql:// or mariadb://",
             number);
-    if (s_is_ambiguous (address + strlen ("://")))
-        dev_fail (
-            DEV_USAGE,
-            "the URL of database %zu is ambiguous: in a name, a password or a parameter, write @ as %%40, "
-            "/ as %%2F and ? as %%3F",
-            number);
+    if (setup_url_is_ambiguous (argument))
+        dev_fail (DEV_USAGE, "the URL of database %zu is ambiguous: %s", number, SETUP_URL_REMEDY);
     database->url = text_of ("%s%s", scheme, address);
 }
 

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "daemon/system.h"
 #include "daemon/usage.h"
 #include "txcoord-dev/dev.h"
 
@@ -69,6 +70,7 @@ static void s_close (void)
 int main (int argc, char **argv)
 {
     instance_t *self = &s_instance;
+    standard_files_reserve();
     umask (077); /* the sockets need no keys, and some files have passwords */
     setvbuf (stdout, NULL, _IOLBF, 0);
     s_read_command_line (self, argc, argv);

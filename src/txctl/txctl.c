@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "daemon/system.h"
 #include "daemon/usage.h"
 #include "daemon/value.h"
 #include "tools/admin.h"
@@ -232,6 +233,7 @@ static ctl_status_t s_run (s_command_line_t *self)
 
 int main (int argc, char **argv)
 {
+    standard_files_reserve();
     setlocale (LC_ALL, "");
     if (argc > 2 && strcmp (argv[1], "__complete") == 0) { /* for the scripts in contrib/completion */
         ctl_complete (argc - 2, argv + 2);

@@ -15,6 +15,7 @@
 
 #include "daemon/notify.h"
 #include "daemon/report.h"
+#include "daemon/system.h"
 #include "daemon/usage.h"
 #include "tools/endpoint.h"
 #include "txgate/api.h"
@@ -256,6 +257,7 @@ int main (int argc, char **argv)
 {
     static options_t options = {.listen = "127.0.0.1:7480", .api.max_transactions = 64};
     errinfo_t error;
+    standard_files_reserve();
     if (!s_read_options (&options, argc, argv))
         return USAGE;
     if (options.tls_cert && !(options.server.tls = tls_load (options.tls_cert, options.tls_key, &error))) {

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "daemon/system.h"
 #include "daemon/usage.h"
 #include "tools/endpoint.h"
 #include "tools/output.h"
@@ -81,20 +82,36 @@ static void s_run_commands (sql_shell_t *shell, const s_arguments_t *arguments)
     }
 }
 
+/* The statement that was being read must not run, because it may lack its WHERE clause. */
+static void s_refuse_script (sql_shell_t *shell, const char *why)
+{
+    fprintf (shell->errors, "txsql: cannot read the script: %s\n", why);
+    if (shell->status < SQL_FAILED)
+        shell->status = SQL_FAILED;
+}
+
 static void s_run_file (sql_shell_t *shell, FILE *file, bool keep_going)
 {
+    static const char mark[] = "\xEF\xBB\xBF"; /* editors on Windows begin UTF-8 with a byte order mark */
     sql_split_t *split = sql_split_new();
     char *line = NULL;
     size_t room = 0;
-    ssize_t size;
+    ssize_t size = 0;
     bool go_on = true;
-    while (go_on && (size = getline (&line, &room, file)) >= 0) {
+    for (bool is_first = true; go_on && (size = getline (&line, &room, file)) >= 0; is_first = false) {
+        if (ferror (file) || strlen (line) != (size_t) size)
+            break;
         if (size > 0 && line[size - 1] == '\n')
             line[size - 1] = '\0';
-        sql_split_feed (split, line);
+        sql_split_feed (split,
+                        is_first && strncmp (line, mark, strlen (mark)) == 0 ? line + strlen (mark) : line);
         go_on = s_run_ready (shell, split, keep_going);
     }
-    if (go_on) {
+    if (go_on && size >= 0 && !ferror (file))
+        s_refuse_script (shell, "it has a NUL byte; save it as UTF-8");
+    else if (go_on && !feof (file))
+        s_refuse_script (shell, strerror (errno));
+    else if (go_on) {
         sql_split_finish (split);
         s_run_ready (shell, split, keep_going);
     }
@@ -236,6 +253,7 @@ static bool s_parse (int argc, char **argv, s_arguments_t *arguments, sql_shell_
 
 int main (int argc, char **argv)
 {
+    standard_files_reserve();
     setlocale (LC_ALL, "");
     int status;
     s_arguments_t arguments = {0};

@@ -59,6 +59,14 @@ def options_in(text):
 # --- without a cluster
 
 
+@pytest.mark.parametrize("url", ["postgres://me:open@sesame@127.0.0.1:1/bank", "postgres://me:sesame/1@127.0.0.1:1/bank",
+                                 "mysql://me:sesame/1@127.0.0.1:1/bank", "mysql://me:1?sesame@127.0.0.1:1/bank"])
+def test_no_part_of_a_password_is_taken_for_a_host(url, tmp_path):
+    for command in ["setup", url], ["init", tmp_path / "cluster", "--replicas", "127.0.0.1", f"bank={url}"]:
+        done = run("txctl", *command, "--plugins", "plugins/pgsql/.libs:plugins/mysql/.libs")
+        assert done.returncode == 1 and "%40" in done.stderr and "sesame" not in done.stderr
+
+
 def test_each_command_has_help_with_a_valid_example_and_is_in_the_manual():
     manual = Path(TOP, "doc/man/txctl.8").read_text().replace("\\-", "-")
     assert {"status", "member remove", "setup"} <= set(commands())
@@ -226,6 +234,29 @@ def test_json_and_csv_keep_every_value(cluster, rm, columns):
     out = query(cluster, "--csv", *script)
     assert list(csv.reader(io.StringIO(out)))[1:] == [[value or "" for value in row.values()]]
     assert ',,"",' in out, "NULL differs from an empty text"
+
+
+def test_a_script_that_is_not_read_whole_runs_no_cut_statement(cluster, tmp_path):
+    (tmp_path / "nul.sql").write_text("@bank_pg SELECT 'cut' \0 WHERE false;\n")
+    for file, says in (tmp_path / "nul.sql", "NUL"), (tmp_path, "Is a directory"):
+        code, out, said = cluster.tool("txsql", "-C", cluster.endpoint, "--keep-going", "-f", file)
+        assert (code, out) == (2, "") and says in said
+
+
+def test_a_closed_standard_error_is_not_replaced_by_a_file_of_the_log(cluster):
+    endpoint, log = f"ipc://{cluster.path('closed')}", cluster.path("closed-log")
+    config = cluster.write("closed.cfg", f"coordinator\n    listen = {endpoint}\ngroup\n    init = 1\nlog\n    directory = {log}\n")
+    with subprocess.Popen(["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", path_of("txcoord"), "--config", config]) as daemon:
+        try:
+            poll(lambda: run("txctl", "-C", endpoint, "member", "list").returncode == 0, PATIENCE, "the coordinator answers")
+        finally:
+            daemon.terminate()
+    assert not [file for file in Path(log).iterdir() if b"listening" in file.read_bytes()]
+
+
+def test_a_script_can_begin_with_a_byte_order_mark(cluster, tmp_path):
+    (tmp_path / "windows.sql").write_bytes(b"\xef\xbb\xbf@bank_pg SELECT 7;\r\n")
+    assert query(cluster, "-t", "-f", tmp_path / "windows.sql") == "7\n"
 
 
 def test_json_has_a_line_for_each_result(cluster):

@@ -304,6 +304,8 @@ def test_a_missing_password_is_asked_for(servers, start):
     ("mysql://me:1?sesame@host/shop", "%3F"), ("postgresql://me:sesame%zz@host/shop", "%25"),
     ("mysql://me:sesame%zz@host/shop", "%25"), ("postgresql://me:sesame@[::1/shop", "IPv6"),
     ("postgresql://me:sesame@host/shop?ssl_mode=1", "ssl_mode"), ("postgresql://me:sesame@127.0.0.1:1/shop", "cannot connect"),
+    ("postgresql://me:sesame@host/shop?schema=public", "leave it out"), ("mysql://me:sesame@host/shop?ssl-mode=REQUIRED", "ssl_ca=FILE"),
+    ("mysql://me:sesame@127.0.0.1:1/shop?", "cannot connect"),
     ("oracle://me:sesame@host/shop", "must begin with"), ("password=sesame dbname=shop", "must begin with"),
     ("Shop=postgresql://me:sesame@host/shop", "a-z")])
 def test_a_wrong_url_is_explained_without_its_password(start, url, says):

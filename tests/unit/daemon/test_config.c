@@ -74,7 +74,7 @@ static void test_variables (void **state)
     setenv ("TEST_EMPTY", "", 1);
     setenv ("CONFIG_DIR", "/not/this", 1);
     config_t *config = s_load ("server\n"
-                               "    listen = tcp://127.0.0.1:${TEST_PORT}${TEST_EMPTY}\n"
+                               "    listen = tcp://127.0.0.1:${TEST_PORT}\n"
                                "    listen = ipc://${CONFIG_DIR}/socket # ${TEST_UNSET}\n"
                                "    note = '$TEST_PORT $$ $${TEST_PORT} $$${x ${TEST_PORT}} $'\n");
     assert_string_equal (config_nth (config, "server/listen", 0), "tcp://127.0.0.1:7400");
@@ -83,7 +83,7 @@ static void test_variables (void **state)
     config_destroy (&config);
 
     s_refuse_at (GOOD "    note = ${TEST_UNSET}\n", ":3: server/note", "TEST_UNSET is not set");
-    s_refuse_at (GOOD "    note = ${TEST_EMPTY}\n", ":3: server/note", "the value is missing");
+    s_refuse_at (GOOD "    note = ${TEST_EMPTY}/log\n", ":3: server/note", "TEST_EMPTY is empty");
     s_refuse_at (GOOD "    note = ${TEST_PORT\n", ":3: server/note", "$${");
     s_refuse_at (GOOD "    note = ${TEST_PORT:-1}\n", ":3: server/note", "$${");
     s_refuse_at (GOOD "    note = ${}\n", ":3: server/note", "$${");
