@@ -116,7 +116,7 @@ int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo
                      "transactions and run SQL");
         return TXC_OK;
     }
-    snprintf (beside, sizeof beside, "%s.key", self->folder);
+    snprintf (beside, sizeof beside, "%s.key", self->directory);
     if (mode == OWN_KEY_CHECK)
         return s_check (self, file, keyring, error);
     snprintf (whose, sizeof whose, "%s %s", role_name (self->role), self->name);

@@ -5,10 +5,10 @@
 #include "net/net.h"
 
 typedef struct own_key {
-    const char *folder;  /* of the log or the journal; the default key file is this path plus ".key" */
-    const char *file;    /* the key file that the configuration names; NULL: the default one */
-    const char *keyring; /* NULL: the default one */
-    bool insecure;       /* the daemon uses TCP without keys */
+    const char *directory; /* of the log or the journal; the default key file is this path plus ".key" */
+    const char *file;      /* the key file that the configuration names; NULL: the default one */
+    const char *keyring;   /* NULL: the default one */
+    bool insecure;         /* the daemon uses TCP without keys */
     role_t role;
     const char *name;
     const char *rms;                 /* separated by commas; "": none */

@@ -28,8 +28,8 @@ int disk_error (const disk_t *self, const char *what, const char *name, int rc, 
 {
     char buffer[128];
     const char *text = strerror_r (-rc, buffer, sizeof buffer);
-    int code = error_set (error, s_code (-rc), "cannot %s %s%s%s: %s", what, self->folder, *name ? "/" : "",
-                          name, text);
+    int code = error_set (error, s_code (-rc), "cannot %s %s%s%s: %s", what, self->directory,
+                          *name ? "/" : "", name, text);
     if (error)
         error->native = -rc;
     return code;

@@ -3,7 +3,7 @@
  *
  * The log uses files only through such a table: the real one (disk_posix_new),
  * or a fake one in tests, which loses or damages data that was not forced.  All
- * names are names of files in one folder, without a slash.
+ * names are names of files in one directory, without a slash.
  *
  * Operations return 0 (or a count), or a negative errno.  Only one thread may
  * call them at a time, with one exception: a group may be written while an
@@ -28,7 +28,7 @@ typedef enum disk_mode {
 } disk_mode_t;
 
 struct disk {
-    const char *folder; /* for error messages */
+    const char *directory; /* for error messages */
 
     int (*open) (disk_t *self, const char *name, disk_mode_t mode, disk_file_t **file);
     void (*close) (disk_t *self, disk_file_t *file);
@@ -47,26 +47,26 @@ struct disk {
 
     int (*size) (disk_t *self, disk_file_t *file, uint64_t *size);
 
-    /* The new name is durable after sync_folder, like a new file. */
+    /* The new name is durable after sync_directory, like a new file. */
     int (*rename) (disk_t *self, const char *from, const char *to);
     int (*remove) (disk_t *self, const char *name);
-    int (*sync_folder) (disk_t *self);
+    int (*sync_directory) (disk_t *self);
 
     /* Calls visit with the name of each file, in any order. */
     int (*list) (disk_t *self, void (*visit) (void *arg, const char *name), void *arg);
 
-    /* Locks the folder, and the file with this name, until the returned file is closed or the process ends.
-     * -EWOULDBLOCK: another process has the lock; *pid names it, if known, otherwise 0. */
+    /* Locks the directory, and the file with this name, until the returned file is closed or the process
+     * ends. -EWOULDBLOCK: another process has the lock; *pid names it, if known, otherwise 0. */
     int (*lock) (disk_t *self, const char *name, disk_file_t **file, long *pid);
 
     void (*destroy) (disk_t **self_p);
 };
 
-/* Returns the real disk: a folder of the file system.  If create is set, the folder is created with mode
- * 0700; its parent must exist.  NULL and *error_number on failure. */
-disk_t *disk_posix_new (const char *folder, int create, int *error_number);
+/* Returns the real disk: a directory of the file system.  If create is set, the directory is created with
+ * mode 0700; its parent must exist.  NULL and *error_number on failure. */
+disk_t *disk_posix_new (const char *directory, int create, int *error_number);
 
-/* Sets *error for a failed operation: "cannot <what> <folder>/<name>: <text of errno>". rc: the negative
+/* Sets *error for a failed operation: "cannot <what> <directory>/<name>: <text of errno>". rc: the negative
  * errno.  Returns the code: TXC_ENOSPACE, TXC_EPERM, TXC_ENOMEM or TXC_EIO. */
 int disk_error (const disk_t *self, const char *what, const char *name, int rc, errinfo_t *error);
 

@@ -21,14 +21,14 @@
 
 struct disk_file {
     int fd;
-    bool locks; /* the folder */
+    bool locks; /* the directory */
 };
 
 typedef struct s_posix {
     disk_t table; /* the first member, so that the pointers are interchangeable */
     uint32_t magic;
-    int folder_fd;
-    char *folder;
+    int directory_fd;
+    char *directory;
 } s_posix_t;
 
 static s_posix_t *s_self (disk_t *disk)
@@ -50,7 +50,7 @@ static int s_open (disk_t *disk, const char *name, disk_mode_t mode, disk_file_t
     int flags = O_CLOEXEC;
     flags |= mode == DISK_READ ? O_RDONLY : O_RDWR;
     flags |= mode == DISK_CREATE ? O_CREAT | O_TRUNC : 0;
-    int fd = openat (s_self (disk)->folder_fd, name, flags, 0600);
+    int fd = openat (s_self (disk)->directory_fd, name, flags, 0600);
     if (fd < 0)
         return -errno;
     *file = s_file_new (fd);
@@ -62,7 +62,7 @@ static void s_close (disk_t *disk, disk_file_t *file)
     if (!file)
         return;
     if (file->locks)
-        flock (s_self (disk)->folder_fd, LOCK_UN);
+        flock (s_self (disk)->directory_fd, LOCK_UN);
     close (file->fd);
     free (file);
 }
@@ -125,41 +125,41 @@ static int s_size (disk_t *disk, disk_file_t *file, uint64_t *size)
 
 static int s_rename (disk_t *disk, const char *from, const char *to)
 {
-    int folder = s_self (disk)->folder_fd;
-    return renameat (folder, from, folder, to) == 0 ? 0 : -errno;
+    int directory = s_self (disk)->directory_fd;
+    return renameat (directory, from, directory, to) == 0 ? 0 : -errno;
 }
 
 static int s_remove (disk_t *disk, const char *name)
 {
-    return unlinkat (s_self (disk)->folder_fd, name, 0) == 0 ? 0 : -errno;
+    return unlinkat (s_self (disk)->directory_fd, name, 0) == 0 ? 0 : -errno;
 }
 
-static int s_sync_folder (disk_t *disk)
+static int s_sync_directory (disk_t *disk)
 {
-    return fsync (s_self (disk)->folder_fd) == 0 ? 0 : -errno;
+    return fsync (s_self (disk)->directory_fd) == 0 ? 0 : -errno;
 }
 
 static int s_list (disk_t *disk, void (*visit) (void *arg, const char *name), void *arg)
 {
     /* opened again, because a copy of the descriptor would share its position */
-    int fd = openat (s_self (disk)->folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = openat (s_self (disk)->directory_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
-    DIR *folder = fdopendir (fd);
-    if (!folder) {
+    DIR *directory = fdopendir (fd);
+    if (!directory) {
         int rc = -errno;
         close (fd);
         return rc;
     }
     struct dirent *entry;
     errno = 0;
-    while ((entry = readdir (folder)) != NULL) {
+    while ((entry = readdir (directory)) != NULL) {
         if (strcmp (entry->d_name, ".") != 0 && strcmp (entry->d_name, "..") != 0)
             visit (arg, entry->d_name);
         errno = 0;
     }
     int rc = -errno;
-    closedir (folder);
+    closedir (directory);
     return rc;
 }
 
@@ -174,13 +174,13 @@ static long s_read_pid (int fd)
     return strtol (text, NULL, 10);
 }
 
-/* flock releases the lock with the last descriptor, also if the process is killed.  The folder is locked,
- * too, because the file can be removed.  Some file systems cannot lock folders, which is not an error. */
+/* flock releases the lock with the last descriptor, also if the process is killed.  The directory is locked,
+ * too, because the file can be removed.  Some file systems cannot lock directories, which is not an error. */
 static int s_lock (disk_t *disk, const char *name, disk_file_t **file, long *pid)
 {
     *pid = 0;
-    int folder = s_self (disk)->folder_fd;
-    int fd = openat (folder, name, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    int directory = s_self (disk)->directory_fd;
+    int fd = openat (directory, name, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
     if (flock (fd, LOCK_EX | LOCK_NB) != 0) {
@@ -189,7 +189,7 @@ static int s_lock (disk_t *disk, const char *name, disk_file_t **file, long *pid
         close (fd);
         return rc;
     }
-    bool locks = flock (folder, LOCK_EX | LOCK_NB) == 0;
+    bool locks = flock (directory, LOCK_EX | LOCK_NB) == 0;
     if (!locks && errno == EWOULDBLOCK) {
         close (fd);
         return -EWOULDBLOCK;
@@ -211,19 +211,19 @@ static void s_destroy (disk_t **disk_p)
     s_posix_t *self = s_self (*disk_p);
     *disk_p = NULL;
     MAGIC_CLEAR (self, DISK_MAGIC);
-    close (self->folder_fd);
-    free (self->folder);
+    close (self->directory_fd);
+    free (self->directory);
     free (self);
 }
 
-/* Creates the folder if it does not exist.  Its name must be durable before anything in it.  This is also
- * ensured for an existing folder, because the process that created it may have been killed too early. */
-static int s_make_folder (const char *folder)
+/* Creates the directory if it does not exist.  Its name must be durable before anything in it.  This is also
+ * ensured for an existing directory, because the process that created it may have been killed too early. */
+static int s_make_directory (const char *directory)
 {
-    bool made = mkdir (folder, 0700) == 0;
+    bool made = mkdir (directory, 0700) == 0;
     if (!made && errno != EEXIST)
         return errno;
-    char *copy = mem_strdup (folder);
+    char *copy = mem_strdup (directory);
     int fd = open (dirname (copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     free (copy);
     if (fd < 0)
@@ -233,21 +233,21 @@ static int s_make_folder (const char *folder)
     return made || rc == EIO ? rc : 0;
 }
 
-disk_t *disk_posix_new (const char *folder, int create, int *error_number)
+disk_t *disk_posix_new (const char *directory, int create, int *error_number)
 {
-    *error_number = create ? s_make_folder (folder) : 0;
+    *error_number = create ? s_make_directory (directory) : 0;
     if (*error_number != 0)
         return NULL;
-    int fd = open (folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open (directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         *error_number = errno;
         return NULL;
     }
     s_posix_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, DISK_MAGIC);
-    self->folder_fd = fd;
-    self->folder = mem_strdup (folder);
-    self->table = (disk_t){.folder = self->folder,
+    self->directory_fd = fd;
+    self->directory = mem_strdup (directory);
+    self->table = (disk_t){.directory = self->directory,
                            .open = s_open,
                            .close = s_close,
                            .read = s_read,
@@ -257,7 +257,7 @@ disk_t *disk_posix_new (const char *folder, int create, int *error_number)
                            .size = s_size,
                            .rename = s_rename,
                            .remove = s_remove,
-                           .sync_folder = s_sync_folder,
+                           .sync_directory = s_sync_directory,
                            .list = s_list,
                            .lock = s_lock,
                            .destroy = s_destroy};

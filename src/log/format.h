@@ -1,7 +1,7 @@
 /*
  * format.h - the format of the log on disk, version 2 (base/version.h).
  *
- * A log is a folder with segment files NNN.seg of a fixed size.  They are
+ * A log is a directory with segment files NNN.seg of a fixed size.  They are
  * filled with zeros before they are used, and used again later.  So a forced
  * write never has to change the file system's own structures.  NNN is only the
  * file's name.  The order of the segments is given by their laps: whenever a

@@ -306,12 +306,12 @@ log_t *log_open_on (disk_t *disk, const log_options_t *options, errinfo_t *error
     return self;
 }
 
-log_t *log_open (const char *folder, const log_options_t *options, errinfo_t *error)
+log_t *log_open (const char *directory, const log_options_t *options, errinfo_t *error)
 {
     int error_number;
-    disk_t *disk = disk_posix_new (folder, 1, &error_number);
+    disk_t *disk = disk_posix_new (directory, 1, &error_number);
     if (!disk) {
-        disk_t named = {.folder = folder};
+        disk_t named = {.directory = directory};
         disk_error (&named, "open the log's directory", "", -error_number, error);
         return NULL;
     }

@@ -1,7 +1,7 @@
 /*
  * log.h - the durable log of a replica, and the journal of an agent.
  *
- * A log is a folder of segment files.  Its entries are bytes with a small
+ * A log is a directory of segment files.  Its entries are bytes with a small
  * number, their kind.  Both come from the caller and mean nothing to the log.
  * Entries are numbered from 1 without gaps; this number is the LSN.  The log
  * has its own thread, which forces all waiting entries with one write (group
@@ -54,12 +54,12 @@ typedef struct log_stats {
     uint64_t replayed, cut_bytes;
 } log_stats_t;
 
-/* Opens the log in this folder.  The folder is created with mode 0700 if its parent exists.  options: NULL or
- * fields with 0 mean the default values.  Locks the log against other processes, finds its end, removes an
- * incomplete end, and makes sure that everything before it is durable.  On failure NULL, with *error set:
- * TXC_ELOCKED (the text names the process), TXC_ECORRUPT (durable data is damaged; the text names file and
- * offset), TXC_EVERSION, TXC_ENOSPACE, TXC_EPERM, TXC_EINVAL, TXC_EIO. */
-log_t *log_open (const char *folder, const log_options_t *options, errinfo_t *error);
+/* Opens the log in this directory.  The directory is created with mode 0700 if its parent exists.  options:
+ * NULL or fields with 0 mean the default values.  Locks the log against other processes, finds its end,
+ * removes an incomplete end, and makes sure that everything before it is durable.  On failure NULL, with
+ * *error set: TXC_ELOCKED (the text names the process), TXC_ECORRUPT (durable data is damaged; the text names
+ * file and offset), TXC_EVERSION, TXC_ENOSPACE, TXC_EPERM, TXC_EINVAL, TXC_EIO. */
+log_t *log_open (const char *directory, const log_options_t *options, errinfo_t *error);
 
 /* Forces everything that was appended, stops the thread, and sets the caller's pointer to NULL.  Returns
  * TXC_OK, or the code of log_error. */

@@ -43,7 +43,7 @@ static void s_note_gap (s_dump_t *self, const bad_place_t *bad, const char *befo
     const char *what = recycled ? "was reused in the meantime"
                        : torn   ? "incomplete record at the end, never durable"
                                 : "damaged";
-    snprintf (text, sizeof text, "%s/%s, offset %" PRIu64 ": %s: %s%s", self->disk->folder, segment->name,
+    snprintf (text, sizeof text, "%s/%s, offset %" PRIu64 ": %s: %s%s", self->disk->directory, segment->name,
               bad->offset, what, bad->reason, before);
     self->visitor->note (self->arg, text);
     if (recycled || torn || self->damaged)
@@ -137,7 +137,7 @@ static int s_dump (s_dump_t *self)
     size_t first = 0;
     int rc = segments_load (&self->segments, self->disk, DISK_READ, self->error);
     if (rc == TXC_OK && self->segments.count == 0)
-        rc = error_set (self->error, TXC_EINVAL, "%s has no log", self->disk->folder);
+        rc = error_set (self->error, TXC_EINVAL, "%s has no log", self->disk->directory);
     if (rc == TXC_OK)
         rc = recover_first (self->disk, &self->segments, &first, self->error);
     if (rc == TXC_OK)
@@ -147,12 +147,12 @@ static int s_dump (s_dump_t *self)
     return rc == TXC_OK && self->damaged ? TXC_ECORRUPT : rc;
 }
 
-int log_dump (const char *folder, const log_dump_visitor_t *visitor, void *arg, errinfo_t *error)
+int log_dump (const char *directory, const log_dump_visitor_t *visitor, void *arg, errinfo_t *error)
 {
     int error_number;
-    disk_t *disk = disk_posix_new (folder, 0, &error_number);
+    disk_t *disk = disk_posix_new (directory, 0, &error_number);
     if (!disk) {
-        disk_t named = {.folder = folder};
+        disk_t named = {.directory = directory};
         return disk_error (&named, "open the log's directory", "", -error_number, error);
     }
     s_dump_t self = {.disk = disk, .visitor = visitor, .arg = arg, .error = error};

@@ -35,6 +35,6 @@ typedef struct log_dump_visitor {
 /* Visits every intact entry in order.  This includes entries before the last checkpoint, if they still exist.
  * Damaged places are reported, and the dump continues after them.  TXC_OK; TXC_ECORRUPT: there was damage
  * (*error names the first place); TXC_EVERSION, TXC_EPERM, TXC_EIO, TXC_ENOMEM. */
-int log_dump (const char *folder, const log_dump_visitor_t *visitor, void *arg, errinfo_t *error);
+int log_dump (const char *directory, const log_dump_visitor_t *visitor, void *arg, errinfo_t *error);
 
 #endif

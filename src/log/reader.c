@@ -28,7 +28,7 @@ static int s_load (reader_t *self, errinfo_t *error)
         self->room = 0;
         self->bytes = malloc (segment->size);
         if (!self->bytes)
-            return error_set (error, TXC_ENOMEM, "not enough memory to read %s/%s", self->disk->folder,
+            return error_set (error, TXC_ENOMEM, "not enough memory to read %s/%s", self->disk->directory,
                               segment->name);
         self->room = segment->size;
     }

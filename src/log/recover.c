@@ -59,7 +59,7 @@ static int s_damaged (const s_walk_t *self, const char *reason, size_t segment, 
     return error_set (error, TXC_ECORRUPT,
                       "%s/%s is damaged at offset %" PRIu64 ": %s, in data that was durable (group %" PRIu64
                       "); restore the file, do not delete it",
-                      self->disk->folder, self->segments->at[segment]->name, offset, reason,
+                      self->disk->directory, self->segments->at[segment]->name, offset, reason,
                       self->recovery->durable);
 }
 
@@ -165,7 +165,7 @@ static int s_check_laps (const s_walk_t *self, errinfo_t *error)
             return error_set (error, TXC_ECORRUPT,
                               "a segment is missing between %s/%s and %s (laps %" PRIu64 " and %" PRIu64
                               "): restore its file",
-                              self->disk->folder, segments->at[i - 1]->name, segments->at[i]->name,
+                              self->disk->directory, segments->at[i - 1]->name, segments->at[i]->name,
                               segments->at[i - 1]->lap, segments->at[i]->lap);
     return TXC_OK;
 }

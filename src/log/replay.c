@@ -73,8 +73,8 @@ static int s_pass (s_replay_t *self, s_record_t *visit_record, errinfo_t *error)
         if (group.header.number > self->recovery->last)
             break;
         if (last != 0 && group.header.number != last + 1)
-            rc = error_set (error, TXC_ECORRUPT, "%s/%s changed while it was being read", self->disk->folder,
-                            self->segments->at[group.segment]->name);
+            rc = error_set (error, TXC_ECORRUPT, "%s/%s changed while it was being read",
+                            self->disk->directory, self->segments->at[group.segment]->name);
         last = group.header.number;
         if (rc == TXC_OK)
             rc = s_visit_group (self, &group, visit_record);
@@ -95,7 +95,7 @@ static int s_replay_checkpoint (s_replay_t *self, errinfo_t *error)
     int rc = s_pass (self, s_collect, error);
     if (rc == TXC_OK && self->got != place->total)
         rc = error_set (error, TXC_ECORRUPT, "%s: the checkpoint changed while it was being read",
-                        self->disk->folder);
+                        self->disk->directory);
     if (rc == TXC_OK)
         rc = self->visit (self->arg, place->keep, place->kind, self->checkpoint, place->total);
     free (self->checkpoint);

@@ -113,16 +113,16 @@ static int s_check_header (segments_t *self, segment_t *segment, disk_t *disk, c
             "%.60s was written by txcoord 0.2, and cannot be converted. Stop the applications, let "
             "0.2 run until txctl in-doubt lists nothing, then start anew with empty directories "
             "(txcoord --init)",
-            disk->folder);
+            disk->directory);
     if (rc == TXC_EVERSION)
         return error_set (error, rc, "%s/%s has the log format %" PRIu32 ", but this program reads format %d",
-                          disk->folder, segment->name, header.version, VERSION_READS);
+                          disk->directory, segment->name, header.version, VERSION_READS);
     if (rc != TXC_OK)
         return error_set (error, rc, "%s/%s is damaged at offset 0: the segment header is not valid",
-                          disk->folder, segment->name);
+                          disk->directory, segment->name);
     if (self->id != 0 && header.id != self->id)
         return error_set (error, TXC_ECORRUPT, "%s/%s belongs to another log than the other files",
-                          disk->folder, segment->name);
+                          disk->directory, segment->name);
     self->id = header.id;
     segment->lap = header.lap;
     segment->size = header.size;
@@ -152,7 +152,7 @@ static int s_load_one (segments_t *self, segment_t *segment, disk_t *disk, disk_
         rc = error_set (error, TXC_ECORRUPT,
                         "%s/%s is damaged at offset %" PRIu64 ": the file is truncated, and had %" PRIu64
                         " bytes",
-                        disk->folder, segment->name, size, segment->size);
+                        disk->directory, segment->name, size, segment->size);
     return rc;
 }
 
@@ -181,7 +181,7 @@ static int s_load_all (segments_t *self, const s_names_t *names, disk_t *disk, d
         if (self->at[i]->lap == self->at[i - 1]->lap)
             return error_set (error, TXC_ECORRUPT,
                               "%s/%s and %s have the same lap %" PRIu64 ": one of them is a copy",
-                              disk->folder, self->at[i - 1]->name, self->at[i]->name, self->at[i]->lap);
+                              disk->directory, self->at[i - 1]->name, self->at[i]->name, self->at[i]->lap);
     return TXC_OK;
 }
 
@@ -211,7 +211,7 @@ int segments_load (segments_t *self, disk_t *disk, disk_mode_t mode, errinfo_t *
         rc = s_remove_temporary (&names, disk, error);
     if (rc == TXC_OK && mode == DISK_WRITE) {
         /* a process that renamed a file may have been killed before it forced this */
-        int forced = disk->sync_folder (disk);
+        int forced = disk->sync_directory (disk);
         rc = forced < 0 ? disk_error (disk, "force", "", forced, error) : TXC_OK;
     }
     if (rc != TXC_OK)

@@ -25,9 +25,11 @@ static int s_lock (store_t *self, errinfo_t *error)
     long pid;
     int rc = self->disk->lock (self->disk, "lock", &self->lock, &pid);
     if (rc == -EWOULDBLOCK && pid != 0)
-        return error_set (error, TXC_ELOCKED, "the log %s is in use by process %ld", self->disk->folder, pid);
+        return error_set (error, TXC_ELOCKED, "the log %s is in use by process %ld", self->disk->directory,
+                          pid);
     if (rc == -EWOULDBLOCK)
-        return error_set (error, TXC_ELOCKED, "the log %s is in use by another process", self->disk->folder);
+        return error_set (error, TXC_ELOCKED, "the log %s is in use by another process",
+                          self->disk->directory);
     return rc < 0 ? disk_error (self->disk, "lock", "lock", rc, error) : TXC_OK;
 }
 
@@ -41,7 +43,7 @@ static int s_format (store_t *self, errinfo_t *error)
     if (rc == TXC_OK && self->segments.count == 0)
         rc = error_set (&self->error, TXC_ENOSPACE,
                         "no space for the first segment of the log %s (%" PRIu64 " bytes)",
-                        self->disk->folder, self->options.segment_size);
+                        self->disk->directory, self->options.segment_size);
     if (rc != TXC_OK && error)
         *error = self->error;
     return rc;

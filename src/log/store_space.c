@@ -85,7 +85,7 @@ static int s_make_end (store_t *self)
         return s_make_failed (self, "fill", segment->name, rc);
     rc = self->disk->rename (self->disk, name, segment->name);
     if (rc == 0)
-        rc = self->disk->sync_folder (self->disk);
+        rc = self->disk->sync_directory (self->disk);
     if (rc < 0) /* a failure, even if the disk is full: the file may have either name now */
         return store_fail (self, "rename", segment->name, rc);
     self->making.segment = NULL;

@@ -50,7 +50,7 @@ void net_destroy (net_t **self_p);
 int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow, errinfo_t *error);
 
 /* Does the same for a client, if it has a key.  key NULL: $TXCOORD_KEY.  keyring NULL: $TXCOORD_KEYRING, or
- * the file `keyring` in the system's configuration folder. */
+ * the file `keyring` in the system's configuration directory. */
 int net_use_client_key (net_t *self, const char *key, const char *keyring, errinfo_t *error);
 
 /* Returns the owner of a key, NULL if the keyring does not have it, or if no keys are used. */

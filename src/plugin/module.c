@@ -14,16 +14,16 @@
 #include "base/mem.h"
 
 /* Returns the path of the plugin's file, which the caller frees, or NULL if no directory has it. */
-static char *s_find (const char *folders, const char *name)
+static char *s_find (const char *directories, const char *name)
 {
-    size_t size = strlen (folders) + strlen (name) + 32;
+    size_t size = strlen (directories) + strlen (name) + 32;
     char *path = mem_alloc (size);
-    while (*folders) {
-        size_t length = strcspn (folders, ":");
-        snprintf (path, size, "%.*s/txc_rm_%s.so", (int) length, folders, name);
+    while (*directories) {
+        size_t length = strcspn (directories, ":");
+        snprintf (path, size, "%.*s/txc_rm_%s.so", (int) length, directories, name);
         if (length && access (path, F_OK) == 0)
             return path;
-        folders += length + (folders[length] == ':');
+        directories += length + (directories[length] == ':');
     }
     free (path);
     return NULL;
@@ -92,17 +92,17 @@ static const char *s_package_hint (const char *name)
                                          : "";
 }
 
-int module_load (module_t *self, const char *folders, const char *name, errinfo_t *error)
+int module_load (module_t *self, const char *directories, const char *name, errinfo_t *error)
 {
     char defaults[2 * PATH_MAX];
-    if (!folders) {
+    if (!directories) {
         s_default_directories (defaults, sizeof defaults);
-        folders = defaults;
+        directories = defaults;
     }
-    char *path = s_find (folders, name);
+    char *path = s_find (directories, name);
     if (!path)
         return error_set (error, TXC_ECONFIG, "there is no plugin '%.31s'%s: no txc_rm_%.31s.so in %.120s",
-                          name, s_package_hint (name), name, folders);
+                          name, s_package_hint (name), name, directories);
     self->handle = dlopen (path, RTLD_NOW | RTLD_LOCAL);
     const txc_rm_switch_t *(*entry) (void) = NULL;
     if (self->handle)

@@ -16,7 +16,7 @@ typedef struct module {
 /* Loads txc_rm_NAME.so from the first of the directories (separated by ':') that has it, and checks its
  * version.  NULL means ../lib/txcoord/plugins from the program's directory, and then the directory that was
  * configured for the build.  TXC_OK, or TXC_ECONFIG or TXC_EVERSION with error set. */
-int module_load (module_t *self, const char *folders, const char *name, errinfo_t *error);
+int module_load (module_t *self, const char *directories, const char *name, errinfo_t *error);
 void module_unload (module_t *self);
 
 #endif

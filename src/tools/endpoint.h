@@ -8,7 +8,7 @@
 #define TOOL_DEFAULT_ENDPOINT "ipc:///run/txcoord/socket"
 
 /* The list of endpoints from, in this order: option (--coordinator, may be NULL), $TXCOORD, the key
- * "coordinator" of the file $TXCOORD_CONFIG or of client.cfg in the system's configuration folder, the
+ * "coordinator" of the file $TXCOORD_CONFIG or of client.cfg in the system's configuration directory, the
  * default.  The caller frees it.  NULL on failure, told in *error. */
 char *tool_endpoint_choose (const char *option, errinfo_t *error);
 

@@ -217,7 +217,7 @@ static bool s_jump (s_read_t *read)
     return false;
 }
 
-static int s_replay_all (s_read_t *read, const char *folder, errinfo_t *error)
+static int s_replay_all (s_read_t *read, const char *directory, errinfo_t *error)
 {
     static const log_dump_visitor_t visitor = {.entry = s_replay, .note = s_ignore};
     int rc = TXC_OK;
@@ -239,7 +239,7 @@ static int s_replay_all (s_read_t *read, const char *folder, errinfo_t *error)
     }
     while (rc == TXC_OK) {
         read->again = false;
-        rc = log_dump (folder, &visitor, read, error);
+        rc = log_dump (directory, &visitor, read, error);
         if (!read->again && (rc || !s_jump (read)))
             break;
         rc = s_begin_at (read, read->base);
@@ -273,7 +273,7 @@ static int s_compare (const void *a, const void *b)
 }
 
 /* Sorts the decisions by slot, and removes duplicates.  Two different values for one slot are an error. */
-static int s_arrange (tool_history_t *self, const char *folder, errinfo_t *error)
+static int s_arrange (tool_history_t *self, const char *directory, errinfo_t *error)
 {
     size_t kept = 0;
     int rc = TXC_OK;
@@ -289,41 +289,41 @@ static int s_arrange (tool_history_t *self, const char *folder, errinfo_t *error
             rc = error_set (error, TXC_EFOREIGN,
                             "%.120s: has another value in slot %" PRIu64
                             " than an earlier log: the logs belong to different groups, or one is damaged",
-                            folder, last->slot);
+                            directory, last->slot);
         json_decref (self->decisions[i].line);
     }
     self->count = kept;
     return rc;
 }
 
-static int s_check_cluster (tool_history_t *self, const replica_t *replica, const char *folder,
+static int s_check_cluster (tool_history_t *self, const replica_t *replica, const char *directory,
                             errinfo_t *error)
 {
     uint64_t cluster = s_cluster (replica);
     if (self->cluster && cluster && cluster != self->cluster)
-        return error_set (error, TXC_EFOREIGN, "%.120s: belongs to another group (%016" PRIx64 ")", folder,
+        return error_set (error, TXC_EFOREIGN, "%.120s: belongs to another group (%016" PRIx64 ")", directory,
                           cluster);
     if (cluster)
         self->cluster = cluster;
     return TXC_OK;
 }
 
-static int s_add (tool_history_t *self, const char *folder, void (*note) (void *arg, const char *text),
+static int s_add (tool_history_t *self, const char *directory, void (*note) (void *arg, const char *text),
                   void *arg, errinfo_t *error)
 {
     log_dump_visitor_t visitor = {.entry = s_collect, .note = s_ignore};
     s_read_t read = {.history = self, .note = note, .note_arg = arg, .from = 1};
     error_set (error, TXC_OK, "%s", "");
-    int rc = log_dump (folder, &visitor, &read, error);
+    int rc = log_dump (directory, &visitor, &read, error);
     if (rc == TXC_OK && (read.first || read.count))
-        rc = s_replay_all (&read, folder, error);
+        rc = s_replay_all (&read, directory, error);
     if (rc == TXC_OK && read.replica)
-        rc = s_check_cluster (self, read.replica, folder, error);
+        rc = s_check_cluster (self, read.replica, directory, error);
     if (rc == TXC_ENOTREADY)
         error_set (error, rc,
                    "%.200s: %s: the log is in use, and changes too fast to be read; run the command again",
-                   folder, read.gap);
-    int arranged = s_arrange (self, folder, rc ? &(errinfo_t){0} : error);
+                   directory, read.gap);
+    int arranged = s_arrange (self, directory, rc ? &(errinfo_t){0} : error);
     for (size_t i = 0; i < read.count; i++)
         free (read.snapshots[i].bytes);
     free (read.snapshots);
@@ -331,16 +331,16 @@ static int s_add (tool_history_t *self, const char *folder, void (*note) (void *
     return rc ? rc : arranged;
 }
 
-int tool_history_add (tool_history_t *self, const char *folder, void (*note) (void *arg, const char *text),
+int tool_history_add (tool_history_t *self, const char *directory, void (*note) (void *arg, const char *text),
                       void *arg, errinfo_t *error)
 {
     int rc = TXC_ENOTREADY;
     /* Try again if the replica has recycled a segment during the read.  s_arrange removes the decisions that
      * were read twice. */
     for (int tries = 0; rc == TXC_ENOTREADY && tries < TRIES; tries++)
-        rc = s_add (self, folder, note, arg, error);
+        rc = s_add (self, directory, note, arg, error);
     if (rc && !error->text[0])
-        error_set (error, rc, "%.200s: not the log of a replica, or not readable: %s", folder,
+        error_set (error, rc, "%.200s: not the log of a replica, or not readable: %s", directory,
                    txc_strerror (rc));
     return rc;
 }

@@ -20,7 +20,7 @@ void tool_history_destroy (tool_history_t **self_p);
  * about nodes and locks.  The log may be in use.  `note` gets a line of text for each range of slots that the
  * log no longer has.  Returns TXC_OK; TXC_EFOREIGN if the log belongs to another group or contradicts an
  * earlier log; TXC_ENOTREADY if segments were recycled during every attempt; or an error of log_dump. */
-int tool_history_add (tool_history_t *self, const char *folder, void (*note) (void *arg, const char *text),
+int tool_history_add (tool_history_t *self, const char *directory, void (*note) (void *arg, const char *text),
                       void *arg, errinfo_t *error);
 
 /* The n-th decision by slot, an object as tool_dump_value makes it; NULL: there are no more.  Lent until the

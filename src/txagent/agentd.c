@@ -79,7 +79,7 @@ int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, er
     for (size_t i = 0, size = 0; (rm = config_child (config, "rm", i)) != NULL && size < sizeof rms; i++)
         size += (size_t) snprintf (rms + size, sizeof rms - size, "%s%.31s", i ? "," : "", rm);
     const char *journal = config_string (config, "journal/directory");
-    own_key_t key = {.folder = journal ? journal : DEFAULT_JOURNAL,
+    own_key_t key = {.directory = journal ? journal : DEFAULT_JOURNAL,
                      .file = config_string (config, "agent/key"),
                      .keyring = config_string (config, "agent/keyring"),
                      .insecure = config_bool (config, "agent/insecure"),
@@ -218,12 +218,12 @@ static void s_make_agent (agentd_t *self)
 
 static int s_open_journal (agentd_t *self, errinfo_t *error)
 {
-    const char *folder = config_string (self->config, "journal/directory");
-    if (!folder)
+    const char *directory = config_string (self->config, "journal/directory");
+    if (!directory)
         return TXC_OK;
     log_options_t options = {.segment_size = (uint64_t) config_int (self->config, "journal/segment_size"),
                              .max_segments = (uint32_t) config_int (self->config, "journal/max_segments")};
-    self->journal = jfile_open (folder, &options, error);
+    self->journal = jfile_open (directory, &options, error);
     return self->journal ? TXC_OK : error->code;
 }
 

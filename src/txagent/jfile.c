@@ -55,9 +55,9 @@ static _Noreturn void s_die_of (jfile_t *self, const char *what, int code)
     s_die (what, error.text);
 }
 
-jfile_t *jfile_open (const char *folder, const log_options_t *options, errinfo_t *error)
+jfile_t *jfile_open (const char *directory, const log_options_t *options, errinfo_t *error)
 {
-    log_t *log = log_open (folder, options, error);
+    log_t *log = log_open (directory, options, error);
     return log ? jfile_new (log, options) : NULL;
 }
 

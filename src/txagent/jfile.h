@@ -19,7 +19,7 @@ typedef struct jfile jfile_t;
 
 /* Opens or creates the journal in this directory, and locks it against other agents.  On failure NULL, with
  * error set as by log_open. */
-jfile_t *jfile_open (const char *folder, const log_options_t *options, errinfo_t *error);
+jfile_t *jfile_open (const char *directory, const log_options_t *options, errinfo_t *error);
 
 /* Takes over an open log.  For tests. */
 jfile_t *jfile_new (log_t *log, const log_options_t *options);

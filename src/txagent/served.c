@@ -287,12 +287,12 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
     section_t section = {config, name};
     char path[128];
     /* The environment can replace the configured directories, for a build that is not installed. */
-    const char *folders = getenv ("TXC_PLUGIN_PATH");
-    folders = folders && *folders ? folders : config_string (config, "agent/plugins");
+    const char *directories = getenv ("TXC_PLUGIN_PATH");
+    directories = directories && *directories ? directories : config_string (config, "agent/plugins");
     copy_text (self->target.name, sizeof self->target.name, name);
     copy_text (self->target.instance, sizeof self->target.instance, config_string (config, "agent/name"));
     const char *plugin = config_string (config, s_path (&section, "plugin", path));
-    int rc = module_load (&self->module, folders, plugin, error);
+    int rc = module_load (&self->module, directories, plugin, error);
     self->target.plugin = self->module.plugin;
     if (rc == TXC_OK)
         rc = s_check_keys (&section, self->module.plugin, error);

@@ -273,7 +273,7 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
     if (!s_uses_tcp (config, replica))
         return TXC_OK;
     snprintf (name, sizeof name, "%u", replica->id);
-    own_key_t key = {.folder = config_string (config, "log/directory"),
+    own_key_t key = {.directory = config_string (config, "log/directory"),
                      .file = config_string (config, "coordinator/key"),
                      .keyring = config_string (config, "coordinator/keyring"),
                      .insecure = config_bool (config, "coordinator/insecure"),

@@ -175,12 +175,12 @@ static int s_replay_entry (void *arg, uint64_t lsn, uint32_t kind, const void *b
 /* An empty log can mean a lost disk or a wrong path.  A single coordinator would then answer "rolled back"
  * for committed transactions, and a replica would vote although it has forgotten its promises.  So an empty
  * log is accepted only if the operator asks for it, with --init, group/init or group/join. */
-static int s_check_group (const coord_t *self, const char *folder, uint64_t entries, bool init,
+static int s_check_group (const coord_t *self, const char *directory, uint64_t entries, bool init,
                           errinfo_t *error)
 {
     if (entries > 0 && init)
         return error_set (error, TXC_ECONFIG,
-                          "%.120s: the log already belongs to a group: start without --init", folder);
+                          "%.120s: the log already belongs to a group: start without --init", directory);
     if (entries > 0 || init || config_bool (self->config, "group/init"))
         return TXC_OK;
     if (self->group.n_members > 1 || config_bool (self->config, "group/join"))
@@ -189,34 +189,34 @@ static int s_check_group (const coord_t *self, const char *folder, uint64_t entr
             "%.60s: the log is empty. If replica %u has never run, run txcoord --init once. "
             "Otherwise its disk is lost or not mounted. After a loss it needs a new number: run "
             "txctl replace (doc/cluster.md)",
-            folder, self->group.id);
+            directory, self->group.id);
     return error_set (error, TXC_ECONFIG,
                       "%.100s: the log is empty. For a new coordinator, run txcoord --init once. Otherwise "
                       "the disk of the log is lost or not mounted",
-                      folder);
+                      directory);
 }
 
 int coord_log_open (coord_t *self, bool init, errinfo_t *error)
 {
-    const char *folder = config_string (self->config, "log/directory");
+    const char *directory = config_string (self->config, "log/directory");
     log_options_t options = {
         .segment_size = (uint64_t) config_int (self->config, "log/segment_size"),
         .max_segments = (uint32_t) config_int (self->config, "log/max_segments"),
     };
-    self->log = log_open (folder, &options, error);
+    self->log = log_open (directory, &options, error);
     if (!self->log)
         return error->code;
     s_replay_t replay = {.replica = self->replica};
     error_set (error, TXC_OK, "%s", "");
     int rc = log_replay (self->log, s_replay_entry, &replay, error);
     if (rc == TXC_ECONFIG && !error->text[0])
-        error_set (error, rc, "%.120s: this log belongs to another replica, not to number %u", folder,
+        error_set (error, rc, "%.120s: this log belongs to another replica, not to number %u", directory,
                    self->group.id);
     if (rc && !error->text[0])
-        error_set (error, rc, "%.120s: the log cannot be read after slot %llu: %s", folder,
+        error_set (error, rc, "%.120s: the log cannot be read after slot %llu: %s", directory,
                    (unsigned long long) replay.slot, txc_strerror (rc));
     if (rc == TXC_OK)
-        rc = s_check_group (self, folder, replay.entries, init, error);
+        rc = s_check_group (self, directory, replay.entries, init, error);
     if (rc)
         return rc;
     log_stats_t stats;
@@ -225,7 +225,7 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
         report_line (
             REPORT_NOTICE, NULL,
             "%s: removed an incomplete record of %llu bytes at the end of the log; it was never acknowledged",
-            folder, (unsigned long long) stats.cut_bytes);
+            directory, (unsigned long long) stats.cut_bytes);
     return TXC_OK;
 }
 

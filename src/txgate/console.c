@@ -26,10 +26,10 @@ enum {
             ".previous\n");                                                                                  \
     extern const char console_##name##_begin[], console_##name##_end[]
 
-FILE_OF (html, CONSOLE_FOLDER "/index.html");
-FILE_OF (css, CONSOLE_FOLDER "/console.css");
-FILE_OF (js, CONSOLE_FOLDER "/console.js");
-FILE_OF (openapi, CONSOLE_FOLDER "/../openapi.json");
+FILE_OF (html, CONSOLE_DIRECTORY "/index.html");
+FILE_OF (css, CONSOLE_DIRECTORY "/console.css");
+FILE_OF (js, CONSOLE_DIRECTORY "/console.js");
+FILE_OF (openapi, CONSOLE_DIRECTORY "/../openapi.json");
 
 const console_file_t *console_file (const char *path)
 {

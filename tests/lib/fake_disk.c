@@ -351,7 +351,7 @@ static int s_remove (disk_t *table, const char *name)
     return s_leave (self, 0);
 }
 
-static int s_sync_folder (disk_t *table)
+static int s_sync_directory (disk_t *table)
 {
     fake_disk_t *self = s_self (table);
     s_enter (self);
@@ -396,7 +396,7 @@ fake_disk_t *fake_disk_new (void)
 {
     fake_disk_t *self = mem_calloc (1, sizeof *self);
     ASSERT (pthread_mutex_init (&self->mutex, NULL) == 0);
-    self->table = (disk_t){.folder = "fake",
+    self->table = (disk_t){.directory = "fake",
                            .open = s_open,
                            .close = s_close,
                            .read = s_read,
@@ -406,7 +406,7 @@ fake_disk_t *fake_disk_new (void)
                            .size = s_size,
                            .rename = s_rename,
                            .remove = s_remove,
-                           .sync_folder = s_sync_folder,
+                           .sync_directory = s_sync_directory,
                            .list = s_list,
                            .lock = s_lock,
                            .destroy = s_destroy};

@@ -3,7 +3,7 @@
  *
  * Written data is visible at once, as in a page cache, and durable after sync. A crash of the machine keeps a
  * random subset of the unsynced sectors of 512 bytes. It also keeps a random subset of the creations, renames
- * and removals since the last sync_folder. A failed sync behaves as in Linux: the data stays visible and
+ * and removals since the last sync_directory. A failed sync behaves as in Linux: the data stays visible and
  * counts as clean, but is gone after a crash.
  *
  * Deterministic: the seeds come from the caller.  A lock inside makes it fit
