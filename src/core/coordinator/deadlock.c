@@ -4,8 +4,8 @@
  * While statements wait for locks, the agents tell the leader which transaction
  * waits for which other one, several times a second.  If transactions wait for
  * each other in a cycle, one is rolled back, and its application can run it again.
- * The victim is chosen at random.  If the youngest always lost, a transaction that is run again would lose
- * against every one that has begun meanwhile.
+ * The victim is the transaction whose id has the lowest hash.  If the youngest always lost, a transaction
+ * that is run again would lose against every one that has begun meanwhile.
  *
  * Reports come late, so the waits of a cycle may never have existed at the same
  * time.  Therefore a cycle counts only if its waits were reported before and after

@@ -69,7 +69,8 @@ bool names_cache_keep (names_server_t *self, names_peer_t *peer, const char *nam
 /* These items will change nodes: invalidates them, and lets nobody keep them until names_caches_release. */
 void names_caches_hold (names_server_t *self, const blob_t *items);
 void names_caches_release (names_server_t *self, const blob_t *items);
-/* Returns the time until which a cache may still use a node that these items change; 0: no cache can. */
+/* Returns 0 if no cache can use a node that these items change.  Otherwise returns the time when one such
+ * copy expires; others may last longer, so the caller must ask again then. */
 uint64_t names_caches_used_until (names_server_t *self, const blob_t *items);
 /* Fills in *wait, except for the gtrid, with one cache that delays these items.  Returns false if none
  * does. */
