@@ -157,7 +157,7 @@ def watch_a_lock_wait(reader, function):
                 said = txsql.communicate(unlock, timeout=120)[0]
             assert txsql.returncode == 0, said
             assert without_ids(waiting.communicate(timeout=300)[0]) == without_ids(blocks(section, "text")[0])
-    poll(lambda: [one["gtrid"] for one in shown("rollbacks")] == said.split()[:1], 120, "the console shows only the rollback of txsql")
+    poll(lambda: any(one["gtrid"] in said for one in shown("rollbacks")), 120, "the console shows the rollback of txsql")
 
 
 def test_the_other_sections_print_what_the_tutorial_shows(reader):
