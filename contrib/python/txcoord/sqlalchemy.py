@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from typing import Any, Optional, TypeVar
@@ -29,6 +30,7 @@ Returned = TypeVar("Returned")
 # These execution options do not change what a statement does.  So the copies of an engine may differ in them.
 _HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer", "stream_results", "yield_per"}
 _GTRID = "txcoord.gtrid"  # the key in Session.info
+_CHANGE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
 
 
 @contextlib.contextmanager
@@ -40,7 +42,8 @@ def begin(client: Client, session: Any, engines: Mapping[Any, str], *, guard: Op
     options: of Client.begin.  Gives the transaction's gtrid.  Raises what Client.begin, Transaction.enlist and
     Transaction.commit do, and RolledBack if the session was rolled back or closed inside of the block.
 
-    Inside of the block, only the session may use these databases.  Every other connection to them is refused.
+    Inside of the block, only the session may use these databases.  Every other connection to them is refused.  From other
+    databases the session may only read.
     """
     with client.begin(**options) as tx, _SessionBlock(tx, session, options).begin(engines, guard):
         yield tx.gtrid
@@ -209,6 +212,16 @@ class _SessionBlock(Block):
         except Error:
             connection.invalidate()  # the session keeps the connection, and would use it without asking again
             raise
+        if connection.engine.pool not in self._connections:
+            event.listen(connection, "before_cursor_execute", self._refuse_change)
+            self._undo.callback(event.remove, connection, "before_cursor_execute", self._refuse_change)
+
+    def _refuse_change(self, connection: Any, _cursor: Any, sql: str, _parameters: Any, context: Any, _many: bool) -> None:
+        """Lets the session only read from an engine that the block does not name, such as a replica."""
+        is_change = context is not None and (context.isinsert or context.isupdate or context.isdelete)
+        if self.is_open and (is_change or _CHANGE.match(sql)):
+            self.refuse(f"the session changes the database '{connection.engine.url.database}', which the block does not name, "
+                        "so the change would commit by itself: add its engine to engines, or use another session")
 
     # --- the end
 

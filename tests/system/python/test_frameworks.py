@@ -871,6 +871,33 @@ def test_another_engine_for_a_named_database_is_refused(cluster, client):
         rolled_back("another connection", block, lambda *_: asyncio.run(by_asyncio()), None)
 
 
+def test_a_change_in_a_bind_that_the_block_does_not_name_is_refused(cluster, client):
+    """The session's commit would commit this bind by itself, also if the global transaction rolls back."""
+    def block(use):
+        with Session(binds={Payer: pg, Payee: my}, future=True) as session, begin(client, session, {pg: "bank_pg"}):
+            session.get(Payer, 26).bal -= 5
+            use(session)
+
+    def by_the_last_flush(session):
+        session.get(Payee, 26).bal += 5
+
+    def by_text_in_a_savepoint(session):
+        with contextlib.suppress(txcoord.Error), session.begin_nested():
+            on(session, my, " update acct SET bal = bal + 5 WHERE id = 26")
+
+    def only_reads(session):
+        session.get(Payee, 26)
+        session.get(Payer, 26).bal += 5
+
+    pg, my = engines(cluster)
+    with moves(cluster, 26, 0):
+        for use in (by_the_last_flush, by_text_in_a_savepoint):
+            with pytest.raises(txcoord.Error, match="does not name"):
+                block(use)
+        block(only_reads)
+    assert [engine.pool.checkedout() for engine in (pg, my)] == [0, 0], "every connection is back"
+
+
 def test_a_block_may_move_between_threads(cluster, client):
     """FastAPI runs the beginning of a dependency, the endpoint and the end in threads and contexts of their own."""
     def request(then):
