@@ -36,6 +36,7 @@ def _call(function, *arguments):
 def isolated():
     """Puts this thread, and what it starts, into new namespaces, where all names are looked up at 127.0.0.1."""
     directory = os.getcwd()
+    root = os.open("/", os.O_RDONLY | os.O_CLOEXEC)
     with open("/proc/thread-self/ns/mnt", "rb") as mounts, open("/proc/thread-self/ns/net", "rb") as network:
         _call("unshare", CLONE_NEWNS | CLONE_NEWNET)
         try:
@@ -47,6 +48,9 @@ def isolated():
             _call("unshare", CLONE_FS)  # setns refuses a thread that shares its directories with another one.
             _call("setns", mounts.fileno(), CLONE_NEWNS)
             _call("setns", network.fileno(), CLONE_NEWNET)
+            os.fchdir(root)  # setns has left the chroot, if the tests run in one.
+            os.close(root)
+            os.chroot(".")
             os.chdir(directory)
 
 
