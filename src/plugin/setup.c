@@ -17,7 +17,7 @@
 #include "plugin/module.h"
 #include "secret/secret.h"
 
-enum { NAME_SIZE = 256, PASSWORD_SIZE = 256, RANDOM_BYTES = 16, ACCOUNTS = TXC_RM_FIRST_KEY + 1 };
+enum { NAME_SIZE = 256, RANDOM_BYTES = 16, ACCOUNTS = TXC_RM_FIRST_KEY + 1 };
 
 typedef struct login {
     char user[NAME_SIZE]; /* "": the plugin has not set this account up */
@@ -28,14 +28,15 @@ typedef struct setup {
     const setup_options_t *options;
     FILE *settings; /* collects the plugin's lines of the section */
     login_t logins[ACCOUNTS];
-    char password[PASSWORD_SIZE];
+    char password[SETUP_PASSWORD_SIZE];
     uint32_t n_tasks;
+    bool is_writable; /* txagent.cfg can hold every value so far */
 } setup_t;
 
 /* --- passwords ---------------------------------------------------------------------------- */
 
 /* The first letters satisfy servers that demand each class of characters. */
-static void s_draw_password (char password[PASSWORD_SIZE])
+void setup_draw_password (char password[SETUP_PASSWORD_SIZE])
 {
     uint8_t bytes[RANDOM_BYTES];
     if (getrandom (bytes, sizeof bytes, 0) != (ssize_t) sizeof bytes)
@@ -66,9 +67,9 @@ static bool s_name_file (const char *directory, const char *user, char path[PATH
 
 /* The file comes before the account, so that a failure never leaves an account with an unknown password.
  * Returns NULL, or the reason of a failure. */
-static const char *s_write_password (const char *path, char password[PASSWORD_SIZE])
+static const char *s_write_password (const char *path, char password[SETUP_PASSWORD_SIZE])
 {
-    s_draw_password (password);
+    setup_draw_password (password);
     int fd = open (path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return strerror (errno);
@@ -126,7 +127,7 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
         return NULL;
     }
     if (is_new && !options->passwords) {
-        s_draw_password (self->password);
+        setup_draw_password (self->password);
         fprintf (options->notes, "The password of %s, which is not shown again: %s\n", user, self->password);
     }
     return self->password;
@@ -142,17 +143,33 @@ static void s_say (void *arg, txc_rm_say_t kind, const char *text)
              kind == TXC_RM_SAY_TASK ? "To do: " : "", text);
 }
 
-/* A configuration file has an escape only for "${", so a value can contain only one kind of quotes. */
+/* A configuration file has an escape only for "${". */
+bool setup_can_write (const char *value)
+{
+    for (const char *at = value; *at; at++)
+        if ((unsigned char) *at < ' ')
+            return false;
+    return !strchr (value, '"') || !strchr (value, '\'');
+}
+
+bool setup_print_line (FILE *out, int depth, const char *key, const char *value)
+{
+    fprintf (out, "%*s%s =", 4 * depth, "", key);
+    if (!setup_can_write (value)) {
+        fputs ("\n", out);
+        return false;
+    }
+    const char *quote = strchr (value, '"') ? "'" : !*value || strpbrk (value, " #'") ? "\"" : "";
+    fprintf (out, " %s", quote);
+    for (const char *at = value; *at; at++)
+        fprintf (out, "%s%c", strncmp (at, "${", 2) == 0 ? "$" : "", *at);
+    fprintf (out, "%s\n", quote);
+    return true;
+}
+
 static void s_print_line (setup_t *self, FILE *to, int depth, const char *key, const char *value)
 {
-    const char *quote = strchr (value, '"') ? "'" : strpbrk (value, " #'") ? "\"" : "";
-    fprintf (to, "%*s%s = %s", 4 * depth, "", key, quote);
-    for (const char *at = value; *at; at++)
-        fprintf (to, "%s%c", strncmp (at, "${", 2) == 0 ? "$" : "", *at);
-    fprintf (to, "%s\n", quote);
-    if (strchr (value, '"') && strchr (value, '\''))
-        s_say (self, TXC_RM_SAY_TASK,
-               "txagent.cfg cannot hold a name with both kinds of quotes: use another name.");
+    self->is_writable &= setup_print_line (to, depth, key, value);
 }
 
 static void s_setting (void *arg, const char *key, const char *value)
@@ -188,6 +205,17 @@ static void s_print_section (setup_t *self, const char *plugin, const char *sett
     fprintf (options->out, "        accounts\n            KEY    # the name of the key in the keyring\n");
     s_print_line (self, options->out, 4, "user", key->user);
     s_print_password_file (self, 4, "password_file", key);
+}
+
+/* An administrator can correct the section, but a caller that installs the section itself must fail. */
+static int s_refuse_value (setup_t *self, errinfo_t *error)
+{
+    static const char text[] = "txagent.cfg cannot hold a value with a control character, or with both kinds "
+                               "of quotes: use another name";
+    if (self->options->passwords_as)
+        return error_set (error, TXC_EINVAL, "%s", text);
+    s_say (self, TXC_RM_SAY_TASK, text);
+    return TXC_OK;
 }
 
 /* --- the run ------------------------------------------------------------------------------ */
@@ -261,13 +289,15 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
     if (status == TXC_RM_OK && !database.dry_run)
         s_print_section (self, plugin->name, settings);
     free (settings);
-    return status == TXC_RM_OK ? TXC_OK : error_set (error, failure.code, "%s", failure.text);
+    if (status != TXC_RM_OK)
+        return error_set (error, failure.code, "%s", failure.text);
+    return self->is_writable ? TXC_OK : s_refuse_value (self, error);
 }
 
 int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error)
 {
     module_t module = {0};
-    setup_t self = {.options = options};
+    setup_t self = {.options = options, .is_writable = true};
     int rc = s_check_options (options, error);
     if (rc == TXC_OK)
         rc = module_load (&module, options->plugins, s_plugin_of (options->database.url), error);

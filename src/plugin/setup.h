@@ -7,6 +7,7 @@
 #ifndef PLUGIN_SETUP_H
 #define PLUGIN_SETUP_H
 
+#include <stdbool.h>
 #include <stdio.h>
 
 #include <txcoord/txc_rm.h>
@@ -33,5 +34,18 @@ bool setup_url_is_ambiguous (const char *url);
 /* Returns TXC_OK, and in *n_tasks how many things the administrator must still do.  Otherwise sets error:
  * TXC_EINVAL or TXC_ECONFIG (the options), TXC_EVERSION, TXC_EIO, or a code of txc_rm_setup_fn. */
 int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error);
+
+/* --- the parts that txcoord dev needs, which calls the plugin itself --- */
+
+enum { SETUP_PASSWORD_SIZE = 256 };
+
+void setup_draw_password (char password[SETUP_PASSWORD_SIZE]);
+
+/* False if no configuration file can hold the value: it has a control character, or both kinds of quotes. */
+bool setup_can_write (const char *value);
+
+/* Prints the line "key = value" of a configuration file.  If no file can hold the value, returns false and
+ * prints "key =", so that a daemon refuses the file until somebody has corrected it. */
+bool setup_print_line (FILE *out, int depth, const char *key, const char *value);
 
 #endif

@@ -1,4 +1,4 @@
-# src/tools: what txctl, txsql and txgate share.
+# src/tools: what txctl, txsql, txgate and txcoord dev share.
 noinst_LTLIBRARIES += src/tools/libtools.la
 src_tools_libtools_la_SOURCES = \
 	src/tools/admin.c src/tools/admin.h \
@@ -9,6 +9,7 @@ src_tools_libtools_la_SOURCES = \
 	src/tools/dump.c src/tools/dump.h \
 	src/tools/history.c src/tools/history.h \
 	src/tools/endpoint.c src/tools/endpoint.h \
+	src/tools/file.c src/tools/file.h \
 	src/tools/output.c src/tools/output.h \
 	src/tools/terminal.c src/tools/terminal.h \
 	src/tools/table.c src/tools/table.h

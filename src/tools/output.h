@@ -1,8 +1,11 @@
-/* output.h - checks that a tool's output was written completely. */
+/* output.h - quotes words for a shell, and checks that a tool's output was written completely. */
 #ifndef TOOLS_OUTPUT_H
 #define TOOLS_OUTPUT_H
 
 #include <stdbool.h>
+
+/* Returns the text as one word of a shell, with quotes if it needs them.  The caller frees the word. */
+char *tool_shell_word (const char *text);
 
 /* Flushes standard output.  If some output could not be written, for example to a full disk, prints an error
  * with the program's name to standard error and returns false. */

@@ -177,3 +177,15 @@ void tool_progress_yield_to_output (void)
     s_replace_stream (&stdout, isatty (STDOUT_FILENO) ? _IOLBF : _IOFBF);
     s_replace_stream (&stderr, _IONBF);
 }
+
+/* --- questions ----------------------------------------------------------------------- */
+
+char *tool_ask_password (const char *prompt)
+{
+    if (!isatty (STDIN_FILENO))
+        return NULL;
+    const char *progress = tool_progress_stop();
+    char *password = getpass (prompt);
+    tool_progress_start (progress);
+    return password;
+}

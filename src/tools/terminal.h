@@ -18,6 +18,10 @@ const char *tool_colour (const FILE *stream, tool_colour_t colour);
 /* Returns the number of columns of the stream's terminal, or 0 if the stream is not a terminal. */
 size_t tool_width (const FILE *stream);
 
+/* Asks for a password without showing it.  Returns NULL if standard input is not a terminal.  The caller
+ * wipes the password, which is valid until the next call. */
+char *tool_ask_password (const char *prompt);
+
 /* From now on, a line on stderr shows the text and the time whenever the program has been silent for a
  * second.  The text must stay valid; NULL shows nothing.  The line has its own thread, so stop it before a
  * fork.  Only one thread may start and stop it. */

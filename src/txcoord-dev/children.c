@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "daemon/system.h"
 #include "txcoord-dev/dev.h"
 
@@ -37,8 +38,9 @@ static child_t s_daemons[DAEMONS_MAX]; /* in the order of their start */
 static size_t s_n_daemons;
 static int s_signals = -1, s_lock = -1;
 static bool s_ignores_hangup;
+static struct sockaddr_un s_ready = {.sun_family = AF_UNIX};
 
-void children_begin (int lock_fd)
+void children_begin (int lock_fd, const char *ready_socket)
 {
     /* These variables would send a daemon's messages elsewhere, give it the keys of another cluster,
      * or lead it to another server than the URL did. */
@@ -51,6 +53,8 @@ void children_begin (int lock_fd)
     s_ignores_hangup = sigaction (SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler == SIG_IGN; /* nohup */
     signal (SIGCHLD, SIG_DFL); /* waitpid reports nothing while SIGCHLD is ignored */
     s_lock = lock_fd;
+    copy_text (s_ready.sun_path, sizeof s_ready.sun_path, ready_socket);
+    setenv ("NOTIFY_SOCKET", ready_socket, 1);
     s_signals = signals_open();
     if (s_signals < 0)
         dev_fail (DEV_FAILED, "cannot create a signalfd: %s", strerror (errno));
@@ -172,17 +176,14 @@ void children_watch (void)
     s_watch (-1);
 }
 
-/* Returns a socket with an abstract name from the kernel.  The next daemon sends READY=1 there, as a daemon
- * under systemd does. */
+/* Returns the socket where the next daemon sends READY=1, as a daemon under systemd does.  The socket lies in
+ * a private directory, because every user can send to an abstract name. */
 static int s_open_notifications (void)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    socklen_t size = sizeof address;
+    unlink (s_ready.sun_path);
     int fd = socket (AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0 || bind (fd, (struct sockaddr *) &address, sizeof address.sun_family) != 0 ||
-        getsockname (fd, (struct sockaddr *) &address, &size) != 0)
-        dev_fail (DEV_FAILED, "cannot create a socket: %s", strerror (errno));
-    setenv ("NOTIFY_SOCKET", text_of ("@%s", address.sun_path + 1), 1);
+    if (fd < 0 || bind (fd, (struct sockaddr *) &s_ready, sizeof s_ready) != 0)
+        dev_fail (DEV_FAILED, "cannot create the socket %s: %s", s_ready.sun_path, strerror (errno));
     return fd;
 }
 

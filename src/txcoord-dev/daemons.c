@@ -28,17 +28,9 @@ enum {
 
 /* --- finding the programs ------------------------------------------------------------------- */
 
-/* Takes over a path that may be NULL. */
-static const char *s_keep (char *path)
-{
-    const char *kept = path ? text_of ("%s", path) : NULL;
-    free (path);
-    return kept;
-}
-
 static const char *s_program (const char *name)
 {
-    const char *path = s_keep (program_find (name));
+    const char *path = text_keep (program_find (name));
     if (!path)
         dev_fail (DEV_FAILED, "the program %s is missing: install it beside txcoord (Debian: %s)", name,
                   strcmp (name, "txagent") == 0 ? "txcoord-agent"
@@ -52,8 +44,8 @@ void daemons_find (instance_t *self)
     s_program ("txcoord");
     s_program ("txagent");
     s_program ("txctl");
-    const char *build = s_keep (program_neighbour ("../../plugins"));
-    if (build && s_keep (program_neighbour ("../../config.status")))
+    const char *build = text_keep (program_neighbour ("../../plugins"));
+    if (build && text_keep (program_neighbour ("../../config.status")))
         self->plugins = text_of ("%s/pgsql/.libs:%s/mysql/.libs", build, build);
 }
 
@@ -87,7 +79,7 @@ static unsigned s_free_port (void)
 /* txgate ends if its port is in use.  Another process can also take a free port before txgate does. */
 static void s_start_gate (instance_t *self)
 {
-    const char *program = s_keep (program_find ("txgate"));
+    const char *program = text_keep (program_find ("txgate"));
     if (!program)
         return;
     for (int i = 0; i < PORT_TRIES; i++) {
@@ -197,7 +189,7 @@ static void s_await (const instance_t *self, const database_t *database)
  * transactions. */
 void daemons_start (instance_t *self)
 {
-    children_begin (self->daemons_fd);
+    children_begin (self->daemons_fd, self->ready_socket);
     s_start (self, "txagent");
     s_start (self, "txcoord");
     s_start_gate (self);

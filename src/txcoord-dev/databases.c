@@ -23,6 +23,7 @@
 #include "plugin/module.h"
 #include "plugin/setup.h"
 #include "tools/admin.h"
+#include "tools/terminal.h"
 #include "txcoord-dev/dev.h"
 
 static bool s_is_postgresql (const database_t *database)
@@ -182,9 +183,8 @@ static void s_say (void *arg, txc_rm_say_t kind, const char *text)
 static void s_setting (void *arg, const char *key, const char *value)
 {
     run_t *run = arg;
-    bool is_writable =
-        !(strchr (value, '"') && strchr (value, '\'')) && !strpbrk (value, "\r\n") && !strstr (value, "${");
-    if (!is_writable || json_object_set_new (run->database->settings, key, json_string (value)) != 0)
+    if (!setup_can_write (value) ||
+        json_object_set_new (run->database->settings, key, json_string (value)) != 0)
         dev_fail (DEV_FAILED, "a configuration file cannot hold the %s of a URL: it has unusual characters",
                   key);
 }
@@ -199,9 +199,9 @@ static const char *s_label (const instance_t *self, const database_t *database)
 
 static bool s_ask_password (const instance_t *self, database_t *database)
 {
-    if (database->password || !isatty (STDIN_FILENO))
+    if (database->password)
         return false;
-    char *password = getpass (text_of ("Password for %s: ", s_label (self, database)));
+    char *password = tool_ask_password (text_of ("Password for %s: ", s_label (self, database)));
     if (!password)
         return false;
     database->password = text_of ("%s", password);

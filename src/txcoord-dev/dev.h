@@ -43,9 +43,10 @@ typedef struct instance {
     int directory_fd;      /* holds the lock against a second instance */
     int daemons_fd;        /* holds the lock that lasts until the last daemon has ended */
     const char *endpoint, *agent_endpoint;
-    const char *plugins; /* their directories in a build tree; NULL: the default */
-    key_pair_t key;      /* for HTTP */
-    unsigned port;       /* of txgate; 0: it is not installed */
+    const char *ready_socket; /* the path where a daemon reports that it has started */
+    const char *plugins;      /* their directories in a build tree; NULL: the default */
+    key_pair_t key;           /* for HTTP */
+    unsigned port;            /* of txgate; 0: it is not installed */
     database_t databases[RMS_MAX];
     size_t n_databases;
 } instance_t;
@@ -57,6 +58,9 @@ void dev_say (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
 
 /* Prints the same, stops the children, and ends the program with this status. */
 _Noreturn void dev_fail (int status, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
+/* Takes over an allocated text, or NULL, and returns it.  It stays valid until the program ends. */
+char *text_keep (char *text);
 
 /* Returns a formatted text that is valid until the program ends.  Do not call it in an endless loop. */
 char *text_of (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
@@ -101,7 +105,7 @@ const char *database_describe (const database_t *database);
 /* --- children.c --- */
 
 /* Takes over the signals that stop the program.  To be called before any thread exists. */
-void children_begin (int lock_fd);
+void children_begin (int lock_fd, const char *ready_socket);
 
 /* Starts a daemon whose messages go to this file, and waits until it is ready.  False: it has ended instead.
  */

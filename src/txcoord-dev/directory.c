@@ -17,18 +17,24 @@
 
 #include <txcoord/txc_rm.h>
 
+#include "base/check.h"
 #include "base/id.h"
 #include "daemon/system.h"
+#include "plugin/setup.h"
 #include "secret/secret.h"
-#include "txcoord-dev/dev.h"
 #include "tools/admin.h"
+#include "tools/file.h"
+#include "txcoord-dev/dev.h"
 
 enum {
     CONNECTIONS = 16, /* so that several databases fit into PostgreSQL's default of 100 connections */
     LINE_SIZE = 256
 };
 
-static const char s_agent_socket[] = "agent.socket", s_daemons_lock[] = "txcoord-dev.lock";
+static const char s_daemons_lock[] = "txcoord-dev.lock";
+static const char s_agent_socket[] = "agent.socket", s_ready_socket[] = "ready.socket";
+_Static_assert(sizeof s_ready_socket <= sizeof s_agent_socket,
+               "s_can_hold_sockets measures the longest name");
 
 /* --- files ---------------------------------------------------------------------------------- */
 
@@ -42,23 +48,12 @@ const char *directory_path (const instance_t *self, const char *name)
     return text_of ("%s/%s", self->directory, name);
 }
 
-static void s_sync_parent (const char *path)
-{
-    const char *parent = text_of ("%.*s/", (int) (strrchr (path, '/') - path), path);
-    int fd = open (parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || fsync (fd) != 0)
-        s_fail ("fsync", parent);
-    close (fd);
-}
-
 void directory_write (const instance_t *self, const char *name, const char *text)
 {
-    const char *path = directory_path (self, name), *draft = text_of ("%s.new", path);
-    int fd = open (draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0 || dprintf (fd, "%s", text) < 0 || fsync (fd) != 0 || rename (draft, path) != 0)
-        s_fail ("write", path);
-    close (fd);
-    s_sync_parent (path);
+    const char *path = directory_path (self, name);
+    int failure = tool_file_replace (path, 0600, text);
+    if (failure)
+        dev_fail (DEV_FAILED, "cannot write %s: %s", path, strerror (failure));
 }
 
 /* Returns the line in a file.  A file that does not exist yet gets the line `first`. */
@@ -101,7 +96,8 @@ static void s_claim (instance_t *self)
     self->directory = text_of ("%s", absolute);
     if (status.st_uid != geteuid())
         dev_fail (DEV_FAILED, "%s belongs to another user: choose another --directory", absolute);
-    if (strpbrk (absolute, "\"\\\n\r\t") || strstr (absolute, "${"))
+    if (!setup_can_write (absolute) ||
+        strpbrk (absolute, "\"\\")) /* the example for Python has the path, too */
         dev_fail (DEV_FAILED, "a configuration file cannot name %s: choose another --directory", absolute);
     if (flock (self->directory_fd, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK)
@@ -176,12 +172,14 @@ static void s_choose_endpoints (instance_t *self)
     }
     self->endpoint = text_of ("ipc://%s/socket", sockets);
     self->agent_endpoint = text_of ("ipc://%s/%s", sockets, s_agent_socket);
+    self->ready_socket = text_of ("%s/%s", sockets, s_ready_socket);
 }
 
-/* The first letters satisfy servers that demand each class of characters. */
 static const char *s_new_password (void)
 {
-    return text_of ("Tx1-%016" PRIx64 "%016" PRIx64, random64(), random64());
+    char password[SETUP_PASSWORD_SIZE];
+    setup_draw_password (password);
+    return text_of ("%s", password);
 }
 
 void directory_load_logins (const instance_t *self, database_t *database)
@@ -225,6 +223,7 @@ void directory_close (const instance_t *self)
 {
     unlink (self->endpoint + strlen ("ipc://"));
     unlink (self->agent_endpoint + strlen ("ipc://"));
+    unlink (self->ready_socket);
     if (!s_can_hold_sockets (self->directory))
         rmdir (s_spare_directory (self));
 }
@@ -233,61 +232,69 @@ void directory_close (const instance_t *self)
 
 static const char s_heading[] = "# txcoord dev writes this file at each start.\n";
 
+static const char *s_line (int depth, const char *key, const char *value)
+{
+    char *line;
+    size_t size;
+    FILE *out = open_memstream (&line, &size);
+    ASSERT (out);
+    if (!setup_print_line (out, depth, key, value))
+        dev_fail (DEV_FAILED, "a configuration file cannot hold the setting %s: it has unusual characters",
+                  key);
+    fclose (out);
+    return text_keep (line);
+}
+
 static void s_configure_coordinator (const instance_t *self)
 {
     directory_write (self, "txcoord.cfg",
                      text_of ("%s"
                               "coordinator\n"
-                              "    listen = \"%s\"\n"
+                              "%s"
                               "    socket_mode = 0600\n"
                               "    drain_timeout = 3s\n"
                               "group\n"
                               "    init = 1\n"
                               "log\n"
-                              "    directory = \"%s/log\"\n"
+                              "    directory = ${CONFIG_DIR}/log\n"
                               "    segment_size = 4M\n",
-                              s_heading, self->endpoint, self->directory));
+                              s_heading, s_line (1, "listen", self->endpoint)));
 }
 
-static const char *s_section (const instance_t *self, const database_t *database)
+static const char *s_section (const database_t *database)
 {
     const char *key, *text = text_of ("    %s\n        plugin = %s\n", database->name, database->plugin);
     json_t *setting;
     json_object_foreach (database->settings, key, setting)
     {
-        const char *value = tool_admin_text (database->settings, key),
-                   *quote = strchr (value, '"') ? "'" : "\"";
-        text = text_of ("%s        %s = %s%s%s\n", text, key, quote, value, quote);
+        text = text_of ("%s%s", text, s_line (2, key, tool_admin_text (database->settings, key)));
     }
-    const char *stem = text_of ("%s/databases/%s", self->directory, database->name);
     /* In MariaDB, the work account has the whole database, and so the tables of the markers, too. */
     return text_of ("%s"
-                    "        password_file = \"%s.password\"\n"
+                    "        password_file = ${CONFIG_DIR}/databases/%s.password\n"
                     "        recovery_user = %s\n"
-                    "        recovery_password_file = \"%s.recovery-password\"\n"
+                    "        recovery_password_file = ${CONFIG_DIR}/databases/%s.recovery-password\n"
                     "        connections = %d\n"
                     "        accept = work_account\n",
-                    text, stem, database->accounts[TXC_RM_RECOVERY], stem, CONNECTIONS);
+                    text, database->name, database->accounts[TXC_RM_RECOVERY], database->name, CONNECTIONS);
 }
 
 static void s_configure_agent (const instance_t *self)
 {
-    const char *text =
-        text_of ("%s"
-                 "agent\n"
-                 "    name = " AGENT_NAME "\n"
-                 "    listen = \"%s\"\n"
-                 "    socket_mode = 0600\n"
-                 "    coordinator = \"%s\"\n"
-                 "    drain_timeout = 1s\n"
-                 "%s"
-                 "journal\n"
-                 "    directory = \"%s/journal\"\n"
-                 "rm\n",
-                 s_heading, self->agent_endpoint, self->endpoint,
-                 self->plugins ? text_of ("    plugins = \"%s\"\n", self->plugins) : "", self->directory);
+    const char *text = text_of ("%s"
+                                "agent\n"
+                                "    name = " AGENT_NAME "\n"
+                                "    socket_mode = 0600\n"
+                                "    drain_timeout = 1s\n"
+                                "%s%s%s"
+                                "journal\n"
+                                "    directory = ${CONFIG_DIR}/journal\n"
+                                "rm\n",
+                                s_heading, s_line (1, "listen", self->agent_endpoint),
+                                s_line (1, "coordinator", self->endpoint),
+                                self->plugins ? s_line (1, "plugins", self->plugins) : "");
     for (size_t i = 0; i < self->n_databases; i++)
-        text = text_of ("%s%s", text, s_section (self, &self->databases[i]));
+        text = text_of ("%s%s", text, s_section (&self->databases[i]));
     directory_write (self, "txagent.cfg", text);
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "tools/output.h"
 #include "txcoord-dev/dev.h"
 
 #define S_PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._"
@@ -43,6 +44,12 @@ void dev_fail (int status, const char *format, ...)
     exit (status);
 }
 
+char *text_keep (char *text)
+{
+    s_texts = mem_realloc (s_texts, (s_n_texts + 1) * sizeof *s_texts);
+    return s_texts[s_n_texts++] = text;
+}
+
 char *text_of (const char *format, ...)
 {
     char *text;
@@ -51,8 +58,7 @@ char *text_of (const char *format, ...)
     int size = vasprintf (&text, format, args);
     va_end (args);
     ASSERT (size >= 0);
-    s_texts = mem_realloc (s_texts, (s_n_texts + 1) * sizeof *s_texts);
-    return s_texts[s_n_texts++] = text;
+    return text_keep (text);
 }
 
 const char *text_for_url (const char *text)
@@ -67,11 +73,5 @@ const char *text_for_url (const char *text)
 
 const char *text_for_shell (const char *text)
 {
-    if (!text[strspn (text, S_PLAIN "/:")])
-        return text;
-    char *quoted = text_of ("%*s", (int) (4 * strlen (text) + 2), ""), *at = stpcpy (quoted, "'");
-    for (; *text; text++)
-        at += *text == '\'' ? sprintf (at, "'\\''") : sprintf (at, "%c", *text);
-    strcpy (at, "'");
-    return quoted;
+    return text_keep (tool_shell_word (text));
 }

@@ -89,10 +89,31 @@ static bool s_is_known (const coord_t *self, const replica_status_t *status)
            memcmp (self->members, status->members, status->n_members * sizeof *status->members) == 0;
 }
 
+static bool s_lists (const member_t *members, uint32_t n_members, uint32_t id)
+{
+    for (uint32_t i = 0; i < n_members; i++)
+        if (members[i].id == id)
+            return true;
+    return false;
+}
+
+/* Only a former member was removed.  A joining replica is missing from the list, too, until it is added. */
+static void s_report_removal (const coord_t *self, const replica_status_t *status)
+{
+    bool was_member = s_lists (self->members, self->n_members, status->id) ||
+                      s_lists (self->group.members, self->group.n_members, status->id);
+    if (was_member && status->n_members > 0 && !s_lists (status->members, status->n_members, status->id))
+        report_line (REPORT_ERROR, NULL,
+                     "replica %u was removed from the group, and never votes again: stop it. To rejoin, this "
+                     "machine needs an empty log and a new number (txctl replace)",
+                     status->id);
+}
+
 void coord_peers_update (coord_t *self, const replica_status_t *status)
 {
     if (s_is_known (self, status))
         return;
+    s_report_removal (self, status);
     self->called = true;
     self->cluster = status->cluster;
     self->disk = status->disk;

@@ -197,6 +197,8 @@ static void s_print_coordinator (const json_t *status)
         printf ("%zu of %zu replicas answer; ", s_count_answers (replicas), json_array_size (replicas));
     else if (n_members > 1)
         printf ("only 1 of %zu replicas was asked; ", n_members);
+    if (n_members == 2) /* as between txctl replace and txctl member add */
+        fputs ("a group of 2 survives no failure; ", stdout);
     printf ("version %s\n", tool_admin_text (status, "version"));
     s_print_label ("transactions", TOOL_BOLD);
     printf ("%lld running; decided: %lld commits, %lld rollbacks\n", tool_admin_int (status, "transactions"),

@@ -17,6 +17,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
+#include "tools/output.h"
 #include "txctl/ctl.h"
 #include "txctl/init.h"
 
@@ -194,6 +195,7 @@ static ctl_status_t s_set_up (init_t *self, const ctl_options_t *options, init_d
 static void s_print_next (const init_t *self)
 {
     const char *directory = self->files.directory;
+    char *word = tool_shell_word (directory);
     printf ("%s has all secrets of the cluster. Keep it safe: you need it to replace a machine.\n\n"
             "Copy each machine's directory there, and start it:\n\n",
             directory);
@@ -203,13 +205,16 @@ static void s_print_next (const init_t *self)
             "    export TXCOORD_CONFIG=%s%s/" FILES_OPERATOR "/client.cfg\n"
             "    txctl status\n\n"
             "Applications get %s/" INIT_APPLICATION ".\n",
-            directory[0] == '/' ? "" : "$PWD/", directory, directory);
+            directory[0] == '/' ? "" : "$PWD/", word, directory);
+    free (word);
 }
 
 void ctl_print_installation (const char *directory, const char *host, bool is_replica)
 {
-    printf ("    scp -r %s/%s root@%s:\n", directory, host, host);
+    char *word = tool_shell_word (directory);
+    printf ("    scp -r %s/%s root@%s:\n", word, host, host);
     printf ("    ssh root@%s %s/install%s\n", host, host, is_replica ? " --init" : "");
+    free (word);
 }
 
 static ctl_status_t s_run (init_t *self, const ctl_options_t *options)

@@ -19,6 +19,7 @@
 #include "net/keyring.h"
 #include "tools/admin.h"
 #include "tools/endpoint.h"
+#include "tools/output.h"
 #include "txctl/ctl.h"
 #include "txctl/files.h"
 
@@ -220,6 +221,7 @@ static bool s_has_own_keyring (replacement_t *self, const char *below)
 static void s_write_keyrings (replacement_t *self, const char *keyring, FILE *commands)
 {
     struct dirent **entries = NULL;
+    char *directory = tool_shell_word (self->files.directory);
     files_replace (&self->files, ".", "keyring", keyring);
     int n = scandir (self->files.directory, &entries, NULL, alphasort);
     if (n < 0)
@@ -232,11 +234,11 @@ static void s_write_keyrings (replacement_t *self, const char *keyring, FILE *co
         if ((has_replica || has_agent) && strcmp (name, self->host) != 0)
             fprintf (commands,
                      "    scp %s/keyring root@%s:/etc/txcoord/\n    ssh root@%s systemctl reload%s%s\n",
-                     self->files.directory, name, name, has_replica ? " txcoord" : "",
-                     has_agent ? " txagent" : "");
+                     directory, name, name, has_replica ? " txcoord" : "", has_agent ? " txagent" : "");
         free (entries[i]);
     }
     free (entries);
+    free (directory);
 }
 
 static ctl_status_t s_write (replacement_t *self, const char *keyring, const char *configuration)

@@ -4,7 +4,6 @@
 #include "config.h"
 
 #include <string.h>
-#include <unistd.h>
 
 #include "tools/terminal.h"
 #include "txctl/ctl.h"
@@ -15,10 +14,7 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
     errinfo_t error;
     uint32_t n_tasks;
     int rc = setup_run (setup, &n_tasks, &error);
-    const char *progress = tool_progress_stop();
-    char *password =
-        rc == TXC_EPERM && isatty (STDIN_FILENO) ? getpass ("The administrator's password: ") : NULL;
-    tool_progress_start (progress);
+    char *password = rc == TXC_EPERM ? tool_ask_password ("The administrator's password: ") : NULL;
     if (password) {
         setup->database.password = password;
         rc = setup_run (setup, &n_tasks, &error);

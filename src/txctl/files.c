@@ -3,13 +3,12 @@
 #include "txctl/files.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/mem.h"
+#include "tools/file.h"
 
 FILE *text_open (text_t *self)
 {
@@ -51,13 +50,9 @@ void files_make_directory (files_t *self, const char *below, const char *name)
 void files_create (files_t *self, const char *below, const char *name, mode_t mode, const char *text)
 {
     files_path (self, below, name);
-    if (self->failed)
-        return;
-    int fd = open (self->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    if (fd < 0 || dprintf (fd, "%s", text) < 0 || fsync (fd) != 0)
-        files_fail (self, strerror (errno));
-    if (fd >= 0)
-        close (fd);
+    int failure = self->failed ? 0 : tool_file_create (self->path, mode, text);
+    if (failure)
+        files_fail (self, strerror (failure));
 }
 
 void files_link (files_t *self, const char *below, const char *name, const char *target)
@@ -69,13 +64,10 @@ void files_link (files_t *self, const char *below, const char *name, const char 
 
 void files_replace (files_t *self, const char *below, const char *name, const char *text)
 {
-    char draft[PATH_MAX];
-    copy_text (draft, sizeof draft, files_path (self, below, ".draft"));
-    unlink (draft);
-    files_create (self, below, ".draft", 0644, text);
     files_path (self, below, name);
-    if (!self->failed && rename (draft, self->path) != 0)
-        files_fail (self, strerror (errno));
+    int failure = self->failed ? 0 : tool_file_replace (self->path, 0644, text);
+    if (failure)
+        files_fail (self, strerror (failure));
 }
 
 char *files_read (files_t *self, const char *below, const char *name)

@@ -9,6 +9,7 @@ import os
 import pathlib
 import pty
 import re
+import shlex
 import tempfile
 
 import pytest
@@ -254,6 +255,18 @@ until txsql -c '\begin' -c '@one SELECT 1' -c '@two SELECT 1' -c '\commit'; do [
 """, encoding="utf-8")
     site.must("chmod 755 . by_hand; chown -R nobody 'an application'")
     assert "committed" in site.must("unshare --pid --mount-proc --kill-child setpriv --reuid=nobody bash -e by_hand")
+
+
+def test_a_url_cannot_add_lines_to_a_configuration_and_printed_paths_are_quoted(site):
+    site.postgres.psql("-c", 'CREATE DATABASE "bank\nnote"', database="postgres")
+    directory = "it's $new"
+    init = (f"PGPASSWORD={PASSWORD} txctl init {shlex.quote(directory)} --replicas 10.77.0.1 --work odd "
+            "bank=postgres://postgres@10.77.0.1/bank")
+    assert "control character" in site.refused(f"{init}%0Anote")
+    assert os.listdir(f"{site.home}/{directory}") == ["passwords"]
+    copy, _, export, _ = re.findall(r"^    (.*)$", site.must(init), re.MULTILINE)
+    assert shlex.split(copy)[2] == f"{directory}/10.77.0.1"
+    site.must(f'{export}; test -f "$TXCOORD_CONFIG"')
 
 
 @pytest.mark.parametrize("arguments, says", [

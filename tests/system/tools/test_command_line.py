@@ -357,3 +357,23 @@ def test_status_says_in_ten_lines_whether_all_is_well():
         cluster.group.kill(follower)
         status("--json", "--timeout", "1s", code=3, having=f"replica {follower} does not answer")
     assert run("txctl", "status", "-C", NOBODY, "--timeout", "10ms").returncode == 1
+
+
+def test_a_removal_is_told_by_status_and_by_the_replica_that_returns():
+    with Cluster(agents=("mem",), replicas=3) as cluster:
+        cluster.start_daemons()
+        group = cluster.group
+
+        def says(number):
+            return Path(group.process(number).log).read_text(encoding="utf-8")
+
+        assert "survives" not in cluster.txctl("status")[1]
+        gone = group.followers()[0]
+        group.kill(gone)
+        group.ask("--yes", "member", "remove", str(gone))
+        poll(lambda: "a group of 2 survives no failure" in cluster.txctl("status")[1], PATIENCE, "status warns")
+
+        group.start(gone)
+        poll(lambda: f"error: replica {gone} was removed" in says(gone), PATIENCE, "the removed replica logs an error")
+        group.add(4)
+        assert [number for number in (1, 2, 3, 4) if "was removed" in says(number)] == [gone]

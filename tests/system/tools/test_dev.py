@@ -172,6 +172,19 @@ def test_a_daemon_that_dies_is_reported(servers, start):
     assert dev.has_left_nothing()
 
 
+def test_no_other_user_can_report_that_a_daemon_is_ready(servers, start):
+    for pid in start("--yes", servers.pg_url).ready().daemons.values():
+        name = os.fsdecode(re.search(b"(?:^|\0)NOTIFY_SOCKET=([^\0]*)", Path(f"/proc/{pid}/environ").read_bytes())[1])
+        assert name.startswith("/"), "every user can send to an abstract name"
+        assert Path(name).parent.stat().st_mode & 0o077 == 0
+
+
+def test_a_dollar_sign_in_a_path_or_a_url_is_no_variable(servers, start):
+    servers.pg('CREATE DATABASE "${b}"')
+    dev = start("--yes", "--directory", "${a}#", "odd=" + servers.pg_url.replace("/shop", "/${b}")).ready()
+    assert paste_example(dev) == ["odd"]
+
+
 def test_the_next_start_recovers_also_a_database_that_it_does_not_name(servers, start):
     before = counters(servers)
     kill_with_prepared_branches(servers, start("--yes", servers.pg_url, servers.my_url).ready())
