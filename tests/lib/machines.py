@@ -28,7 +28,8 @@ SSH = """#!/bin/sh
 ns=/proc/$(cat "$(dirname "$0")/../hosts/${1#root@}")/ns
 shift
 export TXCOORD_CONFIG=/etc/txcoord/client.cfg
-exec nsenter --net=$ns/net --mount=$ns/mnt --uts=$ns/uts --pid=$ns/pid_for_children sh -c "cd /var/lib/root; $*"
+exec nsenter --net=$ns/net --mount=$ns/mnt --uts=$ns/uts --pid=$ns/pid_for_children --root=${ns%/ns}/root \\
+    sh -c "cd /var/lib/root; $*"
 """
 SCP = """#!/bin/sh
 [ "$1" != -r ] || { option=-rL; shift; }  # scp follows links
