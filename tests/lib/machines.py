@@ -29,7 +29,7 @@ ns=/proc/$(cat "$(dirname "$0")/../hosts/${1#root@}")/ns
 shift
 export TXCOORD_CONFIG=/etc/txcoord/client.cfg
 exec nsenter --net=$ns/net --mount=$ns/mnt --uts=$ns/uts --pid=$ns/pid_for_children --root=${ns%/ns}/root \\
-    sh -c "cd /var/lib/root; $*"
+    --wdns=/var/lib/root sh -c "$*"
 """
 SCP = """#!/bin/sh
 [ "$1" != -r ] || { option=-rL; shift; }  # scp follows links
