@@ -25,6 +25,8 @@ static int s_ended (txc_tx_t *self, int rc)
     self->state = rc < 0 || waits ? TX_PHASE_OPEN : TX_PHASE_OVER;
     if (rc == TXC_OK)
         memset (&self->error, 0, sizeof self->error);
+    if (rc == TXC_ROLLED_BACK)
+        tx_report_rollback (self);
     if (self->state == TX_PHASE_OVER)
         enlist_release (self);
     return rc;

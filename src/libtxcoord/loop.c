@@ -263,6 +263,15 @@ void loop_orphan (loop_t *self, call_t **call_p)
     s_leave (self);
 }
 
+void loop_tell_leader (loop_t *self, const msg_t *message)
+{
+    ASSERT (message->route == ROUTE_LEADER);
+    s_enter (self);
+    link_send (self->pump.link, session_leader (self->pump.session), message);
+    pump_turn (&self->pump);
+    s_leave (self);
+}
+
 const session_t *loop_lock (loop_t *self)
 {
     s_enter (self);

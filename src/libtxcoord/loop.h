@@ -72,6 +72,9 @@ void loop_notify (loop_t *self, call_t *call, int fd);
 /* Takes a call from call_new that nobody will wait for. */
 void loop_orphan (loop_t *self, call_t **call_p);
 
+/* Sends a message to the leader once, past the session.  Does not wait, and the message can be lost. */
+void loop_tell_leader (loop_t *self, const msg_t *message);
+
 /* To look at the session; the lock is held until loop_unlock. */
 const session_t *loop_lock (loop_t *self);
 void loop_unlock (loop_t *self);

@@ -80,6 +80,7 @@ static txc_tx_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
     txc_tx_t *self = tx_new (engine, answer.tx);
     self->commit_return = options->commit_return;
     self->isolation = (uint8_t) options->isolation;
+    copy_text (self->label, sizeof self->label, label);
     return self;
 }
 
@@ -125,7 +126,8 @@ static int s_run_aside (txc_tx_t *self, op_t op)
 static void s_roll_back_enlisted (txc_tx_t *self)
 {
     session_event_t event = {.op = OP_ROLLBACK};
-    tx_run_end (self, &event);
+    if (tx_run_end (self, &event) == TXC_ROLLED_BACK)
+        tx_report_rollback (self);
 }
 
 void txc_tx_destroy (txc_tx_t **self_p)
@@ -242,6 +244,24 @@ int tx_run_end (txc_tx_t *self, session_event_t *event)
     return rc;
 }
 
+void tx_report_rollback (txc_tx_t *self)
+{
+    if (!self->enlisted)
+        return;
+    errinfo_t reason = self->error;
+    if (!reason.text[0]) /* with TXC_EBRANCH, the console prefers any cause that a daemon knows */
+        error_set (&reason, TXC_EBRANCH, "the application has rolled the transaction back");
+    /* The application's driver can give any SQLSTATE, and the leader refuses a frame with an invalid one. */
+    if (reason.sqlstate[strspn (reason.sqlstate, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")])
+        reason.sqlstate[0] = '\0';
+    if (!name_is_valid (reason.rm))
+        reason.rm[0] = '\0';
+    msg_t notice = {.type = MSG_ROLLBACK_NOTICE, .route = ROUTE_LEADER, .error = &reason};
+    copy_text (notice.rollback_notice.label, sizeof notice.rollback_notice.label, self->label);
+    if (gtrid_parse (self->gtrid, strlen (self->gtrid), &notice.gtrid))
+        loop_tell_leader (&self->engine->loop, &notice);
+}
+
 int tx_refuse (txc_tx_t *self)
 {
     errinfo_t reason = self->error;
@@ -286,6 +306,8 @@ int txc_tx_rollback (txc_tx_t *self)
     if (rc == TXC_UNKNOWN || rc == TXC_PENDING)
         return tx_fail (self, TXC_ETIMEDOUT, "the rollback is not confirmed yet, and continues by itself");
     self->state = TX_PHASE_OVER;
+    if (rc == TXC_ROLLED_BACK)
+        tx_report_rollback (self);
     enlist_release (self);
     if (rc == TXC_OK)
         return error_set (&self->error, TXC_EPROTO,

@@ -34,6 +34,7 @@ struct txc_tx {
     errinfo_t error;      /* of the last call */
     enlisted_t *enlisted; /* the application's connections in it */
     char gtrid[GTRID_MAX + 1];
+    char label[LABEL_MAX + 1];
 };
 
 /* A handle for what BEGIN or JOIN gave; takes the reference to engine. */
@@ -59,6 +60,10 @@ int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body);
 /* The same for an operation that ends the transaction: enlisted branches are ended on their connections
  * meanwhile. */
 int tx_run_end (txc_tx_t *self, session_event_t *event);
+
+/* Tells the console that the transaction has been rolled back, with the last error as the reason.  Does
+ * nothing without enlisted branches, because the agents report their own.  Call it before enlist_release. */
+void tx_report_rollback (txc_tx_t *self);
 
 /* Waits for the statements under way; returns the first error. */
 int tx_settle (txc_tx_t *self);

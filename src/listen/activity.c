@@ -76,23 +76,36 @@ static int s_weight (const errinfo_t *reason)
     return reason->code == TXC_EBRANCH ? 1 : 2;
 }
 
-static rollback_t *s_rollback (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid)
+static rollback_t *s_find (activity_t *self, const gtrid_t *gtrid)
 {
     for (uint32_t i = 0; i < ACTIVITY_ROLLBACKS; i++)
         if (self->rollbacks[i].time_ms && gtrid_equal (&self->rollbacks[i].gtrid, gtrid))
             return &self->rollbacks[i];
+    return NULL;
+}
+
+static void s_add (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid)
+{
     rollback_t *rollback = &self->rollbacks[self->next_rollback];
     self->next_rollback = (self->next_rollback + 1) % ACTIVITY_ROLLBACKS;
     self->dropped_ms = rollback->time_ms;
     *rollback = (rollback_t){.gtrid = *gtrid, .time_ms = time_ms};
     s_step (self, time_ms)->rollbacks++;
-    return rollback;
 }
 
 void activity_rollback (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid, const char *label,
                         const errinfo_t *reason)
 {
-    rollback_t *rollback = s_rollback (self, time_ms, gtrid);
+    if (!s_find (self, gtrid))
+        s_add (self, time_ms, gtrid);
+    activity_explain (self, gtrid, label, reason);
+}
+
+void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label, const errinfo_t *reason)
+{
+    rollback_t *rollback = s_find (self, gtrid);
+    if (!rollback)
+        return;
     if (*label)
         copy_text (rollback->label, sizeof rollback->label, label);
     if (reason && s_weight (reason) > s_weight (&rollback->reason))

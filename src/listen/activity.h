@@ -33,6 +33,9 @@ void activity_latency (activity_t *self, uint64_t time_ms, const latency_t *befo
 void activity_rollback (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid, const char *label,
                         const errinfo_t *reason);
 
+/* Adds a label or a better reason to a rollback, if it is among the kept ones.  Counts nothing. */
+void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label, const errinfo_t *reason);
+
 /* Returns the answer to the command "activity", which is the caller's:
  *   "since_ms"    nothing is known about earlier times
  *   "dropped_ms"  the time of the newest rollback that is no longer kept; 0: all are kept

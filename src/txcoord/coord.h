@@ -209,6 +209,9 @@ void coord_activity_applied (void *arg, uint64_t slot, const rec_t *record);
 /* Notes the rollback that a message of the core reports, if it reports one. */
 void coord_activity_sent (coord_t *self, const msg_t *message);
 
+/* Takes a ROLLBACK_NOTICE.  The core never sees this message. */
+void coord_activity_notice (coord_t *self, const msg_t *message);
+
 /* Notes the latencies of a round of the loop. */
 void coord_activity_round (coord_t *self, const replica_status_t *status);
 

@@ -81,6 +81,10 @@ static void s_message (void *arg, const msg_t *message)
         coord_admin (self, message);
         return;
     }
+    if (message->type == MSG_ROLLBACK_NOTICE) {
+        coord_activity_notice (self, message);
+        return;
+    }
     if (paxos_is_message (message->type) && !coord_peers_heard (self, message)) {
         self->refused++;
         return;

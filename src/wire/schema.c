@@ -193,6 +193,12 @@ SHAPE (s_commit, commit, GTRID, BRANCHES, U64 (low), U32 (timeout_ms),
 SHAPE (s_rollback, rollback, GTRID, BRANCHES)
 #undef WIRE
 #undef PART
+#define WIRE Txcoord__RollbackNotice
+#define PART rollback_notice.
+SHAPE (s_rollback_notice, rollback_notice, GTRID, ERROR,
+       CHARS (label, PART label, LABEL_MAX, PRINTABLE, false))
+#undef WIRE
+#undef PART
 #define WIRE Txcoord__OutcomeQuery
 #define PART outcome_query.
 SHAPE (s_outcome_query, outcome_query, GTRID, BRANCHES, U64 (question))
@@ -514,6 +520,7 @@ static const shape_t *const s_messages[] = {
     [MSG_NAMES_RENEW] = &s_names_renew,
     [MSG_NAMES_RENEWED] = &s_names_renewed,
     [MSG_SWEEP] = &s_sweep,
+    [MSG_ROLLBACK_NOTICE] = &s_rollback_notice,
 };
 _Static_assert(sizeof s_messages / sizeof *s_messages == MSG_TYPES, "every message of the map has its shape");
 

@@ -206,6 +206,8 @@ static void s_answer (fake_peer_t *self, const msg_t *message)
         self->counts.rollbacks++;
         s_outcome (self, message, MSG_OUTCOME);
         break;
+    case MSG_ROLLBACK_NOTICE:
+        break;
     case MSG_BRANCH_COMMIT:
         self->counts.one_phase++;
         s_outcome (self, message, MSG_BRANCH_ENDED);

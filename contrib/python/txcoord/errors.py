@@ -129,6 +129,15 @@ def is_driver_error(error: BaseException) -> bool:
     return any(kind.__name__ == "Error" for kind in type(error).__mro__)
 
 
+def database_text(error: Optional[BaseException]) -> str:
+    """The first line of the driver's error that has caused this error, or "".  Further lines can quote a whole row."""
+    causes = [one for one in with_causes(error) if is_driver_error(one) or hasattr(one, "sqlstate")]  # asyncpg's have that only
+    if not causes or any(isinstance(one, Error) for one in causes):  # the library knows its own errors
+        return ""
+    cause = causes[-1]
+    return str(cause.args[1] if server_number(cause) and len(cause.args) > 1 else cause).strip().partition("\n")[0]
+
+
 def has_no_server(error: BaseException) -> bool:
     """Whether the driver could not connect, or its server has gone, where the error has neither SQLSTATE nor number."""
     name = f"{type(error).__module__}.{type(error).__name__}"

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from typing import Any, Optional, TypeVar
@@ -232,7 +233,7 @@ class _SessionBlock(Block):
         self.has_ended = True
         try:
             if method == "_rollback_impl":
-                self.tx._roll_back()
+                self.tx._roll_back(sys.exc_info()[1])  # SQLAlchemy rolls back while it handles the error
             elif self._root.is_active:  # the program commits one connection, so the session may have unflushed changes
                 self.set_rollback_only("the program committed one connection of the session: commit the session, or leave the block")
                 self._commit()

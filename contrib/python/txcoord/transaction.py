@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Optional, TypeVar, Union, cast
 
 from .codes import Code
 from .enlist import Enlisted
-from .errors import Error, is_driver_error, with_causes
+from .errors import Error, database_text, is_driver_error, with_causes
 from .names import Acquisition, Data, expected_version, number, put_arguments
 from .native import ErrorInfo, encode, lib, make_error, milliseconds, plain_error, take_string, text
 from .parameters import Json, Parameter, parameters
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from .client import Client
 
 MARK = "_txcoord_retryable"  # the attribute of an error that Transaction.mark sets
+_CAUSE_MAX = 255  # the library keeps this many bytes of a reason
 Method = TypeVar("Method", bound=Callable[..., Any])
 
 
@@ -79,7 +80,7 @@ class Transaction:
             if kind is None and not self._over:
                 self.commit()
             elif not self._over:
-                self._roll_back()
+                self._roll_back(value)
                 if value is not None and self._may_be_committed():
                     self.mark(value)
                 if value is not None:
@@ -88,13 +89,21 @@ class Transaction:
             self.close()
 
     @uninterrupted
-    def _roll_back(self) -> None:
-        """Rolls back, and raises no error.  If the rollback fails, the transaction's time-out ends the transaction."""
+    def _roll_back(self, error: Optional[BaseException]) -> None:
+        """Rolls back, and raises no error.  If the rollback fails, the transaction's time-out ends the transaction.
+
+        error: what has led to the rollback.  The library does not see the errors of enlisted connections, but the console shows them.
+        """
+        cause = ""
+        with contextlib.suppress(Exception):  # an error that cannot be printed must not prevent the rollback
+            cause = database_text(error).replace("\0", "").encode(errors="replace")[:_CAUSE_MAX].decode(errors="ignore")
         with self._lock:
             if self._handle.value:
+                if cause and self._enlisted:
+                    lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
                 self._note_rollback(lib.txc_tx_rollback(self._handle))
                 info: ErrorInfo = lib.txc_tx_error(self._handle)
-                self._reason = text(info.text) if info.code != Code.OK else ""
+                self._reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
 
     def _note_rollback(self, code: int) -> None:
         """Notes the result of txc_tx_rollback.  It is not always ROLLED_BACK, because the program's own SQL may have committed."""

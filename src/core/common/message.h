@@ -34,7 +34,7 @@
     X (OWNER_DONE, 46) X (SWEEP_REQUEST, 47) X (TERMINATE, 48) X (MEMBER_STATE, 49) X (PRE_DECIDE, 50)       \
     X (PRE_DECIDED, 51) X (DECIDED, 52) X (LOCK_WAITS, 53) X (DEADLOCK, 54) X (DECISION, 55)      \
     X (NAMES_CHANGE, 56) X (NAMES_READ, 57) X (NAMES_REPLY, 58) X (NAMES_RENEW, 59) X (NAMES_RENEWED, 60) \
-    X (SWEEP, 61)
+    X (SWEEP, 61) X (ROLLBACK_NOTICE, 62)
 /* clang-format on */
 
 #define MESSAGE_ENUM(name, value) MSG_##name = (value),
@@ -266,6 +266,13 @@ typedef struct msg {
             const branch_ref_t *branches;
         } rollback;
 
+        /* ROLLBACK_NOTICE (C -> L): a transaction with enlisted branches has been rolled back; error: why.
+         * The notice is only for the console.  It is sent once, has no answer, and reaches no state machine.
+         */
+        struct {
+            char label[LABEL_MAX + 1]; /* as in commit */
+        } rollback_notice;
+
         /* OUTCOME_QUERY (C -> L): asks for the outcome of the transaction. */
         struct {
             uint64_t question; /* its number, counted by the session */
@@ -273,7 +280,7 @@ typedef struct msg {
             const branch_ref_t *branches; /* may be none */
         } outcome_query;
 
-        /* OUTCOME (L -> C): answers the three above.
+        /* OUTCOME (L -> C): answers COMMIT, ROLLBACK and OUTCOME_QUERY.
          * DECISION (L -> C): the transaction is decided for good; its branches are still being ended, OUTCOME
          * follows. */
         struct {

@@ -68,6 +68,12 @@ bool replica_serves (const replica_t *self, uint64_t now_ms, epoch_t *epoch)
     return self->leading && paxos_has_lease_at (self->paxos, now_ms);
 }
 
+bool replica_is_of_sender (const replica_t *self, const gtrid_t *gtrid, uint64_t sender)
+{
+    const reg_session_t *session = registry_session (&self->registry, gtrid->session);
+    return session && gtrid->cluster == self->registry.cluster && (!sender || session->owner == sender);
+}
+
 bool replica_accepted (const replica_t *self, entry_t *entry)
 {
     return paxos_accepted (self->paxos, entry);

@@ -345,7 +345,7 @@ function show_rollbacks() {
   const most = [...alike.values()].sort((a, b) => b.length - a.length).slice(0, 5);
   return [
     make("h1", {}, "Recent rollbacks"),
-    soft("The newest 200 rollbacks of the last ten minutes. If a program rolls back its own connections before the commit, no daemon sees that."),
+    soft("The newest 200 rollbacks of the last ten minutes."),
     alike.size < state.rollbacks.length && [make("h2", {}, "Most frequent reasons"),
       table(most, [["count", (same) => String(same.length), "number"], ["last", (same) => clock(same[0].time_ms), "number"], ["reason, the last time", (same) => reason(same[0])]]),
       make("h2", {}, "Newest first")],

@@ -91,6 +91,7 @@ class World:
             "session_close": mine,
             "commit": {"gtrid": gtrid, "low": 1, "timeout_ms": 1000},
             "rollback": {"gtrid": gtrid},
+            "rollback_notice": {"gtrid": gtrid},
             "paxos_prepare": {"epoch": {"round": 1 << 30, "replica": 3}, "replica": 3, "cluster": self.session.cluster},
             "paxos_transfer": {"replica": 3, "cluster": self.session.cluster},
         }

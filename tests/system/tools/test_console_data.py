@@ -2,10 +2,15 @@
 
 test_console.py looks at the pages in a browser.
 """
+import contextlib
 import json
 
+import psycopg2
 import pytest
+import sqlalchemy.orm
 import txcoord
+import txcoord.psycopg2
+import txcoord.sqlalchemy
 
 from cluster import Cluster, poll
 from keys import Keyed
@@ -25,6 +30,8 @@ def cluster():
     with Cluster(agents=("both",), replicas=3, network=keys, settings={"lease": "60s", "group": "election = 1s"}) as cluster:
         cluster.variables = {"TXCOORD_KEY": keys.key("txgate"), "TXCOORD_KEYRING": keys.keyring}
         cluster.start_databases(rows=10)
+        cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, INSERT, UPDATE ON acct TO app")
+        cluster.postgres.install("bank", app="app")
         cluster.start_daemons()
         yield cluster
 
@@ -38,6 +45,12 @@ def gate(cluster):
 def client(cluster):
     with txcoord.Client(cluster.endpoint, key=cluster.network.key("app"), keyring=cluster.network.keyring) as client:
         yield client
+
+
+@pytest.fixture
+def connection(cluster):
+    with contextlib.closing(psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)) as own:
+        yield own
 
 
 def state(gate):
@@ -118,6 +131,52 @@ def test_a_rollback_counts_once_and_has_the_reason_of_the_branch_that_failed(gat
     found = await_rollback(gate, tx.gtrid, "division by zero")
     assert (found["label"], found["rm"], found["sqlstate"]) == ("nightly import", "bank_pg", "22012")
     await_total(gate, "rollbacks", since, 1)
+
+
+def test_rollbacks_on_own_connections_count_once_and_have_their_reasons(gate, client, connection):
+    def begin(name):
+        tx = client.begin(name=name)
+        tx.enlist("bank_pg", connection)
+        connection.cursor().execute(UPDATE)
+        return tx
+
+    since = next_step(gate)
+    with client.begin() as untouched:
+        untouched.rollback()
+    with begin("committed"):
+        pass
+    with pytest.raises(psycopg2.DataError) as raised, begin("failed") as failed:
+        connection.cursor().execute("SELECT 1 / 0")
+    assert not hasattr(raised.value, "__notes__"), "the error is not explained by itself"
+    with begin("regretted") as regretted:
+        regretted.rollback()
+    dropped = begin("dropped")
+    dropped.close()
+    with pytest.raises(txcoord.RolledBack), begin("refused") as refused:
+        refused.set_rollback_only("out of stock")
+    with pytest.raises(psycopg2.DataError), begin("mixed") as mixed:  # the agent sees this rollback, too
+        mixed.execute("bank_my", UPDATE)
+        connection.cursor().execute("SELECT 1 / 0")
+    for tx, name, reason in ((failed, "failed", "division by zero"), (regretted, "regretted", "the application has rolled"),
+                             (dropped, "dropped", "the application has rolled"), (refused, "refused", "out of stock"),
+                             (mixed, "mixed", "division by zero")):
+        assert await_rollback(gate, tx.gtrid, reason)["label"] == name
+    await_total(gate, "rollbacks", since, 5)
+
+
+def test_a_failed_flush_of_sqlalchemy_is_listed_with_the_error_of_the_database(cluster, gate, client):
+    class Account(sqlalchemy.orm.declarative_base()):
+        __tablename__ = "acct"
+        id = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
+        bal = sqlalchemy.Column(sqlalchemy.Integer)
+
+    engine = sqlalchemy.create_engine("postgresql+psycopg2://", creator=lambda: psycopg2.connect(cluster.postgres.conninfo("app")),
+                                      poolclass=sqlalchemy.pool.NullPool, future=True)
+    with sqlalchemy.orm.Session(engine, future=True) as session, pytest.raises(sqlalchemy.exc.IntegrityError):
+        with txcoord.sqlalchemy.begin(client, session, {engine: "bank_pg"}, name="open account") as gtrid:
+            session.add(Account(id=1, bal=0))
+    found = await_rollback(gate, gtrid, "duplicate key")
+    assert found["label"] == "open account" and "DETAIL" not in found["reason"], "the details can quote a row"
 
 
 def test_only_the_newest_rollbacks_are_listed_but_all_are_counted(gate, client):

@@ -352,6 +352,10 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
     case MSG_ROLLBACK:
         m->rollback.branches = s_branches (self, &m->rollback.n_branches);
         break;
+    case MSG_ROLLBACK_NOTICE:
+        wire_sample_printable (m->rollback_notice.label, LABEL_MAX);
+        m->error = s_error (self);
+        break;
     case MSG_OUTCOME_QUERY:
         m->outcome_query.question = s_u64();
         m->outcome_query.branches = s_branches (self, &m->outcome_query.n_branches);
@@ -622,6 +626,7 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     switch (type) {
     case MSG_COMMIT:
     case MSG_ROLLBACK:
+    case MSG_ROLLBACK_NOTICE:
     case MSG_OUTCOME_QUERY:
     case MSG_OUTCOME:
     case MSG_DECISION:
