@@ -98,9 +98,9 @@ static const struct {
 };
 
 /* Commands that change nothing. */
-static const char *const s_readable[] = {"status",   "directory", "member-list", "list",     "show",
-                                         "in-doubt", "agents",    "clients",     "branches", "waits",
-                                         "lost",     "lock-list", "examine",     "activity"};
+static const char *const s_readable[] = {"status",    "member-list", "list",     "show",  "in-doubt",
+                                         "agents",    "clients",     "branches", "waits", "lost",
+                                         "lock-list", "examine",     "activity"};
 
 /* --- messages ----------------------------------------------------------------------- */
 

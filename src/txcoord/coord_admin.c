@@ -3,7 +3,6 @@
  *
  *   request                                                            answered by
  *   {"command": "status"}                                              any replica
- *   {"command": "directory"}                                           any replica
  *   {"command": "activity"}                                            any replica (listen/activity.h)
  *   {"command": "member-list"}                                         any replica
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
@@ -599,8 +598,6 @@ static json_t *s_answer (const coord_t *self, const char *command)
         return activity_answer (self->activity.recent, clock_wall_ms());
     if (strcmp (command, "member-list") == 0)
         return coord_group_list (self);
-    if (strcmp (command, "directory") == 0)
-        return json_pack ("{s:b, s:o}", "ok", 1, "rms", s_directory (self));
     return NULL;
 }
 

@@ -240,7 +240,7 @@ static json_t *s_ask (sql_shell_t *shell, const char *command)
 static sql_status_t s_rms (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
-    json_t *answer = s_ask (shell, "directory");
+    json_t *answer = s_ask (shell, "agents"); /* only the leader knows which resource managers can be used */
     if (!answer)
         return SQL_FAILED;
     static const char *const columns[] = {"rm", "agent", "endpoint"};
