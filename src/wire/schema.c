@@ -201,7 +201,7 @@ SHAPE (s_rollback_notice, rollback_notice, GTRID, ERROR,
 #undef PART
 #define WIRE Txcoord__OutcomeQuery
 #define PART outcome_query.
-SHAPE (s_outcome_query, outcome_query, GTRID, BRANCHES, U64 (question))
+SHAPE (s_outcome_query, outcome_query, GTRID, U64 (question), BOOL (several))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Outcome
@@ -220,9 +220,8 @@ SHAPE (s_exec, exec, BRANCH, U64 (origin), U32 (seq), U32 (acked), U32 (timeout_
 #undef PART
 #define WIRE Txcoord__ExecReply
 #define PART exec_reply.
-SHAPE (s_exec_reply, exec_reply, BRANCH, U64 (origin), U32 (seq), U32 (count), U64 (incarnation), I32 (code),
-       ERROR, VOTE (vote), EPOCH, BOOL (marked), U64 (lock), FLAG (has_result, RESULT), BODY (BODY_MAX),
-       U64 (era))
+SHAPE (s_exec_reply, exec_reply, BRANCH, U64 (origin), U32 (seq), U64 (incarnation), I32 (code), ERROR,
+       VOTE (vote), EPOCH, BOOL (marked), U64 (lock), FLAG (has_result, RESULT), BODY (BODY_MAX), U64 (era))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__BranchRollback

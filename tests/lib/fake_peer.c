@@ -148,7 +148,6 @@ static void s_exec (fake_peer_t *self, const msg_t *request)
                    .token = request->token ? request->token : ++self->tokens,
                    .exec_reply = {.origin = request->exec.origin,
                                   .seq = request->exec.seq,
-                                  .count = request->exec.seq,
                                   .incarnation = INCARNATION,
                                   .has_result = true}};
     if (sscanf (list->statements->sql, "FAIL %d %5s %d", &error.code, error.sqlstate, &error.native) == 3) {

@@ -157,8 +157,8 @@ static void s_add_client (s_line_t *line, const msg_t *m)
         s_add_step (line, m->exec.snapshot);
         break;
     case MSG_EXEC_REPLY:
-        s_add (line, " seq=%u count=%u vote=%s inc=%04" PRIx64, m->exec_reply.seq, m->exec_reply.count,
-               vote_name (m->exec_reply.vote), m->exec_reply.incarnation & 0xffff);
+        s_add (line, " seq=%u vote=%s inc=%04" PRIx64, m->exec_reply.seq, vote_name (m->exec_reply.vote),
+               m->exec_reply.incarnation & 0xffff);
         s_add_lock (line, m->exec_reply.lock);
         s_add_code (line, m->exec_reply.code);
         break;

@@ -316,7 +316,6 @@ static void s_reply (open_t *self, const branch_t *branch, const branch_statemen
     reply->epoch = branch->epoch;
     reply->exec_reply.origin = statement->origin;
     reply->exec_reply.seq = statement->seq;
-    reply->exec_reply.count = statement->count;
     reply->exec_reply.incarnation = context->config.incarnation;
     reply->exec_reply.code = statement->error ? statement->error->code : TXC_OK;
     reply->exec_reply.vote = statement->vote;
@@ -362,7 +361,7 @@ static void s_fail_queued_statements (open_t *self, branch_t *branch)
         else
             error_set (&error, TXC_EBRANCH, "the branch was being committed before this statement could run");
         error.code = TXC_EBRANCH;
-        statement_finish (statement, branch->count, NULL, &error);
+        statement_finish (statement, NULL, &error);
         s_reply (self, branch, statement);
     }
 }
@@ -748,7 +747,7 @@ static void s_statement_failed (open_t *self, branch_t *branch, branch_statement
                                 const work_done_t *done)
 {
     s_blame (self, branch, &done->error);
-    statement_finish (statement, branch->count, NULL, branch->error);
+    statement_finish (statement, NULL, branch->error);
     s_reply (self, branch, statement);
     if (branch->pinned)
         s_roll_back (self, branch);
@@ -767,9 +766,9 @@ static void s_last_statement_done (open_t *self, branch_t *branch, branch_statem
         s_blame (self, branch, &done->error);
         errinfo_t error = *branch->error;
         error.code = TXC_EBRANCH;
-        statement_finish (statement, branch->count, NULL, &error);
+        statement_finish (statement, NULL, &error);
     } else
-        statement_finish (statement, branch->count, done->body, NULL);
+        statement_finish (statement, done->body, NULL);
     if (!branch->error && (status == WORK_OK || status == WORK_READ_ONLY)) {
         statement->vote = status == WORK_OK ? VOTE_YES : VOTE_READ_ONLY;
         statement->lock = done->lock;
@@ -791,7 +790,7 @@ static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done
         s_last_statement_done (self, branch, statement, done);
         return;
     }
-    statement_finish (statement, branch->count, done->body, NULL);
+    statement_finish (statement, done->body, NULL);
     s_reply (self, branch, statement);
     if (!branch->pinned) {
         errinfo_t error;

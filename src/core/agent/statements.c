@@ -103,11 +103,10 @@ branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool 
     return statement;
 }
 
-void statement_finish (branch_statement_t *self, uint32_t count, blob_t *result, const errinfo_t *error)
+void statement_finish (branch_statement_t *self, blob_t *result, const errinfo_t *error)
 {
     ASSERT (self->state != STATEMENT_DONE);
     self->state = STATEMENT_DONE;
-    self->count = count;
     blob_destroy (&self->body);
     self->body = blob_ref (result);
     if (!error)

@@ -24,7 +24,6 @@ typedef struct branch_statement {
     bool last;        /* the branch is prepared with this statement, and its vote travels with the answer */
     blob_t *body;     /* the statement, and then its result */
     /* The answer: */
-    uint32_t count;   /* how many statements of the branch had succeeded */
     errinfo_t *error; /* NULL: the statement has succeeded */
     uint8_t vote;     /* vote_t */
     uint64_t lock;    /* of the vote */
@@ -61,6 +60,6 @@ bool statements_is_next (const statements_t *self, const msg_t *exec);
 branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool last, uint32_t max);
 
 /* Stores the answer, with a reference to result and a copy of error.  Either may be NULL. */
-void statement_finish (branch_statement_t *self, uint32_t count, blob_t *result, const errinfo_t *error);
+void statement_finish (branch_statement_t *self, blob_t *result, const errinfo_t *error);
 
 #endif

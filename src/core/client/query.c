@@ -75,10 +75,8 @@ static void s_ask (session_t *self, query_t *query)
     msg_t *message = update_message (self->update, MSG_OUTCOME_QUERY, 0);
     message->gtrid = query->gtrid;
     message->outcome_query.question = query->question;
-    if (tx) { /* with several branches, no record proves a rollback */
-        message->outcome_query.branches = client_tx_refs (self, tx);
-        message->outcome_query.n_branches = tx->n_branches;
-    }
+    /* With several branches, a missing record proves a rollback. */
+    message->outcome_query.several = tx && tx->n_branches >= 2;
 }
 
 void query_begin (session_t *self, const session_event_t *event)

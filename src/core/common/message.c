@@ -86,8 +86,6 @@ static s_list_t s_list (msg_t *self)
         return LIST (commit, branches);
     case MSG_ROLLBACK:
         return LIST (rollback, branches);
-    case MSG_OUTCOME_QUERY:
-        return LIST (outcome_query, branches);
     case MSG_AGENT_HELLO:
         return LIST (agent_hello, entries);
     case MSG_AGENT_WELCOME:

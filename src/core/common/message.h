@@ -288,8 +288,7 @@ typedef struct msg {
         /* OUTCOME_QUERY (C -> L): asks for the outcome of the transaction. */
         struct {
             uint64_t question; /* its number, counted by the session */
-            uint32_t n_branches;
-            const branch_ref_t *branches; /* may be none */
+            bool several;      /* the client knows that the transaction has more than one branch */
         } outcome_query;
 
         /* OUTCOME (L -> C): answers COMMIT, ROLLBACK and OUTCOME_QUERY.
@@ -322,7 +321,6 @@ typedef struct msg {
         struct {
             uint64_t origin;
             uint32_t seq;
-            uint32_t count; /* statements of the branch that were answered */
             int32_t code;
             uint8_t vote;    /* vote_t, answers last: cast in the message's epoch */
             bool marked;     /* with the vote, as in branch_ref_t */

@@ -238,7 +238,7 @@ static int s_unrecorded (const replica_t *self, const msg_t *message)
 {
     const gtrid_t *gtrid = &message->gtrid;
     session_state_t state = registry_session_state (&self->registry, gtrid->session);
-    bool several = message->outcome_query.n_branches >= 2 || gtrid->recorded;
+    bool several = message->outcome_query.several || gtrid->recorded;
     if (gtrid->cluster != self->registry.cluster || state == SESSION_NEVER)
         return gtrid->cluster == self->registry.cluster && gtrid->session < self->registry.lost
                    ? TXC_UNKNOWN
@@ -276,7 +276,7 @@ void replica_outcome_query (replica_t *self, const msg_t *message)
         code = gtx->recovered ? replica_result (self, gtx, false) : TXC_PENDING;
     else if (decided) {
         code = decision.code;
-        if (code == TXC_ROLLED_BACK && !decision.several && message->outcome_query.n_branches < 2 &&
+        if (code == TXC_ROLLED_BACK && !decision.several && !message->outcome_query.several &&
             !message->gtrid.recorded)
             code = TXC_UNKNOWN;
     } else if (gtx && gtx->answer != TXC_PENDING)

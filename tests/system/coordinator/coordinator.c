@@ -529,9 +529,7 @@ static void test_what_operators_ask (void **state)
     answer = peer_admin (&client, request);
     assert_true (json_is_true (json_object_get (answer, "ok")));
     s_kill_and_restart(); /* The operator got an answer, so the rollback must survive a crash. */
-    msg_t query = {.type = MSG_OUTCOME_QUERY,
-                   .gtrid = commit.gtrid,
-                   .outcome_query = {.n_branches = 2, .branches = s_branches}};
+    msg_t query = {.type = MSG_OUTCOME_QUERY, .gtrid = commit.gtrid, .outcome_query.several = true};
     peer_call (&client, &query, MSG_OUTCOME);
     assert_int_equal (client.reply.outcome.code, TXC_ROLLED_BACK);
     peer_fini (&agent);

@@ -19,7 +19,7 @@ class Transaction:
             "exec", "exec_reply", gtrid=self.gtrid, rm=entry.rm, incarnation=entry.incarnation, origin=self.session.session,
             seq=1, low=self.gtrid.n, timeout_ms=30000, flags=self.proto.FLAG_LAST, body=statement.SerializeToString())
         assert reply.code == 0, f"{sql}: {reply.error.text}"
-        self.branches.append(self.proto.BranchRef(rm=entry.rm, token=reply.token, count=reply.count, vote=reply.vote,
+        self.branches.append(self.proto.BranchRef(rm=entry.rm, token=reply.token, count=1, vote=reply.vote,
                                                   vote_epoch=reply.epoch, lock=reply.lock, marked=reply.marked))
 
     def commit(self, coordinator):

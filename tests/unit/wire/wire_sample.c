@@ -359,7 +359,7 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         break;
     case MSG_OUTCOME_QUERY:
         m->outcome_query.question = s_u64();
-        m->outcome_query.branches = s_branches (self, &m->outcome_query.n_branches);
+        m->outcome_query.several = s_bool();
         break;
     default: /* OUTCOME, DECISION */
         wire_sample_epoch (&m->epoch);
@@ -394,7 +394,6 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         wire_sample_epoch (&m->epoch);
         m->exec_reply.origin = s_u64();
         m->exec_reply.seq = s_u32();
-        m->exec_reply.count = s_u32();
         m->exec_reply.code = s_i32();
         m->exec_reply.vote = s_vote();
         m->exec_reply.has_result = s_bool();
@@ -758,9 +757,6 @@ static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
     case MSG_ROLLBACK:
         *n = m->rollback.n_branches;
         return m->rollback.branches;
-    case MSG_OUTCOME_QUERY:
-        *n = m->outcome_query.n_branches;
-        return m->outcome_query.branches;
     case MSG_PREPARE:
         *n = m->prepare.n_branches;
         return m->prepare.branches;

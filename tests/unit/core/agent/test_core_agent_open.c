@@ -412,9 +412,9 @@ static void a_process_cannot_acknowledge_the_answers_of_another (void **state)
     other.exec.acked = 5;
     rig_deliver (rig, other);
     rig_answer (rig, WORK_EXEC, WORK_OK);
-    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.count, 2);
+    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.origin, other.exec.origin);
     rig_deliver (rig, first);
-    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.count, 1);
+    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.origin, first.exec.origin);
 }
 
 static void a_branch_that_is_being_rolled_back_takes_no_statement (void **state)

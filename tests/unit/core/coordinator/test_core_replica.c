@@ -496,9 +496,7 @@ static void rollbacks_through_the_group_are_answered_by_what_is_on_record (void 
 
 static int s_query (world_t *w, gtrid_t gtrid, uint32_t n_branches)
 {
-    msg_t query = {.type = MSG_OUTCOME_QUERY,
-                   .gtrid = gtrid,
-                   .outcome_query = {.branches = s_branches, .n_branches = n_branches}};
+    msg_t query = {.type = MSG_OUTCOME_QUERY, .gtrid = gtrid, .outcome_query.several = n_branches >= 2};
     w->last[MSG_OUTCOME] = (msg_t){.outcome.code = TXC_ENOTA};
     world_forge (w, 'L', query);
     return w->last[MSG_OUTCOME].outcome.code;
