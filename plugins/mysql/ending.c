@@ -28,7 +28,7 @@ bool my_is_procedure_name (const char *name)
 
 /* Only the privileges before "ON *.*" count, because the name of a database or an account can be SUPER too.
  */
-bool my_grant_allows_kill (const char *grant)
+static bool s_allows_kill (const char *grant)
 {
     static const char *const enough[] = {"ALL PRIVILEGES", "CONNECTION ADMIN", "CONNECTION_ADMIN", "SUPER"};
     const char *end = strstr (grant, " ON *.* TO ");
@@ -38,10 +38,10 @@ bool my_grant_allows_kill (const char *grant)
     return false;
 }
 
-static void s_grant_row (void *arg, char **values, const unsigned long *sizes)
+void my_kill_grant_row (void *arg, char **values, const unsigned long *sizes)
 {
     (void) sizes;
-    *(bool *) arg |= values[0] && my_grant_allows_kill (values[0]);
+    *(bool *) arg |= values[0] && s_allows_kill (values[0]);
 }
 
 int my_sees_procedure (txc_rm_conn_t *conn, const char *name, bool *sees, txc_rm_error_t *error)
@@ -76,7 +76,7 @@ int my_find_ending (txc_rm_conn_t *conn, my_ending_t *ending, txc_rm_error_t *er
      * allows everything. */
     bool possible = false;
     *ending = (my_ending_t){.way = MY_ENDS_BY_KILL};
-    int rc = my_query (conn, "SHOW GRANTS", s_grant_row, &possible, error);
+    int rc = my_query (conn, "SHOW GRANTS", my_kill_grant_row, &possible, error);
     if (rc != 0 || possible)
         return rc == MY_LOST ? rc : 0;
 
@@ -109,7 +109,7 @@ static int s_send_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error
  * branch is released a moment later, which finish.c allows for. */
 txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error)
 {
-    uint64_t deadline = my_now_ms() + conn->rm->fence_timeout_ms;
+    uint64_t deadline = waiting_now_ms() + conn->rm->fence_timeout_ms;
     long pause_ns = 500000;
     for (bool killed = false;; killed = true) {
         int rc = s_send_kill (conn, session, error);
@@ -128,7 +128,7 @@ txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_erro
                 session, conn->mariadb ? "CONNECTION ADMIN" : "CONNECTION_ADMIN");
         if (rc != 0)
             return TXC_RM_RETRY;
-        if (my_now_ms() >= deadline)
+        if (waiting_now_ms() >= deadline)
             return my_fail (error, TXC_RM_RETRY, TXC_ETIMEDOUT,
                             "session %lu was killed, but has not ended yet", session);
         nanosleep (&(struct timespec){.tv_nsec = pause_ns}, NULL);

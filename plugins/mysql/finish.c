@@ -139,13 +139,13 @@ static txc_rm_status_t s_check_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *
  * rollback of a stranger must not stop the agent.  OK, RETRY, LOST. */
 static txc_rm_status_t s_await_ending (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    uint64_t deadline = my_now_ms() + S_ENDING_MS;
+    uint64_t deadline = waiting_now_ms() + S_ENDING_MS;
     bool ending;
     int rc;
     do {
         rc = s_has_session (conn, "COMMAND IN ('Killed', 'Busy')", &ending, error);
         waiting_for (-1, 0, S_LAST_MOMENT_MS);
-    } while (rc == 0 && ending && my_now_ms() < deadline);
+    } while (rc == 0 && ending && waiting_now_ms() < deadline);
     return my_status (conn, rc, error);
 }
 

@@ -457,8 +457,6 @@ txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t
 
 /* --- recover.c ------------------------------------------------------------- */
 
-uint64_t my_now_ms (void);
-
 /* Calls found for each branch that XA RECOVER lists, also on a read-only server: OK, RETRY, LOST. */
 txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg, txc_rm_error_t *error);
 
@@ -493,8 +491,9 @@ int my_sees_procedure (txc_rm_conn_t *conn, const char *name, bool *sees, txc_rm
 
 /* True if name is DATABASE.PROCEDURE, and needs no quotes. */
 bool my_is_procedure_name (const char *name);
-/* True if this row of SHOW GRANTS has a privilege to end the sessions of other accounts. */
-bool my_grant_allows_kill (const char *grant);
+/* A my_row_fn for SHOW GRANTS.  Sets the bool at arg if the row has a privilege to end the sessions of other
+ * accounts. */
+void my_kill_grant_row (void *arg, char **values, const unsigned long *sizes);
 
 /* Ends a session, and waits until it is gone: OK, RETRY, LOST.  ABSENT: there was no such session. */
 txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);

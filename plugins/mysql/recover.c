@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/buffer.h"
 #include "base/check.h"
@@ -92,13 +91,6 @@ txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_
 }
 
 /* --- fencing ------------------------------------------------------------------------------ */
-
-uint64_t my_now_ms (void)
-{
-    struct timespec now;
-    clock_gettime (CLOCK_MONOTONIC, &now);
-    return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
-}
 
 /* The numbers of sessions begin again when the server restarts. */
 static txc_rm_status_t s_kill_dead (txc_rm_conn_t *conn, const txc_rm_conn_t *dead, txc_rm_error_t *error)

@@ -566,16 +566,10 @@ static void s_grant_recovery (s_setup_t *self)
 
 /* --- ending the sessions of other accounts ---------------------------------------------------- */
 
-static void s_kill_row (void *arg, char **values, const unsigned long *sizes)
-{
-    (void) sizes;
-    *(bool *) arg |= values[0] && my_grant_allows_kill (values[0]);
-}
-
 static void s_grant_kill_row (void *arg, char **values, const unsigned long *sizes)
 {
     if (values[0] && strstr (values[0], "WITH GRANT OPTION"))
-        s_kill_row (arg, values, sizes);
+        my_kill_grant_row (arg, values, sizes);
 }
 
 /* True if the administrator may grant the privilege. */
@@ -592,7 +586,7 @@ static bool s_has_kill (s_setup_t *self)
 {
     bool has = false;
     txc_rm_error_t ignored; /* in a dry run, the account may not exist yet */
-    my_queryf (self->conn, s_kill_row, &has, &ignored, "SHOW GRANTS FOR %s", self->recovery.sql);
+    my_queryf (self->conn, my_kill_grant_row, &has, &ignored, "SHOW GRANTS FOR %s", self->recovery.sql);
     return has;
 }
 

@@ -10,20 +10,12 @@
 #include "pg.h"
 
 #include <sys/socket.h>
-#include <time.h>
 
 #include "base/check.h"
 
 enum { S_ASIDE_MS = 5000 };
 
 /* --- waiting in bounded time ----------------------------------------------------- */
-
-uint64_t pg_now_ms (void)
-{
-    struct timespec now;
-    clock_gettime (CLOCK_MONOTONIC, &now);
-    return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
-}
 
 void pg_sleep_ms (uint32_t ms)
 {
@@ -33,7 +25,7 @@ void pg_sleep_ms (uint32_t ms)
 /* False: the time is over. */
 static bool s_wait (PGconn *pg, short events, uint64_t until_ms)
 {
-    uint64_t now = pg_now_ms();
+    uint64_t now = waiting_now_ms();
     if (PQsocket (pg) < 0 || now >= until_ms)
         return false;
     return waiting_for (PQsocket (pg), events, until_ms == UINT64_MAX ? -1 : (int) (until_ms - now));
@@ -84,7 +76,7 @@ static bool s_connects (PGconn *pg, uint64_t until_ms)
  * or 0 if the server has no such session.  False: the server does not tell. */
 static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
 {
-    uint64_t until_ms = pg_now_ms() + S_ASIDE_MS;
+    uint64_t until_ms = waiting_now_ms() + S_ASIDE_MS;
     txc_rm_error_t ignored;
     const char *params[] = {conn->pid, conn->started_us};
     /* A client must not escape a cancel by changing the password or the settings of its own role. */

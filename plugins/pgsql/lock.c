@@ -46,10 +46,10 @@ static bool s_is_silent (txc_rm_conn_t *conn, char pid[PG_NUMBER_SIZE])
     copy_text (pid, PG_NUMBER_SIZE, known ? PQgetvalue (result, 0, 0) : "");
     if (!known || strcmp (heard, rm->holder_heard) != 0) {
         copy_text (rm->holder_heard, sizeof rm->holder_heard, heard);
-        rm->holder_since_ms = pg_now_ms();
+        rm->holder_since_ms = waiting_now_ms();
     }
     PQclear (result);
-    return pg_now_ms() - rm->holder_since_ms >= rm->takeover_ms;
+    return waiting_now_ms() - rm->holder_since_ms >= rm->takeover_ms;
 }
 
 static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, void *arg,
@@ -67,7 +67,7 @@ static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, 
                         ended.text);
     snprintf (text, sizeof text,
               "took over from another agent, whose session (pid %s) had been silent for %" PRIu64 " s", pid,
-              (pg_now_ms() - conn->rm->holder_since_ms) / 1000);
+              (waiting_now_ms() - conn->rm->holder_since_ms) / 1000);
     if (warn && ended.text[0])
         warn (arg, text);
     return TXC_RM_OK;
@@ -79,7 +79,7 @@ static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, 
  * moment. A wait at the server would write an error into its log each second while a standby agent runs. */
 static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *sql, const char *param, txc_rm_error_t *error)
 {
-    uint64_t until_ms = pg_now_ms() + S_WAIT_MS;
+    uint64_t until_ms = waiting_now_ms() + S_WAIT_MS;
     for (;;) {
         PGresult *result;
         txc_rm_status_t status = pg_query_rows (conn, sql, 1, &param, &result, error);
@@ -87,7 +87,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *sql, const char 
         PQclear (result);
         if (status != TXC_RM_OK || taken)
             return status;
-        if (pg_now_ms() >= until_ms)
+        if (waiting_now_ms() >= until_ms)
             return TXC_RM_HELD;
         pg_sleep_ms (S_PAUSE_MS);
     }

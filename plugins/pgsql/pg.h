@@ -209,7 +209,6 @@ void pg_forget_host (txc_rm_conn_t *conn);
 
 /* --- aside.c -------------------------------------------------------- */
 
-uint64_t pg_now_ms (void);
 void pg_sleep_ms (uint32_t ms);
 /* Waits until the next result can be read without waiting; false: not in time, or the connection is lost.
  * until_ms UINT64_MAX: no limit. */

@@ -259,7 +259,7 @@ PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *sql, int n, const cha
 {
     pg_send_sql (conn, sql, n, params);
     pg_send_sync (conn);
-    if (!conn->lost && !pg_answers (conn->pg, pg_now_ms() + S_ANSWER_MS))
+    if (!conn->lost && !pg_answers (conn->pg, waiting_now_ms() + S_ANSWER_MS))
         conn->lost = true;
     return s_read_alone (conn);
 }

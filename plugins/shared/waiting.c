@@ -6,12 +6,20 @@
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
+#include <time.h>
 
 static const txc_rm_loop_t *s_loop;
 
 void waiting_use_loop (const txc_rm_loop_t *loop)
 {
     s_loop = loop;
+}
+
+uint64_t waiting_now_ms (void)
+{
+    struct timespec now;
+    clock_gettime (CLOCK_MONOTONIC, &now);
+    return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
 bool waiting_for (int fd, short events, int timeout_ms)

@@ -16,6 +16,9 @@
 /* Implements txc_rm_switch_t.use_loop. */
 void waiting_use_loop (const txc_rm_loop_t *loop);
 
+/* Reads the monotonic clock, for the limits of waits. */
+uint64_t waiting_now_ms (void);
+
 /* These are the functions of txc_rm_loop_t. */
 bool waiting_for (int fd, short events, int timeout_ms);
 void waiting_yield (void);

@@ -82,11 +82,8 @@ static int s_chunk (s_dump_t *self, const group_t *group, const record_header_t 
     self->got += size;
     if (self->got < self->total)
         return TXC_OK;
-    log_dump_entry_t entry = {.lsn = chunk.keep,
-                              .kind = record->kind,
-                              .is_checkpoint = true,
-                              .bytes = self->bytes,
-                              .size = self->total};
+    log_dump_entry_t entry = {
+        .lsn = chunk.keep, .is_checkpoint = true, .bytes = self->bytes, .size = self->total};
     return s_entry (self, group, &entry);
 }
 
@@ -101,8 +98,7 @@ static int s_group (s_dump_t *self, const group_t *group)
             rc = s_chunk (self, group, &record, bytes);
             continue;
         }
-        log_dump_entry_t entry = {
-            .lsn = record.lsn, .kind = record.kind, .bytes = bytes, .size = record.size};
+        log_dump_entry_t entry = {.lsn = record.lsn, .bytes = bytes, .size = record.size};
         rc = s_entry (self, group, &entry);
     }
     return rc;

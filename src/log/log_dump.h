@@ -16,7 +16,6 @@
 /* Valid only during the visit. */
 typedef struct log_dump_entry {
     uint64_t lsn; /* for a checkpoint, of the first entry that it does not cover */
-    uint32_t kind;
     /* The entry is a whole checkpoint, listed at the place of the last piece; size may be 0. */
     bool is_checkpoint;
     const void *bytes;

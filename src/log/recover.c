@@ -75,7 +75,6 @@ static void s_walk_chunk (s_walk_t *self, const group_t *group, const record_hea
         self->pending = (checkpoint_place_t){.number = chunk.checkpoint,
                                              .total = chunk.total,
                                              .keep = chunk.keep,
-                                             .group = group->header.number,
                                              .segment = group->segment,
                                              .written = recovery->written,
                                              .kind = record->kind};

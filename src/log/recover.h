@@ -36,9 +36,8 @@ typedef struct checkpoint_place {
     uint64_t number;  /* of the checkpoint; 0: there is none */
     uint64_t total;   /* size in bytes */
     uint64_t keep;    /* the first LSN that the checkpoint does not cover */
-    uint64_t group;   /* number of the group with its first piece */
-    size_t segment;   /* index of this group's segment */
-    uint64_t written; /* bytes of the groups before it */
+    size_t segment;   /* index of the segment that has the group with its first piece */
+    uint64_t written; /* bytes of the groups before that group */
     uint32_t kind;
 } checkpoint_place_t;
 

@@ -369,7 +369,6 @@ static bool s_send_frame (net_t *self, route_t *route)
     } else {
         self->counters.frames_out++;
         self->counters.messages_out += count;
-        self->counters.bytes_out += size;
     }
     s_give_frame_back (self, route);
     return gone;
@@ -565,7 +564,6 @@ static bool s_skip_rest (socket_t *socket, zmq_msg_t *part)
 static void s_take_frame (net_t *self, uint64_t route, zmq_msg_t *part, net_visit_fn *visit, void *arg)
 {
     self->counters.frames_in++;
-    self->counters.bytes_in += zmq_msg_size (part);
     s_visit_t context = {self, route, socket_peer (part), visit, arg};
     int rc =
         frame_reader_read (self->reader, zmq_msg_data (part), zmq_msg_size (part), s_visit_message, &context);

@@ -164,8 +164,8 @@ size_t net_n_fds (const net_t *self);
 bool net_polled (net_t *self, const struct pollfd *fds, size_t n);
 
 typedef struct net_counters {
-    uint64_t frames_in, messages_in, bytes_in;
-    uint64_t frames_out, messages_out, bytes_out;
+    uint64_t frames_in, messages_in;
+    uint64_t frames_out, messages_out;
     uint64_t refused;   /* messages that their senders may not send */
     uint64_t malformed; /* frames that were ignored because they were not valid */
     uint64_t dropped;   /* messages that could not be sent: the peer is gone, or does not read */

@@ -5,17 +5,12 @@
 #include <string.h>
 
 #include "txctl/ctl.h"
+#include "tools/admin.h"
 #include "tools/history.h"
 
 static void s_note (void *arg, const char *text)
 {
     fprintf (stderr, "txctl: %s: %s\n", (const char *) arg, text);
-}
-
-static const char *s_text (const json_t *line, const char *key)
-{
-    const char *text = json_string_value (json_object_get (line, key));
-    return text ? text : "";
 }
 
 /* Prints the resource managers or the replicas that a decision concerns. */
@@ -25,11 +20,12 @@ static void s_print_parties (const json_t *line)
     json_t *party;
     const json_t *parties = json_object_get (line, "branches");
     const json_t *members = json_object_get (line, "members");
-    json_array_foreach ((json_t *) (uintptr_t) parties, i, party) printf (" %s", s_text (party, "rm"));
+    json_array_foreach ((json_t *) (uintptr_t) parties, i, party)
+        printf (" %s", tool_admin_text (party, "rm"));
     json_array_foreach ((json_t *) (uintptr_t) members, i, party)
-        printf (" %lld", (long long) json_integer_value (json_object_get (party, "replica")));
-    if (*s_text (line, "rm"))
-        printf (" %s %s", s_text (line, "rm"), s_text (line, "heur"));
+        printf (" %lld", tool_admin_int (party, "replica"));
+    if (*tool_admin_text (line, "rm"))
+        printf (" %s %s", tool_admin_text (line, "rm"), tool_admin_text (line, "heur"));
 }
 
 static void s_print_names (const json_t *line)
@@ -41,10 +37,11 @@ static void s_print_names (const json_t *line)
         printf ("session %llx", (unsigned long long) json_integer_value (session));
     json_array_foreach (items, i, item)
     {
-        printf (" [%s%s%s]", s_text (item, "kind"), *s_text (item, "name") ? " " : "", s_text (item, "name"));
+        printf (" [%s%s%s]", tool_admin_text (item, "kind"), *tool_admin_text (item, "name") ? " " : "",
+                tool_admin_text (item, "name"));
     }
-    if (*s_text (line, "refused"))
-        printf (" refused: %s", s_text (line, "refused"));
+    if (*tool_admin_text (line, "refused"))
+        printf (" refused: %s", tool_admin_text (line, "refused"));
 }
 
 static void s_print (const ctl_options_t *options, const json_t *line)
@@ -54,9 +51,9 @@ static void s_print (const ctl_options_t *options, const json_t *line)
         putchar ('\n');
         return;
     }
-    printf ("%-30s %10lld  %-8s  %-9s  %s", s_text (line, "stamp"),
-            (long long) json_integer_value (json_object_get (line, "slot")), s_text (line, "origin"),
-            s_text (line, "type"), s_text (line, "gtrid"));
+    printf ("%-30s %10lld  %-8s  %-9s  %s", tool_admin_text (line, "stamp"), tool_admin_int (line, "slot"),
+            tool_admin_text (line, "origin"), tool_admin_text (line, "type"),
+            tool_admin_text (line, "gtrid"));
     s_print_parties (line);
     s_print_names (line);
     putchar ('\n');

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
 #include "wire/arena.h"
 #include "wire/shape.h"
@@ -98,28 +99,14 @@ const journal_codec_t journal_codec = {.encode = s_journal_encode, .decode = s_j
 
 /* --- what a log holds for a slot --------------------------------------------------- */
 
-static void s_put (uint8_t *bytes, uint64_t value, unsigned size)
-{
-    for (unsigned i = 0; i < size; i++)
-        bytes[i] = (uint8_t) (value >> 8 * i);
-}
-
-static uint64_t s_get (const uint8_t *bytes, unsigned size)
-{
-    uint64_t value = 0;
-    for (unsigned i = 0; i < size; i++)
-        value |= (uint64_t) bytes[i] << 8 * i;
-    return value;
-}
-
 size_t entry_pack (const entry_t *entry, uint8_t *bytes)
 {
     ASSERT (entry->size <= RECORD_MAX);
-    s_put (bytes, entry->form, 1);
-    s_put (bytes + 1, entry->kind, 1);
-    s_put (bytes + 2, entry->slot, 8);
-    s_put (bytes + 10, entry->epoch.round, 8);
-    s_put (bytes + 18, entry->epoch.replica, 4);
+    bytes_put (bytes, entry->form, 1);
+    bytes_put (bytes + 1, entry->kind, 1);
+    bytes_put (bytes + 2, entry->slot, 8);
+    bytes_put (bytes + 10, entry->epoch.round, 8);
+    bytes_put (bytes + 18, entry->epoch.replica, 4);
     if (entry->size)
         memcpy (bytes + ENTRY_HEADER, entry->bytes, entry->size);
     return ENTRY_HEADER + entry->size;
@@ -132,8 +119,8 @@ bool entry_unpack (const uint8_t *bytes, size_t size, entry_t *entry)
     *entry = (entry_t){
         .form = bytes[0],
         .kind = bytes[1],
-        .slot = s_get (bytes + 2, 8),
-        .epoch = {s_get (bytes + 10, 8), (uint32_t) s_get (bytes + 18, 4)},
+        .slot = bytes_get (bytes + 2, 8),
+        .epoch = {bytes_get (bytes + 10, 8), (uint32_t) bytes_get (bytes + 18, 4)},
         .size = (uint32_t) (size - ENTRY_HEADER),
         .bytes = (uint8_t *) (uintptr_t) (bytes + ENTRY_HEADER), /* only read */
     };

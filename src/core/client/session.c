@@ -648,14 +648,7 @@ uint64_t session_next_ms (const session_t *self)
 
 void session_status (const session_t *self, session_status_t *status)
 {
-    *status = (session_status_t){
-        .session = self->number,
-        .cluster = self->cluster,
-        .low = session_low (self),
-        .open = self->open,
-        .closed = !self->open && !self->wanted,
-        .transactions = (uint32_t) self->by_handle.count,
-    };
+    *status = (session_status_t){.session = self->number, .cluster = self->cluster, .open = self->open};
 }
 
 gtrid_t session_gtrid (const session_t *self, uint64_t handle)

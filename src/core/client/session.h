@@ -205,9 +205,8 @@ lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t 
 uint64_t session_sequencer (const session_t *self, uint64_t lock);
 
 typedef struct session_status {
-    uint64_t session, cluster, low;
-    bool open, closed;
-    uint32_t transactions;
+    uint64_t session, cluster;
+    bool open;
 } session_status_t;
 void session_status (const session_t *self, session_status_t *status);
 

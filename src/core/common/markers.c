@@ -1,22 +1,9 @@
 #include "core/common/markers.h"
 
+#include "base/bytes.h"
 #include "base/check.h"
 
 enum { AT_SESSION = 0, AT_N = 8, AT_TOKEN = 16, AT_LETTER = 24, AT_KIND = 25 };
-
-static void s_put (uint8_t *bytes, uint64_t number)
-{
-    for (unsigned i = 0; i < 8; i++)
-        bytes[i] = (uint8_t) (number >> 8 * i);
-}
-
-static uint64_t s_get (const uint8_t *bytes)
-{
-    uint64_t number = 0;
-    for (unsigned i = 0; i < 8; i++)
-        number |= (uint64_t) bytes[i] << 8 * i;
-    return number;
-}
 
 marker_t marker_of (const gtrid_t *gtrid, uint64_t token, marker_kind_t kind)
 {
@@ -43,9 +30,9 @@ blob_t *markers_pack (const marker_t *markers, size_t count)
     ASSERT (self != NULL); /* as in mem_alloc: an empty list in its place would skip markers */
     uint8_t *bytes = blob_edit (self);
     for (size_t i = 0; i < count; i++, bytes += MARKER_SIZE) {
-        s_put (bytes + AT_SESSION, markers[i].session);
-        s_put (bytes + AT_N, markers[i].n);
-        s_put (bytes + AT_TOKEN, markers[i].token);
+        bytes_put (bytes + AT_SESSION, markers[i].session, 8);
+        bytes_put (bytes + AT_N, markers[i].n, 8);
+        bytes_put (bytes + AT_TOKEN, markers[i].token, 8);
         bytes[AT_LETTER] = (uint8_t) markers[i].letter;
         bytes[AT_KIND] = markers[i].kind;
     }
@@ -74,9 +61,9 @@ marker_t markers_at (const blob_t *self, size_t index)
 {
     ASSERT (index < markers_count (self));
     const uint8_t *bytes = blob_data (self) + index * MARKER_SIZE;
-    return (marker_t){.session = s_get (bytes + AT_SESSION),
-                      .n = s_get (bytes + AT_N),
-                      .token = s_get (bytes + AT_TOKEN),
+    return (marker_t){.session = bytes_get (bytes + AT_SESSION, 8),
+                      .n = bytes_get (bytes + AT_N, 8),
+                      .token = bytes_get (bytes + AT_TOKEN, 8),
                       .letter = (char) bytes[AT_LETTER],
                       .kind = bytes[AT_KIND]};
 }

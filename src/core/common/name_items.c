@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
 
 enum { HEAD = 12 };
@@ -26,8 +27,7 @@ void name_items_add (buffer_t *to, name_item_kind_t kind, const char *name, uint
     size_t name_size = strlen (name);
     ASSERT (name_size <= NODE_NAME_MAX && size <= NODE_DATA_MAX);
     uint8_t head[HEAD] = {(uint8_t) kind, (uint8_t) name_size, (uint8_t) size, (uint8_t) (size >> 8)};
-    for (unsigned i = 0; i < sizeof number; i++)
-        head[4 + i] = (uint8_t) (number >> 8 * i);
+    bytes_put (head + 4, number, sizeof number);
     buffer_add (to, head, HEAD);
     buffer_add (to, name, name_size);
     if (size)
@@ -62,9 +62,7 @@ bool name_items_next (name_items_t *self, name_item_t *item)
     if (!node_name_is_valid (item->name))
         return false;
     item->kind = head[0];
-    item->number = 0;
-    for (unsigned i = 0; i < sizeof item->number; i++)
-        item->number |= (uint64_t) head[4 + i] << 8 * i;
+    item->number = bytes_get (head + 4, sizeof item->number);
     item->data = head + HEAD + name_size;
     item->size = size;
     self->at += HEAD + name_size + size;

@@ -1,5 +1,6 @@
 #include "core/common/numbers.h"
 
+#include "base/bytes.h"
 #include "base/check.h"
 
 enum { SIZE = 8 };
@@ -8,8 +9,8 @@ blob_t *numbers_pack (const uint64_t *numbers, size_t count)
 {
     blob_t *self = count ? blob_new (NULL, count * SIZE) : NULL;
     uint8_t *bytes = self ? blob_edit (self) : NULL;
-    for (size_t i = 0; bytes && i < count * SIZE; i++)
-        bytes[i] = (uint8_t) (numbers[i / SIZE] >> 8 * (i % SIZE));
+    for (size_t i = 0; bytes && i < count; i++)
+        bytes = bytes_put (bytes, numbers[i], SIZE);
     return self;
 }
 
@@ -21,9 +22,5 @@ size_t numbers_count (const blob_t *self)
 uint64_t numbers_at (const blob_t *self, size_t index)
 {
     ASSERT (index < numbers_count (self));
-    const uint8_t *bytes = blob_data (self) + index * SIZE;
-    uint64_t number = 0;
-    for (unsigned i = 0; i < SIZE; i++)
-        number |= (uint64_t) bytes[i] << 8 * i;
-    return number;
+    return bytes_get (blob_data (self) + index * SIZE, SIZE);
 }

@@ -154,7 +154,7 @@ static int s_by_transaction (const past_t *a, const past_t *b)
     return a->session != b->session ? s_order (a->session, b->session) : s_order (a->n, b->n);
 }
 
-static int s_by_slot (const void *left, const void *right)
+int past_by_slot (const void *left, const void *right)
 {
     const past_t *a = left, *b = right;
     return a->slot != b->slot ? s_order (a->slot, b->slot) : s_order (a->token, b->token);
@@ -163,7 +163,7 @@ static int s_by_slot (const void *left, const void *right)
 static int s_by_transaction_and_slot (const void *left, const void *right)
 {
     int order = s_by_transaction (left, right);
-    return order ? order : s_by_slot (left, right);
+    return order ? order : past_by_slot (left, right);
 }
 
 static blob_t *s_blob (const void *entries, uint32_t count)
@@ -243,7 +243,7 @@ static void s_keep_unswept (history_t *self, const s_block_t *block)
         else if (past->slot > rm->forgotten_slot)
             rm->forgotten_slot = past->slot;
     }
-    qsort (kept, n_kept, sizeof *kept, s_by_slot);
+    qsort (kept, n_kept, sizeof *kept, past_by_slot);
     for (size_t i = 0; i < n_kept; i++)
         buffer_add (&s_rm (self, kept[i].rm)->unswept, &kept[i], sizeof kept[i]);
     free (kept);

@@ -51,6 +51,9 @@ typedef struct past {
     uint64_t rm : 16;   /* the number of the resource manager (reg_rm_t); 0: it is not on record */
 } past_t;
 
+/* Compares two entries for qsort: by slot, then by token. */
+int past_by_slot (const void *left, const void *right);
+
 #define PAST_N(n)       ((n) & ((UINT64_C (1) << 50) - 1))
 #define PAST_SLOT(slot) ((slot) & ((UINT64_C (1) << 48) - 1))
 

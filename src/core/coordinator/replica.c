@@ -364,7 +364,7 @@ static paxos_t *s_paxos_new (replica_t *self)
         .learn_direct = c->learn_direct,
         .codec = c->codec,
     };
-    config.lease_ms = s_or (c->group_lease_ms, config.election_ms);
+    config.lease_ms = config.election_ms;
     memcpy (config.members, c->members, sizeof config.members);
     memcpy (config.endpoint, c->endpoint, sizeof config.endpoint);
     paxos_hooks_t hooks = {

@@ -69,8 +69,6 @@ typedef struct replica_config {
     uint32_t heartbeat_ms; /* [50] */
     uint32_t
         election_ms; /* a leader that is silent for this time, or up to twice this time, is replaced [300] */
-    /* after a heartbeat, a replica promises nothing to others for this time [election_ms] */
-    uint32_t group_lease_ms;
     uint32_t clock_skew; /* how many permille a clock can be fast or slow [50]; 1000: unknown, so there is no
                             lease */
     uint64_t keep_bytes; /* memory for applied values that other replicas may still need [64 MiB] */

@@ -92,12 +92,6 @@ static int s_order (uint64_t a, uint64_t b)
     return a < b ? -1 : a > b;
 }
 
-static int s_by_slot (const void *left, const void *right)
-{
-    const past_t *a = left, *b = right;
-    return a->slot != b->slot ? s_order (a->slot, b->slot) : s_order (a->token, b->token);
-}
-
 static marker_kind_t s_kind_of (const registry_t *log, const reg_rm_t *rm, const past_t *past)
 {
     if (past->due == DUE_HEURISTIC)
@@ -122,7 +116,7 @@ static void s_list_due (s_sweep_t *sweep)
     past_t *due = (past_t *) (void *) found.bytes;
     size_t count = found.size / sizeof *due;
     if (count > 0)
-        qsort (due, count, sizeof *due, s_by_slot);
+        qsort (due, count, sizeof *due, past_by_slot);
     sweep->more = count > SWEEP_MAX;
     if (sweep->more) {
         count = SWEEP_MAX;

@@ -54,7 +54,6 @@ acquisition_t *names_acquisition_add (names_t *self, const char *name, names_use
         list_append (next, &acquisition->user_link);
         user->n_acquisitions++;
     }
-    self->n_acquisitions++;
     names_use (self, acquisition->owner, 1);
     return acquisition;
 }
@@ -98,7 +97,6 @@ static void s_pass_on (names_t *self, uint64_t position, names_lock_t *lock, acq
 {
     ASSERT (over->released && list_is_empty (&over->fences));
     list_remove (&over->link);
-    self->n_acquisitions--;
     names_use (self, over->owner, -1);
     free (over);
     LIST_EACH (&lock->queue, link)

@@ -57,9 +57,7 @@ uint64_t names_next (names_t *self, uint64_t position)
 
 names_counts_t names_counts (const names_t *self)
 {
-    return (names_counts_t){.nodes = self->nodes.count - self->n_deleted,
-                            .locks = self->locks.count,
-                            .acquisitions = self->n_acquisitions};
+    return (names_counts_t){.nodes = self->nodes.count - self->n_deleted, .locks = self->locks.count};
 }
 
 /* --- quotas ------------------------------------------------------------------------ */

@@ -76,7 +76,7 @@ bool names_load (names_t *self, const void *bytes, size_t size);
 /* --- for operators */
 
 typedef struct names_counts {
-    uint64_t nodes, locks, acquisitions;
+    uint64_t nodes, locks;
 } names_counts_t;
 names_counts_t names_counts (const names_t *self);
 

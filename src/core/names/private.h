@@ -90,7 +90,7 @@ struct names {
     hash_t users, nodes, locks, fences;
     hash_t usages;  /* nodes and acquisitions of each owner */
     uint64_t usage; /* of all */
-    uint64_t n_results, n_acquisitions, n_deleted;
+    uint64_t n_results, n_deleted;
     list_t changes, deleted, orphans;
     uint32_t max_ages, n_ages;
     uint64_t ages[NAMES_AGES_MAX]; /* the position at each of the latest steps, oldest first */

@@ -2,24 +2,10 @@
 
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
 
 enum { FLAG_FORCED = 1, FLAG_CHOSEN = 2, FLAGS = 3 };
-
-static uint8_t *s_put (uint8_t *bytes, uint64_t value, unsigned size)
-{
-    for (unsigned i = 0; i < size; i++)
-        *bytes++ = (uint8_t) (value >> 8 * i);
-    return bytes;
-}
-
-static uint64_t s_get (const uint8_t *bytes, unsigned size)
-{
-    uint64_t value = 0;
-    for (unsigned i = 0; i < size; i++)
-        value |= (uint64_t) bytes[i] << 8 * i;
-    return value;
-}
 
 size_t paxos_value_size (const paxos_value_t *value)
 {
@@ -29,12 +15,12 @@ size_t paxos_value_size (const paxos_value_t *value)
 uint8_t *paxos_value_pack (const paxos_value_t *value, uint8_t *bytes)
 {
     ASSERT (value->slot > 0 && value->size > 0); /* paxos_value_next would refuse the value */
-    bytes = s_put (bytes, value->slot, 8);
-    bytes = s_put (bytes, value->ballot.round, 8);
-    bytes = s_put (bytes, value->ballot.replica, 4);
+    bytes = bytes_put (bytes, value->slot, 8);
+    bytes = bytes_put (bytes, value->ballot.round, 8);
+    bytes = bytes_put (bytes, value->ballot.replica, 4);
     *bytes++ = value->kind;
     *bytes++ = (uint8_t) ((value->forced ? FLAG_FORCED : 0) | (value->chosen ? FLAG_CHOSEN : 0));
-    bytes = s_put (bytes, value->size, 4);
+    bytes = bytes_put (bytes, value->size, 4);
     memcpy (bytes, value->bytes, value->size);
     return bytes + value->size;
 }
@@ -47,12 +33,12 @@ bool paxos_value_next (const blob_t *body, size_t *at, paxos_value_t *value)
         return false;
     *value = (paxos_value_t){0};
     if (left >= PAXOS_VALUE_HEADER) {
-        value->slot = s_get (bytes, 8);
-        value->ballot = (epoch_t){s_get (bytes + 8, 8), (uint32_t) s_get (bytes + 16, 4)};
+        value->slot = bytes_get (bytes, 8);
+        value->ballot = (epoch_t){bytes_get (bytes + 8, 8), (uint32_t) bytes_get (bytes + 16, 4)};
         value->kind = bytes[20];
         value->forced = bytes[21] & FLAG_FORCED;
         value->chosen = bytes[21] & FLAG_CHOSEN;
-        value->size = (uint32_t) s_get (bytes + 22, 4);
+        value->size = (uint32_t) bytes_get (bytes + 22, 4);
         value->bytes = bytes + PAXOS_VALUE_HEADER;
     }
     if (left < PAXOS_VALUE_HEADER || bytes[21] > FLAGS || value->slot == 0 || value->size == 0 ||
