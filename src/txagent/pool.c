@@ -18,7 +18,8 @@ enum {
     CANCEL_AGAIN_MS = 1000, /* a cancel is repeated, because the first one can arrive before the statement */
     CANCEL_LAST_MS = 100,   /* the same interval while the pool is destroyed */
     FENCE_AFTER_MS = 200,   /* usually the branch's next item comes sooner, and ends the lost session */
-    FENCE_AGAIN_MS = 2000
+    FENCE_AGAIN_MS = 2000,
+    UNUSED_MS = 60000 /* a connection that was not needed for this time is closed */
 };
 
 /* The lost connection of a branch.  Its session may hold locks or still prepare the branch, so it must be
@@ -36,8 +37,9 @@ struct pool {
     uint32_t magic;
     worker_group_t group;
     uint32_t n_of_kind[WORKER_KINDS];
-    list_t idle[WORKER_KINDS];    /* the worker that was used last is the first */
-    hash_t pinned;                /* workers, by the number of their branch */
+    list_t
+        idle[WORKER_KINDS]; /* the worker that was used last comes first; those without a connection last */
+    hash_t pinned;          /* workers, by the number of their branch */
     list_t waiting[WORKER_KINDS]; /* items that need this kind of worker */
     list_t finishing;             /* COMMIT and ROLLBACK that can use a branch worker or a service worker */
     list_t items;                 /* all that have not come back yet, by their node `owned` */
@@ -130,8 +132,12 @@ static void s_release (pool_t *self, worker_t *worker)
         node = list_take_first (&self->waiting[worker->kind]);
     if (node)
         s_post (self, worker, CONTAINER (node, item_t, node));
-    else
+    else if (worker->conn) {
         list_append (self->idle[worker->kind].next, &worker->node); /* at the front */
+        if (worker->kind != WORKER_KEEPER)
+            s_schedule (self, worker->used_ms + UNUSED_MS);
+    } else
+        list_append (&self->idle[worker->kind], &worker->node);
 }
 
 /* Runs the item on a fitting worker of this kind, or else on the one that has been idle longest.  If all are
@@ -551,6 +557,21 @@ uint64_t pool_next_ms (const pool_t *self)
     return self->next_ms;
 }
 
+/* Every outage lets branches pile up, and so fills the pool.  The database should get these sessions back. */
+static void s_close_unused (pool_t *self, worker_kind_t kind, uint64_t now_ms)
+{
+    LIST_EACH (&self->idle[kind], node)
+    {
+        const worker_t *worker = CONTAINER (node, worker_t, node);
+        if (!worker->conn)
+            continue;
+        if (worker->used_ms + UNUSED_MS > now_ms)
+            s_schedule (self, worker->used_ms + UNUSED_MS);
+        else
+            s_post (self, s_take_idle (node), s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+    }
+}
+
 void pool_tick (pool_t *self, uint64_t now_ms)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
@@ -577,6 +598,8 @@ void pool_tick (pool_t *self, uint64_t now_ms)
         else
             s_fence (self, lost);
     }
+    s_close_unused (self, WORKER_BRANCH, now_ms);
+    s_close_unused (self, WORKER_SERVICE, now_ms);
 }
 
 /* --- life -------------------------------------------------------------------------------------- */

@@ -16,7 +16,8 @@
  *
  * A connection of a branch worker serves one key name (see WORKER_BRANCH).  A new
  * branch gets an idle worker of its key, else a new worker, else the worker that
- * has been idle longest, which then opens a new connection.
+ * has been idle longest, which then opens a new connection.  Branch workers and
+ * service workers close a connection that they have not used for a minute.
  *
  * The workers run only when the caller runs their loop (fiber.h).
  */
@@ -47,8 +48,8 @@ item_t *pool_take_finished (pool_t *self);
 /* Returns the time at which pool_tick is due; UINT64_MAX: never. */
 uint64_t pool_next_ms (const pool_t *self);
 
-/* Cancels statements whose time is up, ends the sessions of lost connections, and checks items that take
- * long. */
+/* Cancels statements whose time is up, ends the sessions of lost connections, closes unused connections,
+ * and checks items that take long. */
 void pool_tick (pool_t *self, uint64_t now_ms);
 
 /* The waits for locks, as operators see them. */
