@@ -48,14 +48,13 @@ void memory_setup (void)
 
 void memory_give_back (uint64_t now_ms)
 {
-#if defined __GLIBC__ && __GLIBC_PREREQ(2, 33)
-    enum { PAUSE_MS = 5000, WORTH = 32 << 20 };
+#ifdef __GLIBC__
+    enum { PAUSE_MS = 5000 };
     static uint64_t due_ms;
     if (now_ms < due_ms)
         return;
     due_ms = now_ms + PAUSE_MS;
-    if (mallinfo2().fordblks > WORTH)
-        malloc_trim (0);
+    malloc_trim (0);
 #else
     (void) now_ms;
 #endif
