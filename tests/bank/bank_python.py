@@ -146,7 +146,14 @@ class Python(Worker):
         elif way == 1:
             self.transact(self.execute)
         elif not self.transact(self.enlist):
-            self.connections = None
+            self.disconnect()
+
+    def disconnect(self):
+        """The connections may be broken.  Only a full garbage collection would close them otherwise."""
+        for connection in (self.connections or {}).values():
+            with contextlib.suppress(*ERRORS):
+                connection.close()
+        self.connections = None
 
     def enlist(self, tx, statements):
         self.connections = self.connections or {
