@@ -104,7 +104,7 @@ SHAPE (s_error_info_t, error, I32 (code), I32 (native), U32 (statement),
 #define WIRE Txcoord__BranchRef
 #define CORE branch_ref_t
 SHAPE (s_branch_ref_t, branch_ref, NAME (rm), U64 (token), U32 (count), VOTE (vote), BALLOT (vote_epoch),
-       U64 (lock), BOOL (marked), ENDPOINT, BOOL (owned))
+       U64 (lock), BOOL (marked), ENDPOINT, BOOL (owned), BOOL (read_only))
 #undef WIRE
 #undef CORE
 
@@ -270,7 +270,7 @@ SHAPE (s_prepare, prepare, EPOCH, BRANCH, U32 (count), FLAG (last_resource, LAST
 #define WIRE Txcoord__VoteCast
 #define PART vote.
 SHAPE (s_vote, vote_cast, EPOCH, BRANCH, U64 (journal), VOTE (vote), ERROR, BOOL (marked), U64 (lock),
-       BRANCHES, BALLOT (cast))
+       BRANCHES, BALLOT (cast), BOOL (read_only))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Phase2

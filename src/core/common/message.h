@@ -123,6 +123,9 @@ typedef struct branch_ref {
     epoch_t vote_epoch; /* a yes counts only for the leader of this epoch, */
     uint64_t lock;      /* and only while this lock is the one in the directory (rm_entry_t) */
     bool marked;        /* the branch has voted yes, and has a marker */
+    /* 3pc: the member is known to have written nothing.  A standby agent lacks the member's journal, and
+     * would otherwise report the missing marker as a hazard */
+    bool read_only;
     /* COMMIT, ROLLBACK: the branch is still on a connection of the application, whose library prepares and
      * ends it.  The leader asks the agent only if the library takes long */
     bool owned;
@@ -419,6 +422,7 @@ typedef struct msg {
             epoch_t cast;     /* 3pc: the epoch of the first PREPARE that this vote answered */
             uint64_t journal; /* as in AGENT_HELLO */
             bool marked;      /* as in branch_ref_t */
+            bool read_only;   /* as in branch_ref_t */
             uint64_t lock;    /* as in branch_ref_t */
             uint32_t n_branches;
             const branch_ref_t *branches; /* Paxos Commit: as PREPARE had them */

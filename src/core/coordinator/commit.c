@@ -177,7 +177,7 @@ static void s_send (replica_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_type_
     if (type == MSG_PHASE2_COMMIT || type == MSG_PHASE2_ROLLBACK) {
         bool commit = type == MSG_PHASE2_COMMIT;
         msg_t *message = replica_order_end (self, agent->route, &gtx->gtrid, ref->rm, ref->token, commit);
-        message->phase2.read_only = branch->vote == VOTE_READ_ONLY;
+        message->phase2.read_only = branch->vote == VOTE_READ_ONLY || ref->read_only;
         message->phase2.marked = ref->marked;
         message->phase2.tell_client = commit && gtx->tell_client && gtx->route;
         return;
@@ -519,6 +519,7 @@ static void s_resume (replica_t *self, outcome_t *outcome)
     gtx_t *gtx = gtx_new (&outcome->gtrid, outcome->n_branches, outcome->branches, self->now_ms - age_ms);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx->branches[i].vote = VOTE_YES;
+        gtx->branches[i].ref.read_only = outcome->branches[i].read_only;
         gtx->branches[i].heur = outcome->heur[i];
         gtx->branches[i].done = outcome->heur[i] != HEUR_NONE;
     }
@@ -893,6 +894,7 @@ void replica_vote (replica_t *self, const msg_t *message)
     case VOTE_YES:
     case VOTE_READ_ONLY:
         branch->ref.marked = message->vote.marked;
+        branch->ref.read_only = message->vote.read_only;
         if (gtx_is_agreed (gtx))
             protocol->agreed (self, gtx);
         else

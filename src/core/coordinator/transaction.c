@@ -93,6 +93,7 @@ gtx_t *gtx_new (const gtrid_t *gtrid, uint32_t n_branches, const branch_ref_t *b
     for (uint32_t i = 0; i < n_branches; i++) {
         self->branches[i].ref = branches[i];
         self->branches[i].ref.owned &= gtrid->mode == MODE_2PC; /* no other mode has enlisted branches */
+        self->branches[i].ref.read_only = false;                /* only a vote or the log can tell this */
         list_init (&self->branches[i].mark.link);
         self->branches[i].mark.gtrid = &self->gtrid;
     }
@@ -219,7 +220,10 @@ bool gtx_stop_running (gtx_t *self)
 
 branch_ref_t gtx_branch_recorded (const gtx_branch_t *branch)
 {
-    branch_ref_t ref = {.token = branch->ref.token, .count = branch->ref.count, .marked = branch->ref.marked};
+    branch_ref_t ref = {.token = branch->ref.token,
+                        .count = branch->ref.count,
+                        .marked = branch->ref.marked,
+                        .read_only = branch->ref.read_only};
     memcpy (ref.rm, branch->ref.rm, sizeof ref.rm);
     return ref;
 }

@@ -92,6 +92,7 @@ static void s_send_vote (three_phase_t *self, const agent_member_t *member)
     vote->vote.vote = VOTE_YES;
     vote->vote.cast = member->epoch;
     vote->vote.journal = context->answers;
+    vote->vote.read_only = member->read_only;
     vote->vote.marked = !member->read_only && context->config.rms[member->id.rm].markers;
     vote->vote.lock = context->rms[member->id.rm].lock;
 }
