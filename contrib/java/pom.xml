@@ -6,7 +6,7 @@
 
   <groupId>txcoord</groupId>
   <artifactId>txcoord</artifactId>
-  <version>0.2.0</version>
+  <version>0.3.0</version>
   <description>A JTA transaction manager that needs no log in the application. It loads libtxcoord.</description>
 
   <properties>

@@ -39,7 +39,7 @@ extern "C" {
 #endif
 
 #define TXC_VERSION_MAJOR 0
-#define TXC_VERSION_MINOR 2
+#define TXC_VERSION_MINOR 3
 
 typedef struct txc_client txc_client_t; /* a session with the coordinator */
 typedef struct txc_tx txc_tx_t;         /* a transaction */
