@@ -83,6 +83,7 @@ static void s_set_branches (json_t *line, const branch_ref_t *branches, uint32_t
         s_set_text (branch, "rm", branches[i].rm);
         s_set_hex (branch, "token", branches[i].token);
         s_set_flag (branch, "marked", branches[i].marked);
+        s_set_flag (branch, "read_only", branches[i].read_only);
         json_array_append_new (list, branch);
     }
     json_object_set_new (line, "branches", list);

@@ -365,10 +365,11 @@ SHAPE (s_names_renewed, names_renewed, EPOCH, U64 (session), I32 (code), U64 (se
 SHAPE (s_terminate, terminate, MEMBER, BRANCHES, U64 (number))
 #undef WIRE
 #define WIRE Txcoord__MemberState
-SHAPE (s_member_state, member_state, MEMBER, FLAG (final, FINAL), U64 (number), U64 (elected), U64 (attempt))
+SHAPE (s_member_state, member_state, MEMBER, BRANCHES, FLAG (final, FINAL), U64 (number), U64 (elected),
+       U64 (attempt))
 #undef WIRE
 #define WIRE Txcoord__PreDecide
-SHAPE (s_pre_decide, pre_decide, MEMBER, U64 (number))
+SHAPE (s_pre_decide, pre_decide, MEMBER, BRANCHES, U64 (number))
 #undef WIRE
 #define WIRE Txcoord__PreDecided
 SHAPE (s_pre_decided, pre_decided, MEMBER, U64 (number), U64 (elected))

@@ -12,13 +12,14 @@ AMOUNT = 5
 class Transfer:
     """In a process of its own, which waits for its outcome."""
 
-    def __init__(self, cluster, mode, commit=True, timeout=60000):
+    def __init__(self, cluster, mode, commit=True, timeout=60000,
+                 in_postgres=f"UPDATE acct SET bal = bal - {AMOUNT} WHERE id = 1"):
         """commit: at once; otherwise when commit () is called, the statements have been run by then.  timeout: in ms."""
         self.cluster = cluster
         self.child = subprocess.Popen([*cluster.outside(), cluster.program("txsql"), "-C", cluster.endpoint], text=True,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                       env=cluster.environment())
-        self._say(f"\\begin {timeout}ms {mode}\n@bank_pg UPDATE acct SET bal = bal - {AMOUNT} WHERE id = 1;\n"
+        self._say(f"\\begin {timeout}ms {mode}\n@bank_pg {in_postgres};\n"
                   f"@bank_my UPDATE acct SET bal = bal + {AMOUNT} WHERE id = 1;\n")
         self.gtrid = self.child.stdout.readline().split()[-1]
         if commit:

@@ -494,8 +494,8 @@ static heur_t s_end_of (const branch_t *branch, answer_t answer)
     if (answer == ANSWER_NEVER && branch->marked)
         return HEUR_ROLLED_BACK;
 
-    /* Only its journal knows whether a member of a three-phase commit has written.  Here the branch is either
-     * lost, or it had only read. */
+    /* The members of a three-phase commit have decided without telling the log whether this branch wrote.  So
+     * it is either lost, or it had only read. */
     if (answer == ANSWER_NEVER && branch->id.gtrid.mode == MODE_3PC && branch->verdict.outcome == VOTE_YES)
         return HEUR_HAZARD;
 

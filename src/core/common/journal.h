@@ -42,7 +42,7 @@ typedef struct jrec {
             bool read_only; /* the branch wrote nothing, so nothing is prepared */
             bool refused;   /* the member has never voted, and never will */
             uint32_t n_branches;
-            branch_ref_t branches[BRANCHES_MAX]; /* the members: only rm, token and endpoint */
+            branch_ref_t branches[BRANCHES_MAX]; /* the members: only rm, token, endpoint and read_only */
         } member;
 
         /* MEMBER_END: the outcome is in the coordinator's log, so the member is forgotten. */

@@ -22,6 +22,15 @@ const char *msg_name (msg_type_t type)
     return "?";
 }
 
+void msg_learn_read_only (const msg_t *self, branch_ref_t *branch)
+{
+    for (uint32_t i = 0; i < self->member.n_branches; i++) {
+        const branch_ref_t *listed = &self->member.branches[i];
+        if (listed->token == branch->token && strcmp (listed->rm, branch->rm) == 0)
+            branch->read_only |= listed->read_only;
+    }
+}
+
 const char *vote_name (vote_t vote)
 {
     static const char *const names[] = {"none", "yes", "read-only", "no", "no (not final)"};

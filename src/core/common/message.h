@@ -590,7 +590,7 @@ typedef struct msg {
             uint8_t vote;     /* VOTE_YES: towards commit, VOTE_NO: towards abort */
             bool final;       /* vote is the final state */
             uint32_t n_branches;
-            const branch_ref_t *branches; /* all members but the group */
+            const branch_ref_t *branches; /* all members but the group, and who of them has only read */
         } member;
 
         /* --- replicas among themselves --- */
@@ -683,6 +683,10 @@ typedef struct msg {
 /* The session and its cluster, of NAMES_CHANGE, NAMES_READ or NAMES_RENEW. */
 uint64_t msg_names_session (const msg_t *self);
 uint64_t msg_names_cluster (const msg_t *self);
+
+/* For a message between the members of a three-phase commit: sets branch->read_only if the sender knows this
+ * of the branch.  The fact travels with PreCommit, so that it outlives the leader and the branch's agent. */
+void msg_learn_read_only (const msg_t *self, branch_ref_t *branch);
 
 /* Returns a deep copy, for a receiver that needs the message after the call that delivered it. */
 msg_t *msg_copy (const msg_t *self);

@@ -81,13 +81,12 @@ static void s_fill (replica_t *self, gtx_t *gtx, msg_t *message)
         message->member.number = gtx->quorum.number;
         message->member.vote = gtx->quorum.kind;
     }
-    if (message->type != MSG_PREPARE && message->type != MSG_TERMINATE)
-        return;
     branch_ref_t *members = update_alloc (self->update, gtx->n_branches * sizeof *members);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const replica_agent_t *agent = replica_agent_of (self, gtx->branches[i].ref.rm);
         memcpy (members[i].rm, gtx->branches[i].ref.rm, sizeof members[i].rm);
         members[i].token = gtx->branches[i].ref.token;
+        members[i].read_only = gtx->branches[i].ref.read_only;
         if (agent)
             memcpy (members[i].endpoint, replica_agent_offer (agent, members[i].rm)->endpoint,
                     sizeof members[i].endpoint);
@@ -266,6 +265,13 @@ static msg_t *s_reply (replica_t *self, const msg_t *message, msg_type_t type)
     if (type != MSG_ENDED)
         reply->member.number = message->member.number;
     return reply;
+}
+
+/* Notes which branches have only read, as far as a member's message tells it. */
+static void s_learn_branches (gtx_t *gtx, const msg_t *message)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        msg_learn_read_only (message, &gtx->branches[i].ref);
 }
 
 /* Sends the recorded outcome to the branch that the message names. */
@@ -447,6 +453,7 @@ static void s_reported (replica_t *self, const msg_t *message, gtx_t *gtx, const
             return;
         }
         replica_transaction_add (self, session, gtx);
+        s_learn_branches (gtx, message);
         s_learn (self, gtx, message->member.vote);
     }
 }
@@ -468,6 +475,8 @@ void replica_from_member (replica_t *self, const msg_t *message)
         return;
     }
     gtx_t *gtx = replica_transaction (self, gtrid);
+    if (gtx)
+        s_learn_branches (gtx, message);
     decision_t decision;
     bool decided = registry_recall (&self->registry, gtrid, &decision);
     switch (message->type) {

@@ -106,6 +106,7 @@ void wire_sample_branch (branch_ref_t *branch)
     branch->lock = s_u64();
     branch->marked = s_bool();
     branch->owned = s_bool();
+    branch->read_only = s_bool();
     s_letters (branch->endpoint, 0, ENDPOINT_MAX, "tcp://[]0123456789abcdef.:*", 27);
 }
 
@@ -484,6 +485,7 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         wire_sample_epoch (&m->vote.cast);
         m->vote.journal = s_u64();
         m->vote.marked = s_bool();
+        m->vote.read_only = s_bool();
         m->vote.lock = s_u64();
         m->vote.branches = s_branches (self, &m->vote.n_branches);
         m->error = s_error (self);
@@ -541,7 +543,7 @@ static void s_fill_member (wire_sample_t *self, msg_type_t type)
         m->member.attempt = s_u64();
         m->member.final = s_bool();
     }
-    if (type == MSG_TERMINATE || type == MSG_DECIDED)
+    if (type != MSG_PRE_DECIDED)
         m->member.branches = s_branches (self, &m->member.n_branches);
 }
 
@@ -764,6 +766,8 @@ static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
         *n = m->vote.n_branches;
         return m->vote.branches;
     case MSG_TERMINATE:
+    case MSG_MEMBER_STATE:
+    case MSG_PRE_DECIDE:
     case MSG_DECIDED:
         *n = m->member.n_branches;
         return m->member.branches;

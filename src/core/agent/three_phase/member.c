@@ -65,6 +65,7 @@ agent_member_t *members_add (members_t *self, const branch_id_t *id, const branc
     member->n_peers = n;
     for (uint32_t i = 0; i < n; i++) {
         member->peers[i].token = branches[i].token;
+        member->peers[i].read_only = branches[i].read_only;
         memcpy (member->peers[i].rm, branches[i].rm, sizeof member->peers[i].rm);
         memcpy (member->peers[i].endpoint, branches[i].endpoint, sizeof member->peers[i].endpoint);
     }
@@ -247,6 +248,12 @@ msg_t *member_message (members_t *self, const branch_id_t *id, msg_type_t type, 
     if (route != ROUTE_LEADER)
         message->epoch = EPOCH_NONE;
     return message;
+}
+
+void member_learn_peers (agent_member_t *member, const msg_t *message)
+{
+    for (uint32_t i = 0; i < member->n_peers; i++)
+        msg_learn_read_only (message, &member->peers[i]);
 }
 
 void member_list_peers (members_t *self, const agent_member_t *member, msg_t *message)

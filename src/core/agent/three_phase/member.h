@@ -121,6 +121,9 @@ void member_end_branch (members_t *self, const agent_member_t *member);
 /* Adds a message of a member.  Only a message to the leader has an epoch. */
 msg_t *member_message (members_t *self, const branch_id_t *id, msg_type_t type, uint64_t route);
 
+/* Notes which branches have only read, as far as another member's message tells it. */
+void member_learn_peers (agent_member_t *member, const msg_t *message);
+
 /* Puts the list of all branches into the message. */
 void member_list_peers (members_t *self, const agent_member_t *member, msg_t *message);
 

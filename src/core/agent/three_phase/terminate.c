@@ -33,8 +33,7 @@ static void s_tell (members_t *members, const agent_member_t *member, msg_type_t
             memcpy (message->rm, peer->rm, sizeof message->rm);
             message->token = peer->token;
         }
-        if (type != MSG_PRE_DECIDE)
-            member_list_peers (members, member, message);
+        member_list_peers (members, member, message);
     }
 }
 
@@ -148,6 +147,7 @@ static void s_take_answer (members_t *members, agent_member_t *member, uint32_t 
 {
     quorum_t *quorum = &member->quorum;
     uint8_t vote = answer->member.vote;
+    member_learn_peers (member, answer);
     if (answer->type == MSG_MEMBER_STATE && answer->member.final) {
         if (vote == VOTE_YES || vote == VOTE_NO)
             s_decide (members, member, vote);

@@ -102,6 +102,7 @@ static void s_send_state (three_phase_t *self, const agent_member_t *member, uin
 {
     msg_t *state = member_message (&self->members, &member->id, MSG_MEMBER_STATE, route);
     state->member.number = number;
+    member_list_peers (&self->members, member, state);
     if (member->final) {
         state->member.final = true;
         state->member.vote = member->final;
@@ -208,6 +209,7 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
     }
     member->epoch = prepare->epoch;
     member->read_only = cast->vote == VOTE_READ_ONLY;
+    member->peers[member->place - 1].read_only = member->read_only;
     member->deadline_ms = cast->deadline_ms;
     member_write (&self->members, member, MEMBER_VOTING, (promise_t){.elected = NUMBER_FIRST});
     s_wake_later (self, member);
@@ -405,6 +407,8 @@ void three_phase_request (three_phase_t *self, const branch_id_t *id, const msg_
     context_t *context = self->context;
     agent_member_t *member = members_find (&self->members, id);
     bool has_kind = request->member.vote == VOTE_YES || request->member.vote == VOTE_NO;
+    if (member)
+        member_learn_peers (member, request);
     if (request->type != MSG_TERMINATE && !has_kind)
         context_drop (context, request, "the request says neither commit nor abort");
     else if (!s_trusts_journal (self))
