@@ -104,8 +104,15 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
         sim_contradiction (sim, tx, "learned-not-decided", "the log commits %s, no majority has decided so",
                            sim_tx_name (tx));
     tx->n_listed = record->n_branches;
-    for (uint32_t i = 0; i < record->n_branches; i++)
-        tx->listed[i] = record->branches[i].token;
+    for (uint32_t i = 0; i < record->n_branches; i++) {
+        const branch_ref_t *listed = &record->branches[i];
+        const sim_branch_t *branch = sim_branch_find (sim, &tx->gtrid, listed->rm, listed->token);
+        if (listed->read_only && branch && branch->wrote)
+            sim_violation (sim, "writer-called-read-only",
+                           "the log says that %s has only read, but it has written",
+                           sim_branch_name (branch));
+        tx->listed[i] = listed->token;
+    }
     SIM_EACH_BRANCH (branch, tx)
         branch->was_listed |= sim_check_is_listed (tx, branch->token);
 }
