@@ -134,7 +134,7 @@ static void s_release (pool_t *self, worker_t *worker)
         s_post (self, worker, CONTAINER (node, item_t, node));
     else if (worker->conn) {
         list_append (self->idle[worker->kind].next, &worker->node); /* at the front */
-        if (worker->kind != WORKER_KEEPER)
+        if (worker->kind == WORKER_BRANCH)
             s_schedule (self, worker->used_ms + UNUSED_MS);
     } else
         list_append (&self->idle[worker->kind], &worker->node);
@@ -557,10 +557,12 @@ uint64_t pool_next_ms (const pool_t *self)
     return self->next_ms;
 }
 
-/* Every outage lets branches pile up, and so fills the pool.  The database should get these sessions back. */
-static void s_close_unused (pool_t *self, worker_kind_t kind, uint64_t now_ms)
+/* Closes the connections that branch workers have not used for UNUSED_MS.  Every outage lets branches pile up
+ * and fill the pool, and the database should get these sessions back.  Service workers keep theirs, because
+ * they must be able to commit when the server takes no more connections. */
+static void s_close_unused (pool_t *self, uint64_t now_ms)
 {
-    LIST_EACH (&self->idle[kind], node)
+    LIST_EACH (&self->idle[WORKER_BRANCH], node)
     {
         const worker_t *worker = CONTAINER (node, worker_t, node);
         if (!worker->conn)
@@ -598,8 +600,7 @@ void pool_tick (pool_t *self, uint64_t now_ms)
         else
             s_fence (self, lost);
     }
-    s_close_unused (self, WORKER_BRANCH, now_ms);
-    s_close_unused (self, WORKER_SERVICE, now_ms);
+    s_close_unused (self, now_ms);
 }
 
 /* --- life -------------------------------------------------------------------------------------- */

@@ -16,8 +16,8 @@
  *
  * A connection of a branch worker serves one key name (see WORKER_BRANCH).  A new
  * branch gets an idle worker of its key, else a new worker, else the worker that
- * has been idle longest, which then opens a new connection.  Branch workers and
- * service workers close a connection that they have not used for a minute.
+ * has been idle longest, which then opens a new connection.  A branch worker
+ * closes a connection that it has not used for a minute.
  *
  * The workers run only when the caller runs their loop (fiber.h).
  */

@@ -60,6 +60,7 @@ typedef struct branch {
     uint8_t connection; /* connection_t */
     uint8_t heur;       /* heur_t, in the state HEURISTIC */
     bool marked;        /* the branch is known to have a marker */
+    bool read_only;     /* the branch is known to have written nothing */
     branch_id_t id;
     uint64_t number; /* work_t.branch */
     uint64_t sender; /* the client that owns the branch (msg_t.sender), if this agent has run the branch */
@@ -496,7 +497,8 @@ static heur_t s_end_of (const branch_t *branch, answer_t answer)
 
     /* The members of a three-phase commit have decided without telling the log whether this branch wrote.  So
      * it is either lost, or it had only read. */
-    if (answer == ANSWER_NEVER && branch->id.gtrid.mode == MODE_3PC && branch->verdict.outcome == VOTE_YES)
+    bool may_have_written = branch->id.gtrid.mode == MODE_3PC && !branch->read_only;
+    if (answer == ANSWER_NEVER && may_have_written && branch->verdict.outcome == VOTE_YES)
         return HEUR_HAZARD;
 
     /* No marker can tell.  The coordinator's decision counts as carried out, as in X/Open.  An operator's
@@ -891,6 +893,7 @@ void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order,
     if (is_news)
         s_set_verdict (self, branch, commit);
     branch->marked |= order->phase2.marked && s_rm (self, branch)->markers;
+    branch->read_only |= order->phase2.read_only;
     branch->verdict.hurry |= order->phase2.hurry;
     if (order->phase2.tell_client)
         branch->verdict.client_route = client_route;

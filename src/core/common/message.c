@@ -27,7 +27,7 @@ void msg_learn_read_only (const msg_t *self, branch_ref_t *branch)
     for (uint32_t i = 0; i < self->member.n_branches; i++) {
         const branch_ref_t *listed = &self->member.branches[i];
         if (listed->token == branch->token && strcmp (listed->rm, branch->rm) == 0)
-            branch->read_only |= listed->read_only;
+            branch->read_only |= listed->read_only && !branch->marked;
     }
 }
 

@@ -685,7 +685,7 @@ uint64_t msg_names_session (const msg_t *self);
 uint64_t msg_names_cluster (const msg_t *self);
 
 /* For a message between the members of a three-phase commit: sets branch->read_only if the sender knows this
- * of the branch.  The fact travels with PreCommit, so that it outlives the leader and the branch's agent. */
+ * of the branch.  The fact travels with PreCommit, so that the other members know it, too. */
 void msg_learn_read_only (const msg_t *self, branch_ref_t *branch);
 
 /* Returns a deep copy, for a receiver that needs the message after the call that delivered it. */

@@ -118,8 +118,9 @@ void replica_ask_unseen (replica_t *self, const char *rm)
             if (!outcome_is_unseen (outcome, i) || strcmp (branch->rm, rm) != 0)
                 continue;
             bool commit = outcome->heur[i] == HEUR_COMMITTED;
-            replica_order_end (self, agent->route, &outcome->gtrid, rm, branch->token, commit)
-                ->phase2.marked = branch->marked;
+            msg_t *order = replica_order_end (self, agent->route, &outcome->gtrid, rm, branch->token, commit);
+            order->phase2.marked = branch->marked;
+            order->phase2.read_only = branch->read_only;
         }
     }
 }

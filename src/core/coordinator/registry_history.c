@@ -91,7 +91,7 @@ static unsigned s_due_of (const outcome_t *outcome, uint32_t place)
 {
     if (outcome->branches[place].marked)
         return DUE_COMMITTED;
-    if (outcome->gtrid.mode != MODE_3PC)
+    if (outcome->gtrid.mode != MODE_3PC || outcome->branches[place].read_only)
         return DUE_NEVER;
 
     /* A Commit that was learned from members does not say who has a marker, so the agent's report counts. */

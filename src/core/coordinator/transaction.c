@@ -93,7 +93,7 @@ gtx_t *gtx_new (const gtrid_t *gtrid, uint32_t n_branches, const branch_ref_t *b
     for (uint32_t i = 0; i < n_branches; i++) {
         self->branches[i].ref = branches[i];
         self->branches[i].ref.owned &= gtrid->mode == MODE_2PC; /* no other mode has enlisted branches */
-        self->branches[i].ref.read_only = false;                /* only a vote or the log can tell this */
+        self->branches[i].ref.read_only = false;                /* an application cannot tell this */
         list_init (&self->branches[i].mark.link);
         self->branches[i].mark.gtrid = &self->gtrid;
     }

@@ -357,6 +357,43 @@ static void test_lost_statement_needs_nothing_more (void **state)
     s_close (&f);
 }
 
+/* Lets the pool act as if this time had come.  Returns how many connections it has then. */
+static uint32_t s_connections_at (fixture_t *f, uint64_t now_ms)
+{
+    pool_tick (f->pool, now_ms);
+    while (pool_is_busy (f->pool)) {
+        s_turn (f, clock_ms() + 10);
+        assert_null (pool_take_finished (f->pool));
+    }
+    pool_status_t status;
+    pool_status (f->pool, &status);
+    return status.connections;
+}
+
+static void test_unused_connections_are_closed (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 3);
+    uint64_t began_ms = clock_ms();
+    assert_int_equal (s_run_sql (&f, 1, "set a 1", true), WORK_OK);
+    assert_int_equal (s_run_sql (&f, 2, "set b 1", true), WORK_OK);
+    s_prepare (&f, 3, "set c 1");
+    assert_int_equal (s_run (&f, WORK_END, 2), WORK_OK);
+    s_submit (&f, WORK_UNPIN, 2);
+    assert_int_equal (s_connections_at (&f, began_ms + 59000), 4);
+
+    /* The keeper's connection stays, and so does that of the open branch. */
+    assert_int_equal (s_connections_at (&f, clock_ms() + 60000), 2);
+    assert_int_equal (s_run (&f, WORK_COMMIT_ONE_PHASE, 1), WORK_OK);
+    s_submit (&f, WORK_UNPIN, 1);
+
+    /* The worker that still has a connection is preferred. */
+    assert_int_equal (s_run_work (&f, s_own_commit (3)), WORK_OK);
+    assert_int_equal (s_connections_at (&f, began_ms), 2);
+    s_close (&f);
+}
+
 static void test_lost_commit_leaves_the_branch (void **state)
 {
     (void) state;
@@ -1067,6 +1104,7 @@ int main (void)
         TEST (test_lost_in_prepare_is_fenced),
         TEST (test_lost_after_prepare_is_found),
         TEST (test_lost_statement_needs_nothing_more),
+        TEST (test_unused_connections_are_closed),
         TEST (test_lost_commit_leaves_the_branch),
         TEST (test_heuristic_and_retry),
         TEST (test_oversized_statement_and_result),
