@@ -5,6 +5,7 @@ set -e
 ./tests/sim/txsim --count
 ./tests/sim/txsim --seeds 1-190 --mode paxos
 ./tests/sim/txsim --seeds 1-300 --mode 3pc
+./tests/sim/txsim --seeds 11058430-11058430 --mode 3pc # An operator rolls back a member that has only read.
 ./tests/sim/txsim --seeds 1-300 --members-alone
 ./tests/sim/txsim --seeds 1-20 --names
 ./tests/sim/txsim --seeds 1-15 --names --hostile

@@ -250,6 +250,20 @@ static void a_member_knows_that_its_branch_had_a_marker (void **state)
 }
 
 /* The new member would not know its earlier answers, and could abort a commit together with its peers. */
+/* A new leader has asked this standby for the vote, so it is already asking the database. */
+static void a_standby_misses_no_marker_of_a_member_that_only_read (void **state)
+{
+    rig_t *rig = *state;
+    branch_id_t id = rig_id (rig, MODE_3PC);
+    s_prepare (rig, &id);
+    msg_t commit = rig_about (rig, MSG_PHASE2_COMMIT, &id);
+    commit.phase2.read_only = true;
+    rig_deliver (rig, commit);
+    while (rig_work (rig, WORK_SETTLE))
+        rig_answer (rig, WORK_SETTLE, WORK_ABSENT);
+    assert_int_equal (rig_expect (rig, MSG_PHASE2_DONE)->phase2_done.heur, HEUR_NONE);
+}
+
 static void a_late_prepare_does_not_make_a_member_again (void **state)
 {
     rig_t *rig = *state;
@@ -397,6 +411,7 @@ int main (void)
         TEST (a_branch_without_a_vote_waits_for_a_leader_or_a_member),
         TEST (the_members_commit_without_a_leader),
         TEST (a_member_knows_that_its_branch_had_a_marker),
+        TEST (a_standby_misses_no_marker_of_a_member_that_only_read),
         TEST (a_late_prepare_does_not_make_a_member_again),
         TEST (a_commit_is_kept_until_the_log_has_it),
         TEST (a_member_that_hears_abort_while_it_writes_its_vote_never_votes),
