@@ -80,8 +80,8 @@ class Systems:
                     copy_sources(root + words[1])
                 elif verb == "COPY":
                     shutil.copytree(self.stage(words[0].removeprefix("--from=")) + words[1], root + words[2])
-                elif verb == "RUN":  # not in a mount namespace with a /tmp and a /run of its own
-                    call("chroot", root, "sh", "-ec", " ".join(words), env=ENVIRONMENT)
+                elif verb == "RUN":  # Like Docker, this mounts /proc, and keeps the image's own /tmp and /run.
+                    call("unshare", f"--mount-proc={root}/proc", "chroot", root, "sh", "-ec", " ".join(words), env=ENVIRONMENT)
                 else:
                     assert verb in ("USER", "CMD"), f"{verb} changes no file"
         return self._once(name, make)
