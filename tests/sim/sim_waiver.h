@@ -22,7 +22,7 @@
     X (EARLY_ANSWER, "an answer left before a commit by hand was reported")                                    \
     X (OPERATOR_WORD, "an answer rests on what an operator said about a branch")                               \
     X (OWN_COMMIT, "an application committed a branch by its own SQL, which only it knows")                    \
-    X (MEMBER_HAZARD, "a member that only read is called perhaps lost: its journal is not at hand")     \
+    X (MEMBER_HAZARD, "a member that only read is called perhaps lost: no log or journal knows it")     \
     X (MEMBER_UNDECIDED, "a three-phase commit stays pending: it has lost its majority, or its records")       \
     X (MEMBER_BLOCKED, "with the group gone, a branch waits because no member answers for it")                 \
     X (MEMBER_STALE, "a member that missed the end of a commit rolled it back on another copy")                \
