@@ -177,14 +177,21 @@ static void the_snapshots_position_is_where_the_binary_log_ends (void **state)
     fx_admin (DEBIT);
     s_connect (&branch);
     s_take (&branch, TXC_RM_TAKE_POSITION);
-    if (!fx_is_mysql && atoi (fx_value ("SELECT @@log_bin")))
+
+    /* MySQL 9.6 has GTIDs by default, and 8.4 does not. */
+    bool has_binlog = atoi (fx_value ("SELECT @@log_bin")) != 0;
+    bool has_gtids = fx_is_mysql && has_binlog && strcmp (fx_value ("SELECT @@gtid_mode"), "ON") == 0;
+    if (has_gtids)
+        snprintf (expected, sizeof expected, "mysql,bank,NULL,NULL,%.200s;",
+                  fx_value ("SELECT @@gtid_executed"));
+    else if (!fx_is_mysql && has_binlog)
         snprintf (expected, sizeof expected, "mariadb,bank,NULL,%.200s;",
                   fx_value ("SELECT GROUP_CONCAT(VARIABLE_VALUE ORDER BY VARIABLE_NAME) FROM "
                             "information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN "
                             "('binlog_snapshot_file', 'binlog_snapshot_position')"));
     assert_string_equal (branch.rows, expected);
     s_finish (&branch);
-    if (fx_is_mysql && atoi (fx_value ("SELECT @@log_bin")))
+    if (fx_is_mysql && has_binlog && !has_gtids)
         s_check_set_of_gtids();
 }
 
