@@ -209,11 +209,18 @@ static void s_reload_tls (const options_t *self)
     report_line (REPORT_NOTICE, NULL, "read the certificate %s", self->tls_cert);
 }
 
-/* Reloads at each SIGHUP, and returns at any other of the signals. */
+/* Reloads at each SIGHUP, and returns at any other of the signals.  Meanwhile it gives back the memory that
+ * the threads of connections have freed. */
 static void s_serve_until_stopped (const options_t *self, const sigset_t *signals)
 {
     notify ("READY=1");
-    for (int received; sigwait (signals, &received) == 0 && received == SIGHUP;) {
+    for (;;) {
+        int received = sigtimedwait (signals, NULL, &(struct timespec){.tv_sec = 5});
+        memory_give_back (clock_ms());
+        if (received < 0)
+            continue;
+        if (received != SIGHUP)
+            return;
         notify_reloading();
         clients_reload();
         if (self->tls_cert)
@@ -258,6 +265,7 @@ int main (int argc, char **argv)
     static options_t options = {.listen = "127.0.0.1:7480", .api.max_transactions = 64};
     errinfo_t error;
     standard_files_reserve();
+    memory_setup();
     if (!s_read_options (&options, argc, argv))
         return USAGE;
     if (options.tls_cert && !(options.server.tls = tls_load (options.tls_cert, options.tls_key, &error))) {
