@@ -38,6 +38,7 @@ struct net {
     void *context;
     socket_t *listener; /* ROUTER; NULL before the first net_bind */
     routes_t routes;
+    uint32_t sweep_at;    /* with this many peers, the closed connections are forgotten */
     list_t pending;       /* routes with a frame to send */
     route_t **calls;      /* routes with their own socket */
     size_t n_calls, next; /* next: the socket that is read first in the next round */

@@ -23,6 +23,7 @@
 
 enum {
     GENERATED_ID_BYTES = 5, /* libzmq's own ids are a zero byte and a counter */
+    SWEEP_ROUTES = 64,      /* at least this many new routes lie between two sweeps */
     PROBE_MS = 1000         /* a connection counts as open for so long after it was last known to be */
 };
 
@@ -77,6 +78,20 @@ static uint32_t s_count (net_t *self, uint64_t owner, bool probe)
     return count;
 }
 
+/* Forgets the routes of closed connections whenever the table has doubled.  Each run of a tool leaves such a
+ * route, so they would otherwise fill the table over hours. */
+static void s_sweep (net_t *self)
+{
+    if (self->routes.n_peers < self->sweep_at)
+        return;
+    uint64_t now_ms = net_now_ms();
+    LIST_EACH (&self->routes.peers, link)
+    {
+        s_is_open (self, CONTAINER (link, route_t, used), now_ms);
+    }
+    self->sweep_at = 2 * self->routes.n_peers + SWEEP_ROUTES;
+}
+
 /* Closed connections go first, because a forgotten open one no longer counts against its key. */
 static void s_make_room (net_t *self)
 {
@@ -99,6 +114,7 @@ static void s_make_room (net_t *self)
 /* owner: NULL for a peer that needs no key. */
 static route_t *s_add (net_t *self, const void *id, size_t size, const principal_t *owner)
 {
+    s_sweep (self);
     s_make_room (self);
     route_t *route = routes_add_peer (&self->routes, id, size);
     route->seen_ms = net_now_ms();

@@ -586,6 +586,35 @@ static void test_the_table_of_routes_is_bounded (void **state)
     net_destroy (&seen.net);
 }
 
+/* Each run of a tool is a new peer, and ZeroMQ does not say when it has gone. */
+static void test_closed_connections_are_forgotten_before_the_table_is_full (void **state)
+{
+    (void) state;
+    enum { MOST = 20000 };
+    s_seen_t seen = {.net = s_listen ("tcp://127.0.0.1:*", &(net_config_t){.max_routes = MOST})};
+    net_t *peers = net_new (NULL);
+    uint64_t faithful = net_connect (peers, net_endpoint (seen.net, 0), NULL);
+    s_send (peers, faithful, 1);
+    net_flush (peers);
+    s_await (&seen, 1);
+    uint64_t kept = seen.last_route;
+    unsigned count = 1;
+    for (; s_counters (seen.net).routes == count; count++) {
+        assert_true (count < MOST);
+        uint64_t passing = net_connect (peers, net_endpoint (seen.net, 0), NULL);
+        s_send (peers, passing, 2);
+        net_flush (peers);
+        s_await (&seen, count + 1);
+        net_disconnect (peers, passing);
+    }
+    s_send (peers, faithful, 1);
+    net_flush (peers);
+    s_await (&seen, count + 1);
+    assert_int_equal (seen.last_route, kept);
+    net_destroy (&peers);
+    net_destroy (&seen.net);
+}
+
 static void test_routes_by_identity (void **state)
 {
     (void) state;
@@ -727,6 +756,7 @@ int main (void)
         cmocka_unit_test (test_large_frames_for_absent_peers),
         cmocka_unit_test (test_a_peer_that_fills_the_queue_and_leaves),
         cmocka_unit_test (test_the_table_of_routes_is_bounded),
+        cmocka_unit_test (test_closed_connections_are_forgotten_before_the_table_is_full),
         cmocka_unit_test (test_routes_by_identity),
         cmocka_unit_test (test_poll_tells_about_other_descriptors),
         cmocka_unit_test (test_tcp_needs_keys_or_insecure),
