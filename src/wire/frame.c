@@ -16,7 +16,7 @@
 
 enum {
     ROOM_FIRST = 4096,       /* bytes of a new frame */
-    ROOM_KEPT = 256 << 10,   /* bytes that a reset frame keeps */
+    ROOM_KEPT = 16 << 10,    /* bytes that a reset frame keeps */
     SCRATCH = 16 << 10,      /* bytes in which most messages are encoded without the heap */
     READER_FIRST = 32 << 10, /* bytes in which most frames are decoded without the heap */
     WITH_LENGTH = 2,         /* wire types of protobuf */
