@@ -37,9 +37,9 @@ struct pool {
     uint32_t magic;
     worker_group_t group;
     uint32_t n_of_kind[WORKER_KINDS];
-    list_t
-        idle[WORKER_KINDS]; /* the worker that was used last comes first; those without a connection last */
-    hash_t pinned;          /* workers, by the number of their branch */
+    /* The worker that was used last comes first.  Workers without a connection come last. */
+    list_t idle[WORKER_KINDS];
+    hash_t pinned;                /* workers, by the number of their branch */
     list_t waiting[WORKER_KINDS]; /* items that need this kind of worker */
     list_t finishing;             /* COMMIT and ROLLBACK that can use a branch worker or a service worker */
     list_t items;                 /* all that have not come back yet, by their node `owned` */
