@@ -596,7 +596,7 @@ SHAPE (s_rec_end, record, HEAD, GTRID, U32 (marked), U64 (slot))
 SHAPE (s_rec_heuristic, record, HEAD, BRANCH, HEUR, BOOL (unseen), U32 (marked), TEXT (text, TEXT_MAX))
 #undef PART
 #define PART member.
-SHAPE (s_rec_member, record, HEAD, GTRID, ID (number), VOTE (vote))
+SHAPE (s_rec_member, record, HEAD, GTRID, ID (number), VOTE (vote), OWN_BRANCHES)
 #undef PART
 #define PART age.
 SHAPE (s_rec_age, record, HEAD, U64 (max_history))

@@ -22,10 +22,10 @@ const char *msg_name (msg_type_t type)
     return "?";
 }
 
-void msg_learn_read_only (const msg_t *self, branch_ref_t *branch)
+void branch_ref_learn_read_only (branch_ref_t *branch, const branch_ref_t *known, uint32_t n_known)
 {
-    for (uint32_t i = 0; i < self->member.n_branches; i++) {
-        const branch_ref_t *listed = &self->member.branches[i];
+    for (uint32_t i = 0; i < n_known; i++) {
+        const branch_ref_t *listed = &known[i];
         if (listed->token == branch->token && strcmp (listed->rm, branch->rm) == 0)
             branch->read_only |= listed->read_only && !branch->marked;
     }

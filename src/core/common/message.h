@@ -684,9 +684,9 @@ typedef struct msg {
 uint64_t msg_names_session (const msg_t *self);
 uint64_t msg_names_cluster (const msg_t *self);
 
-/* For a message between the members of a three-phase commit: sets branch->read_only if the sender knows this
- * of the branch.  The fact travels with PreCommit, so that the other members know it, too. */
-void msg_learn_read_only (const msg_t *self, branch_ref_t *branch);
+/* Sets branch->read_only if the list `known` says so of this branch.  In a three-phase commit this fact
+ * travels with PreCommit, so that every pre-committed member knows it. */
+void branch_ref_learn_read_only (branch_ref_t *branch, const branch_ref_t *known, uint32_t n_known);
 
 /* Returns a deep copy, for a receiver that needs the message after the call that delivered it. */
 msg_t *msg_copy (const msg_t *self);

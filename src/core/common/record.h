@@ -105,7 +105,8 @@ typedef struct rec {
          * of the log.  The list has all participants, and this one has `vote` and `marked`. */
 
         /* ELECTED (gtrid): the group, as a member of a three-phase commit, grants this number, also to
-         * itself. PRE_DECIDED (gtrid): the group accepts PreCommit or PreAbort under this number. */
+         * itself. PRE_DECIDED (gtrid, branches): the group accepts PreCommit or PreAbort under this number.
+         * The list has the branches that have only read. */
         struct {
             uint64_t number; /* of a terminator (common/quorum.h) */
             uint8_t vote;    /* PRE_DECIDED.  VOTE_YES: PreCommit, VOTE_NO: PreAbort */

@@ -61,6 +61,8 @@ typedef struct reg_member {
     gtrid_t gtrid;
     uint64_t elected, attempt; /* last_elected, last_attempt (common/quorum.h) */
     uint8_t kind;              /* of the last attempt: VOTE_YES, VOTE_NO */
+    uint32_t n_read_only;
+    branch_ref_t *read_only; /* the branches that have only read, as the last attempt has listed them */
 } reg_member_t;
 
 /* An Intent without an outcome: the last resource may have committed. */
@@ -263,7 +265,8 @@ void registry_history_late_heuristic (registry_t *self, const rec_t *record);
 bool registry_history_recall (const registry_t *self, const gtrid_t *gtrid, decision_t *decision);
 bool registry_history_lists (const registry_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token);
 
-/* Returns the group's state as a member.  If the log has none, it is the initial state of every member. */
+/* Returns the group's state as a member.  If the log has none, it is the initial state of every member.
+ * Its list belongs to the registry, and is valid until the next record is applied. */
 reg_member_t registry_member (const registry_t *self, const gtrid_t *gtrid);
 bool registry_is_member (const registry_t *self, const gtrid_t *gtrid);
 /* For the registry's own files: applies a record without checking its epoch. */

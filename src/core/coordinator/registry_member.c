@@ -48,9 +48,19 @@ bool registry_member_apply (registry_t *self, const rec_t *record)
     else {
         member->attempt = record->member.number;
         member->kind = record->member.vote;
+        free (member->read_only);
+        member->n_read_only = record->n_branches;
+        member->read_only = mem_calloc (record->n_branches, sizeof *member->read_only);
+        memcpy (member->read_only, record->branches, record->n_branches * sizeof *member->read_only);
     }
     INVARIANT (member->attempt <= member->elected);
     return true;
+}
+
+static void s_free (reg_member_t *member)
+{
+    free (member->read_only);
+    free (member);
 }
 
 void registry_member_remove (registry_t *self, const gtrid_t *gtrid)
@@ -59,7 +69,7 @@ void registry_member_remove (registry_t *self, const gtrid_t *gtrid)
     if (!member)
         return;
     hash_remove (&self->members, &member->node);
-    free (member);
+    s_free (member);
 }
 
 void registry_members_remove (registry_t *self, uint64_t session)
@@ -71,7 +81,7 @@ void registry_members_remove (registry_t *self, uint64_t session)
         if (member->gtrid.session != session)
             continue;
         hash_remove (&self->members, node);
-        free (member);
+        s_free (member);
     }
 }
 
@@ -80,7 +90,7 @@ void registry_members_fini (registry_t *self)
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->members, &cursor); node;
          node = hash_step (&self->members, &cursor))
-        free (CONTAINER (node, reg_member_t, node));
+        s_free (CONTAINER (node, reg_member_t, node));
     hash_fini (&self->members);
 }
 
@@ -92,5 +102,8 @@ bool reg_member_record (const reg_member_t *self, int i, rec_t *record)
     record->type = i == 1 ? REC_PRE_DECIDED : REC_ELECTED;
     record->member.number = i < 2 ? self->attempt : self->elected;
     record->member.vote = i == 1 ? self->kind : VOTE_NONE;
+    record->n_branches = i == 1 ? self->n_read_only : 0;
+    for (uint32_t place = 0; place < record->n_branches; place++)
+        record->branches[place] = self->read_only[place];
     return i == 0 ? self->attempt > NUMBER_FIRST : i == 1 ? attempted : self->elected > self->attempt;
 }

@@ -20,13 +20,55 @@ enum {
 
 /* --- records --------------------------------------------------------------------------- */
 
-static void s_propose (replica_t *self, const gtrid_t *gtrid, rec_type_t type, uint64_t number, uint8_t kind)
+static rec_t *s_record (replica_t *self, const gtrid_t *gtrid, rec_type_t type, uint64_t number, uint8_t kind)
 {
     rec_t *record = replica_record (self, type);
     record->gtrid = *gtrid;
     record->member.number = number;
     record->member.vote = kind;
+    return record;
+}
+
+static void s_propose_grant (replica_t *self, const gtrid_t *gtrid, uint64_t number)
+{
+    replica_propose (self, s_record (self, gtrid, REC_ELECTED, number, VOTE_NONE), true);
+}
+
+/* The group may become the only member that knows which branches have only read.  If it forgot that, an agent
+ * would miss their markers, and report a hazard. */
+static void s_list_if_read_only (rec_t *record, const branch_ref_t *branch)
+{
+    if (!branch->read_only)
+        return;
+    branch_ref_t *listed = &record->branches[record->n_branches++];
+    *listed = (branch_ref_t){.token = branch->token, .read_only = true};
+    memcpy (listed->rm, branch->rm, sizeof listed->rm);
+}
+
+/* The group accepts the PreCommit or PreAbort that this leader sends to the branches. */
+static void s_propose_own_attempt (replica_t *self, const gtx_t *gtx)
+{
+    rec_t *record = s_record (self, &gtx->gtrid, REC_PRE_DECIDED, gtx->quorum.number, gtx->quorum.kind);
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        s_list_if_read_only (record, &gtx->branches[i].ref);
     replica_propose (self, record, true);
+}
+
+/* The group accepts the PreCommit or PreAbort of a branch that acts as the terminator. */
+static void s_propose_attempt_of (replica_t *self, const msg_t *message)
+{
+    rec_t *record =
+        s_record (self, &message->gtrid, REC_PRE_DECIDED, message->member.number, message->member.vote);
+    for (uint32_t i = 0; i < message->member.n_branches; i++)
+        s_list_if_read_only (record, &message->member.branches[i]);
+    replica_propose (self, record, true);
+}
+
+/* Notes which branches have only read, as far as the list `known` tells it. */
+static void s_learn_branches (gtx_t *gtx, const branch_ref_t *known, uint32_t n_known)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        branch_ref_learn_read_only (&gtx->branches[i].ref, known, n_known);
 }
 
 /* The members have decided: records the outcome. */
@@ -117,7 +159,7 @@ static void s_precommit (replica_t *self, gtx_t *gtx)
     quorum_attempt (&gtx->quorum, NUMBER_FIRST, VOTE_YES, gtx->n_branches);
     gtx_move (gtx, GTX_PRECOMMITTING);
     if (gtx->n_branches == 1) /* with one branch, the group belongs to every majority */
-        s_propose (self, &gtx->gtrid, REC_PRE_DECIDED, NUMBER_FIRST, VOTE_YES);
+        s_propose_own_attempt (self, gtx);
     replica_pump (self, gtx);
 }
 
@@ -199,7 +241,7 @@ void replica_terminate (replica_t *self, gtx_t *gtx)
     quorum_elect (&gtx->quorum, gtx->highest, gtx->n_branches);
     gtx->elections++;
     s_again (self, gtx);
-    s_propose (self, &gtx->gtrid, REC_ELECTED, gtx->highest, VOTE_NONE);
+    s_propose_grant (self, &gtx->gtrid, gtx->highest);
     replica_pump (self, gtx);
 }
 
@@ -210,7 +252,7 @@ static void s_attempt (replica_t *self, gtx_t *gtx)
     gtx_move (gtx, GTX_TERMINATING);
     quorum_attempt (&gtx->quorum, number, kind, gtx->n_branches);
     s_again (self, gtx);
-    s_propose (self, &gtx->gtrid, REC_PRE_DECIDED, number, kind);
+    s_propose_own_attempt (self, gtx);
     replica_pump (self, gtx);
 }
 
@@ -234,6 +276,7 @@ void replica_elected_applied (replica_t *self, const rec_t *record, bool valid)
         s_acked (self, gtx, 0);
     else if (record->type == REC_ELECTED && gtx->state == GTX_ELECTING) {
         reg_member_t own = registry_member (&self->registry, &gtx->gtrid);
+        s_learn_branches (gtx, own.read_only, own.n_read_only);
         quorum_heard (&gtx->quorum, 0, own.attempt, own.kind);
         replica_pump (self, gtx);
     }
@@ -251,7 +294,7 @@ void replica_member_timer (replica_t *self, gtx_t *gtx)
     /* An acknowledgement of a branch is missing, so the group's own is needed for a majority. */
     if (gtx->state == GTX_PRECOMMITTING && late && !(gtx->quorum.acked & 1) &&
         registry_member (&self->registry, &gtx->gtrid).elected == NUMBER_FIRST)
-        s_propose (self, &gtx->gtrid, REC_PRE_DECIDED, NUMBER_FIRST, VOTE_YES);
+        s_propose_own_attempt (self, gtx);
     replica_pump (self, gtx);
 }
 
@@ -265,13 +308,6 @@ static msg_t *s_reply (replica_t *self, const msg_t *message, msg_type_t type)
     if (type != MSG_ENDED)
         reply->member.number = message->member.number;
     return reply;
-}
-
-/* Notes which branches have only read, as far as a member's message tells it. */
-static void s_learn_branches (gtx_t *gtx, const msg_t *message)
-{
-    for (uint32_t i = 0; i < gtx->n_branches; i++)
-        msg_learn_read_only (message, &gtx->branches[i].ref);
 }
 
 /* Sends the recorded outcome to the branch that the message names. */
@@ -337,13 +373,18 @@ static void s_asked (replica_t *self, const msg_t *message)
     if (message->member.number > own.elected) {
         if (!number_is_near (message->member.number, own.elected))
             return;
-        s_propose (self, &message->gtrid, REC_ELECTED, message->member.number, VOTE_NONE);
+        s_propose_grant (self, &message->gtrid, message->member.number);
         return;
     }
     msg_t *reply = s_reply (self, message, MSG_MEMBER_STATE);
     reply->member.elected = own.elected;
     reply->member.attempt = own.attempt;
     reply->member.vote = own.kind;
+    if (own.n_read_only > 0) {
+        size_t size = own.n_read_only * sizeof *own.read_only;
+        reply->member.branches = memcpy (update_alloc (self->update, size), own.read_only, size);
+        reply->member.n_branches = own.n_read_only;
+    }
     for (uint32_t i = 0; i < message->member.n_branches; i++)
         if (message->member.branches[i].token != message->token)
             s_pass_on (self, message, &message->member.branches[i]);
@@ -356,7 +397,7 @@ static void s_pre_decide (replica_t *self, const msg_t *message)
     if (message->member.number <= NUMBER_FIRST || message->member.number > NUMBER_MAX)
         return;
     if (message->member.number == own.elected && !done) {
-        s_propose (self, &message->gtrid, REC_PRE_DECIDED, message->member.number, message->member.vote);
+        s_propose_attempt_of (self, message);
         return;
     }
     msg_t *reply = s_reply (self, message, MSG_PRE_DECIDED);
@@ -453,7 +494,7 @@ static void s_reported (replica_t *self, const msg_t *message, gtx_t *gtx, const
             return;
         }
         replica_transaction_add (self, session, gtx);
-        s_learn_branches (gtx, message);
+        s_learn_branches (gtx, message->member.branches, message->member.n_branches);
         s_learn (self, gtx, message->member.vote);
     }
 }
@@ -476,7 +517,7 @@ void replica_from_member (replica_t *self, const msg_t *message)
     }
     gtx_t *gtx = replica_transaction (self, gtrid);
     if (gtx)
-        s_learn_branches (gtx, message);
+        s_learn_branches (gtx, message->member.branches, message->member.n_branches);
     decision_t decision;
     bool decided = registry_recall (&self->registry, gtrid, &decision);
     switch (message->type) {

@@ -38,6 +38,10 @@ static void s_post (world_t *self, int to, const msg_t *message)
     s_trace (self, "", msg_name (message->type));
     self->last[message->type] = *message;
     msg_strip (&self->last[message->type]);
+    if (message->type == MSG_TERMINATE || message->type == MSG_MEMBER_STATE)
+        for (uint32_t i = 0; i < WORLD_RMS; i++)
+            self->last_members[message->type][i] =
+                i < message->member.n_branches ? message->member.branches[i] : (branch_ref_t){0};
     if (message->type == self->drop || message->type == self->drop_too) {
         self->dropped++;
         return;

@@ -100,6 +100,7 @@ static void s_record (rec_t *record, rec_type_t type)
         wire_sample_gtrid (&record->gtrid);
         record->member.number = wire_sample_u64() | 1;
         record->member.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+        s_branches (record, 0);
         break;
     case REC_AGE:
         record->age.max_history = wire_sample_u64();

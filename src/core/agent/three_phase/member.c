@@ -253,7 +253,7 @@ msg_t *member_message (members_t *self, const branch_id_t *id, msg_type_t type, 
 void member_learn_peers (agent_member_t *member, const msg_t *message)
 {
     for (uint32_t i = 0; i < member->n_peers; i++)
-        msg_learn_read_only (message, &member->peers[i]);
+        branch_ref_learn_read_only (&member->peers[i], message->member.branches, message->member.n_branches);
 }
 
 void member_list_peers (members_t *self, const agent_member_t *member, msg_t *message)

@@ -682,6 +682,68 @@ static void s_a_terminator_is_elected_again (void **state)
     assert_true (world->last[MSG_TERMINATE].member.number > number);
 }
 
+static bool s_says_read_only (const world_t *world, msg_type_t type, const branch_ref_t *branch)
+{
+    for (uint32_t i = 0; i < WORLD_RMS; i++)
+        if (world->last_members[type][i].token == branch->token)
+            return world->last_members[type][i].read_only;
+    return false;
+}
+
+/* The first branch has only read, and only the group is pre-committed.  Then the agent loses its journal, and
+ * the leader restarts, so only the log can still know that this branch has no marker. */
+static s_tx_t s_precommit_only_the_group (world_t *world)
+{
+    world->status[WORK_PREPARE][0] = WORK_READ_ONLY;
+    s_tx_t tx = s_vote (world);
+    for (int i = 0; i < 20 && world_count (world, "+PRE_DECIDED") == 0; i++)
+        world_pass (world, 100);
+    assert_true (world_count (world, "+PRE_DECIDED") >= 1);
+    world_restart_agent (world, true);
+    world_restart_replica (world);
+    world->trace[0] = '\0';
+    return tx;
+}
+
+static void s_the_group_tells_a_terminator_which_branches_only_read (void **state)
+{
+    world_t *world = *state;
+    s_tx_t tx = s_precommit_only_the_group (world);
+    s_ask_group (world, &tx);
+    assert_int_equal (world->last[MSG_MEMBER_STATE].member.vote, VOTE_YES);
+    assert_true (s_says_read_only (world, MSG_MEMBER_STATE, &tx.branches[0]));
+    assert_false (s_says_read_only (world, MSG_MEMBER_STATE, &tx.branches[1]));
+}
+
+static void s_a_new_leader_learns_from_the_log_which_branches_only_read (void **state)
+{
+    world_t *world = *state;
+    s_tx_t tx = s_precommit_only_the_group (world);
+    world_pass (world, 10000);
+    assert_true (world_count (world, "TERMINATE") >= 1);
+    assert_true (s_says_read_only (world, MSG_TERMINATE, &tx.branches[0]));
+    assert_false (s_says_read_only (world, MSG_TERMINATE, &tx.branches[1]));
+}
+
+static void s_the_group_keeps_what_a_terminators_precommit_says_of_the_branches (void **state)
+{
+    world_t *world = *state;
+    s_tx_t tx = s_begin (world);
+    s_ask_group (world, &tx);
+    s_tx_t known = tx;
+    known.branches[1].read_only = true;
+    msg_t precommit = {.type = MSG_PRE_DECIDE, .gtrid = tx.gtrid, .token = tx.branches[0].token};
+    memcpy (precommit.rm, tx.branches[0].rm, sizeof precommit.rm);
+    precommit.member.branches = known.branches;
+    precommit.member.n_branches = WORLD_RMS;
+    precommit.member.number = SOME_NUMBER;
+    precommit.member.vote = VOTE_YES;
+    world_forge (world, 'L', precommit);
+    s_ask_group (world, &tx);
+    assert_false (s_says_read_only (world, MSG_MEMBER_STATE, &tx.branches[0]));
+    assert_true (s_says_read_only (world, MSG_MEMBER_STATE, &tx.branches[1]));
+}
+
 static void s_the_journal_of_members_is_bounded (void **state)
 {
     world_t *world = *state;
@@ -844,6 +906,12 @@ int main (void)
         cmocka_unit_test (s_what_is_learned_behind_the_horizon_stays_as_long),
         cmocka_unit_test (s_what_was_granted_goes_with_its_session),
         cmocka_unit_test_setup_teardown (s_a_terminator_is_elected_again, world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (s_the_group_tells_a_terminator_which_branches_only_read, world_setup,
+                                         world_teardown),
+        cmocka_unit_test_setup_teardown (s_a_new_leader_learns_from_the_log_which_branches_only_read,
+                                         world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (s_the_group_keeps_what_a_terminators_precommit_says_of_the_branches,
+                                         world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_the_journal_of_members_is_bounded, world_setup, world_teardown),
     };
     return cmocka_run_group_tests_name ("core member", tests, NULL, NULL);
