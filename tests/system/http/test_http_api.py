@@ -129,6 +129,18 @@ def shop():
 # --- statements and ends
 
 
+def test_memory_is_given_back_after_a_burst(shop):
+    """Each body is parsed into many small blocks, which the C library would keep."""
+    def megabytes():
+        with open(f"/proc/{shop.processes['txgate'].pid}/status", encoding="ascii") as file:
+            return int(re.search(r"RssAnon:\s*(\d+)", file.read())[1]) >> 10
+
+    before, body = megabytes(), {"wrong": [{}] * 20000}
+    for answer in threads.map(lambda _: request(shop.gate, "POST", "/v1/oneshot", body), range(64)):
+        refused(answer, 400)
+    poll(lambda: megabytes() <= before + 4, 30, f"txgate needs about {before} MB again")
+
+
 def test_the_description_is_valid_openapi(shop):
     assert send(shop.gate.port, "GET", "/v1/openapi.json").body == OPENAPI, "it is served without a key"
     jsonschema.validate(OPENAPI, json.loads(read("/usr/share/openapi-specification/schemas/v3.0/schema.json")))
