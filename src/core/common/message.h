@@ -684,8 +684,9 @@ typedef struct msg {
 uint64_t msg_names_session (const msg_t *self);
 uint64_t msg_names_cluster (const msg_t *self);
 
-/* Sets branch->read_only if the list `known` says so of this branch.  In a three-phase commit this fact
- * travels with PreCommit, so that every pre-committed member knows it. */
+/* Sets branch->read_only if the list `known` says so of this branch, unless the branch is known to have a
+ * marker.  In a three-phase commit this fact travels with PreCommit, so that every pre-committed member knows
+ * it. */
 void branch_ref_learn_read_only (branch_ref_t *branch, const branch_ref_t *known, uint32_t n_known);
 
 /* Returns a deep copy, for a receiver that needs the message after the call that delivered it. */

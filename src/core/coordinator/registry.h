@@ -266,7 +266,7 @@ bool registry_history_recall (const registry_t *self, const gtrid_t *gtrid, deci
 bool registry_history_lists (const registry_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token);
 
 /* Returns the group's state as a member.  If the log has none, it is the initial state of every member.
- * Its list belongs to the registry, and is valid until the next record is applied. */
+ * The list `read_only` belongs to the registry, and is valid until the next record is applied. */
 reg_member_t registry_member (const registry_t *self, const gtrid_t *gtrid);
 bool registry_is_member (const registry_t *self, const gtrid_t *gtrid);
 /* For the registry's own files: applies a record without checking its epoch. */

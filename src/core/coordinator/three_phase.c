@@ -34,8 +34,8 @@ static void s_propose_grant (replica_t *self, const gtrid_t *gtrid, uint64_t num
     replica_propose (self, s_record (self, gtrid, REC_ELECTED, number, VOTE_NONE), true);
 }
 
-/* The group may become the only member that knows which branches have only read.  If it forgot that, an agent
- * would miss their markers, and report a hazard. */
+/* The group may become the only member that knows which branches have only read.  So its record lists them.
+ * Otherwise an agent would look for their markers in vain, and report a hazard. */
 static void s_list_if_read_only (rec_t *record, const branch_ref_t *branch)
 {
     if (!branch->read_only)

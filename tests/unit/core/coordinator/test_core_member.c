@@ -668,6 +668,35 @@ static void s_what_was_granted_goes_with_its_session (void **state)
     registry_fini (&registry);
 }
 
+static void s_a_snapshot_keeps_which_branches_only_read (void **state)
+{
+    (void) state;
+    registry_t registry, restored;
+    buffer_t snapshot = {0};
+    parts_t parts = {0};
+    gtrid_t gtrid = {.cluster = 7, .session = 2, .n = 1, .mode = MODE_3PC};
+    registry_init (&registry, &record_codec);
+    s_apply (&registry, (rec_t){.type = REC_FORMAT, .format.cluster = 7});
+    s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 1});
+    assert_true (
+        s_apply (&registry, (rec_t){.type = REC_PRE_DECIDED,
+                                    .gtrid = gtrid,
+                                    .member = {NUMBER_FIRST, VOTE_YES},
+                                    .n_branches = 1,
+                                    .branches = {{.rm = "bank_pg", .token = 5, .read_only = true}}}));
+    s_apply (&registry, (rec_t){.type = REC_ELECTED, .gtrid = gtrid, .member.number = SOME_NUMBER});
+    registry_snapshot (&registry, &snapshot, &parts);
+    registry_init (&restored, &record_codec);
+    assert_int_equal (registry_restore (&restored, snapshot.bytes, snapshot.size), TXC_OK);
+    reg_member_t own = registry_member (&restored, &gtrid);
+    assert_int_equal (own.n_read_only, 1);
+    assert_int_equal (own.read_only[0].token, 5);
+    assert_true (own.read_only[0].read_only);
+    free (snapshot.bytes);
+    registry_fini (&restored);
+    registry_fini (&registry);
+}
+
 /* Its attempt gets nowhere: a member that has nothing to attempt answers nothing, but refuses when it is
  * asked anew. */
 static void s_a_terminator_is_elected_again (void **state)
@@ -905,6 +934,7 @@ int main (void)
         cmocka_unit_test (s_a_filled_gap_does_not_count_for_the_earlier_leader),
         cmocka_unit_test (s_what_is_learned_behind_the_horizon_stays_as_long),
         cmocka_unit_test (s_what_was_granted_goes_with_its_session),
+        cmocka_unit_test (s_a_snapshot_keeps_which_branches_only_read),
         cmocka_unit_test_setup_teardown (s_a_terminator_is_elected_again, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_the_group_tells_a_terminator_which_branches_only_read, world_setup,
                                          world_teardown),
