@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 
-enum { ROOM_FIRST = 65536 };
+enum { ROOM_FIRST = 256 };
 
 uint8_t *buffer_extend (buffer_t *self, size_t size)
 {

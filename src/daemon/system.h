@@ -10,7 +10,7 @@ uint64_t clock_ms (void);      /* monotonic, and goes on while the machine is su
 uint64_t clock_us (void);      /* monotonic */
 uint64_t clock_wall_ms (void); /* since 1970, UTC */
 
-/* Lets memory_give_back reach the heaps of other threads, too.  To be called before any thread exists. */
+/* Lets memory_give_back reach the memory of other threads, too.  To be called before any thread exists. */
 void memory_setup (void);
 /* Gives free memory back to the system, at most every few seconds: a burst of messages can leave much of it.
  * Called in each round of a daemon's loop, by one thread. */

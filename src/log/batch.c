@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-enum { ROOM_FIRST = 64 << 10, ROOM_KEPT = 4 << 20 };
+enum { ROOM_FIRST = 64 << 10 };
 
 static size_t s_padded (uint32_t size)
 {
@@ -66,7 +66,7 @@ void batch_clear (batch_t *self)
     self->used = 0;
     self->cost = 0;
     self->forced = false;
-    if (self->room > ROOM_KEPT)
+    if (self->room > ROOM_FIRST)
         batch_fini (self);
 }
 

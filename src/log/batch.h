@@ -31,7 +31,7 @@ void batch_move (batch_t *self, batch_t *from);
  * changes. */
 const uint8_t *batch_next (const batch_t *self, size_t *at, batch_item_t *item);
 
-/* Empties the batch.  The memory is kept for reuse, unless the batch has grown very large. */
+/* Empties the batch.  Its memory is kept for reuse, unless a burst of entries has made it grow. */
 void batch_clear (batch_t *self);
 void batch_fini (batch_t *self);
 

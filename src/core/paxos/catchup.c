@@ -112,9 +112,24 @@ void paxos_outgoing_forget (paxos_t *self)
 }
 
 /* The same snapshot is sent to all replicas, as long as the values after it are still kept. */
+static bool s_outgoing_is_current (const paxos_t *self)
+{
+    return self->outgoing.parts.n > 0 && self->outgoing.slot + 1 >= self->first;
+}
+
+void paxos_outgoing_trim (paxos_t *self)
+{
+    if (self->outgoing.parts.n == 0 || s_outgoing_is_current (self))
+        return;
+    /* A transfer that is under way may finish.  Otherwise a slow replica could start again for ever. */
+    uint64_t sent = (uint64_t) self->outgoing.n_digests * self->config.snapshot_chunk;
+    if (sent >= self->outgoing.parts.size)
+        paxos_outgoing_forget (self);
+}
+
 static void s_send_snapshot (paxos_t *self, const paxos_peer_t *to)
 {
-    if (self->outgoing.parts.n == 0 || self->outgoing.slot + 1 < self->first) {
+    if (!s_outgoing_is_current (self)) {
         buffer_t state = {0};
         parts_t parts = {0};
         paxos_outgoing_forget (self);

@@ -128,6 +128,7 @@ static void s_apply (paxos_t *self, paxos_slot_t *at)
     if (kind == REC_MEMBERS)
         paxos_members_chosen (self, slot, valid, bytes, size);
     s_trim (self);
+    paxos_outgoing_trim (self);
 }
 
 /* Records which values are chosen, so that a restarted replica need not ask.  While a snapshot from another

@@ -293,6 +293,8 @@ int paxos_on_snapshot_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *mes
 int paxos_on_snapshot (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 void paxos_catchup_tick (paxos_t *self);
 void paxos_outgoing_forget (paxos_t *self); /* the snapshot that is sent to others */
+/* Frees that snapshot if all of it has been sent, and it is too old to be offered to another replica. */
+void paxos_outgoing_trim (paxos_t *self);
 /* Packs the values from slot on into a body.  *high: the last slot in it (slot - 1: none).  accepted:
  * includes values that are accepted, but not known to be chosen. */
 blob_t *paxos_pack (const paxos_t *self, uint64_t slot, uint64_t to, bool accepted, uint64_t *high);

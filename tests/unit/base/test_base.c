@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/blob.h"
+#include "base/buffer.h"
 #include "base/txc_codes.h"
 #include "base/duration.h"
 #include "base/hash.h"
@@ -395,6 +396,19 @@ static void s_durations_are_as_exact_as_people_need (void **state)
     assert_true (strlen (duration_format (UINT64_MAX, text)) < DURATION_SIZE);
 }
 
+static void s_buffer_takes_memory_in_proportion_to_its_bytes (void **state)
+{
+    (void) state;
+    buffer_t buffer = {0};
+    for (uint32_t i = 0; i < 100000; i++) {
+        buffer_add (&buffer, &i, sizeof i);
+        assert_in_range (buffer.room, buffer.size, 2 * buffer.size + 256);
+    }
+    for (uint32_t i = 0; i < 100000; i++)
+        assert_memory_equal (buffer.bytes + i * sizeof i, &i, sizeof i);
+    free (buffer.bytes);
+}
+
 int main (void)
 {
     static const struct CMUnitTest tests[] = {
@@ -411,6 +425,7 @@ int main (void)
         cmocka_unit_test (s_table_finds_what_was_added),
         cmocka_unit_test (s_list_keeps_order),
         cmocka_unit_test (s_blob_lives_as_long_as_its_references),
+        cmocka_unit_test (s_buffer_takes_memory_in_proportion_to_its_bytes),
         cmocka_unit_test (s_codes_have_name_and_text),
         cmocka_unit_test (s_text_is_cut_to_its_room),
         cmocka_unit_test (s_assertions_stay_on),

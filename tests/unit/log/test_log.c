@@ -20,6 +20,7 @@
 
 #include <cmocka.h>
 
+#include "log/batch.h"
 #include "log/log.h"
 #include "log/log_dump.h"
 #include "log/log_impl.h"
@@ -700,6 +701,24 @@ static void test_dump (void **state)
     assert_int_equal (log_dump ("/nonexistent", &visitor, &dumped, &error), TXC_EIO);
 }
 
+static void test_a_batch_gives_back_what_a_burst_needed (void **state)
+{
+    (void) state;
+    static const uint8_t bytes[1000];
+    const batch_item_t item = {.size = sizeof bytes};
+    batch_t batch = {.bytes = NULL};
+    batch_add (&batch, &item, bytes);
+    batch_clear (&batch);
+    size_t usual = batch.room;
+    assert_true (usual >= sizeof bytes);
+
+    for (int i = 0; i < 200; i++)
+        batch_add (&batch, &item, bytes);
+    batch_clear (&batch);
+    assert_true (batch.room <= usual);
+    batch_fini (&batch);
+}
+
 int main (void)
 {
     const struct CMUnitTest tests[] = {
@@ -724,6 +743,7 @@ int main (void)
         cmocka_unit_test (test_read_only_folder),
         cmocka_unit_test (test_too_large),
         cmocka_unit_test (test_dump),
+        cmocka_unit_test (test_a_batch_gives_back_what_a_burst_needed),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -360,6 +360,25 @@ static void nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable (
     assert_int_equal (s_world.hints[other], hints + 1); /* of the membership that was chosen meanwhile */
 }
 
+static void a_snapshot_that_was_sent_is_not_kept_for_ever (void **state)
+{
+    (void) state;
+    uint32_t leader = s_three(), other = leader % 3 + 1;
+    s_world.cut[other] = true;
+    for (int i = 0; i < 40; i++)
+        assert_true (s_open (leader) != 0);
+    s_world.cut[other] = false;
+    s_pass (3000);
+    const paxos_t *paxos = s_world.replicas[leader]->paxos;
+    assert_true (paxos->outgoing.parts.n > 0);
+
+    for (int i = 0; i < 40; i++)
+        assert_true (s_open (leader) != 0);
+    assert_int_equal (paxos->outgoing.parts.n, 0);
+    s_pass (100);
+    s_assert_equal_states (leader, other);
+}
+
 /* Anybody can claim to be a replica: more of them than there are places, while the open slots have a hole of
  * more than a block. */
 static void strangers_beyond_number_do_no_harm (void **state)
@@ -1095,6 +1114,7 @@ int main (void)
         TEST (leader_that_is_cut_off_answers_nobody_and_is_followed),
         TEST (leadership_is_handed_over_without_an_election_pause),
         TEST (nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable),
+        TEST (a_snapshot_that_was_sent_is_not_kept_for_ever),
         TEST (strangers_beyond_number_do_no_harm),
         TEST (leader_without_space_hands_over),
         TEST (candidate_that_is_behind_learns_from_whom_it_asks),
