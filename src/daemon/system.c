@@ -37,13 +37,20 @@ uint64_t clock_wall_ms (void)
     return s_clock (CLOCK_REALTIME, 1000);
 }
 
-/* By default, glibc gives each thread a heap of its own, and malloc_trim cannot shrink the end of such a
- * heap. So all threads share the main heap.  They rarely wait for its lock: one thread runs the daemon's
- * loop, and the others mostly wait for a socket or a disk. */
-void memory_setup (void)
+/* malloc_trim cannot shrink the end of a heap that glibc has made for a thread. */
+void memory_use_one_heap (void)
 {
 #ifdef M_ARENA_MAX
     mallopt (M_ARENA_MAX, 1);
+#endif
+}
+
+/* A small block in one of glibc's fast bins is merged with the free memory around it only later.  If that
+ * happens at the end of a thread's heap, neither free nor malloc_trim shrinks this heap, of up to 64 MB. */
+void memory_use_thread_heaps (void)
+{
+#ifdef M_MXFAST
+    mallopt (M_MXFAST, 0);
 #endif
 }
 

@@ -10,8 +10,11 @@ uint64_t clock_ms (void);      /* monotonic, and goes on while the machine is su
 uint64_t clock_us (void);      /* monotonic */
 uint64_t clock_wall_ms (void); /* since 1970, UTC */
 
-/* Lets memory_give_back reach the memory of other threads, too.  To be called before any thread exists. */
-void memory_setup (void);
+/* A daemon calls one of these two before any thread exists.  With one heap, memory_give_back reaches all free
+ * memory, but the threads share a lock.  That suits a daemon whose loop does most of the work.  Threads that
+ * work in parallel need their own heaps, and each of these heaps keeps a little free memory. */
+void memory_use_one_heap (void);
+void memory_use_thread_heaps (void);
 /* Gives free memory back to the system, at most every few seconds: a burst of messages can leave much of it.
  * Called in each round of a daemon's loop, by one thread. */
 void memory_give_back (uint64_t now_ms);

@@ -75,7 +75,7 @@ int main (int argc, char **argv)
 {
     options_t options;
     int status;
-    memory_setup();
+    memory_use_one_heap();
     config_t *config = options_start (&s_daemon, argc, argv, &options, &status);
     if (!config)
         return status;

@@ -228,7 +228,7 @@ int main (int argc, char **argv)
 {
     if (argc > 1 && strcmp (argv[1], "dev") == 0)
         return s_run_dev (argv + 1);
-    memory_setup();
+    memory_use_one_heap();
     bool init = false;
     const char *force = NULL;
     const flag_t flags[] = {

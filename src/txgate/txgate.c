@@ -265,7 +265,7 @@ int main (int argc, char **argv)
     static options_t options = {.listen = "127.0.0.1:7480", .api.max_transactions = 64};
     errinfo_t error;
     standard_files_reserve();
-    memory_setup();
+    memory_use_thread_heaps();
     if (!s_read_options (&options, argc, argv))
         return USAGE;
     if (options.tls_cert && !(options.server.tls = tls_load (options.tls_cert, options.tls_key, &error))) {

@@ -101,6 +101,7 @@ static bool s_send_chunk (paxos_t *self, const paxos_peer_t *to, uint64_t offset
     message->paxos.snapshot.size = self->outgoing.parts.size;
     message->paxos.snapshot.digest = digests[place];
     message->body = body;
+    self->outgoing.sent_ms = self->now_ms;
     return true;
 }
 
@@ -121,9 +122,8 @@ void paxos_outgoing_trim (paxos_t *self)
 {
     if (self->outgoing.parts.n == 0 || s_outgoing_is_current (self))
         return;
-    /* A transfer that is under way may finish.  Otherwise a slow replica could start again for ever. */
-    uint64_t sent = (uint64_t) self->outgoing.n_digests * self->config.snapshot_chunk;
-    if (sent >= self->outgoing.parts.size)
+    /* An old snapshot is kept while a replica asks for its chunks, or a slow replica would never finish. */
+    if (self->now_ms > self->outgoing.sent_ms + 4 * (uint64_t) self->config.election_ms)
         paxos_outgoing_forget (self);
 }
 

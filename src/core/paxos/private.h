@@ -191,6 +191,7 @@ struct paxos {
         uint64_t *digests; /* the digest up to the end of each chunk that was sent */
         /* number of digests; they are not computed at once, because this would delay heartbeats */
         size_t n_digests;
+        uint64_t sent_ms; /* when a chunk was last sent */
     } outgoing;
     uint64_t installed;    /* the slot of the last snapshot from another replica */
     uint64_t checkpointed; /* the slot of the last durable snapshot */
@@ -293,7 +294,7 @@ int paxos_on_snapshot_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *mes
 int paxos_on_snapshot (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 void paxos_catchup_tick (paxos_t *self);
 void paxos_outgoing_forget (paxos_t *self); /* the snapshot that is sent to others */
-/* Frees that snapshot if all of it has been sent, and it is too old to be offered to another replica. */
+/* Frees the outgoing snapshot if it is too old to be offered to a replica, and none still fetches it. */
 void paxos_outgoing_trim (paxos_t *self);
 /* Packs the values from slot on into a body.  *high: the last slot in it (slot - 1: none).  accepted:
  * includes values that are accepted, but not known to be chosen. */

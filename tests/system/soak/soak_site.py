@@ -152,7 +152,7 @@ class Site(Cluster):
                     "log": "    segment_size = 1M\n    checkpoint_size = 1M", "agent": f"    max_ended = {ENDED}",
                     "txcoord": f"transaction\n    keep = {keep}s\ncut\n    pause = 1s"}
         super().__init__(agents=tuple(AGENTS), settings=settings, replicas=len(REPLICAS), network=KeyedNetwork())
-        # With this variable, glibc fills each block that it allocates.  Without it, a page of a block counts only from its
+        # With this variable, glibc fills each new block at once.  Without it, a page of a block counts only from its
         # first use: a leaked buffer would hardly show, and an old buffer would seem to grow.
         self.extra_environment["MALLOC_PERTURB_"] = "165"
         self.pg, self.my, self.gate = PostgresPair(self), MariaDbPair(self), None

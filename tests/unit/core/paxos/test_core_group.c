@@ -372,11 +372,42 @@ static void a_snapshot_that_was_sent_is_not_kept_for_ever (void **state)
     const paxos_t *paxos = s_world.replicas[leader]->paxos;
     assert_true (paxos->outgoing.parts.n > 0);
 
+    s_pass (10000);
     for (int i = 0; i < 40; i++)
         assert_true (s_open (leader) != 0);
     assert_int_equal (paxos->outgoing.parts.n, 0);
     s_pass (100);
     s_assert_equal_states (leader, other);
+}
+
+static void an_old_snapshot_is_kept_only_while_it_is_fetched (void **state)
+{
+    (void) state;
+    uint32_t leader = s_three(), other = leader % 3 + 1;
+    paxos_t *paxos = s_world.replicas[leader]->paxos;
+    paxos->config.snapshot_chunk = 16;
+    s_world.cut[other] = true;
+    for (int i = 0; i < 40; i++)
+        assert_true (s_open (leader) != 0);
+    msg_t fetch = {.type = MSG_PAXOS_FETCH, .paxos = {.replica = other, .fetch.from = 1}};
+    fetch.paxos.disk = paxos_peer (paxos, other)->disk;
+    assert_int_equal (s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &fetch}), TXC_OK);
+
+    /* The other replica asks for the second chunk again and again, while the snapshot becomes old. */
+    uint64_t slot = paxos->outgoing.slot;
+    msg_t next = {
+        .type = MSG_PAXOS_SNAPSHOT_FETCH,
+        .paxos = {.replica = other, .disk = fetch.paxos.disk, .snapshot = {.slot = slot, .offset = 16}}};
+    for (int i = 0; i < 40; i++) {
+        assert_int_equal (s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &next}), TXC_OK);
+        assert_true (s_open (leader) != 0);
+    }
+    assert_true (slot + 1 < paxos->first);
+    assert_int_equal (paxos->outgoing.slot, slot);
+
+    s_pass (10000); /* It never asks for the third chunk. */
+    assert_true (s_open (leader) != 0);
+    assert_int_equal (paxos->outgoing.parts.n, 0);
 }
 
 /* Anybody can claim to be a replica: more of them than there are places, while the open slots have a hole of
@@ -1115,6 +1146,7 @@ int main (void)
         TEST (leadership_is_handed_over_without_an_election_pause),
         TEST (nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable),
         TEST (a_snapshot_that_was_sent_is_not_kept_for_ever),
+        TEST (an_old_snapshot_is_kept_only_while_it_is_fetched),
         TEST (strangers_beyond_number_do_no_harm),
         TEST (leader_without_space_hands_over),
         TEST (candidate_that_is_behind_learns_from_whom_it_asks),
