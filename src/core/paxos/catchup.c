@@ -16,7 +16,11 @@
 
 static bool s_is_told (const paxos_t *self, const paxos_slot_t *at, uint64_t slot, bool accepted)
 {
-    return at && (slot <= self->chosen || at->chosen || (accepted && at->ballot.round));
+    if (!at)
+        return false;
+    if (slot <= self->chosen || at->chosen)
+        return true;
+    return accepted && at->ballot.round != 0;
 }
 
 blob_t *paxos_pack (const paxos_t *self, uint64_t slot, uint64_t to, bool accepted, uint64_t *high)

@@ -232,6 +232,14 @@ static uint64_t s_open (uint32_t id)
     return s_world.session;
 }
 
+/* Cuts the other replica off, and chooses so many values that it will need a snapshot. */
+static void s_leave_behind (uint32_t leader, uint32_t other)
+{
+    s_world.cut[other] = true;
+    for (int i = 0; i < 40; i++)
+        assert_true (s_open (leader) != 0);
+}
+
 static void s_assert_equal_states (uint32_t a, uint32_t b)
 {
     replica_status_t x = s_status (a), y = s_status (b);
@@ -342,9 +350,7 @@ static void nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable (
 {
     (void) state;
     uint32_t leader = s_three(), other = leader % 3 + 1;
-    s_world.cut[other] = true;
-    for (int i = 0; i < 40; i++)
-        assert_true (s_open (leader) != 0);
+    s_leave_behind (leader, other);
     s_world.cut[other] = false;
     s_world.no_checkpoints = true;
     uint32_t hints = s_world.hints[other];
@@ -364,9 +370,7 @@ static void a_snapshot_that_was_sent_is_not_kept_for_ever (void **state)
 {
     (void) state;
     uint32_t leader = s_three(), other = leader % 3 + 1;
-    s_world.cut[other] = true;
-    for (int i = 0; i < 40; i++)
-        assert_true (s_open (leader) != 0);
+    s_leave_behind (leader, other);
     s_world.cut[other] = false;
     s_pass (3000);
     const paxos_t *paxos = s_world.replicas[leader]->paxos;
@@ -386,9 +390,7 @@ static void an_old_snapshot_is_kept_only_while_it_is_fetched (void **state)
     uint32_t leader = s_three(), other = leader % 3 + 1;
     paxos_t *paxos = s_world.replicas[leader]->paxos;
     paxos->config.snapshot_chunk = 16;
-    s_world.cut[other] = true;
-    for (int i = 0; i < 40; i++)
-        assert_true (s_open (leader) != 0);
+    s_leave_behind (leader, other);
     msg_t fetch = {.type = MSG_PAXOS_FETCH, .paxos = {.replica = other, .fetch.from = 1}};
     fetch.paxos.disk = paxos_peer (paxos, other)->disk;
     assert_int_equal (s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &fetch}), TXC_OK);
@@ -400,6 +402,7 @@ static void an_old_snapshot_is_kept_only_while_it_is_fetched (void **state)
         .paxos = {.replica = other, .disk = fetch.paxos.disk, .snapshot = {.slot = slot, .offset = 16}}};
     for (int i = 0; i < 40; i++) {
         assert_int_equal (s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &next}), TXC_OK);
+        s_pass (100);
         assert_true (s_open (leader) != 0);
     }
     assert_true (slot + 1 < paxos->first);
