@@ -293,21 +293,23 @@ def test_a_client_cannot_touch_the_branch_of_a_key_with_its_own_account(bank):
 
 
 def test_a_deadlock_between_two_accounts_is_broken(bank):
-    """The agent must see the waits of these accounts, and cancel the victim's statement."""
-    def finish(tx, rm, sql):
+    """The agent must see the waits of these accounts, and cancel the victim's statement.
+
+    The winner commits only after that.  Its commit frees the row, so the victim's statement could succeed before the cancel."""
+    def execute(tx, rm, sql):
         try:
             tx.execute(rm, sql, (1, 5))
         except txcoord.Error as error:
             return "deadlock" if "deadlock across databases" in str(error) else str(error)
-        tx.commit(wait=30)
-        return "committed"
+        return "executed"
 
     with bank.client("shop") as shop, bank.client("mallory") as mallory, ThreadPoolExecutor() as threads, \
             contextlib.closing(shop.begin(timeout=30)) as one, contextlib.closing(mallory.begin(timeout=30)) as other:
         one.execute("bank_pg", TAKE, (1, 5))
         other.execute("bank_my", GIVE, (1, 5))
-        ends = sorted(threads.map(finish, (one, other), ("bank_my", "bank_pg"), (GIVE, TAKE)))
-    assert ends == ["committed", "deadlock"], "one of the two commits"
+        ends = list(threads.map(execute, (one, other), ("bank_my", "bank_pg"), (GIVE, TAKE)))
+        assert sorted(ends) == ["deadlock", "executed"], "one of the two is the victim"
+        (one, other)[ends.index("executed")].commit(wait=30)
     is_moved(bank, 5, 1)
 
 
