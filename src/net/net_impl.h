@@ -14,7 +14,7 @@
 
 enum {
     MAGIC = 0x6e65742e,
-    SPARE_FRAMES = 64, /* frames that are kept for later messages */
+    SPARE_FRAMES = 16, /* frames that are kept for later messages */
     CALL_PAUSE_MS = 40 /* before a connection is tried again with keys; doubles each time */
 };
 

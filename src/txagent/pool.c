@@ -495,6 +495,7 @@ static void s_take_dead (pool_t *self, item_t *item)
 /* Releases the worker of a finished item.  A pinned worker is released only by UNPIN or a lost connection. */
 static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
 {
+    worker_reap (worker);
     if (worker->branch) {
         worker->holds_prepared = !item->done.connection_lost && s_leaves_prepared (self->group.target, item);
         if (item->done.connection_lost)

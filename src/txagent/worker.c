@@ -417,12 +417,12 @@ static void s_canceler (void *arg)
         s_interrupt (CONTAINER (order, worker_t, order));
 }
 
-/* Frees the canceler's fiber if it has ended.  Returns true if there is none any more. */
-static bool s_reap (canceler_t *self)
+/* Frees a fiber if it has ended.  Returns true if there is none any more. */
+static bool s_reap (fiber_t **fiber_p)
 {
-    if (self->fiber && fiber_has_ended (self->fiber))
-        fiber_destroy (&self->fiber);
-    return self->fiber == NULL;
+    if (*fiber_p && fiber_has_ended (*fiber_p))
+        fiber_destroy (fiber_p);
+    return *fiber_p == NULL;
 }
 
 void worker_interrupt (worker_t *self)
@@ -432,7 +432,7 @@ void worker_interrupt (worker_t *self)
     if (!self->item || !self->conn || self->is_interrupted || !list_is_empty (&self->order))
         return;
     list_append (&canceler->orders, &self->order);
-    if (s_reap (canceler))
+    if (s_reap (&canceler->fiber))
         canceler->fiber = fiber_new (self->group->loop, s_canceler, canceler, (fiber_options_t){0});
 }
 
@@ -450,6 +450,11 @@ static void s_worker (void *arg)
         s_await_canceler (self);
         list_append (&self->group->finished, &self->item->back);
         self->item = NULL;
+        /* A stack keeps every page that was ever used, so the fiber ends with the connection.  A fiber that
+         * keeps a thread goes on.  It would have to wait until its thread has ended, and an item that came
+         * during this wait would never run. */
+        if (!self->conn && s_runs_on_loop (self))
+            return;
     }
     s_drop_connection (self);
     s_disconnect (self, self->keeper.lost);
@@ -464,10 +469,6 @@ worker_t *worker_new (worker_group_t *group, worker_kind_t kind)
     list_append (&group->workers, &self->owned);
     list_init (&self->node);
     list_init (&self->order);
-    /* XA ties a connection to the thread that has opened it. */
-    fiber_options_t options = {.keeps_thread = !s_runs_on_loop (self),
-                               .resume = group->target->plugin->clear_thread};
-    self->fiber = fiber_new (group->loop, s_worker, self, options);
     return self;
 }
 
@@ -477,7 +478,20 @@ void worker_post (worker_t *self, item_t *item)
     ASSERT (!self->group->stop && !self->item);
     item->worker = self;
     self->item = item;
-    fiber_wake (self->fiber);
+    if (!s_reap (&self->fiber)) {
+        fiber_wake (self->fiber);
+        return;
+    }
+    /* XA ties a connection to the thread that has opened it. */
+    fiber_options_t options = {.keeps_thread = !s_runs_on_loop (self),
+                               .resume = self->group->target->plugin->clear_thread};
+    self->fiber = fiber_new (self->group->loop, s_worker, self, options);
+}
+
+void worker_reap (worker_t *self)
+{
+    MAGIC_CHECK (self, WORKER_MAGIC);
+    s_reap (&self->fiber);
 }
 
 void worker_group_init (worker_group_t *self, const target_t *target, loop_t *loop)
@@ -492,14 +506,16 @@ void worker_group_init (worker_group_t *self, const target_t *target, loop_t *lo
 
 bool worker_group_stop (worker_group_t *self)
 {
-    bool have_ended = s_reap (&self->canceler) && s_reap (&self->keeper_canceler);
+    bool have_ended = s_reap (&self->canceler.fiber) && s_reap (&self->keeper_canceler.fiber);
     self->stop = true;
     LIST_EACH (&self->workers, node)
     {
-        const worker_t *worker = CONTAINER (node, worker_t, owned);
+        worker_t *worker = CONTAINER (node, worker_t, owned);
+        if (s_reap (&worker->fiber))
+            continue;
+        have_ended = false;
         if (!worker->item)
             fiber_wake (worker->fiber);
-        have_ended = have_ended && fiber_has_ended (worker->fiber);
     }
     return have_ended;
 }
@@ -510,7 +526,7 @@ void worker_group_fini (worker_group_t *self)
     {
         worker_t *worker = CONTAINER (node, worker_t, owned);
         MAGIC_CLEAR (worker, WORKER_MAGIC);
-        fiber_destroy (&worker->fiber);
+        ASSERT (!worker->fiber);
         free (worker);
     }
     free (self->outages);

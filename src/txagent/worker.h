@@ -70,7 +70,7 @@ typedef struct worker {
     uint32_t magic;
     worker_kind_t kind;
     worker_group_t *group;
-    fiber_t *fiber;
+    fiber_t *fiber; /* NULL while the worker needs none; worker_post makes it */
     list_t owned;
 
     /* The pool sets these fields. */
@@ -111,6 +111,10 @@ worker_t *worker_new (worker_group_t *group, worker_kind_t kind);
 
 /* Gives an item to a worker that has none. */
 void worker_post (worker_t *self, item_t *item);
+
+/* Frees the worker's fiber if it has ended.  The fiber of a branch worker whose plugin has use_loop ends when
+ * an item leaves this worker without a connection. */
+void worker_reap (worker_t *self);
 
 /* Lets the canceler look after the worker's item, if there is one.  The caller repeats this until the item
  * ends.  An item with canceled_ms is cancelled.  SQL can catch a cancel, so after WORKER_OBEY_MS the item

@@ -13,7 +13,10 @@ typedef struct arena_block {
     _Alignas(max_align_t) uint8_t bytes[];
 } arena_block_t;
 
-enum { ARENA_BLOCK = 16384 };
+enum {
+    ARENA_BLOCK = 16384,
+    ARRAY_KEPT = 65536 /* bytes; a larger array is freed after its step */
+};
 
 const char *entry_form_name (entry_form_t form)
 {
@@ -45,6 +48,17 @@ void *update_alloc (update_t *self, size_t size)
     return memset (memory, 0, size);
 }
 
+/* Frees an empty array that a burst, such as a catch-up, has made large.  Then it sets *max to 0 and
+ * returns NULL.  A small array is returned as it is. */
+static void *s_trim (void *array, uint32_t *max, size_t size)
+{
+    if (*max * size <= ARRAY_KEPT)
+        return array;
+    free (array);
+    *max = 0;
+    return NULL;
+}
+
 void update_clear (update_t *self)
 {
     for (uint32_t i = 0; i < self->n_messages; i++)
@@ -54,6 +68,10 @@ void update_clear (update_t *self)
     for (uint32_t i = 0; i < self->n_completions; i++)
         blob_destroy (&self->completions[i].body);
     self->n_entries = self->n_messages = self->n_work = self->n_completions = 0;
+    self->entries = s_trim (self->entries, &self->max_entries, sizeof *self->entries);
+    self->messages = s_trim (self->messages, &self->max_messages, sizeof *self->messages);
+    self->work = s_trim (self->work, &self->max_work, sizeof *self->work);
+    self->completions = s_trim (self->completions, &self->max_completions, sizeof *self->completions);
     self->checkpoint = false;
     arena_block_t *block = self->arena;
     while (block && block->next) {

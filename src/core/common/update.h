@@ -76,7 +76,7 @@ typedef struct update {
 
 void update_init (update_t *self);
 
-/* Empties the update for the next step, but keeps its arrays. */
+/* Empties the update for the next step, but keeps its arrays if they are small. */
 void update_clear (update_t *self);
 void update_fini (update_t *self);
 

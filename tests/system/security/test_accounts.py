@@ -295,7 +295,8 @@ def test_a_client_cannot_touch_the_branch_of_a_key_with_its_own_account(bank):
 def test_a_deadlock_between_two_accounts_is_broken(bank):
     """The agent must see the waits of these accounts, and cancel the victim's statement.
 
-    The winner commits only after that.  Its commit frees the row, so the victim's statement could succeed before the cancel."""
+    The winner commits only after that.  An earlier commit would free the row, and the victim's statement could
+    succeed before the cancel arrives."""
     def execute(tx, rm, sql):
         try:
             tx.execute(rm, sql, (1, 5))

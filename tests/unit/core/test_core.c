@@ -267,9 +267,30 @@ static void joined_process_must_come_back_before_commit (void **state)
     assert_int_equal (world_commit (world, tx), TXC_OK);
 }
 
+static void update_frees_the_arrays_of_a_burst (void **state)
+{
+    (void) state;
+    update_t update;
+    update_init (&update);
+    for (uint64_t number = 1; number <= 10000; number++) {
+        update_message (&update, MSG_PREPARE, 1);
+        update_work (&update, WORK_PREPARE);
+        update_complete (&update, 1, TXC_OK);
+        update_entry (&update, number, false, 0, "x", 1);
+    }
+    update_clear (&update);
+    assert_true (!update.messages && !update.work && !update.completions && !update.entries);
+
+    const msg_t *first = update_message (&update, MSG_PREPARE, 1);
+    update_clear (&update);
+    assert_ptr_equal (update.messages, first);
+    update_fini (&update);
+}
+
 int main (void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test (update_frees_the_arrays_of_a_burst),
         cmocka_unit_test_setup_teardown (commit_takes_one_record_and_two_rounds, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (client_that_missed_what_its_agents_said_asks_the_leader, world_setup,
                                          world_teardown),

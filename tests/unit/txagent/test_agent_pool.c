@@ -1019,6 +1019,42 @@ static void test_a_slow_cancel_holds_back_only_its_own_branch (void **state)
     s_close_with_obstacles (&f);
 }
 
+/* Counts the guards of the fibers' stacks.  These are mappings of 64 KiB that cannot be accessed. */
+static int s_count_stacks (void)
+{
+    FILE *maps = fopen ("/proc/self/maps", "r");
+    assert_non_null (maps);
+    int n = 0;
+    unsigned long begin, end;
+    for (char access[5]; fscanf (maps, "%lx-%lx %4s%*[^\n]", &begin, &end, access) == 3;)
+        n += end - begin == 64 * 1024 && strcmp (access, "---p") == 0;
+    fclose (maps);
+    return n;
+}
+
+static void test_a_worker_without_a_connection_gives_its_stack_back (void **state)
+{
+    (void) state;
+    enum { BRANCHES = 8 };
+    fixture_t f;
+    plugin.use_loop = s_use_loop;
+    s_open (&f, BRANCHES);
+    for (uint64_t first = 1; first <= 2 * BRANCHES; first += BRANCHES) {
+        for (uint64_t branch = first; branch < first + BRANCHES; branch++)
+            assert_int_equal (s_run_sql (&f, branch, "get x", true), WORK_OK);
+        for (uint64_t branch = first; branch < first + BRANCHES; branch++) {
+            assert_int_equal (s_run (&f, WORK_END, branch), WORK_OK);
+            s_submit (&f, WORK_UNPIN, branch);
+        }
+        int with_connections = s_count_stacks();
+        assert_int_equal (s_connections_at (&f, clock_ms() + 60000), 1);
+        /* The first round fills glibc's cache of threads' stacks, whose guards look the same on arm64. */
+        if (first > 1)
+            assert_int_equal (s_count_stacks(), with_connections - BRANCHES);
+    }
+    s_close (&f);
+}
+
 static void s_disconnect_that_hangs (txc_rm_conn_t **conn_p)
 {
     s_hang();
@@ -1128,6 +1164,7 @@ int main (void)
         TEST (test_a_plugin_that_blocks_has_a_thread_for_each_connection),
         TEST (test_a_branch_that_never_waits_lets_the_others_run),
         TEST (test_a_slow_cancel_holds_back_only_its_own_branch),
+        TEST (test_a_worker_without_a_connection_gives_its_stack_back),
         TEST (test_an_item_waits_for_the_pools_own_fence),
         TEST (test_a_slow_disconnect_holds_back_only_its_own_branch),
     };
