@@ -13,8 +13,9 @@
 #include "net/calls.h"
 
 enum {
-    LOOK_MS = 20,  /* how often to check the handshakes of connections with keys */
-    PAUSE_MS = 50, /* the pause before a daemon that has refused is asked again */
+    LOOK_MS = 20,     /* how often to check the handshakes of connections with keys */
+    PAUSE_MS = 50,    /* the pause before a daemon that has refused is asked again */
+    REPEAT_MS = 1000, /* of silence, before a repeatable request is sent again */
     BUDGET = 16
 };
 
@@ -32,6 +33,7 @@ typedef struct s_place {
 typedef struct s_asking {
     net_t *net;
     blob_t *body;
+    bool is_repeatable; /* the request has an id, by which the daemon knows a repeat */
     uint64_t until_ms;
     uint32_t n;
     s_place_t places[AGENTS_MAX];
@@ -54,6 +56,7 @@ static uint64_t s_sooner (uint64_t a, uint64_t b)
 static int s_begin (s_asking_t *self, const json_t *request, uint32_t timeout_ms, errinfo_t *error)
 {
     self->until_ms = s_now_ms() + timeout_ms;
+    self->is_repeatable = tool_admin_int (request, "request_id") != 0;
     char *text = json_dumps (request, JSON_COMPACT);
     self->body = text ? blob_new (text, strlen (text)) : NULL;
     free (text);
@@ -88,7 +91,7 @@ static s_place_t *s_place (s_asking_t *self, const char *endpoint)
 }
 
 /* Sends a request that waits, if the daemon has accepted the connection.  A failed handshake would lose an
- * earlier message.  A request is never sent again without an answer, because the command could run twice. */
+ * earlier message. */
 static void s_send (s_asking_t *self, s_place_t *place)
 {
     if (!place->unsent || !net_is_accepted (self->net, place->route))
@@ -98,10 +101,10 @@ static void s_send (s_asking_t *self, s_place_t *place)
     net_flush (self->net);
 }
 
-/* Asks the daemon, unless it still owes an answer. */
+/* Asks the daemon.  One that still owes an answer is asked again only if the request is repeatable. */
 static int s_ask (s_asking_t *self, s_place_t *place, errinfo_t *error)
 {
-    if (place->waiting)
+    if (place->waiting && !self->is_repeatable)
         return TXC_OK;
     if (!place->route)
         place->route = net_connect (self->net, place->endpoint, error);
@@ -117,7 +120,11 @@ static void s_visit (void *arg, const msg_t *message)
     s_asking_t *self = arg;
     for (uint32_t i = 0; i < self->n; i++) {
         s_place_t *place = &self->places[i];
-        if (message->type != MSG_ADMIN_REPLY || message->route != place->route || !place->waiting)
+        if (message->type != MSG_ADMIN_REPLY || message->route != place->route)
+            continue;
+        /* A request that was repeated gets several answers.  Each one counts, until one is a success. */
+        bool is_expected = self->is_repeatable ? !tool_admin_bool (place->answer, "ok") : place->waiting;
+        if (!is_expected)
             continue;
         place->waiting = false;
         place->arrived = true;
@@ -220,7 +227,10 @@ static s_place_t *s_follow (s_asking_t *self, uint32_t timeout_ms, errinfo_t *er
     while (s_now_ms() < self->until_ms) {
         if (s_ask (self, place, error) != TXC_OK)
             return NULL;
-        who = s_wait (self, s_sooner (self->until_ms, s_now_ms() + timeout_ms / self->n + 1), true);
+        uint64_t share_ms = timeout_ms / self->n + 1;
+        if (self->is_repeatable)
+            share_ms = s_sooner (share_ms, REPEAT_MS);
+        who = s_wait (self, s_sooner (self->until_ms, s_now_ms() + share_ms), true);
         if (who && !s_is_elsewhere (who->answer))
             return who;
         if (who)

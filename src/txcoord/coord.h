@@ -96,6 +96,10 @@ typedef struct coord {
     bool called; /* the connections match `members` and the configuration; false: update them */
     member_t members[REPLICAS_MAX];
     uint32_t n_members;
+    struct {
+        json_int_t request_id; /* 0: there is none */
+        uint32_t replica;
+    } last_add; /* the last member-add that this replica has proposed */
     uint64_t advertise_due_ms;
     uint64_t snapshot_slot;   /* of the checkpoint that is under way */
     uint64_t snapshot_size;   /* of the latest one */

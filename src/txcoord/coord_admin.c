@@ -13,6 +13,7 @@
  *   {"command": "resolve", "gtrid": TEXT, "verdict": "commit" or "rollback", "operator": TEXT}   the leader
  *   {"command": "leader-transfer", "replica": ID}                      the leader; no replica, or 0: to any
  *   {"command": "member-add", "replica": ID, "endpoint": TEXT}         the leader; endpoint may be missing
+ *       With "request_id": NUMBER, a repeat succeeds at the leader that has added the replica for this id.
  *   {"command": "member-remove", "replica": ID}                        the leader
  *   {"command": "member-move", "replica": ID, "endpoint": TEXT}        the leader
  *   {"command": "agent-forget", "agent": TEXT}                         the leader

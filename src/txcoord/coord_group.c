@@ -138,6 +138,16 @@ static bool s_is_elsewhere (const coord_t *self, const event_t *event)
            strcmp (peer->endpoint, event->member->endpoint) != 0;
 }
 
+/* True if the request repeats the last member-add that was proposed here, and its replica is a member. */
+static bool s_has_added (const coord_t *self, json_int_t request_id, uint32_t replica)
+{
+    if (request_id == 0 || request_id != self->last_add.request_id || replica != self->last_add.replica)
+        return false;
+    replica_status_t status;
+    replica_status (self->replica, &status);
+    return s_member (&status, replica) != NULL;
+}
+
 void coord_group_change (coord_t *self, uint64_t route, const json_t *request, uint8_t type)
 {
     member_t member = {0};
@@ -153,6 +163,19 @@ void coord_group_change (coord_t *self, uint64_t route, const json_t *request, u
     /* A transfer to the leader itself needs no work: txctl repeats a transfer whose end it has not seen. */
     bool transfer = type == EVENT_TRANSFER;
     int rc = transfer && event.replica == self->group.id ? TXC_OK : coord_step (self, &event);
+    if (type == EVENT_MEMBER_ADD) {
+        json_int_t request_id = json_integer_value (json_object_get (request, "request_id"));
+        if (rc == TXC_OK) {
+            self->last_add.request_id = request_id;
+            self->last_add.replica = member.id;
+        }
+        /* The core returns TXC_EINVAL only while no change is running.  So a repeat never succeeds before
+         * the change is chosen. */
+        if (rc == TXC_EINVAL && s_has_added (self, request_id, member.id)) {
+            coord_answer (self, route, json_pack ("{s:b, s:s}", "ok", 1, "text", s_done (&event)));
+            return;
+        }
+    }
     if (rc) {
         coord_answer (self, route, coord_answer_error (rc, s_why_not (&event, rc)));
         return;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "daemon/system.h"
 #include "txctl/ctl.h"
 #include "tools/admin.h"
 
@@ -29,6 +30,10 @@ static ctl_status_t s_change (const ctl_options_t *options, const char *command,
     json_t *request = json_pack ("{s:s, s:s*}", "command", command, "endpoint", endpoint);
     if (replica)
         json_object_set_new (request, "replica", json_integer (replica));
+    /* member-add can wait for minutes, and the keyring may change meanwhile.  A daemon that revokes a key
+     * cuts all connections, so a request can get lost.  With an id, it is sent again. */
+    if (strcmp (command, "member-add") == 0)
+        json_object_set_new (request, "request_id", json_integer ((json_int_t) random64()));
     ctl_status_t status = ctl_do (options, request);
     json_decref (request);
     return status;

@@ -133,20 +133,23 @@ static void s_await_caught_up (int i)
     fail_msg ("replica %d does not come to slot %d", i + 1, (int) slot);
 }
 
-/* Repeats a command to whoever leads until it is done; fails on an answer other than "ask again". */
-static void s_command (const char *format, int replica)
+/* Repeats a command to whoever leads until it is done; fails on an answer other than "ask again".
+ * Returns the index of the replica that has done it. */
+static int s_command (const char *format, int replica)
 {
     char request[128];
     snprintf (request, sizeof request, format, replica);
     for (int tries = 0; tries < PATIENCE_MS / 50; tries++, poll (NULL, 0, 50)) {
-        const json_t *answer = peer_admin (&peers[s_leader()], request);
+        int leader = s_leader();
+        const json_t *answer = peer_admin (&peers[leader], request);
         json_int_t code = s_number (answer, "code");
         if (json_is_true (json_object_get (answer, "ok")))
-            return;
+            return leader;
         if (code != NOT_READY && code != NOT_LEADER)
             fail_msg ("%s: %s", request, json_string_value (json_object_get (answer, "error")));
     }
     fail_msg ("%s: never", request);
+    return -1;
 }
 
 static size_t s_count_members (int i)
@@ -272,6 +275,24 @@ static void test_learning_directly (void **state)
 
 /* --- disks --------------------------------------------------------------------------------------- */
 
+/* A busy machine can cause an election, so the replica may also say "ask again". */
+static void s_expect_code (int replica, const char *request, int expected)
+{
+    const json_t *answer = peer_admin (&peers[replica], request);
+    json_int_t code = json_is_true (json_object_get (answer, "ok")) ? TXC_OK : s_number (answer, "code");
+    if (code != expected && code != NOT_READY && code != NOT_LEADER)
+        fail_msg ("%s: %d", request, (int) code);
+}
+
+/* A repeat comes after a lost answer.  A new command for a member is a mistake: it may have lost its disk. */
+static void s_expect_that_only_a_repeat_adds_again (int leader)
+{
+    const char *repeat = "{\"command\":\"member-add\",\"replica\":4,\"request_id\":7}";
+    const char *other = "{\"command\":\"member-add\",\"replica\":4,\"request_id\":8}";
+    s_expect_code (leader, repeat, TXC_OK);
+    s_expect_code (leader, other, TXC_EINVAL);
+}
+
 static void test_a_lost_disk_is_refused_and_replaced (void **state)
 {
     (void) state;
@@ -287,7 +308,8 @@ static void test_a_lost_disk_is_refused_and_replaced (void **state)
     /* A replica that has joined keeps group/join = 1, and can lose its disk, too. */
     world_expect_failure (&w[3], NULL, EXIT_CONFIG, "the log is empty");
     world_serve (&w[3]);
-    s_command ("{\"command\":\"member-add\",\"replica\":%d}", 4);
+    int adder = s_command ("{\"command\":\"member-add\",\"replica\":%d,\"request_id\":7}", 4);
+    s_expect_that_only_a_repeat_adds_again (adder);
     s_await_member (3);
     assert_int_equal (s_count_members (3), 3);
     s_kill (s_leader()); /* the new one's vote is needed */

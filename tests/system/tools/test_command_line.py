@@ -11,9 +11,11 @@ from pathlib import Path
 
 import pexpect
 import pytest
+import zmq
 
 from cluster import Cluster, poll
 from paths import TOP
+from wire import VERSION, messages_of
 
 PATIENCE = 60
 NOBODY = "ipc:///nowhere/at/all"
@@ -57,6 +59,22 @@ def options_in(text):
 
 
 # --- without a cluster
+
+
+def test_member_add_is_repeated_and_takes_a_late_answer(tmp_path):
+    """The test plays a slow leader: it refuses the repeat as too early, and only then answers the first request."""
+    proto, endpoint = messages_of(str(tmp_path)), f"ipc://{tmp_path}/leader"
+    with zmq.Context.instance().socket(zmq.ROUTER) as leader:
+        leader.linger, leader.rcvtimeo = 0, PATIENCE * 1000
+        leader.bind(endpoint)
+        command = [path_of("txctl"), "--coordinator", endpoint, "--timeout", f"{PATIENCE}s", "member", "add", "4"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as txctl:
+            (sender, first), (_, repeat) = leader.recv_multipart(), leader.recv_multipart()
+            assert first == repeat and b"request_id" in first
+            answers = ({"ok": False, "code": -27, "error": "another change is running"}, {"ok": True, "text": "added"})
+            messages = [{"admin_reply": {"body": json.dumps(answer).encode()}} for answer in answers]
+            leader.send_multipart([sender, proto.Frame(version=VERSION, messages=messages).SerializeToString()])
+            assert (txctl.stdout.read(), txctl.wait()) == ("added\n", 0)
 
 
 @pytest.mark.parametrize("url", ["postgres://me:open@sesame@127.0.0.1:1/bank", "postgres://me:sesame/1@127.0.0.1:1/bank",
