@@ -133,9 +133,11 @@ static const char *s_take_member (const json_t *request, const event_t *event, m
  * announced. */
 static bool s_is_elsewhere (const coord_t *self, const event_t *event)
 {
+    if (event->type != EVENT_MEMBER_ADD || event->member->endpoint[0] == '\0')
+        return false;
     const coord_peer_t *peer = coord_peers_find (self, event->member->id);
-    return event->type == EVENT_MEMBER_ADD && peer && peer->disk && event->member->endpoint[0] &&
-           strcmp (peer->endpoint, event->member->endpoint) != 0;
+    bool has_asked_to_join = peer && peer->disk != 0;
+    return has_asked_to_join && strcmp (peer->endpoint, event->member->endpoint) != 0;
 }
 
 /* True if the request repeats the last member-add that was proposed here, and its replica is a member. */

@@ -16,7 +16,8 @@ static int s_number (const char *word)
 {
     char *end;
     unsigned long number = strtoul (word, &end, 10);
-    if (*word >= '0' && *word <= '9' && !*end && number >= 1 && number <= REPLICA_MAX)
+    bool has_only_digits = *word >= '0' && *word <= '9' && *end == '\0';
+    if (has_only_digits && number >= 1 && number <= REPLICA_MAX)
         return (int) number;
     fprintf (stderr, "txctl: a replica is a number from 1 to %d, not \"%s\"; see \"txctl member list\"\n",
              REPLICA_MAX, word);

@@ -285,7 +285,7 @@ static void s_expect_code (int replica, const char *request, int expected)
 }
 
 /* A repeat comes after a lost answer.  A new command for a member is a mistake: it may have lost its disk. */
-static void s_expect_that_only_a_repeat_adds_again (int leader)
+static void s_expect_that_only_a_repeat_succeeds (int leader)
 {
     const char *repeat = "{\"command\":\"member-add\",\"replica\":4,\"request_id\":7}";
     const char *other = "{\"command\":\"member-add\",\"replica\":4,\"request_id\":8}";
@@ -309,7 +309,7 @@ static void test_a_lost_disk_is_refused_and_replaced (void **state)
     world_expect_failure (&w[3], NULL, EXIT_CONFIG, "the log is empty");
     world_serve (&w[3]);
     int adder = s_command ("{\"command\":\"member-add\",\"replica\":%d,\"request_id\":7}", 4);
-    s_expect_that_only_a_repeat_adds_again (adder);
+    s_expect_that_only_a_repeat_succeeds (adder);
     s_await_member (3);
     assert_int_equal (s_count_members (3), 3);
     s_kill (s_leader()); /* the new one's vote is needed */
