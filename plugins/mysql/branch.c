@@ -152,31 +152,6 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front,
     return my_result_text (conn, verdict, sink, error);
 }
 
-/* Returns the cached prepared statement if it can be sent together with the front, or else NULL. */
-static MYSQL_STMT *s_ready_to_send (txc_rm_conn_t *conn, my_kind_t kind, const txc_rm_statement_t *statement)
-{
-    MYSQL_STMT *stmt = my_cache_find (conn, statement);
-    bool ready = MY_PIPELINE_PREPARED && kind != MY_CALLS && stmt &&
-                 mysql_stmt_param_count (stmt) == (unsigned long) statement->n_params;
-    for (int i = 0; i < statement->n_params; i++)
-        ready = ready && statement->params[i].type != TXC_DATETIME;
-    return ready ? stmt : NULL;
-}
-
-/* Sends the front and the statement in one round trip.  Returns 0 if the statement's answer can be read next,
- * or else the server's error number or MY_LOST. */
-static int s_send_behind_front (txc_rm_conn_t *conn, const s_front_t *front, MYSQL_STMT *stmt,
-                                const txc_rm_statement_t *statement, txc_rm_error_t *error)
-{
-    if (s_front_send (conn, front, error) != 0)
-        return MY_LOST;
-    int sent = my_send_prepared (conn, stmt, statement, error);
-    int rc = sent == MY_LOST ? MY_LOST : s_front_read (conn, front, error);
-    if (rc > 0 && sent == 0) /* the front has failed, so discard the statement's answer */
-        my_skip_prepared (conn, stmt);
-    return rc ? rc : sent;
-}
-
 static bool s_check_count (MYSQL_STMT *stmt, const txc_rm_statement_t *statement, txc_rm_error_t *error)
 {
     unsigned long wanted = mysql_stmt_param_count (stmt);
@@ -191,20 +166,13 @@ static my_outcome_t s_execute_prepared (txc_rm_conn_t *conn, const s_front_t *fr
                                         const my_verdict_t *verdict, const txc_rm_statement_t *statement,
                                         const txc_rm_sink_t *sink, txc_rm_error_t *error)
 {
-    MYSQL_STMT *stmt = s_ready_to_send (conn, verdict->kind, statement);
-    int rc;
-    if (stmt)
-        rc = s_send_behind_front (conn, front, stmt, statement, error);
-    else {
-        rc = s_front_run (conn, front, error);
-        stmt = rc == 0 ? my_cache_get (conn, statement, &rc, error) : NULL;
-        if (!stmt)
-            return s_failed (rc);
-        if (!s_check_count (stmt, statement, error))
-            return (my_outcome_t){.refused = true};
-        rc = my_send_prepared (conn, stmt, statement, error);
-    }
-    my_outcome_t outcome = rc == 0 ? my_result_prepared (conn, stmt, verdict, sink, error) : s_failed (rc);
+    int rc = s_front_run (conn, front, error);
+    MYSQL_STMT *stmt = rc == 0 ? my_cache_get (conn, statement, &rc, error) : NULL;
+    if (!stmt)
+        return s_failed (rc);
+    if (!s_check_count (stmt, statement, error))
+        return (my_outcome_t){.refused = true};
+    my_outcome_t outcome = my_result_prepared (conn, stmt, verdict, statement, sink, error);
     if (outcome.rc != 0)
         my_cache_drop (conn->cache, stmt);
     return outcome;
@@ -352,7 +320,7 @@ static txc_rm_status_t s_run_in_snapshot (txc_rm_conn_t *conn, s_work_t *work, t
                         "refused: a snapshot runs only SELECT, WITH, VALUES, SHOW and EXPLAIN, without FOR "
                         "SHARE, LOCK IN SHARE MODE and executable comments, and not on txcoord's own tables");
     txc_rm_status_t status = s_run_alone (conn, work, error);
-    if (status != TXC_RM_OK || (conn->my->server_status & SERVER_STATUS_IN_TRANS))
+    if (status != TXC_RM_OK || (my_info (conn->my).status & SERVER_STATUS_IN_TRANS))
         return status;
     work->n_done--;
     conn->failed = true; /* the next statement would begin another snapshot */

@@ -242,7 +242,7 @@ static txc_rm_status_t s_check_server (const s_checking_t *checking)
         status = s_check_recover (checking);
     if (status != TXC_RM_OK || !conn->rm->markers)
         return status;
-    if (!conn->my->db)
+    if (!my_info (conn->my).database)
         return s_refuse (checking, "markers need a database: set the key database");
     return s_check_tables (checking);
 }
@@ -259,7 +259,7 @@ static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checkin
         return TXC_RM_LOST;
     bool is_wrong = rc == 0 && *account;
     snprintf (text, sizeof text, "the account %s may%s use the tables of the markers",
-              is_wrong ? account : checking->conn->my->user, is_wrong ? "" : " not");
+              is_wrong ? account : my_info (checking->conn->my).user, is_wrong ? "" : " not");
     findings_judge (
         checking->findings, is_wrong, text,
         &(txc_rm_finding_t){.check = "work_account",
@@ -297,7 +297,7 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
         return status;
     if (my_connect (conn->rm, TXC_RM_WORK, &work.conn, error) != TXC_RM_OK)
         return error->code == TXC_ECONFIG ? TXC_RM_ERROR : TXC_RM_RETRY;
-    if (strcmp (work.conn->my->user, conn->my->user) == 0)
+    if (strcmp (my_info (work.conn->my).user, my_info (conn->my).user) == 0)
         status =
             s_refuse (&work, "the statements of applications would run with the recovery account: create two "
                              "accounts with txctl setup, and correct user or recovery_user");

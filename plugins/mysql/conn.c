@@ -22,9 +22,6 @@
 #include "secret/secret.h"
 
 #include "my.h"
-#ifdef MARIADB_PACKAGE_VERSION
-#include <ma_pvio.h>
-#endif
 
 enum { S_PASSWORD_MAX = 256, S_ENDS_MAX = 2, S_CLEAN_SIZE = 384, S_TRUSTED_MAX = 64 };
 
@@ -135,38 +132,6 @@ static int s_infile_error (void *state, char *text, unsigned int size)
     return 2000; /* CR_UNKNOWN_ERROR */
 }
 
-/* While connecting, and on the temporary connections that inspect another session, a healthy server answers
- * at once, so the short connect time-out applies.  The statements of branches can wait for locks, and get the
- * read time-out.  MySQL's own client library cannot change a time-out later, so it has the long one from the
- * start. */
-#ifdef MARIADB_PACKAGE_VERSION
-static uint32_t s_first_timeout_ms (const txc_rm_t *rm)
-{
-    return rm->connect_timeout_ms;
-}
-
-static void s_let_wait (MYSQL *my, uint32_t timeout_ms)
-{
-    MARIADB_PVIO *pvio = my->net.pvio;
-    int seconds = (int) ((timeout_ms + 999) / 1000);
-    if (!pvio) /* the connection is lost */
-        return;
-    pvio->methods->set_timeout (pvio, PVIO_READ_TIMEOUT, seconds);
-    pvio->methods->set_timeout (pvio, PVIO_WRITE_TIMEOUT, seconds);
-}
-#else
-static uint32_t s_first_timeout_ms (const txc_rm_t *rm)
-{
-    return rm->read_timeout_ms;
-}
-
-static void s_let_wait (MYSQL *my, uint32_t timeout_ms)
-{
-    (void) my;
-    (void) timeout_ms;
-}
-#endif
-
 /* The driver loads methods of authentication from files, such as caching_sha2_password, MySQL's default.  The
  * release's tarball has its own driver, and brings these files in the directory "mariadb" beside this plugin.
  */
@@ -184,10 +149,9 @@ static void s_use_bundled_authentication (MYSQL *my)
         mysql_options (my, MYSQL_PLUGIN_DIR, directory);
 }
 
-static void s_options (const txc_rm_t *rm, MYSQL *my)
+static void s_options (const txc_rm_t *rm, MYSQL *my, uint32_t read_timeout_ms)
 {
-    unsigned int connect_s = (rm->connect_timeout_ms + 999) / 1000,
-                 read_s = (s_first_timeout_ms (rm) + 999) / 1000;
+    unsigned int connect_s = (rm->connect_timeout_ms + 999) / 1000, read_s = (read_timeout_ms + 999) / 1000;
     unsigned int off = 0;
     mysql_options (my, MYSQL_OPT_CONNECT_TIMEOUT, &connect_s);
     mysql_options (my, MYSQL_OPT_READ_TIMEOUT, &read_s);
@@ -204,20 +168,11 @@ static void s_options (const txc_rm_t *rm, MYSQL *my)
     mysql_set_local_infile_handler (my, s_infile_init, s_infile_read, s_infile_end, s_infile_error, NULL);
 }
 
-static int s_socket (MYSQL *my)
-{
-#ifdef MARIADB_PACKAGE_VERSION
-    return (int) mysql_get_socket (my);
-#else
-    return my->net.vio ? (int) my->net.fd : -1;
-#endif
-}
-
 /* A machine that is silent for S_SILENCE_MS counts as gone, because a failover takes hardly longer.  Its
  * kernel answers the probes however long a statement takes. */
 static void s_keepalive (const txc_rm_t *rm, MYSQL *my)
 {
-    int fd = s_socket (my), domain = 0, on = 1, idle_s = 2, interval_s = 1;
+    int fd = my_info (my).socket, domain = 0, on = 1, idle_s = 2, interval_s = 1;
     socklen_t size = sizeof domain;
     if (fd < 0 || getsockopt (fd, SOL_SOCKET, SO_DOMAIN, &domain, &size) != 0 ||
         (domain != AF_INET && domain != AF_INET6))
@@ -240,7 +195,7 @@ static bool s_unlearn (const txc_rm_t *rm, MYSQL *my, txc_rm_error_t *error)
     my_bool_t off = 0;
     mysql_options (my, MYSQL_OPT_RECONNECT, &off);
 #endif
-    if (!(my->client_flag & CLIENT_FOUND_ROWS))
+    if (!(my_info (my).capabilities & CLIENT_FOUND_ROWS))
         return true;
     my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
              "the option file %.120s sets return-found-rows: remove this option, or choose another "
@@ -299,8 +254,8 @@ static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_accou
     copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
 }
 
-/* Returns a new session, or NULL with error. */
-static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *error)
+/* Returns a new session, or NULL with error.  read_timeout_ms limits each wait after the login. */
+static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_timeout_ms, txc_rm_error_t *error)
 {
     my_thread_begin();
     bool recovery = account == TXC_RM_RECOVERY;
@@ -321,7 +276,7 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, txc_rm_error_t *er
         my_fail (error, TXC_RM_LOST, TXC_ENOMEM, "out of memory");
         return NULL;
     }
-    s_options (rm, my);
+    s_options (rm, my, read_timeout_ms);
     my_tls_t tls = rm->tls;
     why = my_tls_demand (&tls, my, rm->default_file, rm->default_group);
     bool good = !why && mysql_real_connect (my, rm->host, user, password_file ? password : rm->password,
@@ -387,7 +342,7 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
         return 0;
     /* SET autocommit=1 would commit an open transaction.  None should be open here, but roll back to be
      * sure. */
-    if (conn->my->server_status & SERVER_STATUS_IN_TRANS) {
+    if (my_info (conn->my).status & SERVER_STATUS_IN_TRANS) {
         int rc = my_run (conn, error, "ROLLBACK");
         if (rc != 0)
             return rc;
@@ -518,7 +473,8 @@ bool my_session_reset (txc_rm_conn_t *conn)
     my_cache_clear (conn->cache); /* the reset drops them at the server */
     /* The reset sets character_set_database to the server's default.  Selecting the database again corrects
      * this. */
-    char *database = conn->my->db ? mem_strdup (conn->my->db) : NULL;
+    const char *selected = my_info (conn->my).database;
+    char *database = selected ? mem_strdup (selected) : NULL;
     bool good = mysql_reset_connection (conn->my) == 0;
     if (good && database)
         good = mysql_select_db (conn->my, database) == 0;
@@ -581,10 +537,11 @@ static bool s_number (MYSQL *my, const char *sql, uint64_t *number)
 
 static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    /* An option file may have turned multi-statements on. */
-    if (mysql_set_server_option (conn->my, MYSQL_OPTION_MULTI_STATEMENTS_OFF) != 0)
-        return my_error (conn, "multi-statements off", error);
     int rc = s_session_begin (conn, error);
+    /* An option file may have turned multi-statements on. */
+    conn->takes_chains = (my_info (conn->my).capabilities & CLIENT_MULTI_STATEMENTS) != 0;
+    if (rc == 0)
+        rc = my_allow_chains (conn, false, error);
     if (rc == 0 && conn->account == TXC_RM_RECOVERY)
         rc = s_recovery_begin (conn, error);
     if (rc == 0)
@@ -593,11 +550,12 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0)
         rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
     my_name_locks (conn, database);
-    uint64_t detaches = 0;
-    if (rc == 0 && !conn->mariadb)
-        s_number (conn->my, "SELECT @@xa_detach_on_prepare", &detaches);
-    conn->detaches = detaches != 0;
-    return rc;
+    if (rc != 0 || conn->mariadb)
+        return rc;
+    char detaches[8]; /* stays empty before MySQL 8.0.29, which lacks the variable */
+    rc = my_value (conn, "SELECT @@xa_detach_on_prepare", detaches, sizeof detaches, error);
+    conn->detaches = strcmp (detaches, "1") == 0;
+    return rc == MY_LOST ? MY_LOST : 0;
 }
 
 txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn_p,
@@ -605,7 +563,7 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
 {
     MAGIC_CHECK (rm, MY_RM_MAGIC);
     *conn_p = NULL;
-    MYSQL *my = s_dial (rm, account, error);
+    MYSQL *my = s_dial (rm, account, rm->read_timeout_ms, error);
     if (!my)
         return TXC_RM_LOST;
     txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
@@ -613,8 +571,8 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->rm = rm;
     conn->account = account;
     conn->my = my;
-    my_stop_blocking (my);
-    conn->wire = fcntl (s_socket (my), F_DUPFD_CLOEXEC, 0);
+    conn->is_probing = true;
+    conn->wire = fcntl (my_info (my).socket, F_DUPFD_CLOEXEC, 0);
     conn->session = mysql_thread_id (my);
     conn->mariadb = strstr (mysql_get_server_info (my), "MariaDB") != NULL;
     conn->cache = my_cache_new (rm->statement_cache);
@@ -630,7 +588,7 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
         my_disconnect (&conn);
         return TXC_RM_LOST;
     }
-    s_let_wait (my, rm->read_timeout_ms);
+    conn->is_probing = false;
     s_conn_add (conn);
     *conn_p = conn;
     return TXC_RM_OK;
@@ -662,9 +620,9 @@ txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
     if (conn->lost)
         return my_fail_lost (error);
     my_session_renew (conn);
-    s_let_wait (conn->my, conn->rm->connect_timeout_ms);
+    conn->is_probing = true;
     txc_rm_status_t status = my_test_lock (conn, lock, error);
-    s_let_wait (conn->my, conn->rm->read_timeout_ms);
+    conn->is_probing = false;
     return status;
 }
 
@@ -677,7 +635,7 @@ txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
 static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
 {
     txc_rm_error_t error;
-    MYSQL *my = s_dial (conn->rm, account, &error);
+    MYSQL *my = s_dial (conn->rm, account, conn->rm->connect_timeout_ms, &error);
     if (!my)
         return error.code != TXC_ECONFIG; /* with true, the statement runs on until its own time-out */
     uint64_t start; /* after a restart of the server, the session's id can belong to another client */
@@ -692,23 +650,18 @@ static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
 }
 
 /* If neither account may cancel the statement, the operation ends as lost. */
-static void s_cancel (void *arg)
-{
-    const txc_rm_conn_t *conn = arg;
-    if (!s_kill_query (conn, conn->account) && !s_kill_query (conn, TXC_RM_RECOVERY))
-        shutdown (conn->wire, SHUT_RDWR);
-}
-
 void my_cancel (txc_rm_conn_t *conn)
 {
-    waiting_block (s_cancel, conn); /* a branch cancels its own statement if the result is too large */
+    if (!s_kill_query (conn, conn->account) && !s_kill_query (conn, TXC_RM_RECOVERY))
+        shutdown (conn->wire, SHUT_RDWR);
 }
 
 /* Releases the socket of a lost connection.  cut_off may be using the descriptor `wire`, so that is not
  * closed, but redirected to /dev/null. */
 void my_let_go (txc_rm_conn_t *conn)
 {
-    int nowhere = conn->wire >= 0 && s_socket (conn->my) < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
+    int nowhere =
+        conn->wire >= 0 && my_info (conn->my).socket < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
     if (nowhere < 0)
         return;
     dup3 (nowhere, conn->wire, O_CLOEXEC);
@@ -727,7 +680,7 @@ typedef enum s_sight { S_WORKING, S_NOT_WORKING, S_NO_ANSWER } s_sight_t;
 static s_sight_t s_look_at (const txc_rm_conn_t *conn, txc_rm_account_t account)
 {
     txc_rm_error_t error;
-    MYSQL *my = s_dial (conn->rm, account, &error);
+    MYSQL *my = s_dial (conn->rm, account, conn->rm->connect_timeout_ms, &error);
     if (!my)
         return S_NO_ANSWER;
     uint64_t start, works;

@@ -22,14 +22,13 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/sessions.c \
 	plugins/mysql/setup.c \
 	plugins/mysql/snapshot.c plugins/shared/position.h \
-	plugins/mysql/socket.c \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
 	plugins/shared/my_url.c plugins/shared/my_url.h \
 	plugins/shared/waiting.c plugins/shared/waiting.h \
 	plugins/shared/numbers.c plugins/shared/numbers.h \
 	plugins/shared/my_sql.c plugins/shared/my_sql.h \
-	plugins/shared/my_tls.c plugins/shared/my_tls.h
+	plugins/shared/my_info.h plugins/shared/my_tls.c plugins/shared/my_tls.h
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS)
 plugins_mysql_txc_rm_mysql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS)

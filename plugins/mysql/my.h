@@ -3,7 +3,6 @@
  *
  *     switch.c   the ABI's table, configuration
  *     conn.c     connections: connect, ping, cancel, cut off, the session's state
- *     socket.c   makes the client library wait through the agent's loop
  *     query.c    statements of our own, pipelined; errors
  *     screen.c   refuses SQL that would end a branch by mistake
  *     stmt.c     prepared statements, cached by text
@@ -23,7 +22,8 @@
  *     examine.c  reports the settings that can lose data
  *     lock.c     the locks that let only one agent serve a database
  *     setup.c    creates the accounts, the grants and the markers' tables
- *     url.c      parses the URL of txctl setup
+ *
+ * All calls of the client library block, so the agent gives each connection a thread.
  *
  * A branch runs with autocommit off.  XA START and the first statement are sent together.  If XA START fails,
  * the statement has run in an ordinary transaction.  The plugin rolls this back, so nothing is committed.
@@ -43,6 +43,7 @@
 #include "base/bounds.h"
 #include "base/buffer.h"
 #include "shared/findings.h"
+#include "shared/my_info.h"
 #include "shared/my_sql.h"
 #include "shared/my_tls.h"
 #include "shared/waiting.h"
@@ -56,13 +57,6 @@
 #else
 #define MY_PIPELINE 0
 #endif
-#endif
-
-/* From version 3.2 on it does so with prepared statements, too. */
-#if MY_PIPELINE && MARIADB_PACKAGE_VERSION_ID >= 30200
-#define MY_PIPELINE_PREPARED 1
-#else
-#define MY_PIPELINE_PREPARED 0
 #endif
 
 /* MySQL 8 dropped my_bool. */
@@ -165,6 +159,7 @@ struct txc_rm_conn {
     bool detaches;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
     bool lost;         /* the connection is unusable */
     bool takes_chains; /* the server accepts several statements in one request */
+    bool is_probing; /* the statements wait for no lock, so connect_timeout limits the wait for each answer */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
 
     /* the locks; see lock.c */
@@ -202,11 +197,6 @@ struct txc_rm_conn {
     bool state_seen; /* the server has reported the transaction's state, so the last two are valid */
     bool unreported; /* a statement has returned rows since then; such answers carry no report */
 };
-
-/* --- socket.c --------------------------------------------------------- */
-
-/* Makes an open connection wait only through shared/waiting.h, if the client library allows that. */
-void my_stop_blocking (MYSQL *my);
 
 /* --- query.c ---------------------------------------------------------- */
 
@@ -324,8 +314,6 @@ my_cache_t *my_cache_new (uint32_t capacity);
 /* Closes every statement. */
 void my_cache_clear (my_cache_t *self);
 void my_cache_destroy (my_cache_t **self_p);
-/* The statement prepared from this text; NULL if the cache does not have it. */
-MYSQL_STMT *my_cache_find (txc_rm_conn_t *conn, const txc_rm_statement_t *statement);
 /* The statement prepared from this text, from the cache or fresh; NULL if the server refused it (*rc, error).
  * It belongs to the cache. */
 MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, int *rc,
@@ -376,15 +364,10 @@ extern const txc_rm_sink_t my_no_sink;
  * sink. */
 my_outcome_t my_result_text (txc_rm_conn_t *conn, const my_verdict_t *verdict, const txc_rm_sink_t *sink,
                              txc_rm_error_t *error);
-/* Sends a prepared statement with these parameters.  With MY_PIPELINE_PREPARED it reads nothing, unless a
- * parameter is a TXC_DATETIME.  0, a number, MY_LOST. */
-int my_send_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_rm_statement_t *statement,
-                      txc_rm_error_t *error);
-/* Reads its answer into the sink. */
+/* Runs a prepared statement with the parameters of `statement`, and reads its answer into the sink. */
 my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const my_verdict_t *verdict,
-                                 const txc_rm_sink_t *sink, txc_rm_error_t *error);
-/* Reads its answer, which counts for nothing. */
-void my_skip_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt);
+                                 const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
+                                 txc_rm_error_t *error);
 /* Gives the sink the answer that my_chain_read has just read for this statement. */
 my_outcome_t my_result_chained (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
                                 const txc_rm_sink_t *sink);

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -152,7 +153,7 @@ void my_note_state (txc_rm_conn_t *conn)
 {
     const char *state;
     size_t size;
-    if (!(conn->my->server_status & SERVER_SESSION_STATE_CHANGED))
+    if (!(my_info (conn->my).status & SERVER_SESSION_STATE_CHANGED))
         return; /* within a chain, the client library would repeat the report of an earlier answer */
     conn->dirty |= mysql_session_track_get_first (conn->my, SESSION_TRACK_STATE_CHANGE, &state, &size) == 0;
     if (mysql_session_track_get_first (conn->my, SESSION_TRACK_TRANSACTION_STATE, &state, &size) != 0 ||
@@ -167,6 +168,18 @@ void my_note_state (txc_rm_conn_t *conn)
 
 /* --- one statement ------------------------------------------------------------------ */
 
+/* Waits until an answer begins to arrive.  The client library cannot shorten the time-out of an open
+ * connection, so the plugin watches the socket itself.  Returns 0 or MY_LOST. */
+static int s_await_probe (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (waiting_for (conn->wire, POLLIN, (int) conn->rm->connect_timeout_ms))
+        return 0;
+    shutdown (conn->wire, SHUT_RDWR);
+    conn->lost = true;
+    my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the server has not answered within connect_timeout");
+    return MY_LOST;
+}
+
 int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
@@ -177,7 +190,7 @@ int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *
     my_thread_begin();
     my_session_renew (conn);
     if (!conn->lost && mysql_send_query (conn->my, sql, (unsigned long) size) == 0)
-        return 0;
+        return conn->is_probing ? s_await_probe (conn, error) : 0;
     my_error (conn, "", error);
     conn->lost = true; /* a part of the statement may have been sent, so the connection is unusable */
     return MY_LOST;
@@ -191,7 +204,7 @@ int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error)
     for (;;) {
         MYSQL_RES *rows = mysql_use_result (conn->my);
         while (rows && mysql_fetch_row (rows) != NULL)
-            waiting_yield();
+            continue;
         int rc = mysql_errno (conn->my) ? my_error (conn, context, error) : 0;
         if (rows)
             mysql_free_result (rows);

@@ -165,7 +165,6 @@ static void s_text_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink
         s_refuse_large (conn, outcome, error);
     MYSQL_ROW values;
     while ((values = mysql_fetch_row (rows)) != NULL) {
-        waiting_yield();
         outcome->returned++;
         if (outcome->refused)
             continue; /* the stream is read to its end */
@@ -318,7 +317,6 @@ static void s_prepared_rows (txc_rm_conn_t *conn, MYSQL_STMT *stmt, MYSQL_RES *c
     int rc = mysql_stmt_bind_result (stmt, row.binds) ? 1 : 0;
     while (rc == 0 && ((rc = mysql_stmt_fetch (stmt)) == 0 || rc == MYSQL_DATA_TRUNCATED)) {
         rc = 0;
-        waiting_yield();
         outcome->returned++;
         if (outcome->refused)
             continue;
@@ -361,65 +359,25 @@ static int s_bind_params (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_rm_st
     return mysql_stmt_bind_param (stmt, binds) ? s_stmt_error (conn, stmt, error) : 0;
 }
 
-#if MY_PIPELINE_PREPARED
-static int s_send_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
-{
-    my_bool skip = 1;
-    mysql_options (conn->my, MARIADB_OPT_SKIP_READ_RESPONSE, &skip);
-    int rc = mysql_stmt_execute (stmt);
-    skip = 0;
-    mysql_options (conn->my, MARIADB_OPT_SKIP_READ_RESPONSE, &skip);
-    return rc;
-}
-
-static int s_read_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
-{
-    return conn->my->methods->db_read_execute_response (stmt);
-}
-#else
-static int s_send_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
-{
-    (void) conn;
-    return mysql_stmt_execute (stmt);
-}
-
-static int s_read_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
-{
-    (void) conn;
-    (void) stmt;
-    return 0;
-}
-#endif
-
-int my_send_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_rm_statement_t *statement,
+static int s_execute (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const txc_rm_statement_t *statement,
                       txc_rm_error_t *error)
 {
     MYSQL_BIND *binds = mem_calloc ((size_t) statement->n_params, sizeof *binds);
     my_value_t *values = mem_calloc ((size_t) statement->n_params, sizeof *values);
     int rc = s_bind_params (conn, stmt, statement, binds, values, error);
-    if (rc == 0 && s_send_execute (conn, stmt) != 0)
+    if (rc == 0 && mysql_stmt_execute (stmt) != 0)
         rc = s_stmt_error (conn, stmt, error);
     free (binds);
     free (values);
     return rc;
 }
 
-void my_skip_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt)
-{
-    txc_rm_error_t ignored;
-    if (s_read_execute (conn, stmt) != 0)
-        s_stmt_error (conn, stmt, &ignored);
-    else
-        mysql_stmt_free_result (stmt);
-}
-
 my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const my_verdict_t *verdict,
-                                 const txc_rm_sink_t *sink, txc_rm_error_t *error)
+                                 const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
+                                 txc_rm_error_t *error)
 {
-    my_outcome_t outcome = {0};
+    my_outcome_t outcome = {.rc = s_execute (conn, stmt, statement, error)};
     txc_rm_error_t late;
-    if (s_read_execute (conn, stmt) != 0)
-        outcome.rc = s_stmt_error (conn, stmt, error);
     int next = outcome.rc == 0 ? 0 : -1;
     while (next == 0) {
         s_prepared_result (conn, stmt, verdict, sink, &outcome, error);

@@ -119,9 +119,10 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
     else if (!taken.is_served)
         status = s_fail_not_served (error);
     else if (sink && conn->mariadb) /* without a binary log, the position is 0 */
-        position_tell (sink, "mariadb", conn->my->db, taken.log, taken.log ? taken.position : NULL);
+        position_tell (sink, "mariadb", my_info (conn->my).database, taken.log,
+                       taken.log ? taken.position : NULL);
     else if (sink)
-        position_tell (sink, "mysql", conn->my->db, NULL, taken.position);
+        position_tell (sink, "mysql", my_info (conn->my).database, NULL, taken.position);
     conn->failed = status != TXC_RM_OK;
     free (taken.log);
     free (taken.position);

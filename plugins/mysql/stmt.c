@@ -67,7 +67,7 @@ my_cache_t *my_cache_new (uint32_t capacity)
 void my_cache_clear (my_cache_t *self)
 {
     LIST_EACH (&self->entries, node)
-    s_remove (self, s_entry (node));
+        s_remove (self, s_entry (node));
     ASSERT (self->count == 0);
     my_cache_forget_names (self);
 }
@@ -85,17 +85,16 @@ void my_cache_destroy (my_cache_t **self_p)
 void my_cache_drop (my_cache_t *self, MYSQL_STMT *stmt)
 {
     LIST_EACH (&self->entries, node)
-    if (s_entry (node)->stmt == stmt) {
-        s_remove (self, s_entry (node));
-        return;
-    }
+        if (s_entry (node)->stmt == stmt) {
+            s_remove (self, s_entry (node));
+            return;
+        }
     NEVER();
 }
 
 static s_entry_t *s_find (my_cache_t *self, uint64_t hash, const char *sql, size_t size)
 {
-    LIST_EACH (&self->entries, node)
-    {
+    LIST_EACH (&self->entries, node) {
         s_entry_t *entry = s_entry (node);
         if (entry->hash == hash && entry->size == size && memcmp (entry->text, sql, size) == 0)
             return entry;
@@ -124,7 +123,7 @@ static uint64_t s_hash (const txc_rm_conn_t *conn, const txc_rm_statement_t *sta
     return hash;
 }
 
-MYSQL_STMT *my_cache_find (txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
+static MYSQL_STMT *s_cached (txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
 {
     my_cache_t *self = conn->cache;
     s_entry_t *entry = s_find (self, s_hash (conn, statement), statement->sql, statement->size);
@@ -141,7 +140,7 @@ MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const txc_rm_statement_t *stateme
     my_cache_t *self = conn->cache;
     const char *sql = statement->sql;
     size_t size = statement->size;
-    MYSQL_STMT *stmt = my_cache_find (conn, statement);
+    MYSQL_STMT *stmt = s_cached (conn, statement);
     *rc = 0;
     if (stmt)
         return stmt;

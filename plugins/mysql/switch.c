@@ -253,10 +253,6 @@ static const txc_rm_switch_t s_switch = {
     .markers = &s_markers,
     .sessions = &s_sessions,
     .setup = my_setup,
-#ifdef MARIADB_PACKAGE_VERSION
-    .use_loop = waiting_use_loop,
-    .clear_thread = waiting_clear_thread,
-#endif
 };
 
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)

@@ -97,10 +97,23 @@ const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *file, const ch
     return NULL;
 }
 
+/* The client library also reads option files that s_read_file does not see, such as those of !include. */
+static bool s_has_tls_option (MYSQL *my)
+{
+    static const enum mysql_option options[] = {MYSQL_OPT_SSL_CA, MYSQL_OPT_SSL_CAPATH, MYSQL_OPT_SSL_CERT,
+                                                MYSQL_OPT_SSL_KEY, MYSQL_OPT_SSL_CIPHER};
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        const char *value = NULL;
+        mysql_get_option (my, options[i], &value);
+        if (value)
+            return true;
+    }
+    return false;
+}
+
 const char *my_tls_check (const my_tls_t *self, MYSQL *my)
 {
-    bool required = self->required || my->options.ssl_ca || my->options.ssl_capath || my->options.ssl_cert ||
-                    my->options.ssl_key || my->options.ssl_cipher;
+    bool required = self->required || s_has_tls_option (my);
     if (required && !mysql_get_ssl_cipher (my))
         return "an option asks for TLS, but the connection has none: "
                "turn TLS on in the server, or remove all ssl options, also from the option file";

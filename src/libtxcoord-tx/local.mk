@@ -47,7 +47,7 @@ pkgconfig_DATA += src/libtxcoord-tx/libtxcoord-tx-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-mysql.la
 endif
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c \
-	plugins/shared/my_tls.c plugins/shared/my_tls.h
+	plugins/shared/my_info.h plugins/shared/my_tls.c plugins/shared/my_tls.h
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-mysql.la \

@@ -12,6 +12,7 @@
 #include <txcoord/txc_xopen_mysql.h>
 
 #include "secret/secret.h"
+#include "shared/my_info.h"
 #include "shared/my_tls.h"
 
 enum { PASSWORD_MAX = 256 };
@@ -52,7 +53,8 @@ static bool s_settle (MYSQL *mysql, const txc_xopen_rm_t *rm)
     char sql[100];
     char off = 0; /* an automatic reconnection would lose the branch without an error */
     mysql_options (mysql, MYSQL_OPT_RECONNECT, &off);
-    if (!(mysql->server_status & SERVER_STATUS_AUTOCOMMIT) && mysql_query (mysql, "SET autocommit = 1") != 0)
+    if (!(my_info (mysql).status & SERVER_STATUS_AUTOCOMMIT) &&
+        mysql_query (mysql, "SET autocommit = 1") != 0)
         return false;
     if (rm->isolation == TXC_ISOLATION_DEFAULT)
         return true;
@@ -136,11 +138,7 @@ static int s_reopen (void *conn, const txc_xopen_rm_t *rm, char *error)
 static void s_abandon (void *conn)
 {
     opened_t *self = conn;
-#ifdef MARIADB_PACKAGE_VERSION
-    int socket = self->connected ? (int) mysql_get_socket (&self->mysql) : -1;
-#else
-    int socket = self->connected ? (int) self->mysql.net.fd : -1;
-#endif
+    int socket = self->connected ? my_info (&self->mysql).socket : -1;
     int nobody = open ("/dev/null", O_RDWR | O_CLOEXEC);
     if (socket >= 0 && (nobody < 0 || dup2 (nobody, socket) < 0))
         close (socket);
@@ -169,12 +167,12 @@ static int s_lost (void *conn)
 
 static const char *s_outside (void *conn)
 {
-    const MYSQL *mysql = &((const opened_t *) conn)->mysql;
-    if (mysql->status != MYSQL_STATUS_READY)
+    MYSQL *mysql = &((opened_t *) conn)->mysql;
+    if (my_has_unread_rows (mysql))
         return "the results of a statement were not read on its connection";
-    if (mysql->server_status & SERVER_STATUS_IN_TRANS)
+    if (my_info (mysql).status & SERVER_STATUS_IN_TRANS)
         return "another transaction is open on its connection";
-    return mysql->server_status & SERVER_STATUS_AUTOCOMMIT
+    return my_info (mysql).status & SERVER_STATUS_AUTOCOMMIT
                ? NULL
                : "autocommit is off on its connection, so every statement begins another transaction";
 }

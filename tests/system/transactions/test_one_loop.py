@@ -189,7 +189,6 @@ def test_an_answer_that_ends_in_a_large_tls_record(client):
 
 
 def test_an_error_of_tls_fails_no_other_connection(client, gates):
-    """All connections of the loop share OpenSSL's queue of errors."""
     with client.begin(timeout=600) as healthy:
         healthy.execute("my_tls", "SELECT 1")
         with gates["my_tls"].closed("spoil"), pytest.raises(txcoord.Error):
@@ -198,13 +197,12 @@ def test_an_error_of_tls_fails_no_other_connection(client, gates):
         healthy.commit()
 
 
-def test_branches_need_no_threads(cluster, client):
+def test_branches_in_postgresql_need_no_threads(cluster, client):
     def threads():
         return len(os.listdir(f"/proc/{cluster.processes['agent_both'].pid}/task"))
 
+    before = threads()
     with contextlib.ExitStack() as stack:
         for _ in range(40):
-            tx = stack.enter_context(client.begin(timeout=600))
-            tx.execute("bank_pg", "SELECT 1")
-            tx.execute("bank_my", "SELECT 1")
-        assert threads() < 80, "the agent has fewer threads than branches"
+            stack.enter_context(client.begin(timeout=600)).execute("bank_pg", "SELECT 1")
+        assert threads() < before + 20
