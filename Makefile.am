@@ -20,14 +20,6 @@ check_SCRIPTS =
 dist_check_SCRIPTS =
 dist_man_MANS =
 nodist_man_MANS =
-TESTS =
-# Those with the Python package, or with a fork among threads: not with a sanitizer, whose runtime would have to be in the
-# interpreter, and whose allocator the child would find locked.
-PLAIN_TESTS =
-# A test that hangs is ended, with a report of where it hung.
-LOG_COMPILER = bash $(top_srcdir)/tests/lib/bounded
-TEST_EXTENSIONS = .py
-PY_LOG_COMPILER = $(LOG_COMPILER) $(top_srcdir)/tests/system/run
 pkgincludedir = $(includedir)/txcoord
 pkginclude_HEADERS =
 include_HEADERS =
@@ -53,21 +45,8 @@ include src/txcoord-dev/local.mk
 include src/txgate/local.mk
 include src/txsql/local.mk
 include plugins/local.mk
-include tests/lib/local.mk
-include tests/unit/local.mk
-include tests/sim/local.mk
-include tests/model/local.mk
-include tests/fuzz/local.mk
-include tests/bank/local.mk
-include tests/plugins/local.mk
-include tests/system/local.mk
-include tests/bench/local.mk
-include tests/install/local.mk
+include tests/local.mk
 include sql/local.mk
 include etc/local.mk
 include contrib/local.mk
 include doc/local.mk
-
-if !SANITIZED
-TESTS += $(PLAIN_TESTS)
-endif

@@ -69,38 +69,51 @@ AS_IF([test "x$enable_hardening" != xno], [
             [AC_MSG_RESULT([no, it is defined already or the compiler does not optimize])])])])
 AC_SUBST([HARDENING_CFLAGS])
 AC_SUBST([HARDENING_LDFLAGS])
-AM_CONDITIONAL([HARDENED], [test "x$enable_hardening" != xno])
 
-# --- libraries that every build needs ----------------------------------------
+# --- libraries -----------------------------------------------------------------
+# All missing packages are collected, so that one run names them all.
+required=
+optional=
+dnl TXC_MISSING(required|optional, WHAT, DEBIAN-PACKAGE)
+AC_DEFUN([TXC_MISSING], [AS_VAR_APPEND([$1], ["
+    $2 (Debian: $3)"])])
+dnl TXC_REQUIRE(PREFIX, MODULE, DEBIAN-PACKAGE)
+AC_DEFUN([TXC_REQUIRE], [PKG_CHECK_MODULES([$1], [$2], [], [TXC_MISSING([required], [$2], [$3])])])
+dnl TXC_OPTIONAL(PREFIX, MODULE, DEBIAN-PACKAGE, VARIABLE, PURPOSE) sets VARIABLE to "no" if the module is missing.
+AC_DEFUN([TXC_OPTIONAL], [PKG_CHECK_MODULES([$1], [$2], [], [$4=no; TXC_MISSING([optional], [$5 needs $2], [$3])])])
+
 AC_SEARCH_LIBS([pthread_create], [pthread], [], [AC_MSG_ERROR([POSIX threads are required])])
 AC_SEARCH_LIBS([dlopen], [dl])
-PKG_CHECK_MODULES([ZMQ], [libzmq >= 4.3])
-PKG_CHECK_MODULES([SODIUM], [libsodium])
-PKG_CHECK_MODULES([CZMQ], [libczmq >= 4.2])
-PKG_CHECK_MODULES([PROTOBUF_C], [libprotobuf-c >= 1.3])
-PKG_CHECK_MODULES([JANSSON], [jansson >= 2.13])
-PKG_CHECK_MODULES([LIBEDIT], [libedit])
+AS_IF([test -z "$PKG_CONFIG"], [TXC_MISSING([required], [pkg-config], [pkg-config])])
+TXC_REQUIRE([ZMQ], [libzmq >= 4.3], [libzmq3-dev])
+TXC_REQUIRE([SODIUM], [libsodium], [libsodium-dev])
+TXC_REQUIRE([CZMQ], [libczmq >= 4.2], [libczmq-dev])
+TXC_REQUIRE([PROTOBUF_C], [libprotobuf-c >= 1.3], [libprotobuf-c-dev])
+TXC_REQUIRE([JANSSON], [jansson >= 2.13], [libjansson-dev])
+TXC_REQUIRE([LIBEDIT], [libedit], [libedit-dev])
 AC_PATH_PROG([PROTOC_C], [protoc-c])
-AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([protoc-c is required (Debian: protobuf-c-compiler)])])
+AS_IF([test -z "$PROTOC_C"], [TXC_MISSING([required], [protoc-c], [protobuf-c-compiler])])
 
-# --- libraries of one plugin each ---------------------------------------------
-PKG_CHECK_MODULES([LIBPQ], [libpq >= 14], [have_libpq=yes], [have_libpq=no])
+have_libpq=yes have_mysql=yes have_curl=yes have_microhttpd=yes have_cmocka=yes
+TXC_OPTIONAL([LIBPQ], [libpq >= 14], [libpq-dev], [have_libpq], [PostgreSQL])
+TXC_OPTIONAL([OPENSSL], [libssl], [libssl-dev], [have_libpq], [PostgreSQL])
+MYSQL_PC=libmariadb
+PKG_CHECK_EXISTS([libmariadb], [], [PKG_CHECK_EXISTS([mysqlclient], [MYSQL_PC=mysqlclient])])
+AC_SUBST([MYSQL_PC])
+TXC_OPTIONAL([MYSQL], [$MYSQL_PC], [libmariadb-dev], [have_mysql], [MariaDB or MySQL])
+TXC_OPTIONAL([CURL], [libcurl >= 7.61], [libcurl4-openssl-dev], [have_curl], [the plugin http])
+TXC_OPTIONAL([MICROHTTPD], [libmicrohttpd >= 0.9.75 gnutls], [libmicrohttpd-dev], [have_microhttpd], [txgate])
+TXC_OPTIONAL([CMOCKA], [cmocka >= 1.1], [libcmocka-dev], [have_cmocka], [make check])
 AM_CONDITIONAL([HAVE_LIBPQ], [test $have_libpq = yes])
 AM_CONDITIONAL([HAVE_PGSQL], [test $have_libpq = yes])
-
-MYSQL_PC=libmariadb
-PKG_CHECK_MODULES([MYSQL], [libmariadb], [have_mysql=yes],
-    [MYSQL_PC=mysqlclient
-     PKG_CHECK_MODULES([MYSQL], [mysqlclient], [have_mysql=yes], [have_mysql=no])])
-AC_SUBST([MYSQL_PC])
 AM_CONDITIONAL([HAVE_MYSQL], [test $have_mysql = yes])
-
-PKG_CHECK_MODULES([CURL], [libcurl >= 7.61], [have_curl=yes], [have_curl=no])
 AM_CONDITIONAL([HAVE_CURL], [test $have_curl = yes])
-
-# --- txgate -------------------------------------------------------------------
-PKG_CHECK_MODULES([MICROHTTPD], [libmicrohttpd >= 0.9.75 gnutls], [have_microhttpd=yes], [have_microhttpd=no])
 AM_CONDITIONAL([HAVE_MICROHTTPD], [test $have_microhttpd = yes])
+AM_CONDITIONAL([HAVE_CMOCKA], [test $have_cmocka = yes])
+
+AS_IF([test -n "$required"], [AC_MSG_ERROR([txcoord cannot be built without:$required${optional:+
+These are missing, too:$optional}
+On Debian and Ubuntu, "contrib/packages build" installs what the build needs.])])
 
 # --- Java ---------------------------------------------------------------------
 AC_ARG_WITH([java],
@@ -131,8 +144,8 @@ AC_ARG_WITH([go],
 AM_CONDITIONAL([HAVE_GO], [test "x$with_go" != xno])
 
 # --- tests ---------------------------------------------------------------------
-PKG_CHECK_MODULES([CMOCKA], [cmocka >= 1.1], [have_cmocka=yes], [have_cmocka=no])
-AM_CONDITIONAL([HAVE_CMOCKA], [test $have_cmocka = yes])
+AC_ARG_VAR([PYTHON], [the Python of the tests (default: that of the system, which finds its packages)])
+AC_PATH_PROG([PYTHON], [python3], [python3], [/usr/bin:$PATH])
 
 # --- documentation ---------------------------------------------------------------
 AC_CHECK_PROG([DOXYGEN], [doxygen], [doxygen])
@@ -144,6 +157,9 @@ AC_ARG_WITH([systemdsystemunitdir],
     [], [with_systemdsystemunitdir='${prefix}/lib/systemd/system'])
 AC_SUBST([systemdsystemunitdir], [$with_systemdsystemunitdir])
 AC_SUBST([plugindir], ['${libdir}/txcoord/plugins'])
+# Outside of /usr, a user's program needs a run path to find the libraries.
+AS_IF([test "x$prefix" != x/usr], [PC_RPATH='-Wl,-rpath,${libdir}'])
+AC_SUBST([PC_RPATH])
 
 AC_CONFIG_FILES([Makefile src/libtxcoord/libtxcoord.pc src/libtxcoord/libtxcoord-xa.pc src/libtxcoord/libtxcoord-pg.pc
     src/libtxcoord/libtxcoord-mysql.pc src/libtxcoord-tx/libtxcoord-tx.pc
@@ -163,3 +179,4 @@ AC_MSG_NOTICE([
       sanitizer      $enable_sanitizer
       hardening      $enable_hardening
 ])
+AS_IF([test -n "$optional"], [AC_MSG_WARN([some parts are left out:$optional])])

@@ -2,8 +2,6 @@
 import argparse
 import json
 import os
-import shlex
-import signal
 import subprocess
 import sys
 import time
@@ -241,31 +239,10 @@ Everything is running until you leave this shell (exit).  The console is {gate.u
     subprocess.run([os.environ.get("SHELL", "/bin/sh")], cwd=top, env=environment, check=False)
 
 
-def offer_databases(cluster):
-    """Prints how to use the databases, and returns at Ctrl-C, SIGTERM or SIGHUP."""
-    cluster.postgres.psql("-c", "CREATE DATABASE shop")
-    cluster.mariadb.sql("CREATE DATABASE billing")
-    urls = cluster.postgres.url(database="shop"), cluster.mariadb.url(database="billing")
-    urls = urls[0].replace("postgres:", "postgresql:"), urls[1].replace("mariadb:", "mysql:").replace("?socket", "?unix_socket")
-    stop = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
-    signal.pthread_sigmask(signal.SIG_BLOCK, stop)
-    print(f"""
-Two empty databases are running. Ctrl-C stops and deletes them. Use them in another terminal:
-
-  {shlex.quote(cluster.program("txcoord"))} dev \\
-      {shlex.quote(urls[0])} \\
-      {shlex.quote(urls[1])}
-
-Their URLs change at each start. So before the next start, delete the directory .txcoord that this command makes.
-""", flush=True)
-    signal.sigwait(stop)
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build")
     parser.add_argument("--keep", action="store_true")
-    parser.add_argument("--databases", action="store_true")
     parser.add_argument("--mode", choices=sorted(NAMES), default="2pc")
     options = parser.parse_args()
     # How long a member of a three-phase commit hears nothing before it asks the others.
@@ -277,9 +254,6 @@ def main():
     try:
         say("starting a private PostgreSQL and a private MariaDB, each with a bank of 1,000 accounts")
         cluster.start_databases(rows=1000, balance=1000)
-        if options.databases:
-            offer_databases(cluster)
-            return 0
         say("starting three replicas of txcoord, and an agent beside each database")
         cluster.start_daemons()
         Demo(cluster, options.mode).run()

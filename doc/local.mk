@@ -22,7 +22,7 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \
 	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py \
 	doc/examples/election.py doc/examples/tutorial.py doc/examples/snapshot.c doc/examples/outbox_relay.py
-dist_examples_DATA += doc/examples/transfer.go
+dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/tutorial.c
 dist_examples_DATA += doc/examples/SpringTransfer.java
 httpexamplesdir = $(examplesdir)/http
 dist_httpexamples_DATA = doc/examples/http/order.py doc/examples/http/package.json doc/examples/http/payment_service.py \

@@ -53,8 +53,9 @@ public class SpringTransfer {
     record Bank(TransactionTemplate transaction, JdbcTemplate from, JdbcTemplate to) {
         void transfer(int account, long amount) {
             transaction.execute(status -> {
-                to.update("UPDATE acct SET bal = bal + ? WHERE id = ?", amount, account);
-                from.update("UPDATE acct SET bal = bal - ? WHERE id = ?", amount, account);
+                int credited = to.update("UPDATE acct SET bal = bal + ? WHERE id = ?", amount, account);
+                int debited = from.update("UPDATE acct SET bal = bal - ? WHERE id = ?", amount, account);
+                if (credited != 1 || debited != 1) throw new IllegalArgumentException("no such account");
                 return null;
             });
         }
@@ -66,7 +67,7 @@ public class SpringTransfer {
             System.out.println("committed");
         } catch (TransactionSystemException e) {
             if (!(e.getCause() instanceof OutcomeUnknownException unknown)) throw e;
-            System.out.println("Do not repeat the transfer before you know the outcome of " + unknown.getGtrid());
+            System.out.println(unknown.getGtrid() + ": outcome unknown: do not repeat it, but ask txctl show");
             System.exit(2);
         }
     }

@@ -24,8 +24,10 @@ async def lead(client, lock, address):
 
     async def transfer(tx):
         await tx.guard(lock)  # a leader that was paused and replaced cannot commit
-        await tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (1, 1))
-        await tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (1, 1))
+        debit = await tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (1, 1))
+        credit = await tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (1, 1))
+        if debit.affected != 1 or credit.affected != 1:
+            raise LookupError("no such account")
 
     await txcoord.aio.run(client, announce, timeout=10)
     while True:
@@ -39,6 +41,8 @@ async def campaign(client, address):
         try:
             async with client.lock(LEADER) as lock:  # waits until this worker is the leader
                 await lead(client, lock, address)
+        except txcoord.OutcomeUnknown as error:  # The next leader makes new transfers, and does not repeat this one.
+            print(f"no longer the leader: outcome unknown for {error.gtrid}", flush=True)
         except txcoord.Error as error:  # the lock is lost, or a database is away
             print(f"no longer the leader: {error}", flush=True)
             await asyncio.sleep(1)

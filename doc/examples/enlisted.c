@@ -1,9 +1,11 @@
 /* Moves 5 from an account in PostgreSQL to one in MariaDB on the program's own connections.
  * cc enlisted.c $(pkg-config --cflags --libs libtxcoord-pg libtxcoord-mysql) -o enlisted
  * usage: enlisted ENDPOINT CONNINFO SOCKET USER */
-#include <stdio.h>
+#include <string.h>
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
+
+#include "example.h"
 
 static int transfer (txc_tx_t *tx, PGconn *pg, MYSQL *my)
 {
@@ -12,36 +14,36 @@ static int transfer (txc_tx_t *tx, PGconn *pg, MYSQL *my)
         rc = txc_tx_enlist_mysql (tx, "bank_my", my);
     if (rc != TXC_OK)
         return rc;
-    /* From here on as before: any SQL, with either library, but COMMIT and ROLLBACK. */
+    /* The connections now take any SQL except COMMIT and ROLLBACK. */
     PGresult *result = PQexec (pg, "UPDATE acct SET bal = bal - 5 WHERE id = 1");
-    int ok = PQresultStatus (result) == PGRES_COMMAND_OK;
+    if (PQresultStatus (result) != PGRES_COMMAND_OK)
+        txc_tx_set_rollback_only (tx, PQerrorMessage (pg));
+    else if (strcmp (PQcmdTuples (result), "1") != 0)
+        txc_tx_set_rollback_only (tx, "no such account");
     PQclear (result);
-    ok = ok && mysql_query (my, "UPDATE acct SET bal = bal + 5 WHERE id = 1") == 0;
-    return ok ? txc_tx_commit (tx) : txc_tx_rollback (tx) == TXC_OK ? TXC_ROLLED_BACK : TXC_ERM;
-}
-
-/* The library knows of its own errors, not of those that the program's own SQL has met. */
-static const char *reason (const txc_tx_t *tx, int rc)
-{
-    txc_error_info_t error = tx ? txc_tx_error (tx) : txc_last_error();
-    return error.code != TXC_OK ? error.text : txc_strerror (rc);
+    if (mysql_query (my, "UPDATE acct SET bal = bal + 5 WHERE id = 1") != 0)
+        txc_tx_set_rollback_only (tx, mysql_error (my));
+    else if (mysql_affected_rows (my) != 1)
+        txc_tx_set_rollback_only (tx, "no such account");
+    return txc_tx_commit (tx); /* in both databases, or in neither */
 }
 
 int main (int argc, char **argv)
 {
     if (argc != 5)
-        return 2;
-    txc_client_t *client = txc_client_new (argv[1], NULL);
+        errx (2, "usage: enlisted ENDPOINT CONNINFO SOCKET USER");
     PGconn *pg = PQconnectdb (argv[2]);
+    if (PQstatus (pg) != CONNECTION_OK)
+        errx (1, "%s", PQerrorMessage (pg));
     MYSQL *my = mysql_init (NULL);
-    int connected =
-        PQstatus (pg) == CONNECTION_OK && mysql_real_connect (my, NULL, argv[4], NULL, "bank", 0, argv[3], 0);
-    txc_tx_t *tx = client && connected ? txc_tx_begin (client, NULL) : NULL;
-    int rc = tx ? transfer (tx, pg, my) : TXC_ECONN;
-    printf ("%s: %s\n", tx ? txc_tx_gtrid (tx) : "-", rc == TXC_OK ? "committed" : reason (tx, rc));
-    txc_tx_destroy (&tx); /* rolls back what is not over, before the connections are closed */
+    if (!my || !mysql_real_connect (my, NULL, argv[4], NULL, "bank", 0, argv[3], 0))
+        errx (1, "%s", my ? mysql_error (my) : "out of memory");
+    txc_client_t *client = txc_client_new (argv[1], NULL);
+    txc_tx_t *tx = begin (client);
+    int status = report (tx, transfer (tx, pg, my));
+    txc_tx_destroy (&tx); /* This may use the connections, so they are closed afterwards. */
     mysql_close (my);
     PQfinish (pg);
     txc_client_destroy (&client);
-    return rc == TXC_OK ? 0 : 1;
+    return status;
 }

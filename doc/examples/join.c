@@ -7,7 +7,8 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#include <txcoord/txcoord.h>
+
+#include "example.h"
 
 enum { TICKET_MAX = 65536 };
 
@@ -15,7 +16,8 @@ enum { TICKET_MAX = 65536 };
 static int hand_over (int fd, const char *ticket)
 {
     size_t size = ticket ? strlen (ticket) + 1 : 0;
-    return write (fd, &size, sizeof size) == sizeof size && write (fd, ticket, size) == (ssize_t) size;
+    return send (fd, &size, sizeof size, MSG_NOSIGNAL) == sizeof size &&
+           send (fd, ticket, size, MSG_NOSIGNAL) == (ssize_t) size;
 }
 
 static char *take_over (int fd)
@@ -37,8 +39,9 @@ static int guest (int fd, const char *endpoint)
     txc_client_t *client = txc_client_new (endpoint, NULL);
     char *ticket = take_over (fd), *back = NULL;
     txc_tx_t *tx = client && ticket ? txc_tx_join (client, ticket) : NULL;
-    if (tx &&
-        txc_tx_exec (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL, NULL) == TXC_OK)
+    if (tx)
+        change_one_row (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1");
+    if (tx && !txc_tx_is_rollback_only (tx))
         txc_tx_detach (tx, &back);
     int ok = hand_over (fd, back) && back != NULL;
     free (ticket);
@@ -51,19 +54,21 @@ static int guest (int fd, const char *endpoint)
 static int transfer (txc_tx_t *tx, int fd)
 {
     char *ticket = NULL;
-    int rc = txc_tx_exec (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1", 0, NULL, NULL);
-    if (rc == TXC_OK)
-        rc = txc_tx_export (tx, &ticket);
-    char *back = rc == TXC_OK && hand_over (fd, ticket) ? take_over (fd) : NULL;
-    if (back) /* else the guest failed: while its part is missing there is no commit */
-        rc = txc_tx_reattach (tx, back);
-    if (back && rc == TXC_OK)
-        rc = txc_tx_commit (tx);
-    else
-        txc_tx_rollback (tx);
+    change_one_row (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1");
+    if (txc_tx_is_rollback_only (tx))
+        return txc_tx_commit (tx); /* rolls back, and gives the reason */
+    int rc = txc_tx_export (tx, &ticket);
+    if (rc != TXC_OK)
+        return rc;
+    char *back = hand_over (fd, ticket) ? take_over (fd) : NULL;
+    int is_whole = back && txc_tx_reattach (tx, back) == TXC_OK;
     free (ticket);
     free (back);
-    return back ? rc : TXC_ROLLED_BACK;
+    if (is_whole)
+        return txc_tx_commit (tx);
+    txc_tx_set_rollback_only (tx, "the other process has failed, or has found no such account");
+    rc = txc_tx_rollback (tx);
+    return rc == TXC_OK ? TXC_ROLLED_BACK : rc;
 }
 
 int main (int argc, char **argv)
@@ -78,13 +83,12 @@ int main (int argc, char **argv)
     }
     close (fds[1]);
     txc_client_t *client = txc_client_new (argv[1], NULL);
-    txc_tx_t *tx = client ? txc_tx_begin (client, NULL) : NULL;
-    int rc = tx ? transfer (tx, fds[0]) : TXC_ECONN;
-    printf ("%s: %s\n", tx ? txc_tx_gtrid (tx) : "-", rc == TXC_OK ? "committed" : "rolled back");
+    txc_tx_t *tx = begin (client);
+    int status = report (tx, transfer (tx, fds[0]));
     txc_tx_destroy (&tx);
     txc_client_destroy (&client);
     close (fds[0]);
     if (child > 0)
         waitpid (child, NULL, 0);
-    return rc == TXC_OK ? 0 : 1;
+    return status;
 }

@@ -21,7 +21,9 @@ def reserve(tx, order):
 
 
 def release(tx, order):
-    tx.execute("bank_my", "UPDATE stock SET n = n + 1 WHERE item = ?", [order["item"]])
+    returned = tx.execute("bank_my", "UPDATE stock SET n = n + 1 WHERE item = ?", [order["item"]])
+    if returned.affected != 1:
+        raise LookupError("no such item")
 
 
 def pay(tx, order):
@@ -43,7 +45,10 @@ ORDER = Saga("order", STEPS, rm="bank_pg", dialect="postgresql")
 def main(number, item, card, amount, address):
     order = {"item": int(item), "card": int(card), "amount": amount, "address": address}
     with txcoord.Client(os.environ.get("TXCOORD", "tcp://127.0.0.1:7400")) as client:
-        txcoord.run(client, lambda tx: ORDER.start(tx, number, order))
+        try:
+            txcoord.run(client, lambda tx: ORDER.start(tx, number, order))
+        except txcoord.OutcomeUnknown:  # A second start with the same number changes nothing.
+            return f"order {number}: outcome unknown: run this again, with the same number"
         while (record := ORDER.get(client, number)).state in ("running", "undoing"):
             if not ORDER.work(client):  # usually other processes do this, for all orders
                 time.sleep(0.2)

@@ -1,34 +1,46 @@
 /* Moves 5 from an account in PostgreSQL to one in MariaDB, wholly or not at all.
  * cc transfer.c $(pkg-config --cflags --libs libtxcoord) -o transfer */
+#include <err.h>
 #include <stdio.h>
 #include <txcoord/txcoord.h>
 
+/* After a failure here, the transaction can only roll back, and txc_tx_commit gives the first reason. */
+static void change_account (txc_tx_t *tx, const char *rm, const char *sql, int account)
+{
+    txc_param_t id = txc_param_int (account);
+    txc_result_t *result = NULL;
+    /* For a database, an UPDATE that finds no row is a success. */
+    if (txc_tx_exec (tx, rm, sql, 1, &id, &result) == TXC_OK && txc_result_affected (result) != 1)
+        txc_tx_set_rollback_only (tx, "no such account");
+    txc_result_destroy (&result);
+}
+
 static int transfer (txc_tx_t *tx)
 {
-    txc_param_t account = txc_param_int (1);
-    /* Both run at the same time.  The 1 at the end says that it is the last statement in its database. */
-    int rc = txc_tx_exec_async (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = $1", 1, &account, 1);
-    if (rc == TXC_OK)
-        rc = txc_tx_exec_async (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", 1, &account, 1);
-    if (rc == TXC_OK)
-        rc = txc_tx_wait (tx);
-    return rc == TXC_OK ? txc_tx_commit (tx) : rc;
+    change_account (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = $1", 1);
+    change_account (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", 1);
+    return txc_tx_commit (tx);
 }
 
 int main (int argc, char **argv)
 {
     txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : "tcp://127.0.0.1:7400", NULL);
-    int rc = TXC_ECONN, again = client != NULL;
-    for (int tries = 0; again && tries < 5; tries++) {
-        txc_tx_t *tx = txc_tx_begin (client, NULL);
-        rc = tx ? transfer (tx) : txc_last_error().code;
-        txc_error_info_t error = tx ? txc_tx_error (tx) : txc_last_error();
-        printf ("%s: %s\n", tx ? txc_tx_gtrid (tx) : "-", rc == TXC_OK ? "committed" : error.text);
-        again = rc != TXC_OK && txc_error_is_retryable (&error); /* a deadlock, say */
-        txc_tx_destroy (&tx);                                    /* rolls back what is not over */
-    }
-    if (!client)
-        fprintf (stderr, "%s\n", txc_last_error().text);
+    int rc, tries = 0, is_retryable;
+    do {
+        txc_tx_t *tx = client ? txc_tx_begin (client, &(txc_tx_options_t){.timeout_ms = 10000}) : NULL;
+        if (!tx)
+            errx (1, "%s", txc_last_error().text);
+        rc = transfer (tx);
+        txc_error_info_t error = txc_tx_error (tx);
+        if (rc == TXC_OK)
+            printf ("%s: committed\n", txc_tx_gtrid (tx));
+        else if (rc == TXC_UNKNOWN) /* It may be committed, so another try could pay twice. */
+            printf ("%s: outcome unknown: do not repeat it, but ask txctl show\n", txc_tx_gtrid (tx));
+        else
+            printf ("%s: %s: %s\n", txc_tx_gtrid (tx), txc_code_name (rc), error.text);
+        is_retryable = rc == TXC_ROLLED_BACK && txc_error_is_retryable (&error); /* such as a deadlock */
+        txc_tx_destroy (&tx);
+    } while (is_retryable && ++tries < 5);
     txc_client_destroy (&client);
     return rc == TXC_OK ? 0 : 1;
 }

@@ -6,10 +6,12 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strconv"
+	"time"
 
 	_ "github.com/go-sql-driver/mysql"
 	_ "github.com/lib/pq"
@@ -28,12 +30,24 @@ func transfer(ctx context.Context, pgPool, myPool *sql.DB, amount int) error {
 		if err != nil {
 			return err
 		}
-		if _, err = pg.ExecContext(ctx, "UPDATE acct SET bal = bal - $1 WHERE id = 1", amount); err != nil {
+		err = oneRow(pg.ExecContext(ctx, "UPDATE acct SET bal = bal - $1 WHERE id = 1", amount))
+		if err != nil {
 			return err
 		}
-		_, err = my.ExecContext(ctx, "UPDATE acct SET bal = bal + ? WHERE id = 1", amount)
-		return err
+		return oneRow(my.ExecContext(ctx, "UPDATE acct SET bal = bal + ? WHERE id = 1", amount))
 	})
+}
+
+// oneRow is needed because an UPDATE that finds no row is a success for a database.
+func oneRow(result sql.Result, err error) error {
+	if err != nil {
+		return err
+	}
+	rows, err := result.RowsAffected()
+	if err == nil && rows != 1 {
+		return errors.New("no such account")
+	}
+	return err
 }
 
 func main() {
@@ -46,7 +60,14 @@ func main() {
 	check(err)
 	myPool, err := sql.Open("mysql", os.Getenv("MYSQL_DSN"))
 	check(err)
-	check(transfer(context.Background(), pgPool, myPool, amount))
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	err = transfer(ctx, pgPool, myPool, amount)
+	var unknown *txcoord.UnknownError
+	if errors.As(err, &unknown) { // It may be committed, so another try could pay twice.
+		log.Fatalf("%s: outcome unknown: do not repeat it, but ask txctl show", unknown.ID)
+	}
+	check(err)
 	fmt.Println("moved", amount)
 }
 

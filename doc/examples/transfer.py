@@ -9,9 +9,10 @@ import txcoord
 
 
 def transfer(tx):
-    """Both statements run at the same time, and the commit waits for them."""
-    tx.start("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (5, 1), last=True)
-    tx.start("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1), last=True)
+    debit = tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (5, 1))
+    credit = tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1))
+    if debit.affected != 1 or credit.affected != 1:  # For a database, an UPDATE that finds no row is a success.
+        raise LookupError("no such account")
     return tx.gtrid
 
 
@@ -19,6 +20,10 @@ def main():
     with txcoord.Client(sys.argv[1] if len(sys.argv) > 1 else "tcp://127.0.0.1:7400") as client:
         try:
             print(f"{txcoord.run(client, transfer, timeout=10)}: committed")  # again after a deadlock, say
+        except LookupError as error:
+            sys.exit(f"rolled back: {error}")
+        except txcoord.OutcomeUnknown as error:  # It may be committed, so another try could pay twice.
+            sys.exit(f"{error.gtrid}: outcome unknown: do not repeat it, but ask txctl show")
         except txcoord.Error as error:
             sys.exit(f"{error.gtrid}: {error}")
 

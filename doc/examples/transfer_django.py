@@ -31,17 +31,22 @@ class Account(models.Model):
 
 
 def transfer(payer, payee, amount):
-    account = Account.objects.using("default").select_for_update().get(id=payer)
-    account.bal -= amount
-    account.save()
-    Account.objects.using("other").filter(id=payee).update(bal=F("bal") + amount)
+    debited = Account.objects.using("default").filter(id=payer).update(bal=F("bal") - amount)
+    credited = Account.objects.using("other").filter(id=payee).update(bal=F("bal") + amount)
+    if debited != 1 or credited != 1:
+        raise Account.DoesNotExist("no such account")
     transaction.on_commit(lambda: print(f"a transfer of {amount}: committed"))  # once, when both databases have committed
 
 
 def main():
     with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else "tcp://127.0.0.1:7400") as client:
-        # After a deadlock or a lost connection, run calls the function again, in a new transaction.
-        txcoord.django.run(client, GLOBAL, lambda: transfer(payer=1, payee=1, amount=5), timeout=10)
+        try:
+            # After a deadlock or a lost connection, run calls the function again, in a new transaction.
+            txcoord.django.run(client, GLOBAL, lambda: transfer(payer=1, payee=1, amount=5), timeout=10)
+        except Account.DoesNotExist as error:
+            sys.exit(f"rolled back: {error}")
+        except txcoord.OutcomeUnknown as error:  # It may be committed, so another try could pay twice.
+            sys.exit(f"{error.gtrid}: outcome unknown: do not repeat it, but ask txctl show")
 
 
 if __name__ == "__main__":

@@ -27,16 +27,24 @@ class Payee(Account, declarative_base()):
 
 
 def transfer(session):
-    session.get(Payer, 1, with_for_update=True).bal -= 5
-    session.get(Payee, 1, with_for_update=True).bal += 5
+    payer, payee = session.get(Payer, 1, with_for_update=True), session.get(Payee, 1, with_for_update=True)
+    if payer is None or payee is None:
+        raise LookupError("no such account")
+    payer.bal -= 5
+    payee.bal += 5
 
 
 def main():
     pg, my = (create_engine(url, future=True) for url in sys.argv[1:3])
     with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else "tcp://127.0.0.1:7400") as client:
         with Session(binds={Payer: pg, Payee: my}, future=True) as session:
-            # After a deadlock or a lost connection, run calls the function again, in a new transaction.
-            txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, transfer, timeout=10)
+            try:
+                # After a deadlock or a lost connection, run calls the function again, in a new transaction.
+                txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, transfer, timeout=10)
+            except LookupError as error:
+                sys.exit(f"rolled back: {error}")
+            except txcoord.OutcomeUnknown as error:  # It may be committed, so another try could pay twice.
+                sys.exit(f"{error.gtrid}: outcome unknown: do not repeat it, but ask txctl show")
     print("a transfer of 5: committed")
 
 

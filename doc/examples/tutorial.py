@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Moves money from an account in one database to an account in another one. doc/tutorial.md explains it.
 
-Run it in the directory in which "txcoord dev" runs, with the same two URLs.
+Run it in the directory in which contrib/dev or "txcoord dev --tutorial" runs, with the names of two databases.
 """
 import argparse
 import os
@@ -9,8 +9,7 @@ import signal
 import sys
 from pathlib import Path
 
-from sqlalchemy import CheckConstraint, Column, Integer, create_engine, event
-from sqlalchemy.engine import make_url
+from sqlalchemy import Column, Integer, create_engine, event
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.orm import Session, declarative_base
 
@@ -20,7 +19,7 @@ import txcoord.sqlalchemy
 class Account:
     __tablename__ = "tutorial_account"
     id = Column(Integer, primary_key=True)
-    balance = Column(Integer, CheckConstraint("balance >= 0"), nullable=False)
+    balance = Column(Integer)
 
 
 class Payer(Account, declarative_base()):
@@ -31,37 +30,36 @@ class Payee(Account, declarative_base()):
     """The table in the second database."""
 
 
-def transfer(client, first, second, amount):
-    """Changes both accounts or neither, and returns the id of the transaction."""
+def account(session, model):
+    """Locks the account.  This waits for a transaction that has changed the row and has not ended yet."""
+    found = session.get(model, 1, with_for_update=True)
+    if found is None:
+        raise LookupError("no such account")
+    return found
+
+
+def transfer(client, names, amount):
+    """Changes both accounts or neither.  names has the two engines, each with its name in txcoord."""
     def move(session):
-        session.get(Payee, 1, with_for_update=True).balance += amount
+        account(session, Payee).balance += amount
         session.flush()
-        session.get(Payer, 1, with_for_update=True).balance -= amount
+        account(session, Payer).balance -= amount
         return txcoord.sqlalchemy.gtrid(session)
 
-    names = {first: first.url.database, second: second.url.database}  # each engine, and its name in txcoord
+    first, second = names
     with Session(binds={Payer: first, Payee: second}, future=True) as session:
         return txcoord.sqlalchemy.run(client, session, names, move, timeout=120)
 
 
-def connect(url, model):
-    """Returns an engine. The first run also creates the table, and an account with 1000."""
-    driver = "postgresql+psycopg2" if url.startswith("postgres") else "mysql+pymysql"
-    engine = create_engine(make_url(url).set(drivername=driver), future=True)
-    try:
-        model.metadata.create_all(engine)
-    except DBAPIError as error:
-        sys.exit(f"cannot use {engine.url!r}: {str(error.orig).splitlines()[0]}")
-    with Session(engine, future=True) as session, session.begin():
-        if session.get(model, 1) is None:
-            session.add(model(id=1, balance=1000))
-    return engine
+def read(path):
+    if not path.exists():
+        sys.exit(f"There is no {path}: start contrib/dev in this directory, and use the names that it prints.")
+    return path.read_text().strip()
 
 
 def balance(engine, model):
-    """FOR UPDATE makes the read wait for a transaction that has changed the row and has not ended yet."""
     with Session(engine, future=True) as session:
-        return f"{engine.url.database} has {session.get(model, 1, with_for_update=True).balance}"
+        return account(session, model).balance
 
 
 def crash_between_the_commits(engine, commits):
@@ -92,15 +90,15 @@ def crash_between_the_commits(engine, commits):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("urls", nargs=2, metavar="URL")
+    parser.add_argument("names", nargs=2, metavar="NAME")
+    parser.add_argument("--directory", type=Path, default=".txcoord", help="that of txcoord dev")
     parser.add_argument("--amount", type=int, default=100)
     parser.add_argument("--crash", action="store_true", help="die when only one of the databases has committed")
     parser.add_argument("--show", action="store_true", help="only print the balances")
     options = parser.parse_args()
-    endpoint = Path(".txcoord/endpoint")
-    if not endpoint.exists():
-        sys.exit(f"There is no {endpoint}: start txcoord dev in this directory first.")
-    first, second = connect(options.urls[0], Payer), connect(options.urls[1], Payee)
+    # txcoord dev writes a URL for each database.  Your own program can use its usual URLs.
+    names = {create_engine(read(options.directory / f"databases/{name}.url"), future=True): name for name in options.names}
+    first, second = names
     if options.crash:
         commits = []
         for engine in first, second:
@@ -108,16 +106,21 @@ def main():
     status = 0
     if not options.show:
         try:
-            with txcoord.Client(endpoint.read_text().strip()) as client:
-                print("committed", transfer(client, first, second, options.amount))
+            with txcoord.Client(read(options.directory / "endpoint")) as client:
+                print("committed", transfer(client, names, options.amount))
         except (DBAPIError, txcoord.RolledBack) as error:
             print("rolled back:", str(getattr(error, "orig", error)).splitlines()[0])
             status = 1
+        except txcoord.OutcomeUnknown as error:  # It may be committed, so another try could pay twice.
+            sys.exit(f"{error.gtrid}: outcome unknown: do not repeat it, but ask txctl show")
         except txcoord.Error as error:
             sys.exit(f"txcoord: {error}")
-    print(f"{balance(first, Payer)}, {balance(second, Payee)}")
+    print(f"{names[first]} has {balance(first, Payer)}, {names[second]} has {balance(second, Payee)}")
     return status
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except (LookupError, DBAPIError) as failure:
+        sys.exit(str(failure).splitlines()[0])

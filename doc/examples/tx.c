@@ -1,22 +1,33 @@
-/* A program for the X/Open TX interface: it says where a transaction begins and ends, and knows nothing of
- * how. cc tx.c $(pkg-config --cflags --libs libtxcoord-tx) -o tx TXCOORD_TX_CONFIG=tx.cfg ./tx */
+/* A program for the X/Open TX interface, whose SQL the agents run.
+ * cc tx.c $(pkg-config --cflags --libs libtxcoord-tx) -o tx
+ * usage: TXCOORD_TX_CONFIG=tx.cfg ./tx */
 #include <stdio.h>
 #include <tx.h>
 #include <txcoord/txc_xopen.h> /* the one thing that is txcoord's own: where the SQL goes */
 
-static int run (const char *rm, const char *sql, const char *amount)
+/* Unless the statement changes exactly one row, tx_commit will roll back. */
+static void change_one_row (const char *rm, const char *sql, const char *amount)
 {
+    txc_tx_t *tx = txc_xopen_current();
     txc_param_t params[] = {txc_param (TXC_DECIMAL, amount), txc_param_int (1)};
-    return txc_tx_exec (txc_xopen_current(), rm, sql, 2, params, NULL);
+    txc_result_t *result = NULL;
+    if (txc_tx_exec (tx, rm, sql, 2, params, &result) == TXC_OK && txc_result_affected (result) != 1)
+        txc_tx_set_rollback_only (tx, "no such account");
+    txc_result_destroy (&result);
 }
 
 /* Moves an amount from an account in PostgreSQL to one in MariaDB. */
 static int transfer (const char *amount)
 {
-    if (run ("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", amount) != TXC_OK ||
-        run ("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", amount) != TXC_OK)
-        return tx_rollback() == TX_OK ? TX_ROLLBACK : TX_FAIL;
-    return tx_commit();
+    change_one_row ("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", amount);
+    change_one_row ("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", amount);
+    TXINFO info;
+    tx_info (&info);
+    int rc = tx_commit();
+    if (rc == TX_FAIL || rc == TX_HAZARD) /* It may be committed, so another try could pay twice. */
+        printf ("%.*s: outcome unknown: do not repeat it, but ask txctl show\n", (int) info.xid.gtrid_length,
+                info.xid.data);
+    return rc;
 }
 
 static int report (const char *what, int rc)
@@ -29,15 +40,13 @@ int main (void)
 {
     if (report ("tx_open", tx_open()) != TX_OK)
         return 1;
-    tx_set_transaction_timeout (30);
+    tx_set_transaction_timeout (10);
     tx_set_transaction_control (TX_CHAINED); /* the end of one transaction begins the next */
     int rc = report ("tx_begin", tx_begin());
-    for (int i = 0; rc == TX_OK && i < 3; i++) {
-        TXINFO info;
-        tx_info (&info);
-        printf ("in %.*s\n", (int) info.xid.gtrid_length, info.xid.data);
+    for (int i = 0; rc == TX_OK && i < 3; i++)
         rc = report ("transfer", transfer ("5"));
-    }
+    if (rc == TX_FAIL) /* X/Open allows no further call. */
+        return 1;
     tx_set_transaction_control (TX_UNCHAINED);
     if (tx_info (NULL) == 1)
         report ("tx_rollback", tx_rollback()); /* the last one of the chain, which did nothing */

@@ -1,6 +1,6 @@
-/* A program for the X/Open TX interface with connections of its own: the library opens them, and every
- * transaction of the thread has a branch on each. cc tx_connections.c $(pkg-config --cflags --libs
- * libtxcoord-tx-pg libtxcoord-tx-mysql) -o tx_connections TXCOORD_TX_CONFIG=tx.cfg ./tx_connections
+/* A program for the X/Open TX interface, which runs its SQL on connections that the library opens.
+ * cc tx_connections.c $(pkg-config --cflags --libs libtxcoord-tx-pg libtxcoord-tx-mysql) -o tx_connections
+ * usage: TXCOORD_TX_CONFIG=tx.cfg ./tx_connections
  *
  * tx.cfg:  coordinator = tcp://127.0.0.1:7400
  *          rm
@@ -13,6 +13,7 @@
  *                  user = app
  *                  database = bank */
 #include <stdio.h>
+#include <string.h>
 #include <tx.h>
 #include <txcoord/txc_xopen_mysql.h>
 #include <txcoord/txc_xopen_pg.h>
@@ -22,12 +23,22 @@
 static int transfer (PGconn *pg, MYSQL *my)
 {
     PGresult *result = PQexec (pg, "UPDATE acct SET bal = bal - 5 WHERE id = 1");
-    int ok = PQresultStatus (result) == PGRES_COMMAND_OK;
+    int ok = PQresultStatus (result) == PGRES_COMMAND_OK && strcmp (PQcmdTuples (result), "1") == 0;
     PQclear (result);
     ok = ok && mysql_query (my, "UPDATE acct SET bal = bal + 5 WHERE id = 1") == 0;
-    if (!ok)
-        return tx_rollback() == TX_OK ? TX_ROLLBACK : TX_FAIL;
-    return tx_commit();
+    ok = ok && mysql_affected_rows (my) == 1;
+    if (!ok) {
+        puts ("a statement has failed, or there is no such account");
+        int rolled_back = tx_rollback();
+        return rolled_back == TX_OK ? TX_ROLLBACK : rolled_back;
+    }
+    TXINFO info;
+    tx_info (&info);
+    int rc = tx_commit();
+    if (rc == TX_FAIL || rc == TX_HAZARD) /* It may be committed, so another try could pay twice. */
+        printf ("%.*s: outcome unknown: do not repeat it, but ask txctl show\n", (int) info.xid.gtrid_length,
+                info.xid.data);
+    return rc;
 }
 
 static int report (const char *what, int rc)
@@ -44,12 +55,13 @@ int main (void)
     PGconn *pg = txc_xopen_pg ("bank_pg");
     MYSQL *my = pg ? txc_xopen_mysql ("bank_my") : NULL;
     int rc = my ? TX_OK : report ("connections", TX_ERROR);
-    tx_set_transaction_timeout (30);
+    tx_set_transaction_timeout (10);
     for (int i = 0; rc == TX_OK && i < 3; i++) {
         rc = report ("tx_begin", tx_begin()); /* TX_OUTSIDE, if a transaction of its own were open on one */
         if (rc == TX_OK)
             rc = report ("transfer", transfer (pg, my));
     }
-    report ("tx_close", tx_close());
+    if (rc != TX_FAIL) /* After TX_FAIL, X/Open allows no further call. */
+        report ("tx_close", tx_close());
     return rc == TX_OK ? 0 : 1;
 }

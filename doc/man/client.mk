@@ -8,7 +8,9 @@ doc_examples_last_resource_SOURCES = doc/examples/last_resource.c
 doc_examples_last_resource_LDADD = src/libtxcoord/libtxcoord.la
 doc_examples_join_LDADD = src/libtxcoord/libtxcoord.la
 doc_examples_transfer_LDADD = src/libtxcoord/libtxcoord.la
-check_PROGRAMS += doc/examples/snapshot
+check_PROGRAMS += doc/examples/snapshot doc/examples/tutorial
+doc_examples_tutorial_SOURCES = doc/examples/tutorial.c
+doc_examples_tutorial_LDADD = src/libtxcoord/libtxcoord.la
 doc_examples_snapshot_SOURCES = doc/examples/snapshot.c
 doc_examples_snapshot_LDADD = src/libtxcoord/libtxcoord.la
 

@@ -79,8 +79,6 @@ doc:
 		echo 'OUTPUT_DIRECTORY = doc/api'; } | $(DOXYGEN) -
 
 EXTRA_DIST += tests/unit/test_reference
-TESTS += tests/unit/test_reference
-AM_TESTS_ENVIRONMENT = DOXYGEN='$(DOXYGEN)'; export DOXYGEN;
 
 mostlyclean-local:
 	-rm -rf doc/api

@@ -720,6 +720,8 @@ static void s_run (s_setup_t *self)
     s_make_tables (self);
     s_make_definer (self);
     s_make_procedures (self);
+    if (request->extra_sql)
+        s_change (self, "%s", request->extra_sql);
     s_grant_runner (self);
     s_grant_recovery (self);
     s_tell_settings (self);

@@ -9,6 +9,7 @@
 
 #include "pg.h"
 
+#include <openssl/ssl.h>
 #include <sys/socket.h>
 
 #include "base/check.h"
@@ -41,7 +42,8 @@ bool pg_answers (PGconn *pg, uint64_t until_ms)
             return false;
         if (!PQisBusy (pg))
             break; /* PQflush also reads */
-        bool has_bytes = waiting_has_bytes (PQsslStruct (pg, "OpenSSL"));
+        const SSL *ssl = PQsslStruct (pg, "OpenSSL");
+        bool has_bytes = ssl && SSL_pending (ssl) > 0;
         if (!has_bytes && !s_wait (pg, unsent ? POLLIN | POLLOUT : POLLIN, until_ms))
             return false;
         if (!PQconsumeInput (pg))

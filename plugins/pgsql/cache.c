@@ -60,7 +60,7 @@ void pg_cache_destroy (pg_cache_t **self_p)
         return;
     MAGIC_CHECK (self, S_MAGIC);
     LIST_EACH (&self->used, node)
-    s_drop (self, CONTAINER (node, s_node_t, list));
+        s_drop (self, CONTAINER (node, s_node_t, list));
     hash_fini (&self->texts);
     MAGIC_CLEAR (self, S_MAGIC);
     free (self);
@@ -116,8 +116,7 @@ pg_entry_t *pg_cache_find (pg_cache_t *self, const char *sql, size_t size, uint3
 void pg_cache_trust (pg_cache_t *self, uint32_t branch)
 {
     MAGIC_CHECK (self, S_MAGIC);
-    LIST_EACH (&self->used, node)
-    {
+    LIST_EACH (&self->used, node) {
         pg_entry_t *entry = &CONTAINER (node, s_node_t, list)->entry;
         entry->harmless |= entry->branch == branch;
     }
@@ -127,5 +126,5 @@ void pg_cache_unprepare (pg_cache_t *self)
 {
     MAGIC_CHECK (self, S_MAGIC);
     LIST_EACH (&self->used, node)
-    CONTAINER (node, s_node_t, list)->entry.prepared = false;
+        CONTAINER (node, s_node_t, list)->entry.prepared = false;
 }

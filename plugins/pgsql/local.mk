@@ -28,11 +28,11 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/shared/numbers.c plugins/shared/numbers.h \
 	plugins/shared/pg_sql.c plugins/shared/pg_sql.h \
 	plugins/shared/pg_tls.c plugins/shared/pg_tls.h
-plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS)
+plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS) $(OPENSSL_CFLAGS)
 # nodelete: libpq's TLS library leaves destructors in the threads that used it.
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared \
 	-export-symbols-regex '^txc_rm_switch$$' -Wl,-z,nodelete
 if !SANITIZED
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS += -Wl,-z,defs
 endif
-plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(LIBPQ_LIBS)
+plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(LIBPQ_LIBS) $(OPENSSL_LIBS)

@@ -684,6 +684,8 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
     s_make_roles (&self);
     for (size_t i = 0; i < sizeof s_objects / sizeof *s_objects; i++)
         s_change (&self, "%s", s_objects[i]);
+    if (request->extra_sql)
+        s_change (&self, "%s", request->extra_sql);
     s_grant (&self);
     if (!request->is_development)
         s_tell_restart (&self);

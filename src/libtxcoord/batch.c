@@ -71,8 +71,7 @@ static void s_give_turn (lane_t *lane, batch_member_t *member, uint64_t now_ms)
 
 void batches_arrive (batches_t *self, batch_member_t *member, uint64_t now_ms)
 {
-    LIST_EACH (&self->lanes, link)
-    {
+    LIST_EACH (&self->lanes, link) {
         lane_t *lane = CONTAINER (link, lane_t, link);
         if (!s_is_same_kind (lane->leader, member))
             continue;
@@ -111,8 +110,7 @@ int batches_gather (batches_t *self, batch_member_t *leader, uint64_t now_ms,
     batch[n++] = leader;
     if (!leader->lane || leader->is_alone || leader->deadline_ms <= now_ms)
         return n;
-    LIST_EACH (&leader->lane->waiting, link)
-    {
+    LIST_EACH (&leader->lane->waiting, link) {
         batch_member_t *member = CONTAINER (link, batch_member_t, link);
         if (member->is_alone || member->deadline_ms <= now_ms)
             continue;

@@ -62,7 +62,7 @@ void greetings_destroy (greetings_t **self_p)
     if (!self)
         return;
     LIST_EACH (&self->by_age, node)
-    s_drop (self, CONTAINER (node, s_greeting_t, list));
+        s_drop (self, CONTAINER (node, s_greeting_t, list));
     hash_fini (&self->sessions);
     pthread_mutex_destroy (&self->mutex);
     free (self);

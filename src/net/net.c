@@ -56,8 +56,7 @@ static void s_free (net_t *self)
     for (size_t i = 0; i < self->n_calls; i++)
         free (self->calls[i]->call);
     net_free_keys (self);
-    LIST_EACH (&self->pending, node)
-    {
+    LIST_EACH (&self->pending, node) {
         frame_t *frame = CONTAINER (node, route_t, pending)->frame;
         frame_destroy (&frame);
     }
@@ -449,7 +448,7 @@ void net_flush (net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
     LIST_EACH (&self->pending, node)
-    CONTAINER (node, route_t, pending)->may_wait = false;
+        CONTAINER (node, route_t, pending)->may_wait = false;
     if (self->hosts_due_ms != UINT64_MAX)
         self->hosts_due_ms = 0; /* the caller's clock is not known here */
     net_flush_due (self, 0);
@@ -464,8 +463,7 @@ void net_flush_due (net_t *self, uint64_t now_ms)
         s_look_at_hosts (self, now_ms);
     if (self->reports > REPORTS_IN_WINDOW)
         s_renew_window (self);
-    LIST_EACH (&self->pending, node)
-    {
+    LIST_EACH (&self->pending, node) {
         route_t *route = CONTAINER (node, route_t, pending);
         if (s_awaits_connection (route))
             continue;
@@ -480,8 +478,7 @@ uint64_t net_next_ms (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
     uint64_t next = self->hosts_due_ms;
-    LIST_EACH ((list_t *) &self->pending, node)
-    {
+    LIST_EACH ((list_t *) &self->pending, node) {
         const route_t *route = CONTAINER (node, route_t, pending);
         if (s_awaits_connection (route))
             continue;

@@ -70,8 +70,7 @@ static uint32_t s_count (net_t *self, uint64_t owner, bool probe)
 {
     uint64_t now_ms = net_now_ms();
     uint32_t count = 0;
-    LIST_EACH (&self->routes.peers, link)
-    {
+    LIST_EACH (&self->routes.peers, link) {
         route_t *route = CONTAINER (link, route_t, used);
         count += route->owner == owner && (!probe || s_is_open (self, route, now_ms));
     }
@@ -85,8 +84,7 @@ static void s_sweep (net_t *self)
     if (self->routes.n_peers < self->sweep_at)
         return;
     uint64_t now_ms = net_now_ms();
-    LIST_EACH (&self->routes.peers, link)
-    {
+    LIST_EACH (&self->routes.peers, link) {
         s_is_open (self, CONTAINER (link, route_t, used), now_ms);
     }
     self->sweep_at = 2 * self->routes.n_peers + SWEEP_ROUTES;
@@ -98,8 +96,7 @@ static void s_make_room (net_t *self)
     if (!routes_victim (&self->routes))
         return;
     uint64_t now_ms = net_now_ms();
-    LIST_EACH (&self->routes.peers, link)
-    {
+    LIST_EACH (&self->routes.peers, link) {
         route_t *route = CONTAINER (link, route_t, used);
         if (route->key[0])
             s_is_open (self, route, now_ms);

@@ -10,10 +10,6 @@
 
 enum { KEY_BYTES = 32, ADDRESS_MAX = 63 };
 
-#ifndef ZMQ_ZAP_ENFORCE_DOMAIN
-#define ZMQ_ZAP_ENFORCE_DOMAIN 93 /* some builds of libzmq have it, but not their header */
-#endif
-
 static void s_set (socket_t *socket, int option, const char *text)
 {
     int rc = zmq_setsockopt (socket->zmq, option, text, strlen (text));
@@ -26,6 +22,7 @@ int secure_listen (secure_t *self, void *context, const net_config_t *config, so
                    errinfo_t *error)
 {
     bool keys = self && tcp;
+    /* Without a handler, libzmq would admit every key.  So the handler is bound before any endpoint is. */
     if (keys && !self->zap) {
         self->zap = socket_new (context, ZMQ_REP, config, error);
         if (!self->zap)
@@ -39,7 +36,6 @@ int secure_listen (secure_t *self, void *context, const net_config_t *config, so
         return TXC_OK;
     s_set (listener, ZMQ_CURVE_SECRETKEY, self->pair.secret_key);
     s_set (listener, ZMQ_ZAP_DOMAIN, "txcoord");
-    zmq_setsockopt (listener->zmq, ZMQ_ZAP_ENFORCE_DOMAIN, &(int){1}, sizeof (int));
     return TXC_OK;
 }
 

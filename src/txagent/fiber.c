@@ -67,7 +67,7 @@ struct fiber {
     loop_t *loop;
     fiber_fn *run;
     void *arg;
-    fiber_options_t options;
+    bool keeps_thread;
     context_t context;
     char *memory;      /* the guard, and the stack above it */
     uint64_t yield_us; /* RUNNING: the end of its slice */
@@ -118,8 +118,6 @@ static void s_suspend (fiber_t *self, state_t state, list_t *list)
 static void s_resume (loop_t *self, fiber_t *fiber)
 {
     ASSERT (fiber->state == READY && !s_running);
-    if (fiber->options.resume)
-        fiber->options.resume();
     fiber->state = RUNNING;
     fiber->yield_us = clock_us() + SLICE_US;
     s_running = fiber;
@@ -176,7 +174,7 @@ static void *s_thread (void *arg)
     for (bool goes_on = true; goes_on;) {
         while (sem_wait (&self->ordered) != 0)
             ASSERT (errno == EINTR);
-        goes_on = self->call && self->options.keeps_thread;
+        goes_on = self->call && self->keeps_thread;
         if (self->call)
             self->call (self->call_arg);
         atomic_store (&self->has_returned, true);
@@ -214,7 +212,7 @@ void fiber_block (fiber_fn *call, void *arg)
     atomic_store (&self->has_returned, false);
     sem_post (&self->ordered);
     s_suspend (self, BLOCKED, &self->loop->waiting);
-    self->has_thread = call && self->options.keeps_thread;
+    self->has_thread = call && self->keeps_thread;
     if (!self->has_thread)
         pthread_join (self->thread, NULL);
 }
@@ -244,13 +242,13 @@ static void s_make_context (context_t *self, char *stack)
     WITH_TSAN (self->sanitizer = __tsan_create_fiber (0));
 }
 
-fiber_t *fiber_new (loop_t *loop, fiber_fn *run, void *arg, fiber_options_t options)
+fiber_t *fiber_new (loop_t *loop, fiber_fn *run, void *arg, bool keeps_thread)
 {
     char *memory = mmap (NULL, GUARD + STACK, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     int rc = memory == MAP_FAILED ? -1 : mprotect (memory + GUARD, STACK, PROT_READ | PROT_WRITE);
     ASSERT (rc == 0); /* like mem_alloc, this ends a process that has no memory left */
     fiber_t *self = mem_alloc (sizeof *self);
-    *self = (fiber_t){.loop = loop, .run = run, .arg = arg, .options = options, .memory = memory};
+    *self = (fiber_t){.loop = loop, .run = run, .arg = arg, .keeps_thread = keeps_thread, .memory = memory};
     rc = sem_init (&self->ordered, 0, 0);
     ASSERT (rc == 0);
     s_make_context (&self->context, memory + GUARD);
@@ -313,8 +311,7 @@ void loop_run (loop_t *self)
 /* Adds the descriptors of the waiting fibers to self->polled.  Returns the time-out for poll(2). */
 static int s_add_awaited (loop_t *self, uint64_t until_ms)
 {
-    LIST_EACH (&self->waiting, node)
-    {
+    LIST_EACH (&self->waiting, node) {
         const fiber_t *fiber = CONTAINER (node, fiber_t, node);
         if (fiber->state == WAITING)
             buffer_add (&self->polled, &fiber->awaited, sizeof fiber->awaited);
@@ -330,8 +327,7 @@ static int s_add_awaited (loop_t *self, uint64_t until_ms)
 /* The time is that before the poll, so an answer that came while the agent was stopped is not overlooked. */
 static void s_end_waits (loop_t *self, const struct pollfd *awaited, uint64_t polled_ms)
 {
-    LIST_EACH (&self->waiting, node)
-    {
+    LIST_EACH (&self->waiting, node) {
         fiber_t *fiber = CONTAINER (node, fiber_t, node);
         if (fiber->state == WAITING)
             fiber->awaited = *awaited++;

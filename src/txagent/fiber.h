@@ -27,13 +27,9 @@ void loop_poll (loop_t *self, struct pollfd *fds, size_t n, uint64_t until_ms);
 /* Runs each fiber that can run now, once. */
 void loop_run (loop_t *self);
 
-typedef struct fiber_options {
-    bool keeps_thread;     /* all calls of fiber_block share one thread, which ends with the fiber */
-    void (*resume) (void); /* called each time before the fiber goes on; may be NULL */
-} fiber_options_t;
-
-/* Returns a fiber that will call run (arg). */
-fiber_t *fiber_new (loop_t *loop, fiber_fn *run, void *arg, fiber_options_t options);
+/* Returns a fiber that will call run (arg).  keeps_thread: all its calls of fiber_block share one thread,
+ * which ends with the fiber. */
+fiber_t *fiber_new (loop_t *loop, fiber_fn *run, void *arg, bool keeps_thread);
 
 /* True if the fiber's function has returned.  Only then can the fiber be destroyed. */
 bool fiber_has_ended (const fiber_t *self);

@@ -116,8 +116,7 @@ static worker_t *s_take_idle (list_t *node)
 /* Returns an idle or new worker that need not close another key's connection for this item, or NULL. */
 static worker_t *s_fitting_worker (pool_t *self, worker_kind_t kind, const item_t *item)
 {
-    LIST_EACH (&self->idle[kind], node)
-    {
+    LIST_EACH (&self->idle[kind], node) {
         if (kind != WORKER_BRANCH || CONTAINER (node, worker_t, node)->sender == item->work.sender)
             return s_take_idle (node);
     }
@@ -201,8 +200,7 @@ static item_t *s_item_new (pool_t *self, item_purpose_t purpose, work_t *work)
 
 static lost_t *s_find_lost (const pool_t *self, uint64_t branch)
 {
-    LIST_EACH (&self->lost, node)
-    {
+    LIST_EACH (&self->lost, node) {
         if (CONTAINER (node, lost_t, node)->branch == branch)
             return CONTAINER (node, lost_t, node);
     }
@@ -270,8 +268,7 @@ static item_t *s_find_cancelable (const pool_t *self, uint64_t branch)
     item_t *item = worker ? worker->item : NULL;
     if (item)
         return item->work.op == WORK_EXEC || item->work.op == WORK_PREPARE ? item : NULL;
-    LIST_EACH (&self->waiting[WORKER_BRANCH], node)
-    {
+    LIST_EACH (&self->waiting[WORKER_BRANCH], node) {
         if (CONTAINER (node, item_t, node)->work.branch == branch)
             return CONTAINER (node, item_t, node);
     }
@@ -366,8 +363,7 @@ static void s_waits_finished (pool_t *self, item_t *item)
     const enlisted_session_t *enlisted = ARRAY_OF (enlisted_session_t, item->sessions);
     for (uint32_t i = 0; i < ARRAY_COUNT (enlisted_session_t, item->sessions); i++)
         s_name_session (item, enlisted[i].session, &enlisted[i].id);
-    LIST_EACH (&self->group.workers, node)
-    {
+    LIST_EACH (&self->group.workers, node) {
         const worker_t *worker = CONTAINER (node, worker_t, owned);
         if (worker->branch)
             s_name_session (item, worker->session, &worker->id);
@@ -563,8 +559,7 @@ uint64_t pool_next_ms (const pool_t *self)
  * they must be able to commit when the server takes no more connections. */
 static void s_close_unused (pool_t *self, uint64_t now_ms)
 {
-    LIST_EACH (&self->idle[WORKER_BRANCH], node)
-    {
+    LIST_EACH (&self->idle[WORKER_BRANCH], node) {
         const worker_t *worker = CONTAINER (node, worker_t, node);
         if (!worker->conn)
             continue;
@@ -581,8 +576,7 @@ void pool_tick (pool_t *self, uint64_t now_ms)
     if (now_ms < self->next_ms)
         return;
     self->next_ms = UINT64_MAX;
-    LIST_EACH (&self->items, node)
-    {
+    LIST_EACH (&self->items, node) {
         item_t *item = CONTAINER (node, item_t, owned);
         if (item->due_ms > now_ms)
             s_schedule (self, item->due_ms);
@@ -593,8 +587,7 @@ void pool_tick (pool_t *self, uint64_t now_ms)
             s_look_later (self, item, now_ms);
         }
     }
-    LIST_EACH (&self->lost, node)
-    {
+    LIST_EACH (&self->lost, node) {
         lost_t *lost = CONTAINER (node, lost_t, node);
         if (lost->due_ms > now_ms)
             s_schedule (self, lost->due_ms);
@@ -631,15 +624,13 @@ pool_t *pool_new (const target_t *target, loop_t *loop)
 static void s_discard_items_and_lost (pool_t *self)
 {
     const txc_rm_connection_t *calls = self->group.target->plugin->connection;
-    LIST_EACH (&self->items, node)
-    {
+    LIST_EACH (&self->items, node) {
         item_t *item = CONTAINER (node, item_t, owned);
         if (item->dead)
             calls->disconnect (&item->dead);
         item_destroy (&item);
     }
-    LIST_EACH (&self->lost, node)
-    {
+    LIST_EACH (&self->lost, node) {
         lost_t *lost = CONTAINER (node, lost_t, node);
         if (lost->conn)
             calls->disconnect (&lost->conn);
@@ -656,8 +647,7 @@ static bool s_stop_workers (pool_t *self, uint64_t deadline_ms)
             return false;
         if (now_ms >= cancel_ms) {
             cancel_ms = now_ms + CANCEL_LAST_MS;
-            LIST_EACH (&self->group.workers, node)
-            {
+            LIST_EACH (&self->group.workers, node) {
                 const worker_t *worker = CONTAINER (node, worker_t, owned);
                 if (worker->item && (worker->branch || worker->kind == WORKER_KEEPER))
                     s_cancel (self, worker->item, now_ms);
@@ -699,8 +689,7 @@ void pool_status (pool_t *self, pool_status_t *status)
     *status = (pool_status_t){.connections = self->group.connections,
                               .pinned = (uint32_t) self->pinned.count,
                               .lost = self->group.losses};
-    LIST_EACH (&self->items, node)
-    {
+    LIST_EACH (&self->items, node) {
         status->waiting += !list_is_empty (&CONTAINER (node, item_t, owned)->node);
     }
     copy_text (status->last_error, sizeof status->last_error, worker_group_error (&self->group));

@@ -433,7 +433,7 @@ void worker_interrupt (worker_t *self)
         return;
     list_append (&canceler->orders, &self->order);
     if (s_reap (&canceler->fiber))
-        canceler->fiber = fiber_new (self->group->loop, s_canceler, canceler, (fiber_options_t){0});
+        canceler->fiber = fiber_new (self->group->loop, s_canceler, canceler, false);
 }
 
 /* --- life ---------------------------------------------------------------------------------------- */
@@ -483,9 +483,8 @@ void worker_post (worker_t *self, item_t *item)
         return;
     }
     /* XA ties a connection to the thread that has opened it. */
-    fiber_options_t options = {.keeps_thread = !s_runs_on_loop (self),
-                               .resume = self->group->target->plugin->clear_thread};
-    self->fiber = fiber_new (self->group->loop, s_worker, self, options);
+    bool keeps_thread = !s_runs_on_loop (self);
+    self->fiber = fiber_new (self->group->loop, s_worker, self, keeps_thread);
 }
 
 void worker_reap (worker_t *self)
@@ -508,8 +507,7 @@ bool worker_group_stop (worker_group_t *self)
 {
     bool have_ended = s_reap (&self->canceler.fiber) && s_reap (&self->keeper_canceler.fiber);
     self->stop = true;
-    LIST_EACH (&self->workers, node)
-    {
+    LIST_EACH (&self->workers, node) {
         worker_t *worker = CONTAINER (node, worker_t, owned);
         if (s_reap (&worker->fiber))
             continue;
@@ -522,8 +520,7 @@ bool worker_group_stop (worker_group_t *self)
 
 void worker_group_fini (worker_group_t *self)
 {
-    LIST_EACH (&self->workers, node)
-    {
+    LIST_EACH (&self->workers, node) {
         worker_t *worker = CONTAINER (node, worker_t, owned);
         MAGIC_CLEAR (worker, WORKER_MAGIC);
         ASSERT (!worker->fiber);

@@ -229,6 +229,22 @@ static const char *s_login_advice (const database_t *database, const txc_rm_erro
                     s_is_postgresql (database) ? "postgresql" : "mysql");
 }
 
+#define S_TUTORIAL_COLUMNS "(id integer PRIMARY KEY, balance integer NOT NULL CHECK (balance >= 0))"
+
+/* Neither statement touches a table that exists.  Its row may be locked by a prepared transaction, which can
+ * end only after the setup. */
+static const char *s_tutorial_sql (const database_t *database)
+{
+    if (!s_is_postgresql (database))
+        return "CREATE TABLE IF NOT EXISTS tutorial_account " S_TUTORIAL_COLUMNS
+               " ENGINE=InnoDB SELECT 1 AS id, 1000 AS balance";
+    return "DO $$ BEGIN\n"
+           "    CREATE TABLE public.tutorial_account " S_TUTORIAL_COLUMNS ";\n"
+           "    INSERT INTO public.tutorial_account VALUES (1, 1000);\n"
+           "EXCEPTION WHEN duplicate_table THEN NULL;\n"
+           "END $$";
+}
+
 /* The plugin is never unloaded, because drivers register handlers for the end of the process. */
 static run_t s_try_setup (const instance_t *self, database_t *database, bool dry_run)
 {
@@ -243,6 +259,7 @@ static run_t s_try_setup (const instance_t *self, database_t *database, bool dry
                                   .work = database->accounts[TXC_RM_WORK],
                                   .dry_run = dry_run,
                                   .is_development = true,
+                                  .extra_sql = self->tutorial ? s_tutorial_sql (database) : NULL,
                                   .arg = &run,
                                   .login = s_login,
                                   .say = s_say,
@@ -409,11 +426,13 @@ static bool s_print_plan (const instance_t *self)
         return false;
     printf ("Each database gets:\n"
             "  - three small tables of txcoord, and the routines that write to them;\n"
+            "%s"
             "  - its account, which may read and change your tables;\n"
             "  - a second account (..._recovery), which finishes transactions after a crash and may end "
             "sessions.\n"
             "    In PostgreSQL it has the rights of the URL's account, so it can be a superuser.\n"
             "Your data is not changed. The SQL is in %s/databases/NAME.sql.\n",
+            self->tutorial ? "  - the table tutorial_account with one row, for the examples;\n" : "",
             self->shown);
     return true;
 }

@@ -37,7 +37,7 @@ typedef struct database {
 } database_t;
 
 typedef struct instance {
-    bool yes;
+    bool yes, tutorial;
     const char *shown;     /* the directory as the user wrote it */
     const char *directory; /* absolute */
     int directory_fd;      /* holds the lock against a second instance */

@@ -13,7 +13,7 @@
 #include "txcoord-dev/dev.h"
 
 static const char s_usage[] =
-    "usage: txcoord dev [--directory DIR] [--yes] [NAME=]URL...\n"
+    "usage: txcoord dev [--directory DIR] [--tutorial] [--yes] [NAME=]URL...\n"
     "\n"
     "Runs a coordinator, an agent and the console for your databases, until you press Ctrl-C.\n"
     "\n"
@@ -23,6 +23,7 @@ static const char s_usage[] =
     "                        later starts need no URLs, because the directory remembers the databases\n"
     "  NAME                  what programs call this database [DATABASE]\n"
     "  -d, --directory DIR   where the log and all other state are kept [.txcoord]\n"
+    "  -t, --tutorial        also create the table tutorial_account, and say how to run the examples\n"
     "  -y, --yes             set new databases up without asking\n"
     "  -h, --help            print this text\n"
     "  -V, --version         print the version\n"
@@ -35,13 +36,16 @@ static instance_t s_instance = {.shown = ".txcoord"};
 static void s_read_command_line (instance_t *self, int argc, char **argv)
 {
     static const struct option options[] = {{"directory", required_argument, NULL, 'd'},
+                                            {"tutorial", no_argument, NULL, 't'},
                                             {"yes", no_argument, NULL, 'y'},
                                             {"help", no_argument, NULL, 'h'},
                                             {"version", no_argument, NULL, 'V'},
                                             {0}};
-    for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:yhV", options)) >= 0;) {
+    for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:tyhV", options)) >= 0;) {
         if (option == 'd')
             self->shown = optarg;
+        else if (option == 't')
+            self->tutorial = true;
         else if (option == 'y')
             self->yes = true;
         else if (option == 'h' || option == 'V') {

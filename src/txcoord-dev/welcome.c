@@ -6,6 +6,7 @@
 #include <glob.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "daemon/program.h"
 #include "txcoord-dev/dev.h"
@@ -14,6 +15,44 @@
 static bool s_is_in_example (const instance_t *self, size_t i)
 {
     return i < self->n_databases && (self->databases[i].url || !self->databases[0].url);
+}
+
+/* Returns the path of a file of this installation as a word for the shell, or NULL if there is no such file.
+ * Below the current directory, the path is relative. */
+static const char *s_installed (const char *name)
+{
+    const char *path = text_keep (program_neighbour (text_of ("../%s", name)));
+    const char *here = text_keep (getcwd (NULL, 0));
+    if (!path)
+        return NULL;
+    bool is_below = here && strncmp (path, here, strlen (here)) == 0 && path[strlen (here)] == '/';
+    return text_for_shell (is_below ? path + strlen (here) + 1 : path);
+}
+
+static const char *s_example (const char *name)
+{
+    const char *path = s_installed (text_of ("examples/%s", name));
+    if (!path)
+        path = s_installed (text_of ("share/doc/txcoord/doc/examples/%s", name));
+    return path ? path : text_of ("doc/examples/%s", name);
+}
+
+static const char *s_compiler_flags (void)
+{
+    const char *file = s_installed ("lib/pkgconfig/libtxcoord.pc");
+    return text_of ("$(pkg-config --cflags --libs %s)", file ? file : "libtxcoord");
+}
+
+/* contrib/dev puts the Python package beside the programs, and names the Python that has the drivers. */
+static bool s_has_python_package (void)
+{
+    return s_installed ("python/txcoord") != NULL;
+}
+
+static const char *s_python (void)
+{
+    const char *python = getenv ("PYTHON") ? text_for_shell (getenv ("PYTHON")) : "python3";
+    return s_has_python_package() ? text_of ("PYTHONPATH=%s %s", s_installed ("python"), python) : python;
 }
 
 /* Returns the end of the command for pip.  Only a release has a wheel, in its directory python. */
@@ -81,6 +120,20 @@ static void s_print_example (const instance_t *self)
         self->endpoint);
 }
 
+/* With only one database, the examples move the money from its account to the same account. */
+static void s_print_tutorial (const instance_t *self)
+{
+    const char *from = self->databases[0].name, *to = self->databases[s_is_in_example (self, 1) ? 1 : 0].name;
+    const char *directory = text_for_shell (self->shown);
+    const char *option = strcmp (directory, ".txcoord") == 0 ? "" : text_of (" --directory %s", directory);
+    printf ("Move 100 from %s to %s. In another terminal, in this directory, with C:\n\n"
+            "  cc %s %s -o tutorial\n"
+            "  ./tutorial \"$(cat %s/endpoint)\" %s %s\n\n",
+            from, to, s_example ("tutorial.c"), s_compiler_flags(), directory, from, to);
+    printf ("or with Python:\n\n  %s %s %s %s%s\n\n", s_python(), s_example ("tutorial.py"), from, to,
+            option);
+}
+
 void welcome_print (const instance_t *self, bool is_healthy)
 {
     printf ("\n%s\n\n",
@@ -93,10 +146,18 @@ void welcome_print (const instance_t *self, bool is_healthy)
                 self->port, self->port, self->key.secret_key);
     else
         puts ("  Console    none, because txgate is not installed (Debian: txcoord-gate)");
-    printf ("  Tools      export TXCOORD=%s    # then txsql, or txctl status\n",
-            text_for_shell (self->endpoint));
-    s_print_packages (self);
-    s_print_example (self);
+    const char *txsql = s_installed ("bin/txsql"), *txctl = s_installed ("bin/txctl");
+    printf ("  Tools      export TXCOORD=%s    # then %s, or %s status\n", text_for_shell (self->endpoint),
+            txsql ? txsql : "txsql", txctl ? txctl : "txctl");
+    printf ("  C          cc program.c %s\n", s_compiler_flags());
+    if (s_has_python_package())
+        printf ("  Python     %s program.py\n\n", s_python());
+    else
+        s_print_packages (self);
+    if (self->tutorial)
+        s_print_tutorial (self);
+    else
+        s_print_example (self);
     printf ("The state and the logs are in %s. Press Ctrl-C to stop.\n", self->shown);
 }
 
@@ -115,9 +176,9 @@ void welcome_without_databases (void)
         "\\\n"
         "      mariadb:10.11\n"
         "\n"
-        "In txcoord's source tree, this command starts two temporary databases, and prints their URLs:\n"
+        "In txcoord's source tree, this command runs txcoord on two temporary databases:\n"
         "\n"
-        "  contrib/demo --databases\n"
+        "  contrib/dev\n"
         "\n"
         "txcoord dev --help has the options.");
 }

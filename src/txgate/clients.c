@@ -116,8 +116,7 @@ static bool s_follow_keyring (void)
 /* To compute a public key takes longer than the rest of a request.  Compares in constant time. */
 static bool s_recall_key (const char *secret, key_pair_t *key)
 {
-    LIST_EACH (&s.clients, link)
-    {
+    LIST_EACH (&s.clients, link) {
         const key_pair_t *known = &CONTAINER (link, gate_client_t, link)->key;
         int differs = 0;
         for (size_t i = 0; i < KEY_TEXT; i++)
@@ -264,8 +263,7 @@ static gate_client_t *s_take_open (const caller_t *caller, client_use_t use)
 {
     gate_client_t *found = NULL;
     pthread_mutex_lock (&s.lock);
-    LIST_EACH (&s.clients, link)
-    {
+    LIST_EACH (&s.clients, link) {
         gate_client_t *client = CONTAINER (link, gate_client_t, link);
         if (client->use == use && !s_is_used_up (client) &&
             strcmp (client->key.public_key, caller->key.public_key) == 0)
@@ -334,8 +332,7 @@ static void s_close_unused (uint64_t idle_ms)
     list_t unused;
     list_init (&unused);
     pthread_mutex_lock (&s.lock);
-    LIST_EACH (&s.clients, link)
-    {
+    LIST_EACH (&s.clients, link) {
         const gate_client_t *client = CONTAINER (link, gate_client_t, link);
         if (client->users == 0 && (s_is_used_up (client) || clock_ms() - client->used_ms >= idle_ms)) {
             list_remove (link);
@@ -367,8 +364,7 @@ void clients_reload (void)
     pthread_mutex_lock (&s.lock);
     s.file.st_size = -1; /* differs from every file */
     if (s_follow_keyring()) {
-        LIST_EACH (&s.clients, link)
-        {
+        LIST_EACH (&s.clients, link) {
             CONTAINER (link, gate_client_t, link)->retired = true;
         }
     }

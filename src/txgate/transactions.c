@@ -112,8 +112,7 @@ static void s_set_counted (transaction_t *self, bool counted)
 
 static bool s_has_room (void)
 {
-    LIST_EACH (&s.fresh, link)
-    {
+    LIST_EACH (&s.fresh, link) {
         transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
         if (clock_ms() - oldest->begun_ms < UNUSED_MS)
             break;
@@ -335,8 +334,7 @@ static void s_sweep (uint64_t idle_ms)
     list_t idle;
     list_init (&idle);
     pthread_mutex_lock (&s.lock);
-    LIST_EACH (&s.by_use, link)
-    {
+    LIST_EACH (&s.by_use, link) {
         transaction_t *self = CONTAINER (link, transaction_t, link);
         if (clock_ms() - self->used_ms < idle_ms)
             break;
@@ -385,14 +383,12 @@ void transactions_start (const api_config_t *config)
 void transactions_interrupt (void)
 {
     pthread_mutex_lock (&s.lock);
-    LIST_EACH (&s.by_use, link)
-    {
+    LIST_EACH (&s.by_use, link) {
         const transaction_t *self = CONTAINER (link, transaction_t, link);
         if (self->tx)
             txc_tx_cancel (self->tx);
     }
-    LIST_EACH (&s.oneshots, link)
-    {
+    LIST_EACH (&s.oneshots, link) {
         txc_tx_cancel (CONTAINER (link, oneshot_place_t, link)->tx);
     }
     pthread_mutex_unlock (&s.lock);

@@ -27,5 +27,3 @@ tests_bank_bank_tx_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir) $(LIBPQ_CFLAGS) $(M
 tests_bank_bank_tx_LDADD = $(tx_connections_libs) src/wire/libwire.la src/core/libcore.la src/base/libbase.la \
 	$(ZMQ_LIBS)
 tests_bank_bank_tx_LDFLAGS = $(AM_LDFLAGS) -export-dynamic
-
-EXTRA_DIST += tests/bank/BankJava.java tests/bank/bank_go.go tests/bank/bank_python.py

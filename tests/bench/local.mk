@@ -50,9 +50,7 @@ tests_bench_decision_logger_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)
 tests_bench_decision_logger_LDADD = $(ZMQ_LIBS)
 endif
 endif
-EXTRA_DIST += tests/bench/run tests/bench/bench.py tests/bench/costs.py tests/bench/groups.py tests/bench/modes.py \
-	tests/bench/names.py tests/bench/parts.py tests/bench/profiles.py tests/bench/report.py tests/bench/run_etcd $(etcd_sources)
-EXTRA_DIST += tests/bench/jta.py tests/bench/BitronixTeller.java
+EXTRA_DIST += tests/bench/run tests/bench/run_etcd $(etcd_sources)
 CLEANFILES += $(EXTRA_PROGRAMS)
 
 # Of the packages that "contrib/packages etcd" installs; no other program needs them.

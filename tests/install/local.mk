@@ -1,5 +1,5 @@
 # make installcheck (part of distcheck): what is installed lies where it is looked for, and works from there.
-EXTRA_DIST += tests/install/check tests/install/links tests/install/manual tests/install/test_steps.py
+EXTRA_DIST += tests/install/check tests/install/links tests/install/manual
 INSTALLED_PLUGINS = xa
 if HAVE_CURL
 INSTALLED_PLUGINS += http

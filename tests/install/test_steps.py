@@ -1,6 +1,6 @@
 """Installs txcoord as its users do, on new Debian 12 systems that run systemd.
 
-Run it with tests/system/run, as root, after contrib/packages install.  It downloads Debian's packages.
+Run "contrib/check install" as root.  It downloads Debian's packages.
 The systems are folders that systemd-nspawn runs. If TXC_SYSTEMS names a folder, they are kept there for the next run: remove
 those that are to be made anew.
 """
@@ -16,10 +16,10 @@ import tempfile
 import pytest
 import yaml
 
-from paths import TOP
+from paths import TOP, copy_sources
 from processes import Process, poll
 
-pytestmark = pytest.mark.timeout(0)  # Downloads and whole builds take long.  contrib/check has a limit for the suite.
+pytestmark = [pytest.mark.long, pytest.mark.install, pytest.mark.timeout(2700)]
 
 CONTAINER = os.path.join(TOP, "contrib", "container")
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive",
@@ -35,11 +35,6 @@ def call(*arguments, **options):
                           check=False, **options)
     assert done.returncode == 0, (" ".join(arguments), done.stdout[-4000:])
     return done.stdout
-
-
-def copy_sources(folder):
-    os.makedirs(folder)
-    call("sh", "-c", 'tar -C "$0" --exclude="./build*" --exclude=./.git -c . | tar -C "$1" --no-same-owner -x', TOP, folder)
 
 
 class Systems:

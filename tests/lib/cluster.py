@@ -7,6 +7,7 @@ their own users.
 import glob
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -18,7 +19,7 @@ from group import Group
 from processes import Failure, Process, poll
 from transfer import is_stopped
 
-__all__ = ["Cluster", "Failure", "Process", "balances", "poll"]
+__all__ = ["Cluster", "Failure", "Process", "await_nothing_in_doubt", "balances", "mem_value", "poll"]
 
 
 class Cluster:
@@ -40,6 +41,7 @@ class Cluster:
         self.settings = settings or {}
         self.database = self.settings.get("database", "bank")
         self.processes = {}
+        self.daemons = []  # the name and the process of each daemon that was ever started
         self.restarted = set()  # kinds of agents whose earlier process the leader may still list
         self.others = []  # processes of a test's own that end with the cluster
         self.sections = {}  # of agents that a test makes up: kind -> its resource managers
@@ -59,7 +61,8 @@ class Cluster:
 
     def __exit__(self, error=None, *unused):
         Cluster.entered = [cluster for cluster in Cluster.entered if cluster is not self]
-        if error:
+        crashes = self.crashes()
+        if error or crashes:
             Cluster.last_logs = self.logs()
         for process in [*self.others, *self.processes.values()]:
             process.kill()
@@ -72,6 +75,20 @@ class Cluster:
                 server.kill()
         if not self.keep:
             shutil.rmtree(self.folder, ignore_errors=True)
+        if crashes and not error:
+            raise Failure("\n".join(crashes))
+
+    def crashes(self):
+        """Describes the daemons that an assertion or a sanitizer has ended.
+
+        A test that waits for a death at a crash point would take such an end for its own work, and start the daemon again.
+        """
+        def last_words(process):
+            with open(process.log, encoding="utf-8", errors="replace") as file:
+                return "".join(line for line in file if re.search(r"assert|invariant|Sanitizer|runtime error|^ +#\d", line))
+
+        return [f"{name} has crashed:\n{last_words(process)}" for name, process in self.daemons
+                if process.child.poll() in (-signal.SIGABRT, -signal.SIGSEGV, -signal.SIGBUS, -signal.SIGFPE)]
 
     def path(self, name):
         return os.path.join(self.folder, name)
@@ -165,6 +182,7 @@ class Cluster:
         plugin = mem
         connections = {self.settings.get("connections", 80)}
         max_branches = {self.settings.get("max_branches", self.settings.get("connections", 80))}
+        {f'file = "{self.path(name)}.store"' if self.settings.get("durable_mem") else ""}
 """ for name in names)
         rms |= self.sections
         plugins = ":".join(os.path.join(self.build, name, ".libs")
@@ -201,6 +219,7 @@ rm
         real = os.path.join(os.path.dirname(program), ".libs", os.path.basename(program))
         self.processes[name] = Process([*prefix, real if os.path.exists(real) else program, *arguments],
                                        self.path(f"{name}.log"), env=environment)
+        self.daemons.append((name, self.processes[name]))
 
     def start_daemons(self):
         self.group.start_all()
@@ -285,3 +304,15 @@ def balances(cluster, account=1):
     """Returns the balances of an account in PostgreSQL and in MariaDB."""
     sql = f"SELECT bal FROM acct WHERE id = {account}"
     return int(cluster.postgres.psql("-c", sql)), int(cluster.mariadb.sql(sql))
+
+
+def mem_value(cluster, rm, key="k"):
+    """Returns the number that an in-memory resource manager holds under a key."""
+    status, out, errors = cluster.tool("txsql", "-C", cluster.endpoint, "-q", "-t", "-c", f"@{rm} get {key}")
+    if status != 0:
+        raise Failure(f"txsql: {errors}")
+    return int(out.split()[1])
+
+
+def await_nothing_in_doubt(cluster):
+    poll(lambda: cluster.txctl("in-doubt", "--older", "0")[0] == 0, 60, "nothing is in doubt")

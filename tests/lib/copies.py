@@ -116,7 +116,6 @@ class Template:
         self.rows, self.balance = rows, balance
 
     def __enter__(self):
-        self.cluster.__enter__()
         self.cluster.start_databases(self.rows, self.balance)
         self.cluster.postgres.stop()
         self.cluster.mariadb.stop()
@@ -146,7 +145,6 @@ class Case:
     needs_operator = False  # branches stay prepared
     fates = tuple(FATES)
     log_elsewhere = False  # MariaDB's binary log is not in its data folder
-    quick = "old"  # the age of the copy in a run that is to be short; None: it is left out there
 
     def __init__(self, cluster):
         self.cluster = cluster

@@ -109,10 +109,11 @@ class Postgres:
         if done.returncode:
             raise Failure(f"{arguments[0]}: {done.stderr}")
 
-    def start(self):
+    def start(self, **process_options):
         options = [part for setting in self.settings for part in ("-c", setting)]
         self.process = Process([f"{self.bin}/postgres", "-D", self.data, *options],
-                               os.path.join(os.path.dirname(self.folder), "postgres.log"), **self.user)
+                               os.path.join(os.path.dirname(self.folder), "postgres.log"), **self.user,
+                               **process_options)
         poll(self._ready, 60, "PostgreSQL answers")
 
     def _ready(self):
@@ -265,14 +266,14 @@ class MariaDb:
         if done.returncode:
             raise Failure(f"mariadb-install-db: {done.stderr} {done.stdout}")
 
-    def start(self):
+    def start(self, **process_options):
         program = MYSQLD or shutil.which("mariadbd") or "/usr/sbin/mariadbd"
         self.process = Process([program, "--no-defaults", f"--datadir={self.data}", f"--socket={self.socket}",
                                 "--skip-networking", "--skip-log-bin", "--max-connections=400",
                                 "--innodb-buffer-pool-size=256M", "--loose-innodb-log-file-size=128M", "--loose-mysqlx=0",
                                 *self.options],
                                os.path.join(os.path.dirname(self.folder), "mariadb.log"), env=self.environment,
-                               **self.user)
+                               **self.user, **process_options)
         poll(self._ready, 60, "MariaDB answers")
 
     def _ready(self):

@@ -98,13 +98,13 @@ class Dev:
     def field(self, pattern):
         return re.search(pattern, self.said(), re.MULTILINE | re.DOTALL)[1]
 
-    def await_text(self, text):
+    def await_text(self, text, seconds=120):
         def has_said():
             has_run = self.child.poll() is None
             if text not in self.said() and not has_run:
                 raise Failure(f"txcoord dev has ended:\n{self.said()}")
             return text in self.said()
-        poll(has_said, 120, f"txcoord dev says {text!r}")
+        poll(has_said, seconds, f"txcoord dev says {text!r}")
 
     def ready(self):
         self.await_text("Press Ctrl-C to stop.")

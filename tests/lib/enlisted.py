@@ -1,6 +1,4 @@
-"""The bank on applications' own connections, while the application or a server dies or stops: for tests/system/enlist/enlist and
-enlist_crash, whose load enlists them, tests/system/xopen/test_tx_connections.py, whose load is a program of tx.h, and others that run
-such a load beside that of bank_load."""
+"""The bank on applications' own connections, while the application or a server dies or stops."""
 import os
 import signal
 import time
@@ -14,11 +12,12 @@ VERBS = ("BEGIN", "PREPARE TRANSACTION", "COMMIT PREPARED", "ROLLBACK PREPARED",
          "XA START", "XA END", "XA PREPARE", "XA COMMIT", "XA ROLLBACK")
 
 
-def configuration(cluster, more="", rms="", name="tx.cfg", user="app", conninfo=None, socket=None):
+def configuration(cluster, more="", rms="", name="tx.cfg", user="app", conninfo=None, socket=None,
+                  outcome_wait="20s"):
     """What a program of tx.h finds in its environment: a configuration with both banks; more: other lines, rms: other
     resource managers; conninfo and socket: other ways to the databases."""
     return {"TXCOORD_TX_CONFIG": cluster.write(name, f"""coordinator = "{cluster.endpoint}"
-outcome_wait = 20s
+outcome_wait = {outcome_wait}
 {more}
 rm
 {rms}    bank_pg
@@ -136,7 +135,7 @@ def bank_for(cluster, threads, mode="2pc", load="executed"):
     if load == "executed":
         return Bank(cluster, threads, mode)
     if mode != "2pc":
-        raise SystemExit(f"--load {load} needs --mode 2pc: the other modes allow no enlisted connections")
+        raise ValueError(f"the load {load} needs the mode 2pc: the other modes allow no enlisted connections")
     accounts(cluster)
     return (EnlistBank if load == "enlisted" else MixedBank)(cluster, threads)
 
@@ -199,3 +198,16 @@ def asleep(bank, _cell, _rng):
     bank.await_progress(10)
     bank.stop_load()
     return prepared
+
+
+def cells_of(verbs):
+    """Returns the names of all faults that `play` knows for these statements."""
+    cells = [f"{how} {where} {verb}" for verb in verbs for where in ("before", "sent", "after") for how in ("kill", "stop")]
+    return [*cells, *(f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")), "asleep"]
+
+
+def play(bank, cell, rng):
+    """Causes the fault of a cell under load, and checks the bank."""
+    fault = kill if cell.endswith("killed") else asleep if cell == "asleep" else crash
+    prepared = fault(bank, cell, rng)
+    print(f"{prepared} branches were prepared; clean after {bank.check():.2f} s; {bank.checked} operations checked")

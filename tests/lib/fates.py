@@ -37,8 +37,7 @@ EARLY = ("half committed", "unreported")  # whose applications are told as soon 
 PATIENCE = 60  # seconds for what happens without an operator
 BEGUN = "begun"
 SENDS = threading.Lock()  # of an application
-BROKEN = "BROKEN"  # the run itself
-VERDICTS = (WHOLE, BACK, TOLD, WAITS, FALSE, TORN, UNLISTED, WAITS_UNSEEN, SILENT_TEAR, BROKEN)  # the worst comes last
+VERDICTS = (WHOLE, BACK, TOLD, WAITS, FALSE, TORN, UNLISTED, WAITS_UNSEEN, SILENT_TEAR)  # the worst comes last
 
 
 class Application:
@@ -50,6 +49,7 @@ class Application:
         self.pipe, theirs = multiprocessing.Pipe()
         self.process = multiprocessing.Process(target=_run_application, args=(cluster.endpoint, theirs))
         self.process.start()
+        theirs.close()  # The thread that listens then ends with the process.
         cluster.others.append(self)
         threading.Thread(target=self._listen, daemon=True).start()
 

@@ -14,6 +14,7 @@ class Group:
         self.network = network
         self.members = {number: self.address(number) for number in range(1, size + 1)}
         self.formatted = set()
+        self.programs = {}  # by number, for replicas that run another program than txcoord
         self.dead = set()  # names of processes that are meant to be so
 
     # --- names and addresses
@@ -83,7 +84,7 @@ class Group:
     def _run(self, name, *arguments):
         self.dead.discard(name)
         prefix = self.network.inside(self.number(name)) if self.network else []
-        self.cluster.start_daemon(name, arguments, program="txcoord", prefix=prefix)
+        self.cluster.start_daemon(name, arguments, self.programs.get(self.number(name), "txcoord"), prefix=prefix)
 
     def start_all(self):
         for number in sorted(self.members):
@@ -131,6 +132,14 @@ class Group:
         """Until it has applied what the leader has applied by now."""
         slot = poll(lambda: self.status(self.leader()).get("applied_slot"), seconds, "the leader says how far it is")
         poll(lambda: self.status(number).get("applied_slot", 0) >= slot, seconds, f"replica {number} reaches slot {slot}")
+
+    def await_settled(self):
+        """Waits until one of the running replicas leads, and the others follow."""
+        def is_settled():
+            states = sorted(self.status(number).get("state", "") for number in self.running())
+            return states == ["following"] * (len(states) - 1) + ["leading"]
+
+        poll(is_settled, 60, "all replicas lead or follow")
 
     # --- changing
 

@@ -16,8 +16,7 @@ tests_lib_mem_txc_rm_mem_la_SOURCES = \
 tests_lib_mem_txc_rm_mem_la_LIBADD = src/base/libbase.la
 tests_lib_mem_txc_rm_mem_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath /nowhere
 
-EXTRA_DIST += tests/lib/mode.h tests/lib/pace.h tests/lib/address.py tests/lib/bounded tests/lib/bank.py tests/lib/cluster.py tests/lib/databases.py tests/lib/disks.py \
-	tests/lib/group.py tests/lib/keys.py tests/lib/members.py tests/lib/network.py tests/lib/processes.py tests/lib/relay.py tests/lib/silence.py tests/lib/transfer.py tests/lib/wire.py
+EXTRA_DIST += tests/lib/control.h tests/lib/mode.h tests/lib/pace.h
 
 # A vendor's XA switch, as tests want it.
 tests_lib_txc_scripted_xa_la_SOURCES = tests/lib/scripted_xa.c tests/lib/scripted_xa.h
@@ -30,9 +29,5 @@ tests_lib_txc_file_xa_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared 
 if HAVE_CMOCKA
 noinst_LTLIBRARIES += tests/lib/libfakepeer.la
 endif
-EXTRA_DIST += tests/lib/cluster.sh tests/lib/group.sh tests/lib/name_server.py tests/lib/copies.py tests/lib/fates.py \
-	tests/lib/replicated.py tests/lib/enlisted.py tests/lib/backups.py tests/lib/manual.py tests/lib/mariadb.sh tests/lib/paths.py tests/lib/shop.py \
-	tests/lib/postgres.sh tests/lib/asgi_app.py tests/lib/wsgi_app.py tests/lib/curve.py tests/lib/history.py \
-	tests/lib/jvm.py tests/lib/teller.py tests/lib/Teller.java tests/lib/Steps.java
 
 tests_lib_libfakepeer_la_SOURCES = tests/lib/fake_peer.c tests/lib/fake_peer.h

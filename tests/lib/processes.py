@@ -11,15 +11,20 @@ class Failure(Exception):
 
 
 def poll(condition, seconds, what):
-    """Waits until condition() is true; a bounded wait for something that another process does."""
-    end = time.monotonic() + seconds
+    """Waits until condition() is true; a bounded wait for something that another process does.
+
+    Many conditions start a program.  The longer such a wait lasts, the less often it asks, to spare the processor.
+    """
+    began = time.monotonic()
     while True:
+        asked = time.monotonic()
         value = condition()
         if value:
             return value
-        if time.monotonic() > end:
+        now = time.monotonic()
+        if now > began + seconds:
             raise Failure(f"{what}: not within {seconds} s")
-        time.sleep(0.02)
+        time.sleep(max(0.02, min(10 * (now - asked), (now - began) / 4, 0.25)))
 
 
 def has_ended(pid):

@@ -103,7 +103,7 @@ class Payment:
         return tuple(self.sql(f"SELECT available, held FROM card WHERE id = {number}")[0])
 
     def start(self):
-        self.process = Process(["/usr/bin/python3", "-B", os.path.join(EXAMPLES, "payment_service.py"), str(self.port), self.dialect,
+        self.process = Process([sys.executable, "-B", os.path.join(EXAMPLES, "payment_service.py"), str(self.port), self.dialect,
                                 self.where], self.cluster.path("payment.log"), env=os.environ | {"PAYMENT_TOKEN": TOKEN})
         self.cluster.others.append(self.process)
         poll(lambda: listens(self.port), 30, "the payment service listens")

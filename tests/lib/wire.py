@@ -34,12 +34,18 @@ class Peer:
         """Sends a message of that kind."""
         self.socket.send(self.proto.Frame(version=VERSION, messages=[{kind: fields}]).SerializeToString())
 
+    def receive(self, kind, wait_ms=30000):
+        """Returns the next message of this kind, and drops others.  None: nothing has come for so long."""
+        while self.socket.poll(wait_ms):
+            for message in self.proto.Frame.FromString(self.socket.recv()).messages:
+                if message.WhichOneof("kind") == kind:
+                    return getattr(message, kind)
+        return None
+
     def ask(self, question, answer, **fields):
-        """Sends a message of that kind; the answer of the other kind."""
+        """Sends a message of the kind `question`, and returns the next one of the kind `answer`."""
         for _ in range(60):
             self.say(question, **fields)
-            while self.socket.poll(ASK_AGAIN_MS):
-                for message in self.proto.Frame.FromString(self.socket.recv()).messages:
-                    if message.WhichOneof("kind") == answer:
-                        return getattr(message, answer)
+            if (reply := self.receive(answer, ASK_AGAIN_MS)) is not None:
+                return reply
         raise Failure(f"no {answer} came for {question}")

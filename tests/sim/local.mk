@@ -1,7 +1,7 @@
 # tests/sim: the deterministic simulator, with a copy of the core in which single rules can be switched off.
 tests/sim/libcoremutants.a: $(core_files) $(src_base_libbase_la_SOURCES) \
-		tests/sim/mutated tests/sim/mutants.patch tests/sim/mutants.mk tests/sim/mutant.h
-	$(srcdir)/tests/sim/mutated tests/sim/mutated-core
+		tests/sim/mutate.py tests/sim/mutants.txt tests/sim/mutants.mk tests/sim/mutant.h
+	$(PYTHON) $(srcdir)/tests/sim/mutate.py tests/sim/mutated-core
 	rm -f $@
 	$(MAKE) -f $(srcdir)/tests/sim/mutants.mk $@ AR='$(AR)' COMPILE='$(CC) $(DEFS) -Itests/sim/mutated-core \
 		$(AM_CPPFLAGS) -include $(srcdir)/tests/sim/mutant.h $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS)'
@@ -32,7 +32,4 @@ tests_sim_txsim_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir) -I$(top_srcdir)/tests/
 tests_sim_txsim_LDADD = tests/sim/libcoremutants.a src/wire/libwire.la src/log/liblog.la \
 	tests/lib/libfakedisk.la src/base/libbase.la
 
-# A short range for make check; contrib/check runs a longer one.
-TESTS += tests/sim/short.sh
-check_SCRIPTS += tests/sim/short.sh
-EXTRA_DIST += tests/sim/short.sh tests/sim/mutants tests/sim/mutants.mk tests/sim/mutants.patch tests/sim/mutated tests/sim/flips
+EXTRA_DIST += tests/sim/compare-traces tests/sim/flips tests/sim/mutants.mk tests/sim/mutants.txt

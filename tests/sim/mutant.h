@@ -2,7 +2,7 @@
  * mutant.h - rules that the simulator can switch off.
  *
  * MUTANT (NAME) is true while that mutant is chosen, so that a test can show that the simulator notices when
- * the rule at that place is missing. The product contains no mutants: mutants.patch inserts them into a copy
+ * the rule at that place is missing. The product contains no mutants: mutants.txt inserts them into a copy
  * of src/core. The core's own invariants are off while a mutant is chosen, so the simulator must detect the
  * fault from the behaviour alone.
  */

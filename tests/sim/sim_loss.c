@@ -27,8 +27,7 @@ static bool s_can_spare (const sim_tx_t *tx, const sim_agent_t *agent)
     uint32_t lost = 0, all = 1; /* the group */
     if (tx->gtrid.mode != MODE_3PC || tx->logged != SIM_OUTCOME_NONE)
         return true;
-    LIST_EACH ((list_t *) &tx->branches, link)
-    {
+    LIST_EACH ((list_t *) &tx->branches, link) {
         const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
         lost += s_is_held_by (branch, agent); /* those that have not voted yet are lost, too */
         all++;
@@ -39,8 +38,8 @@ static bool s_can_spare (const sim_tx_t *tx, const sim_agent_t *agent)
 static bool s_may_lose (const sim_t *sim, const sim_agent_t *agent)
 {
     LIST_EACH ((list_t *) &sim->tx_list, link)
-    if (!s_can_spare (CONTAINER (link, sim_tx_t, list_node), agent))
-        return false;
+        if (!s_can_spare (CONTAINER (link, sim_tx_t, list_node), agent))
+            return false;
     return agent->proc.up;
 }
 
@@ -54,8 +53,7 @@ static const sim_branch_t *s_in_doubt (const sim_t *sim, const sim_agent_t *agen
         bool told = false;
         if (tx->gtrid.mode != MODE_3PC || tx->planted || tx->by_hand)
             continue;
-        LIST_EACH ((list_t *) &tx->branches, node)
-        {
+        LIST_EACH ((list_t *) &tx->branches, node) {
             const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
             bool idle = branch->member_durable && !branch->wrote;
             if (s_is_held_by (branch, agent))
@@ -91,8 +89,8 @@ static void s_cut_off (sim_t *sim, const sim_agent_t *agent, uint64_t duration)
 static bool s_is_in_doubt (const sim_tx_t *tx)
 {
     LIST_EACH ((list_t *) &tx->branches, link)
-    if (sim_branch_state (CONTAINER (link, sim_branch_t, node)) == SIM_BRANCH_PREPARED)
-        return true;
+        if (sim_branch_state (CONTAINER (link, sim_branch_t, node)) == SIM_BRANCH_PREPARED)
+            return true;
     return false;
 }
 

@@ -22,8 +22,7 @@ bool sim_names_are_checked (const sim_t *sim)
 /* Only an operator can free a lock that waits for a branch for which an operator has answered. */
 static bool s_has_answered (const sim_t *sim)
 {
-    LIST_EACH ((list_t *) &sim->tx_list, link)
-    {
+    LIST_EACH ((list_t *) &sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->guard && (tx->operated || tx->unseen))
             return true;

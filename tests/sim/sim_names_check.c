@@ -123,8 +123,7 @@ static void s_check_fences (sim_t *sim, const char *who, const sim_asked_t *mine
 {
     const sim_names_model_t *model = &sim->names->model;
     char gtrid[GTRID_MAX + 1];
-    LIST_EACH (&sim->tx_list, link)
-    {
+    LIST_EACH (&sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         const sim_asked_t *guard = model->requests;
         while (guard < mine && (!tx->guard || guard->version != tx->guard))
@@ -132,8 +131,7 @@ static void s_check_fences (sim_t *sim, const char *who, const sim_asked_t *mine
         if (tx->logged != SIM_OUTCOME_COMMIT || guard == mine || guard->lock != mine->lock || guard->broken ||
             (guard->shared && mine->shared))
             continue;
-        LIST_EACH ((list_t *) &tx->branches, node)
-        {
+        LIST_EACH ((list_t *) &tx->branches, node) {
             const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
             bool is_prepared = sim_branch_state (branch) == SIM_BRANCH_PREPARED && !branch->reappeared;
             bool is_lost = branch->vanished && tx->reported; /* only a former primary still has it */

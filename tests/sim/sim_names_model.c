@@ -94,8 +94,7 @@ static bool s_has_room (const step_t *step, uint32_t more)
 
 static bool s_is_fenced (const sim_t *sim, const sim_asked_t *acquisition)
 {
-    LIST_EACH ((list_t *) &sim->tx_list, link)
-    {
+    LIST_EACH ((list_t *) &sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->guard && tx->guard == acquisition->version && tx->logged == SIM_OUTCOME_COMMIT &&
             (!tx->logged_end || tx->unseen))

@@ -124,8 +124,7 @@ static void s_mark (sim_reflog_t *self, sim_t *sim, const rec_t *record)
     if (i < 0)
         return;
     uint64_t low = record->mark.low;
-    LIST_EACH (&sim->tx_list, node)
-    {
+    LIST_EACH (&sim->tx_list, node) {
         sim_tx_t *tx = CONTAINER (node, sim_tx_t, list_node);
         if (tx->gtrid.session != record->session || tx->gtrid.n >= low)
             continue;
@@ -139,8 +138,7 @@ static void s_mark (sim_reflog_t *self, sim_t *sim, const rec_t *record)
 
 static void s_close (sim_reflog_t *self, sim_t *sim, int session)
 {
-    LIST_EACH (&sim->tx_list, link)
-    {
+    LIST_EACH (&sim->tx_list, link) {
         sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->gtrid.session == self->sessions[session].number)
             sim_votes_check_kept (sim, tx, "its session is closed");

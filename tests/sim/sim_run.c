@@ -354,8 +354,7 @@ static bool s_is_nothing_waiting (const sim_t *sim)
 /* A member attempts what the group has granted it the number for, and nothing is decided yet. */
 static bool s_is_attempting (const sim_t *sim)
 {
-    LIST_EACH ((list_t *) &sim->tx_list, link)
-    {
+    LIST_EACH ((list_t *) &sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         const uint32_t last = tx->n_attempts - 1;
         if (tx->n_attempts && tx->logged == SIM_OUTCOME_NONE &&

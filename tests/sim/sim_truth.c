@@ -15,11 +15,9 @@ void sim_truth_init (sim_t *sim)
 
 void sim_truth_fini (sim_t *sim)
 {
-    LIST_EACH (&sim->tx_list, link)
-    {
+    LIST_EACH (&sim->tx_list, link) {
         sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        LIST_EACH (&tx->branches, node)
-        {
+        LIST_EACH (&tx->branches, node) {
             sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
             free (branch->sight);
             free (branch);
@@ -60,8 +58,7 @@ sim_branch_t *sim_branch_find (const sim_t *sim, const gtrid_t *gtrid, const cha
     const sim_tx_t *tx = sim_tx_find (sim, gtrid);
     if (!tx)
         return NULL;
-    LIST_EACH (&tx->branches, link)
-    {
+    LIST_EACH (&tx->branches, link) {
         sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
         if (branch->token == token && strcmp (branch->rm->proc.name, rm) == 0)
             return branch;

@@ -99,8 +99,7 @@ void sim_votes_check_remembered (sim_t *sim, const sim_coordinator_t *replica)
 {
     if (replica->disk_lost)
         return;
-    LIST_EACH (&sim->tx_list, link)
-    {
+    LIST_EACH (&sim->tx_list, link) {
         sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->n_votes == 0 || !s_is_open (sim, tx))
             continue;

@@ -32,7 +32,7 @@ static void s_free (s_job_t *job)
 void sim_worker_fini (sim_agent_t *agent)
 {
     LIST_EACH (&agent->jobs, link)
-    s_free (CONTAINER (link, s_job_t, link));
+        s_free (CONTAINER (link, s_job_t, link));
 }
 
 static bool s_is_alive (const s_job_t *job)
@@ -160,8 +160,7 @@ static void s_on_arrive (sim_t *sim, sim_event_t *event)
 /* The agent requests one item at a time for a branch, and for the connection with its lock. */
 static void s_check_single (sim_t *sim, const sim_agent_t *agent, const work_t *work)
 {
-    LIST_EACH (&agent->jobs, link)
-    {
+    LIST_EACH (&agent->jobs, link) {
         const s_job_t *job = CONTAINER (link, s_job_t, link);
         const work_t *other = &job->request.work;
         if (!s_is_alive (job) || other->op == WORK_UNPIN || other->id.rm != work->id.rm)
@@ -176,8 +175,7 @@ static void s_check_single (sim_t *sim, const sim_agent_t *agent, const work_t *
 
 static void s_cancel (sim_agent_t *agent, const work_t *work)
 {
-    LIST_EACH (&agent->jobs, link)
-    {
+    LIST_EACH (&agent->jobs, link) {
         s_job_t *job = CONTAINER (link, s_job_t, link);
         if (job->request.work.branch == work->branch && s_is_alive (job))
             job->request.cancelled = true;
@@ -309,8 +307,7 @@ void sim_worker_start (sim_t *sim, sim_agent_t *agent, const work_t *work)
 
 void sim_worker_abandon (sim_t *sim, sim_agent_t *agent)
 {
-    LIST_EACH (&agent->jobs, link)
-    {
+    LIST_EACH (&agent->jobs, link) {
         const sim_request_t *request = &CONTAINER (link, s_job_t, link)->request;
         bool is_on_its_way = request->sender_life == agent->proc.life && request->result.op == WORK_NONE;
         if (is_on_its_way && s_can_be_late (request) && sim_percent (sim, 50))

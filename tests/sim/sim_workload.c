@@ -563,8 +563,7 @@ void sim_workload_resume (sim_t *sim, uint64_t delay_us)
 /* Everything that was ever begun is asked about, by a process that has not taken part. */
 static void s_audit (sim_t *sim, sim_client_t *self)
 {
-    LIST_EACH (&sim->tx_list, link)
-    {
+    LIST_EACH (&sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->planted || tx->cut.rms || self->audits_left + 2 >= SIM_PENDING_MAX)
             continue;
@@ -589,8 +588,7 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
     if (sim->names)
         sim_names_start (sim, self);
     /* A restarted process queries the outcomes of some earlier transactions. */
-    LIST_EACH (&sim->tx_list, link)
-    {
+    LIST_EACH (&sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->planted || self->proc.life < 2 || !sim_percent (sim, 20) || self->n_pending > 8)
             continue;

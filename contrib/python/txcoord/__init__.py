@@ -4,8 +4,10 @@
 
     with txcoord.Client("tcp://127.0.0.1:7400") as client:
         with client.begin(timeout=5) as tx:
-            tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (5, 1))
-            tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1))
+            debit = tx.execute("bank_pg", "UPDATE acct SET bal = bal - $1 WHERE id = $2", (5, 1))
+            credit = tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1))
+            if debit.affected != 1 or credit.affected != 1:
+                raise LookupError("no such account")
 
 The end of the inner block commits; an exception that leaves it rolls back.  What does not end as "committed" is raised:
 RolledBack, Mixed, Hazard, OutcomeUnknown.

@@ -2,9 +2,9 @@
 
     async with txcoord.aio.Client("tcp://127.0.0.1:7400") as client:
         async with client.begin(timeout=5) as tx:
-            await tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (5, 1))
+            await tx.execute("bank_my", "INSERT INTO invoices VALUES (?, ?)", (17, 1290))
             await tx.enlist("bank_pg", connection)  # of asyncpg, say
-            await connection.execute("UPDATE acct SET bal = bal - 5 WHERE id = 1")
+            await connection.execute("INSERT INTO orders VALUES (17)")
 
 Each call runs in a worker thread (uninterrupted.py).  A task that is cancelled interrupts its call, and leaves the block when the
 transaction has ended: rolled back, or as Transaction.outcome tells if it was being committed.

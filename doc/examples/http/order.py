@@ -21,6 +21,11 @@ class Problem(Exception):
     def __init__(self, problem):
         super().__init__(problem["detail"])
         self.retry, self.sqlstate = problem["retry"], problem.get("sqlstate")
+        self.state = problem.get("state")
+
+
+class OutcomeUnknown(Exception):
+    """The transaction with this URL may be committed."""
 
 
 class Gate:
@@ -50,14 +55,26 @@ class Gate:
             time.sleep(random.uniform(0, pause))
             pause = min(2 * pause, 1)
 
+    def commit(self, url):
+        try:
+            self.request("POST", f"{url}/commit", {})
+        except (Problem, OSError, http.client.HTTPException) as error:
+            if getattr(error, "state", None) in ("rolled_back", "mixed", "hazard"):
+                raise
+            raise OutcomeUnknown(url) from error
+
     def run(self, statements, tries=10):
-        """Runs the statements in one transaction and commits it.  Returns their results."""
+        """Runs the statements in one transaction and commits it.  Each SQL statement must change one row."""
         for attempt in range(1, tries + 1):
             url = self.request("POST", f"{self.url}/v1/transactions", {"timeout": 30})["url"]
             try:
-                results = [self.request("PUT", f"{url}/statements/{n}", one) for n, one in enumerate(statements, 1)]
-                self.request("POST", f"{url}/commit", {})
-                return results
+                for number, statement in enumerate(statements, 1):
+                    result = self.request("PUT", f"{url}/statements/{number}", statement)
+                    if "sql" in statement and result["affected"] != 1:
+                        self.request("DELETE", url, {})
+                        raise LookupError(f"no such row: {statement['sql']}")
+                self.commit(url)
+                return
             except Problem as problem:
                 if problem.retry != "transaction" or attempt == tries:
                     raise
@@ -81,7 +98,9 @@ def book(gate, number, item, card, amount):
 def main(number, item, card, amount):
     try:
         is_new = book(Gate(os.environ["TXGATE"], os.environ["TXGATE_KEY"]), number, int(item), int(card), amount)
-    except Problem as problem:
+    except OutcomeUnknown as unknown:  # The primary key of the orders makes another run safe.
+        return f"order {number}: outcome unknown for {unknown}: run this again, with the same number"
+    except (Problem, LookupError) as problem:
         return f"order {number}: {problem}"
     print(f"order {number}", "is booked" if is_new else "was booked before")
     return 0

@@ -58,6 +58,8 @@ def move(cursor, body, available=0, held=0):
     amount = decimal.Decimal(body["amount"])
     cursor.execute("UPDATE card SET available = available + %s, held = held + %s WHERE id = %s",
                    [available * amount, held * amount, int(body["card"])])
+    if cursor.rowcount != 1:  # The call fails, and the agent repeats it.
+        raise LookupError("no such card")
 
 
 # --- The protocol.  This part is the same for every service.

@@ -35,7 +35,7 @@ async function run(connection, statements) {
 
 // Calls work(pgClient, myConnection) in a global transaction, and commits it. work must not run COMMIT.
 async function transaction(work) {
-  const { url } = await request("POST", `${process.env.TXGATE}/v1/transactions`, { timeout: 30 });
+  const { id, url } = await request("POST", `${process.env.TXGATE}/v1/transactions`, { timeout: 30 });
   const keepAlive = setInterval(() => request("GET", url).catch(() => {}), 3000);
   let pgClient, myConnection;
   let requested = false, pgIsClean = false, myIsClean = false;
@@ -48,7 +48,10 @@ async function transaction(work) {
     await work(pgClient, myConnection);
     await Promise.all([run(pgClient, pgSql.prepare), run(myConnection, mySql.prepare)]);
     pgIsClean = requested = true;
-    const { run: rest } = await request("POST", `${url}/commit`, {});
+    const { run: rest } = await request("POST", `${url}/commit`, {}).catch((error) => {
+      if (["rolled_back", "mixed", "hazard"].includes(error.state)) throw error;
+      throw new Error(`${id}: outcome unknown: do not repeat it, but ask txctl show`);
+    });
     // It is committed. If this fails, or there is nothing to run, the agent does it when the connection is closed.
     if (rest.bank_my) myIsClean = await run(myConnection, rest.bank_my).then(() => true, () => false);
   } finally {
@@ -64,8 +67,9 @@ async function transaction(work) {
 const amount = Number(process.argv[2] ?? 5);
 try {
   await transaction(async (pgClient, myConnection) => {
-    await pgClient.query("UPDATE acct SET bal = bal - $1 WHERE id = $2", [amount, 1]);
-    await myConnection.query("UPDATE acct SET bal = bal + ? WHERE id = ?", [amount, 1]);
+    const debit = await pgClient.query("UPDATE acct SET bal = bal - $1 WHERE id = $2", [amount, 1]);
+    const [credit] = await myConnection.query("UPDATE acct SET bal = bal + ? WHERE id = ?", [amount, 1]);
+    if (debit.rowCount !== 1 || credit.affectedRows !== 1) throw new Error("no such account");
   });
   console.log(`moved ${amount}`);
 } catch (error) {

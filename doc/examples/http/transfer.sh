@@ -13,6 +13,23 @@ request () {
 
 begun=$(request POST "$TXGATE/v1/transactions" '{"timeout": 30}') || { echo "$begun"; exit 1; }
 url=$(echo "$begun" | jq --raw-output '.url // empty')
-request PUT "$url/statements/1" '{"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - $1 WHERE id = 1", "params": [5]}'
-request PUT "$url/statements/2" '{"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + ? WHERE id = 1", "params": [5]}'
-request POST "$url/commit" '{}'
+
+# Arguments: the statement's number and its JSON. For a database, an UPDATE that finds no row is a success.
+change_one_row () {
+    answer=$(request PUT "$url/statements/$1" "$2") || true
+    echo "$answer"
+    [ "$(echo "$answer" | jq --slurp 'last.affected')" != 1 ] || return 0
+    echo "not committed: the statement has failed, or there is no such account"
+    request DELETE "$url" '{}'
+    exit 1
+}
+
+change_one_row 1 '{"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - $1 WHERE id = 1", "params": [5]}'
+change_one_row 2 '{"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + ? WHERE id = 1", "params": [5]}'
+answer=$(request POST "$url/commit" '{}') || true
+echo "$answer"
+case $(echo "$answer" | jq --slurp --raw-output 'last.state') in
+committed) ;;
+rolled_back | mixed | hazard) exit 1 ;;
+*) echo "${url##*/}: outcome unknown: do not repeat it, but ask txctl show"; exit 1 ;;
+esac

@@ -151,9 +151,9 @@ void open_destroy (open_t **self_p)
     open_t *self = *self_p;
     *self_p = NULL;
     LIST_EACH (&self->open, link)
-    s_free (self, CONTAINER (link, branch_t, link));
+        s_free (self, CONTAINER (link, branch_t, link));
     LIST_EACH (&self->ended, link)
-    s_free (self, CONTAINER (link, branch_t, link));
+        s_free (self, CONTAINER (link, branch_t, link));
     s_forget_idle_clients (self);
     hash_fini (&self->branches);
     hash_fini (&self->clients);
@@ -217,8 +217,7 @@ static void s_take_mark (open_t *self, const msg_t *exec)
         return;
     client->low = exec->exec.low;
     client->low_route = exec->route;
-    LIST_EACH (&client->branches, link)
-    {
+    LIST_EACH (&client->branches, link) {
         branch_t *branch = CONTAINER (link, branch_t, client_link);
         if (s_has_ended (branch) && branch->id.gtrid.n < client->low)
             s_forget (self, branch);
@@ -1089,8 +1088,7 @@ void open_revoke (open_t *self, const branch_id_t *id)
 
 void open_abandon (open_t *self, uint8_t rm, bool keeps_votes)
 {
-    LIST_EACH (&self->open, link)
-    {
+    LIST_EACH (&self->open, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->id.rm == rm && !(keeps_votes && branch->state == READ_ONLY))
             open_release (self, &branch->id, TXC_ERMFAIL,
@@ -1123,8 +1121,7 @@ static void s_send_withheld_replies (open_t *self, branch_t *branch)
 {
     branch->reply_ms = 0;
     s_set_timer (self, branch);
-    LIST_EACH (&branch->statements.list, link)
-    {
+    LIST_EACH (&branch->statements.list, link) {
         const branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
         if (statement->state == STATEMENT_DONE)
             s_reply (self, branch, statement);
@@ -1161,13 +1158,12 @@ void open_tick (open_t *self)
 void open_list_sessions (const open_t *self, buffer_t *numbers)
 {
     LIST_EACH (&self->open, link)
-    context_name_session (self->context, numbers, &CONTAINER (link, branch_t, link)->id.gtrid);
+        context_name_session (self->context, numbers, &CONTAINER (link, branch_t, link)->id.gtrid);
 }
 
 void open_closed (open_t *self, const closed_sessions_t *closed)
 {
-    LIST_EACH (&self->open, link)
-    {
+    LIST_EACH (&self->open, link) {
         branch_t *branch = CONTAINER (link, branch_t, link);
         if (!closed_sessions_have (closed, &branch->id.gtrid))
             continue;
@@ -1202,8 +1198,7 @@ bool open_has (const open_t *self, const branch_id_t *id)
 uint32_t open_count_of (open_t *self, uint8_t rm, uint64_t sender)
 {
     uint32_t count = 0;
-    LIST_EACH (&self->open, link)
-    {
+    LIST_EACH (&self->open, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         count += branch->id.rm == rm && s_client (self, branch->id.gtrid.session)->sender == sender;
     }
@@ -1221,8 +1216,7 @@ bool open_is_preparing (const open_t *self, const gtrid_t *gtrid)
 uint64_t open_oldest_statement_ms (const open_t *self, uint8_t rm, uint64_t after_ms)
 {
     uint64_t oldest_ms = NEVER_MS;
-    LIST_EACH (&self->open, link)
-    {
+    LIST_EACH (&self->open, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->id.rm != rm || branch->since_ms <= after_ms)
             continue;
@@ -1287,8 +1281,7 @@ static void s_view (const open_t *self, const branch_t *branch, branch_view_t *v
 
 bool open_each (const open_t *self, branch_visit_fn *visit, void *arg)
 {
-    LIST_EACH (&self->open, link)
-    {
+    LIST_EACH (&self->open, link) {
         branch_view_t view;
         s_view (self, CONTAINER (link, branch_t, link), &view);
         if (!visit (arg, &view))

@@ -157,7 +157,7 @@ void resolve_destroy (resolve_t **self_p)
     resolve_t *self = *self_p;
     *self_p = NULL;
     LIST_EACH (&self->all, link)
-    s_free (self, CONTAINER (link, branch_t, link));
+        s_free (self, CONTAINER (link, branch_t, link));
     hash_fini (&self->branches);
     heap_fini (&self->timers);
     free (self);
@@ -752,8 +752,7 @@ static void s_end_again (resolve_t *self, branch_t *branch)
 void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms)
 {
     const context_t *context = self->context;
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->id.rm != rm)
             continue;
@@ -779,8 +778,7 @@ void resolve_disown (resolve_t *self, const branch_id_t *id)
 
 void resolve_abandon (resolve_t *self, uint8_t rm)
 {
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         branch_t *branch = CONTAINER (link, branch_t, link);
         bool is_idle = branch->state == UNKNOWN || branch->state == PREPARED || branch->state == QUARANTINED;
         if (branch->id.rm == rm && is_idle && !branch->verdict.by_operator)
@@ -965,8 +963,7 @@ void resolve_ended (resolve_t *self, const branch_id_t *id, const msg_t *message
 
 void resolve_inquire_all (resolve_t *self, uint8_t rm)
 {
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->id.rm == rm && s_is_in_doubt (branch))
             s_inquire (self, branch);
@@ -975,8 +972,7 @@ void resolve_inquire_all (resolve_t *self, uint8_t rm)
 
 void resolve_list_sessions (const resolve_t *self, buffer_t *numbers)
 {
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->state == PREPARED && !s_is_decided (branch))
             context_name_session (self->context, numbers, &branch->id.gtrid);
@@ -985,8 +981,7 @@ void resolve_list_sessions (const resolve_t *self, buffer_t *numbers)
 
 void resolve_closed (resolve_t *self, const closed_sessions_t *closed)
 {
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         branch_t *branch = CONTAINER (link, branch_t, link);
         if (s_is_in_doubt (branch) && closed_sessions_have (closed, &branch->id.gtrid))
             s_inquire (self, branch);
@@ -1034,8 +1029,7 @@ void resolve_journaled (resolve_t *self, uint64_t slot)
     if (self->journal_slot == 0 || slot < self->journal_slot)
         return;
     self->journal_slot = 0;
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->state != JOURNALING)
             continue;
@@ -1046,8 +1040,7 @@ void resolve_journaled (resolve_t *self, uint64_t slot)
 
 void resolve_checkpoint (resolve_t *self)
 {
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->state != ENDED && s_is_journaled (self, branch))
             s_journal (self, branch, JOURNAL_HEURISTIC, false);
@@ -1071,8 +1064,7 @@ bool resolve_is_own (const resolve_t *self, const branch_id_t *id)
 uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender)
 {
     uint32_t count = 0;
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         count += branch->id.rm == rm && branch->connection != CONNECTION_FOREIGN && branch->sender == sender;
     }
@@ -1129,8 +1121,7 @@ static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t
 
 bool resolve_each (const resolve_t *self, branch_visit_fn *visit, void *arg)
 {
-    LIST_EACH (&self->all, link)
-    {
+    LIST_EACH (&self->all, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->state == HEURISTIC || branch->state == ENDED)
             continue;

@@ -22,13 +22,12 @@ static void s_destroy (branch_statement_t *statement)
 void statements_fini (statements_t *self)
 {
     LIST_EACH (&self->list, link)
-    s_destroy (CONTAINER (link, branch_statement_t, link));
+        s_destroy (CONTAINER (link, branch_statement_t, link));
 }
 
 branch_statement_t *statements_find (const statements_t *self, const msg_t *exec)
 {
-    LIST_EACH (&self->list, link)
-    {
+    LIST_EACH (&self->list, link) {
         branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
         if (statement->origin == exec->exec.origin && statement->seq == exec->exec.seq)
             return statement;
@@ -38,8 +37,7 @@ branch_statement_t *statements_find (const statements_t *self, const msg_t *exec
 
 branch_statement_t *statements_first (const statements_t *self, statement_state_t state)
 {
-    LIST_EACH (&self->list, link)
-    {
+    LIST_EACH (&self->list, link) {
         branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
         if (statement->state == state)
             return statement;
@@ -49,8 +47,7 @@ branch_statement_t *statements_first (const statements_t *self, statement_state_
 
 void statements_acknowledge (statements_t *self, const msg_t *exec)
 {
-    LIST_EACH (&self->list, link)
-    {
+    LIST_EACH (&self->list, link) {
         branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
         bool is_acknowledged = statement->origin == exec->exec.origin && statement->seq <= exec->exec.acked;
         if (is_acknowledged && statement->state == STATEMENT_DONE)
@@ -84,7 +81,7 @@ branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool 
 {
     uint32_t kept = 0;
     LIST_EACH (&self->list, link)
-    kept++;
+        kept++;
     uint32_t *last_seq = s_last_seq (self, exec->exec.origin);
     if (!last_seq || kept >= max)
         return NULL;

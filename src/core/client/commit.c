@@ -273,8 +273,7 @@ static uint64_t s_pump_agents (session_t *self, client_tx_t *tx)
 
 void client_tx_hurry (session_t *self, uint64_t after_ms)
 {
-    LIST_EACH (&self->transactions, link)
-    {
+    LIST_EACH (&self->transactions, link) {
         client_tx_t *tx = CONTAINER (link, client_tx_t, link);
         bool asks = s_asks_leader (tx) || client_snapshot_asks_leader (tx);
         if (!asks || tx->due_ms <= self->now_ms + after_ms)
@@ -730,8 +729,7 @@ static void s_unmarked (session_t *self, client_tx_t *tx, const msg_t *message)
 void client_tx_probed (session_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_ALIVE && message->session_alive.code == TXC_OK);
-    LIST_EACH (&self->transactions, link)
-    {
+    LIST_EACH (&self->transactions, link) {
         client_tx_t *tx = CONTAINER (link, client_tx_t, link);
         if (tx->state != CLIENT_TX_ONE_PHASE || tx->gtrid.session != self->number)
             continue;

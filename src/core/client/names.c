@@ -101,7 +101,7 @@ void client_names_init (client_names_t *self)
 void client_names_fini (client_names_t *self)
 {
     LIST_EACH (&self->all, link)
-    s_remove (self, CONTAINER (link, request_t, link));
+        s_remove (self, CONTAINER (link, request_t, link));
     ASSERT (self->n_locks == 0);
     hash_fini (&self->requests);
     heap_fini (&self->timers);
@@ -146,7 +146,7 @@ static void s_look (session_t *self, request_t *request)
 static void s_look_all (session_t *self)
 {
     LIST_EACH (&self->names.awaiting, link)
-    s_look (self, CONTAINER (link, request_t, list_link));
+        s_look (self, CONTAINER (link, request_t, list_link));
 }
 
 /* The leader has renewed the session, for a message that left at sent_ms. */
@@ -401,8 +401,7 @@ static void s_release (session_t *self, const session_event_t *event)
 static void s_interrupt (session_t *self, uint64_t caller)
 {
     ASSERT (caller);
-    LIST_EACH (&self->names.all, link)
-    {
+    LIST_EACH (&self->names.all, link) {
         request_t *request = CONTAINER (link, request_t, link);
         if (request->caller != caller || !request->operation)
             continue;
@@ -512,8 +511,7 @@ static void s_lock_reply (session_t *self, request_t *lock, const msg_t *reply)
 /* The answer holds for all watches of the ring. */
 static void s_share (session_t *self, request_t *watch, const msg_t *reply)
 {
-    LIST_EACH (&watch->list_link, link)
-    {
+    LIST_EACH (&watch->list_link, link) {
         request_t *other = CONTAINER (link, request_t, list_link);
         if (reply->names_reply.code != TXC_PENDING) {
             s_finish (self, other, reply->names_reply.code, reply);
@@ -576,8 +574,7 @@ void client_names_reply (session_t *self, const msg_t *message)
 void client_names_end (session_t *self)
 {
     client_names_t *names = &self->names;
-    LIST_EACH (&names->all, link)
-    {
+    LIST_EACH (&names->all, link) {
         request_t *request = CONTAINER (link, request_t, link);
         bool changes_node = request->state == REQUEST_CHANGING && request->kind <= NAME_DELETE;
         if (request->state == REQUEST_GRANTED) {
@@ -659,8 +656,7 @@ void client_names_hurry (session_t *self, uint64_t after_ms)
 {
     client_names_t *names = &self->names;
     uint64_t due_ms = self->now_ms + after_ms;
-    LIST_EACH (&names->all, link)
-    {
+    LIST_EACH (&names->all, link) {
         request_t *request = CONTAINER (link, request_t, link);
         if (request->state > REQUEST_QUEUED || request->due_ms <= due_ms || request->due_ms == NEVER_MS)
             continue;

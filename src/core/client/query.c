@@ -25,8 +25,7 @@ static void s_complete (session_t *self, query_t *query, int code, const errinfo
 
 void query_answer_all (session_t *self, const client_tx_t *tx)
 {
-    LIST_EACH (&self->queries, link)
-    {
+    LIST_EACH (&self->queries, link) {
         query_t *query = CONTAINER (link, query_t, link);
         if (gtrid_equal (&query->gtrid, &tx->gtrid))
             s_complete (self, query, tx->code, NULL);
@@ -40,8 +39,7 @@ void query_outcome (session_t *self, const msg_t *message)
     errinfo_t unused = {0};
     if (tx) /* the leader may not have heard of a heuristic end yet */
         code = owner_outcome (tx, code, &unused);
-    LIST_EACH (&self->queries, link)
-    {
+    LIST_EACH (&self->queries, link) {
         query_t *query = CONTAINER (link, query_t, link);
         if (!gtrid_equal (&query->gtrid, &message->gtrid))
             continue;
@@ -56,8 +54,7 @@ void query_outcome (session_t *self, const msg_t *message)
 
 void query_hurry (session_t *self, uint64_t after_ms)
 {
-    LIST_EACH (&self->queries, link)
-    {
+    LIST_EACH (&self->queries, link) {
         query_t *query = CONTAINER (link, query_t, link);
         if (query->due_ms > self->now_ms + after_ms)
             query->due_ms = self->now_ms + after_ms;
@@ -113,8 +110,7 @@ void query_begin (session_t *self, const session_event_t *event)
 
 void query_tick (session_t *self)
 {
-    LIST_EACH (&self->queries, link)
-    {
+    LIST_EACH (&self->queries, link) {
         query_t *query = CONTAINER (link, query_t, link);
         if (query->wait_ms <= self->now_ms)
             s_complete (self, query, query->code == TXC_PENDING ? TXC_PENDING : TXC_UNKNOWN, NULL);

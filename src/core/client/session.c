@@ -47,9 +47,9 @@ void session_destroy (session_t **self_p)
         return;
     MAGIC_CHECK (self, SESSION_MAGIC);
     LIST_EACH (&self->transactions, link)
-    client_tx_remove (self, CONTAINER (link, client_tx_t, link));
+        client_tx_remove (self, CONTAINER (link, client_tx_t, link));
     LIST_EACH (&self->queries, link)
-    free (CONTAINER (link, query_t, link));
+        free (CONTAINER (link, query_t, link));
     ASSERT (self->by_handle.count == 0 && self->by_gtrid.count == 0 && self->timers.count == 0);
     client_names_fini (&self->names);
     hash_fini (&self->by_handle);
@@ -211,8 +211,7 @@ static void s_lost (session_t *self)
     self->tries = 0;
     errinfo_t error;
     error_set (&error, TXC_ESESSION, "the coordinator closed the session: its lease lapsed");
-    LIST_EACH (&self->transactions, link)
-    {
+    LIST_EACH (&self->transactions, link) {
         client_tx_t *tx = CONTAINER (link, client_tx_t, link);
         if (tx->joined || tx->gtrid.session != lost || tx->state != CLIENT_TX_ACTIVE)
             continue;
@@ -296,8 +295,7 @@ static void s_open (session_t *self, const session_event_t *event)
 
 static void s_close (session_t *self, const session_event_t *event)
 {
-    LIST_EACH (&self->transactions, link)
-    {
+    LIST_EACH (&self->transactions, link) {
         client_tx_t *tx = CONTAINER (link, client_tx_t, link);
         if (tx->state == CLIENT_TX_ACTIVE)
             client_tx_begin_rollback (self, tx);

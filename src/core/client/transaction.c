@@ -142,7 +142,7 @@ void client_tx_remove (session_t *self, client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         LIST_EACH (&tx->branches[i].statements, link)
-        s_statement_destroy (CONTAINER (link, client_statement_t, link));
+            s_statement_destroy (CONTAINER (link, client_statement_t, link));
     }
     heap_set (&self->timers, &tx->timer, NEVER_MS);
     hash_remove (&self->by_handle, &tx->node);
@@ -614,8 +614,7 @@ static void s_directory (session_t *self, client_tx_t *tx, client_branch_t *bran
 
 void client_tx_directory (session_t *self)
 {
-    LIST_EACH (&self->transactions, link)
-    {
+    LIST_EACH (&self->transactions, link) {
         client_tx_t *tx = CONTAINER (link, client_tx_t, link);
         if (client_tx_is_over (tx))
             continue;

@@ -13,8 +13,7 @@ enum { AGENT_SILENT_MS = 5000 /* an agent that is silent for this long is unreac
 
 static replica_agent_t *s_find (const replica_t *self, const char *name)
 {
-    LIST_EACH ((list_t *) &self->agents, link)
-    {
+    LIST_EACH ((list_t *) &self->agents, link) {
         replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         if (strcmp (agent->name, name) == 0)
             return agent;
@@ -128,7 +127,7 @@ static uint32_t s_count (const replica_t *self)
 {
     uint32_t count = 0;
     LIST_EACH ((list_t *) &self->agents, link)
-    count++;
+        count++;
     return count;
 }
 
@@ -223,8 +222,7 @@ void replica_agent_noted (replica_t *self, const msg_t *message)
 
 void replica_agents_welcome (replica_t *self)
 {
-    LIST_EACH (&self->agents, link)
-    {
+    LIST_EACH (&self->agents, link) {
         replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         if (!s_replaced (self, agent->name, agent->rms, agent->n_rms)) {
             s_welcome (self, agent->name, agent->route, NULL);
@@ -239,8 +237,7 @@ void replica_agents_welcome (replica_t *self)
 
 void replica_agent_said (replica_t *self, const msg_t *message, uint64_t journal)
 {
-    LIST_EACH (&self->agents, link)
-    {
+    LIST_EACH (&self->agents, link) {
         replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         if (agent->route == message->route && replica_agent_offer (agent, message->rm))
             s_said (agent, journal);
@@ -353,8 +350,7 @@ uint32_t replica_agents (const replica_t *self, rm_entry_t *entries, uint32_t ma
 {
     uint32_t count = 0;
     memset (entries, 0, max * sizeof *entries);
-    LIST_EACH ((list_t *) &self->agents, link)
-    {
+    LIST_EACH ((list_t *) &self->agents, link) {
         const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         if (count == max)
             break;

@@ -156,8 +156,7 @@ msg_t *replica_order_end (replica_t *self, uint64_t route, const gtrid_t *gtrid,
  * may be a standby by now.  So every agent of the resource manager is asked.  All but that one abstain. */
 static void s_ask_member (replica_t *self, gtx_t *gtx, const branch_ref_t *ref, msg_type_t type)
 {
-    LIST_EACH (&self->agents, link)
-    {
+    LIST_EACH (&self->agents, link) {
         const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         if (agent->route && replica_agent_offer (agent, ref->rm) && replica_agent_is_ours (self, agent))
             protocol_of (&gtx->gtrid)

@@ -278,8 +278,7 @@ static void s_drop (cut_t *self, s_reader_t *reader)
 
 static s_reader_t *s_find (cut_t *self, const gtrid_t *gtrid)
 {
-    LIST_EACH (&self->readers, link)
-    {
+    LIST_EACH (&self->readers, link) {
         s_reader_t *reader = CONTAINER (link, s_reader_t, link);
         if (gtrid_equal (&reader->gtrid, gtrid))
             return reader;
@@ -297,7 +296,7 @@ static bool s_has_room (cut_t *self, uint64_t client)
 {
     uint32_t own = 0;
     LIST_EACH (&self->readers, link)
-    own += CONTAINER (link, s_reader_t, link)->client == client;
+        own += CONTAINER (link, s_reader_t, link)->client == client;
     return self->n_readers < CUT_READERS_MAX && own < CUT_CLIENT_READERS_MAX;
 }
 
@@ -436,8 +435,7 @@ static void s_expire (cut_t *self, s_reader_t *reader, uint64_t now_ms)
 
 static void s_begin_pause_if_due (cut_t *self, uint64_t now_ms)
 {
-    LIST_EACH (&self->readers, link)
-    {
+    LIST_EACH (&self->readers, link) {
         s_reader_t *reader = CONTAINER (link, s_reader_t, link);
         if (reader->limit_ms > 0 && s_have_ended (self, reader, reader->number))
             s_join_pause (self, reader);
@@ -475,8 +473,7 @@ static void s_ready_if_drained (cut_t *self, s_reader_t *reader, update_t *updat
 static uint64_t s_next_ms (cut_t *self, uint64_t now_ms)
 {
     uint64_t next_ms = self->n_readers > 0 && now_ms < self->rest_until_ms ? self->rest_until_ms : NEVER_MS;
-    LIST_EACH (&self->readers, link)
-    {
+    LIST_EACH (&self->readers, link) {
         uint64_t deadline_ms = s_deadline_ms (self, CONTAINER (link, s_reader_t, link));
         next_ms = deadline_ms < next_ms ? deadline_ms : next_ms;
     }
@@ -487,11 +484,11 @@ bool cut_advance (cut_t *self, uint64_t now_ms, update_t *update)
 {
     MAGIC_CHECK (self, CUT_MAGIC);
     LIST_EACH (&self->readers, link)
-    s_expire (self, CONTAINER (link, s_reader_t, link), now_ms);
+        s_expire (self, CONTAINER (link, s_reader_t, link), now_ms);
     if (!self->paused && now_ms >= self->rest_until_ms)
         s_begin_pause_if_due (self, now_ms);
     LIST_EACH (&self->readers, link)
-    s_ready_if_drained (self, CONTAINER (link, s_reader_t, link), update);
+        s_ready_if_drained (self, CONTAINER (link, s_reader_t, link), update);
     if (self->paused && self->n_pausing == 0)
         s_end_pause (self, now_ms);
     self->next_ms = s_next_ms (self, now_ms);
@@ -509,7 +506,7 @@ void cut_reset (cut_t *self, epoch_t epoch, uint64_t now_ms)
 {
     MAGIC_CHECK (self, CUT_MAGIC);
     LIST_EACH (&self->readers, link)
-    s_drop (self, CONTAINER (link, s_reader_t, link));
+        s_drop (self, CONTAINER (link, s_reader_t, link));
     if (self->paused)
         s_end_pause (self, now_ms);
     for (uint32_t i = 0; i < self->n_rms; i++)

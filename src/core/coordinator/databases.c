@@ -66,8 +66,7 @@ const replica_agent_t *replica_agent_of (const replica_t *self, const char *name
         return chosen && replica_agent_offer (chosen, name) ? chosen : NULL;
     }
     const replica_agent_t *first = NULL;
-    LIST_EACH ((list_t *) &self->agents, link)
-    {
+    LIST_EACH ((list_t *) &self->agents, link) {
         const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         if (replica_agent_offer (agent, name) && (!first || strcmp (agent->name, first->name) < 0))
             first = agent;

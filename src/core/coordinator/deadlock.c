@@ -50,7 +50,7 @@ static void s_forget (rm_waits_t *self)
 void replica_waits_forget (replica_t *self)
 {
     LIST_EACH (&self->waits, link)
-    s_forget (CONTAINER (link, rm_waits_t, link));
+        s_forget (CONTAINER (link, rm_waits_t, link));
 }
 
 static bool s_is_party (const lock_party_t *one, const lock_party_t *other)
@@ -72,8 +72,7 @@ static uint64_t s_since (const rm_waits_t *before, const lock_wait_t *wait, uint
 static void s_take (replica_t *self, const msg_t *message)
 {
     rm_waits_t *before = NULL;
-    LIST_EACH (&self->waits, link)
-    {
+    LIST_EACH (&self->waits, link) {
         rm_waits_t *waits = CONTAINER (link, rm_waits_t, link);
         if (strcmp (waits->rm, message->rm) == 0)
             before = waits;
@@ -258,7 +257,7 @@ static void s_find_cycles (replica_t *self)
 {
     graph_t graph = {0};
     LIST_EACH (&self->waits, link)
-    graph.n_edges += CONTAINER (link, rm_waits_t, link)->n;
+        graph.n_edges += CONTAINER (link, rm_waits_t, link)->n;
     if (graph.n_edges == 0)
         return;
     graph.edges = mem_calloc (graph.n_edges, sizeof *graph.edges);
@@ -266,8 +265,7 @@ static void s_find_cycles (replica_t *self)
     graph.path = mem_calloc (graph.n_edges, sizeof *graph.path);
     graph.followed = mem_calloc (graph.n_edges, sizeof *graph.followed);
     uint32_t n = 0;
-    LIST_EACH (&self->waits, link)
-    {
+    LIST_EACH (&self->waits, link) {
         rm_waits_t *rm = CONTAINER (link, rm_waits_t, link);
         for (uint32_t i = 0; i < rm->n; i++)
             graph.edges[n++] = (edge_t){.rm = rm, .reported = &rm->waits[i]};

@@ -42,8 +42,7 @@ static void s_set_standing (const replica_t *self, rm_entry_t *entry)
 uint32_t replica_directory (const replica_t *self, rm_entry_t *entries, uint32_t max)
 {
     uint32_t count = 0;
-    LIST_EACH ((list_t *) &self->agents, link)
-    {
+    LIST_EACH ((list_t *) &self->agents, link) {
         const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         for (uint32_t i = 0; i < agent->n_rms && count < max; i++) {
             if (replica_agent_of (self, agent->rms[i].rm) != agent)
@@ -70,8 +69,7 @@ uint32_t replica_standbys (const replica_t *self, const char *rm, rm_entry_t *en
 {
     const replica_agent_t *chosen = replica_agent_of (self, rm);
     uint32_t count = 0;
-    LIST_EACH ((list_t *) &self->agents, link)
-    {
+    LIST_EACH ((list_t *) &self->agents, link) {
         const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         const rm_entry_t *offer = replica_agent_offer (agent, rm);
         errinfo_t error;
@@ -92,7 +90,7 @@ static const rm_entry_t *s_entries (replica_t *self, uint32_t *count)
 {
     uint32_t max = self->registry.n_rms;
     LIST_EACH (&self->agents, link)
-    max += CONTAINER (link, replica_agent_t, link)->n_rms;
+        max += CONTAINER (link, replica_agent_t, link)->n_rms;
     if (max > AGENTS_MAX * RMS_MAX)
         max = AGENTS_MAX * RMS_MAX;
     rm_entry_t *entries = update_alloc (self->update, (max + 1) * sizeof *entries);

@@ -46,7 +46,7 @@ static void s_remove (history_t *self, s_block_t *block)
 void history_fini (history_t *self)
 {
     LIST_EACH (&self->blocks, link)
-    s_remove (self, CONTAINER (link, s_block_t, link));
+        s_remove (self, CONTAINER (link, s_block_t, link));
     ASSERT (self->count == 0);
     for (uint32_t i = 0; i < self->n_rms; i++)
         free (self->rms[i].unswept.bytes);
@@ -251,8 +251,7 @@ static void s_keep_unswept (history_t *self, const s_block_t *block)
 
 void history_forget (history_t *self, uint64_t slot, history_visit_fn *gone, void *arg)
 {
-    LIST_EACH (&self->blocks, link)
-    {
+    LIST_EACH (&self->blocks, link) {
         s_block_t *block = CONTAINER (link, s_block_t, link);
         if (!block->sealed || block->last_slot > slot)
             return;
@@ -271,8 +270,7 @@ void history_cancel_sweeps (history_t *self)
         free (self->rms[i].unswept.bytes);
         self->rms[i] = (history_rm_t){0};
     }
-    LIST_EACH (&self->blocks, link)
-    {
+    LIST_EACH (&self->blocks, link) {
         s_block_t *block = CONTAINER (link, s_block_t, link);
         past_t *entries = block->entries;
         if (block->sealed) { /* a snapshot may share the block, so it is copied */

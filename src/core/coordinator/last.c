@@ -23,8 +23,7 @@ bool replica_is_last (const replica_t *self, const gtx_t *gtx, const gtx_branch_
 
 bool replica_last_is_open (const reg_session_t *session)
 {
-    LIST_EACH ((list_t *) &session->transactions, link)
-    {
+    LIST_EACH ((list_t *) &session->transactions, link) {
         const gtx_t *gtx = CONTAINER (link, gtx_t, link);
         if (gtx->state == GTX_INTENT_LOGGING || gtx->state == GTX_LAST_ASKED)
             return true;

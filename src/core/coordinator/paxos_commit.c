@@ -121,8 +121,8 @@ bool replica_votes_are_open (const replica_t *self, const reg_session_t *session
 {
     (void) self;
     LIST_EACH ((list_t *) &session->transactions, link)
-    if (s_is_open (CONTAINER (link, gtx_t, link)))
-        return true;
+        if (s_is_open (CONTAINER (link, gtx_t, link)))
+            return true;
     return false;
 }
 

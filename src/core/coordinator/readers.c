@@ -53,8 +53,7 @@ void replica_advance_cuts (replica_t *self)
 {
     if (!cut_advance (self->cut, self->now_ms, self->update))
         return;
-    LIST_EACH (&self->held, link)
-    {
+    LIST_EACH (&self->held, link) {
         gtx_t *gtx = CONTAINER (link, gtx_t, held_link);
         if (s_must_wait (self, gtx))
             continue;

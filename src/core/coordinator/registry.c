@@ -47,11 +47,11 @@ static bool s_archive (registry_t *self, outcome_t *outcome)
 static void s_session_remove (registry_t *self, reg_session_t *session)
 {
     LIST_EACH (&session->outcomes, link)
-    s_outcome_remove (self, CONTAINER (link, outcome_t, link));
+        s_outcome_remove (self, CONTAINER (link, outcome_t, link));
     LIST_EACH (&session->intents, intent)
-    registry_intent_remove (self, CONTAINER (intent, intent_t, link));
+        registry_intent_remove (self, CONTAINER (intent, intent_t, link));
     LIST_EACH (&session->transactions, gtx) /* running transactions continue without it */
-    list_remove (gtx);
+        list_remove (gtx);
     hash_remove (&self->sessions, &session->node);
     hash_remove (&self->nonces, &session->nonce_node);
     if (session->closed) {
@@ -427,8 +427,7 @@ static void s_apply_mark (registry_t *self, reg_session_t *session, const rec_t 
     session->low = low;
     if (session->told_low < low)
         session->told_low = low; /* the next sweep updates swept_low */
-    LIST_EACH (&session->outcomes, link)
-    {
+    LIST_EACH (&session->outcomes, link) {
         outcome_t *outcome = CONTAINER (link, outcome_t, link);
         if (outcome->gtrid.n < low)
             s_archive (self, outcome);
@@ -544,8 +543,7 @@ static bool s_is_at_rest (const reg_session_t *session)
  * commits ended. */
 static void s_retire (registry_t *self)
 {
-    LIST_EACH (&self->closed, link)
-    {
+    LIST_EACH (&self->closed, link) {
         reg_session_t *session = CONTAINER (link, reg_session_t, link);
         bool many = self->n_closed > CLOSED_MAX;
         if (!many && session->closed_slot > s_horizon (self))
@@ -553,7 +551,7 @@ static void s_retire (registry_t *self)
         if (!s_is_at_rest (session))
             continue;
         LIST_EACH (&session->outcomes, old)
-        s_archive (self, CONTAINER (old, outcome_t, link));
+            s_archive (self, CONTAINER (old, outcome_t, link));
         if (!many)
             continue;
         registry_members_remove (self, session->number);

@@ -66,7 +66,7 @@ void replica_destroy (replica_t **self_p)
     replica_waits_forget (self);
     replica_databases_forget (self);
     LIST_EACH (&self->agents, agent)
-    free (CONTAINER (agent, replica_agent_t, link));
+        free (CONTAINER (agent, replica_agent_t, link));
     registry_fini (&self->registry);
     paxos_destroy (&self->paxos);
     MAGIC_CLEAR (self, REPLICA_MAGIC);

@@ -81,7 +81,7 @@ static uint32_t s_count_of (const replica_t *self, uint64_t peer)
 {
     uint32_t count = 0;
     LIST_EACH ((list_t *) &self->openings, link)
-    count += CONTAINER (link, opening_t, link)->peer == peer;
+        count += CONTAINER (link, opening_t, link)->peer == peer;
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->registry.sessions, &cursor); node;
          node = hash_step (&self->registry.sessions, &cursor)) {
@@ -155,8 +155,7 @@ void replica_session_open (replica_t *self, const msg_t *message)
         return;
     }
     uint32_t pending = 0;
-    LIST_EACH (&self->openings, link)
-    {
+    LIST_EACH (&self->openings, link) {
         opening_t *opening = CONTAINER (link, opening_t, link);
         pending++;
         if (opening->nonce == message->session_open.nonce) {
@@ -253,8 +252,7 @@ void replica_session_close (replica_t *self, const msg_t *message)
 void replica_session_closed (replica_t *self, reg_session_t *session)
 {
     INVARIANT (session->closed);
-    LIST_EACH (&session->transactions, link)
-    {
+    LIST_EACH (&session->transactions, link) {
         gtx_t *gtx = CONTAINER (link, gtx_t, link);
         if (protocol_of (&gtx->gtrid)->members_decide) {
             if (gtx->state == GTX_PREPARING)
@@ -283,8 +281,7 @@ void replica_sessions_lost (replica_t *self)
             continue;
         if (self->names_server)
             names_server_forget (self->names_server, session->number);
-        LIST_EACH (&session->transactions, link)
-        {
+        LIST_EACH (&session->transactions, link) {
             gtx_t *gtx = CONTAINER (link, gtx_t, link);
             if (gtx->state != GTX_PREPARING)
                 continue;
@@ -391,8 +388,7 @@ static void s_sweep (replica_t *self, reg_session_t *session)
 {
     session->swept_low = session->told_low;
     session->swept_left = 0;
-    LIST_EACH (&session->transactions, link)
-    {
+    LIST_EACH (&session->transactions, link) {
         gtx_t *gtx = CONTAINER (link, gtx_t, link);
         if (gtx->state == GTX_TOLD && gtx->gtrid.n < session->told_low &&
             !s_is_only_here (self, session, gtx))
@@ -415,8 +411,7 @@ void replica_session_low (replica_t *self, reg_session_t *session, uint64_t low,
     if (session->told_low < session->low + (eager ? 1 : MARK_STEP))
         return;
     low = registry_clamp_low (session, session->told_low);
-    LIST_EACH (&session->transactions, link)
-    {
+    LIST_EACH (&session->transactions, link) {
         const gtx_t *gtx = CONTAINER (link, gtx_t, link);
         if (!gtx_is_decided (gtx) && gtx->gtrid.n < low)
             low = gtx->gtrid.n;

@@ -320,8 +320,7 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
 /* Returns the agent that has registered this lock, or NULL. */
 static replica_agent_t *s_holder (const replica_t *self, const char *rm, uint64_t lock)
 {
-    LIST_EACH ((list_t *) &self->agents, link)
-    {
+    LIST_EACH ((list_t *) &self->agents, link) {
         replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         const rm_entry_t *offer = replica_agent_offer (agent, rm);
         if (offer && offer->lock == lock && replica_agent_is_ours (self, agent))

@@ -344,8 +344,7 @@ bool replica_may_learn (const replica_t *self, const gtrid_t *gtrid)
 static void s_pass_on (replica_t *self, const msg_t *question, const branch_ref_t *branch)
 {
     size_t size = question->member.n_branches * sizeof *branch;
-    LIST_EACH (&self->agents, link)
-    {
+    LIST_EACH (&self->agents, link) {
         const replica_agent_t *agent = CONTAINER (link, replica_agent_t, link);
         const rm_entry_t *offer = replica_agent_offer (agent, branch->rm);
         if (!offer || !agent->route || !replica_agent_is_ours (self, agent) ||

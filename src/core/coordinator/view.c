@@ -49,7 +49,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
          node = hash_step (&self->transactions, &cursor))
         status->transactions += CONTAINER (node, gtx_t, node)->state != GTX_TOLD;
     LIST_EACH ((list_t *) &self->agents, link)
-    status->agents++;
+        status->agents++;
 }
 
 const char *replica_label (const replica_t *self, const gtrid_t *gtrid)

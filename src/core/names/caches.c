@@ -106,8 +106,7 @@ static msg_t *s_tell (names_server_t *self, names_peer_t *peer)
     buffer_t items = {0};
     uint32_t n = 0;
     list_remove (&peer->untold_link);
-    LIST_EACH (&peer->invalid, link)
-    {
+    LIST_EACH (&peer->invalid, link) {
         message->names_renewed.drop_all = ++n > NAMED_MAX;
         if (message->names_renewed.drop_all)
             break;
@@ -147,8 +146,8 @@ void names_caches_hold (names_server_t *self, const blob_t *items)
         if (!interest || interest->changes++ > 0)
             continue;
         LIST_EACH (&interest->copies, link)
-        if (!CONTAINER (link, copy_t, interest_link)->number)
-            s_invalidate (self, CONTAINER (link, copy_t, interest_link));
+            if (!CONTAINER (link, copy_t, interest_link)->number)
+                s_invalidate (self, CONTAINER (link, copy_t, interest_link));
     }
     s_tell_all (self);
 }
@@ -175,8 +174,7 @@ uint64_t names_caches_used_until (names_server_t *self, const blob_t *items)
         if (self->n_unheard > 0 && self->unheard_until_ms > self->now_ms)
             return self->unheard_until_ms;
         interest_t *interest = s_interest (self, item.name);
-        LIST_EACH (&interest->copies, link)
-        {
+        LIST_EACH (&interest->copies, link) {
             copy_t *copy = CONTAINER (link, copy_t, interest_link);
             INVARIANT (copy->number != 0);
             if (copy->until_ms > self->now_ms)
@@ -263,8 +261,8 @@ void names_cache_renew (names_server_t *self, names_peer_t *peer, const msg_t *m
     if (epoch_compare (message->epoch, self->config.epoch) == 0) {
         s_heard (self, peer);
         LIST_EACH (&peer->invalid, link)
-        if (CONTAINER (link, copy_t, peer_link)->number <= message->names_renew.invalidated)
-            s_remove (self, CONTAINER (link, copy_t, peer_link));
+            if (CONTAINER (link, copy_t, peer_link)->number <= message->names_renew.invalidated)
+                s_remove (self, CONTAINER (link, copy_t, peer_link));
     }
     peer->until_ms = self->now_ms + self->config.lease_ms;
     msg_t *reply = s_tell (self, peer);
@@ -277,7 +275,7 @@ void names_cache_forget (names_server_t *self, names_peer_t *peer)
     ASSERT (list_is_empty (&peer->untold_link));
     s_heard (self, peer);
     LIST_EACH (&peer->kept, link)
-    s_remove (self, CONTAINER (link, copy_t, peer_link));
+        s_remove (self, CONTAINER (link, copy_t, peer_link));
     LIST_EACH (&peer->invalid, link)
-    s_remove (self, CONTAINER (link, copy_t, peer_link));
+        s_remove (self, CONTAINER (link, copy_t, peer_link));
 }

@@ -81,8 +81,7 @@ acquisition_t *names_holder (const names_t *self, const char *name, uint64_t seq
     names_lock_t *lock = s_find (self, name);
     if (!lock)
         return NULL;
-    LIST_EACH (&lock->queue, link)
-    {
+    LIST_EACH (&lock->queue, link) {
         acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
         if (!acquisition->sequencer)
             break; /* all behind it wait, too */
@@ -99,8 +98,7 @@ static void s_pass_on (names_t *self, uint64_t position, names_lock_t *lock, acq
     list_remove (&over->link);
     names_use (self, over->owner, -1);
     free (over);
-    LIST_EACH (&lock->queue, link)
-    {
+    LIST_EACH (&lock->queue, link) {
         acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
         if (!acquisition->shared && link != lock->queue.next)
             break;
@@ -183,8 +181,7 @@ static names_fence_t *s_obstacle (const names_t *self, const char *name)
     names_lock_t *lock = s_find (self, name);
     if (!lock)
         return NULL;
-    LIST_EACH (&lock->queue, link)
-    {
+    LIST_EACH (&lock->queue, link) {
         const acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
         if (acquisition->released)
             return CONTAINER (acquisition->fences.next, names_fence_t, link);
@@ -212,8 +209,7 @@ void names_each_acquisition (const names_t *self, acquisition_visit_fn *visit, v
     hash_cursor_t cursor;
     for (hash_node_t *at = hash_begin (&self->locks, &cursor); at; at = hash_step (&self->locks, &cursor)) {
         names_lock_t *lock = CONTAINER (at, names_lock_t, node);
-        LIST_EACH (&lock->queue, link)
-        {
+        LIST_EACH (&lock->queue, link) {
             acquisition_t *one = CONTAINER (link, acquisition_t, link);
             acquisition_view_t view = {.lock = lock->name,
                                        .session = one->session,
@@ -221,8 +217,8 @@ void names_each_acquisition (const names_t *self, acquisition_visit_fn *visit, v
                                        .shared = one->shared,
                                        .released = one->released};
             LIST_EACH (&one->fences, fence)
-            if (view.n_fences++ == 0)
-                view.fence = CONTAINER (fence, names_fence_t, link)->gtrid;
+                if (view.n_fences++ == 0)
+                    view.fence = CONTAINER (fence, names_fence_t, link)->gtrid;
             if (!visit (arg, &view))
                 return;
         }
@@ -236,8 +232,7 @@ void names_locks_fini (names_t *self)
         free (CONTAINER (at, names_fence_t, node));
     for (hash_node_t *at = hash_begin (&self->locks, &cursor); at; at = hash_step (&self->locks, &cursor)) {
         names_lock_t *lock = CONTAINER (at, names_lock_t, node);
-        LIST_EACH (&lock->queue, link)
-        {
+        LIST_EACH (&lock->queue, link) {
             acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
             names_use (self, acquisition->owner, -1);
             list_remove (&acquisition->user_link);

@@ -117,8 +117,7 @@ names_user_t *names_user_get (names_t *self, uint64_t session)
 
 static void s_forget_results (names_t *self, names_user_t *user, uint64_t below)
 {
-    LIST_EACH (&user->results, link)
-    {
+    LIST_EACH (&user->results, link) {
         names_result_t *result = CONTAINER (link, names_result_t, link);
         if (result->number >= below)
             continue;

@@ -76,8 +76,7 @@ void names_node_set (names_t *self, const name_item_t *item, uint64_t version, u
 
 void names_forget_deletions (names_t *self, uint64_t position)
 {
-    LIST_EACH (&self->deleted, link)
-    {
+    LIST_EACH (&self->deleted, link) {
         names_node_t *node = CONTAINER (link, names_node_t, link);
         if (node->version > position)
             return;
@@ -90,7 +89,7 @@ void names_forget_deletions (names_t *self, uint64_t position)
 void names_nodes_fini (names_t *self)
 {
     LIST_EACH (&self->changes, link)
-    s_remove (self, CONTAINER (link, names_node_t, change_link));
+        s_remove (self, CONTAINER (link, names_node_t, change_link));
     ASSERT (self->nodes.count == 0 && self->n_deleted == 0);
     hash_fini (&self->nodes);
 }

@@ -176,7 +176,7 @@ static void s_try_all (names_server_t *self)
 {
     self->due_ms = NEVER_MS;
     LIST_EACH (&self->waiting, link)
-    s_try (self, CONTAINER (link, change_t, link));
+        s_try (self, CONTAINER (link, change_t, link));
 }
 
 static change_t *s_submit (names_server_t *self, const names_change_t *what)
@@ -204,8 +204,7 @@ static void s_reap (names_server_t *self)
     if (self->reaping || list_is_empty (&self->names->orphans))
         return;
     buffer_t items = {0};
-    LIST_EACH (&self->names->orphans, orphan)
-    {
+    LIST_EACH (&self->names->orphans, orphan) {
         const list_t *nodes = &CONTAINER (orphan, names_user_t, orphan_link)->ephemerals;
         for (const list_t *link = nodes->next; link != nodes; link = link->next) {
             const names_node_t *node = CONTAINER (link, const names_node_t, link);
@@ -221,8 +220,7 @@ static void s_reap (names_server_t *self)
 
 void names_server_applied (names_server_t *self, uint64_t slot)
 {
-    LIST_EACH (&self->proposed, link)
-    {
+    LIST_EACH (&self->proposed, link) {
         change_t *change = CONTAINER (link, change_t, link);
         if (change->slot > slot)
             break;
@@ -412,9 +410,9 @@ void names_server_destroy (names_server_t **self_p)
     if (!self)
         return;
     LIST_EACH (&self->waiting, link)
-    s_change_remove (self, CONTAINER (link, change_t, link));
+        s_change_remove (self, CONTAINER (link, change_t, link));
     LIST_EACH (&self->proposed, link)
-    s_change_remove (self, CONTAINER (link, change_t, link));
+        s_change_remove (self, CONTAINER (link, change_t, link));
     hash_cursor_t cursor;
     for (hash_node_t *at = hash_begin (&self->peers, &cursor); at; at = hash_step (&self->peers, &cursor))
         s_peer_remove (self, CONTAINER (at, names_peer_t, node));

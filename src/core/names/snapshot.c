@@ -37,8 +37,7 @@ static void s_save_user (const names_user_t *user, buffer_t *to)
     uint64_t flags =
         (user->caches ? CACHES : 0u) | (user->lapsed ? LAPSED : 0u) | (user->forgotten ? FORGOTTEN : 0u);
     s_row (to, (row_t){ROW_USER, {user->session, user->low, user->lease_ms, flags}});
-    LIST_EACH ((list_t *) &user->results, link)
-    {
+    LIST_EACH ((list_t *) &user->results, link) {
         const names_result_t *result = CONTAINER (link, names_result_t, link);
         s_row (to, (row_t){ROW_RESULT,
                            {user->session, result->number, (uint64_t) result->code, result->version}});
@@ -47,13 +46,11 @@ static void s_save_user (const names_user_t *user, buffer_t *to)
 
 static void s_save_lock (const names_lock_t *lock, buffer_t *to)
 {
-    LIST_EACH ((list_t *) &lock->queue, link)
-    {
+    LIST_EACH ((list_t *) &lock->queue, link) {
         acquisition_t *one = CONTAINER (link, acquisition_t, link);
         s_row (to, (row_t){ROW_ACQUISITION, {one->session, one->number, one->owner, one->released}});
         name_items_add (to, one->shared ? NAME_LOCK_SHARED : NAME_LOCK, lock->name, one->sequencer, NULL, 0);
-        LIST_EACH (&one->fences, fence)
-        {
+        LIST_EACH (&one->fences, fence) {
             const gtrid_t *gtrid = &CONTAINER (fence, names_fence_t, link)->gtrid;
             s_row (to, (row_t){ROW_FENCE, {gtrid->cluster, gtrid->session, gtrid->n, gtrid->recorded}});
         }
@@ -69,8 +66,7 @@ void names_save (const names_t *self, buffer_t *to)
         s_row (to, (row_t){ROW_AGE, {self->ages[i]}});
     for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor))
         s_save_user (CONTAINER (at, names_user_t, node), to);
-    LIST_EACH ((list_t *) &self->changes, link)
-    {
+    LIST_EACH ((list_t *) &self->changes, link) {
         const names_node_t *node = CONTAINER (link, names_node_t, change_link);
         s_row (to, (row_t){ROW_NODE, {node->user ? node->user->session : 0, node->owner}});
         names_node_add_item (node, to);

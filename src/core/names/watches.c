@@ -141,8 +141,7 @@ static void s_make_room (names_server_t *self, const names_peer_t *peer, uint64_
             break;
         }
     }
-    LIST_EACH (&self->by_age, link)
-    {
+    LIST_EACH (&self->by_age, link) {
         if (CONTAINER (link, watch_t, link)->heard_ms + FRESH_MS > self->now_ms)
             return;
         s_remove (self, CONTAINER (link, watch_t, link));
@@ -192,8 +191,7 @@ void names_watches_changed (void *arg, const names_node_t *node)
 
 void names_watches_answer (names_server_t *self)
 {
-    LIST_EACH (&self->woken, link)
-    {
+    LIST_EACH (&self->woken, link) {
         watch_t *watch = CONTAINER (link, watch_t, link);
         s_answer (self, watch->peer, watch->number, watch->prefix, watch->after);
         s_remove (self, watch);
@@ -203,5 +201,5 @@ void names_watches_answer (names_server_t *self)
 void names_watches_forget (names_server_t *self, names_peer_t *peer)
 {
     LIST_EACH (&peer->watches, link)
-    s_remove (self, CONTAINER (link, watch_t, peer_link));
+        s_remove (self, CONTAINER (link, watch_t, peer_link));
 }

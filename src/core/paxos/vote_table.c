@@ -18,7 +18,7 @@ void votes_init (votes_t *self)
 void votes_clear (votes_t *self)
 {
     LIST_EACH (&self->list, link)
-    votes_remove (self, CONTAINER (link, held_vote_t, link));
+        votes_remove (self, CONTAINER (link, held_vote_t, link));
 }
 
 void votes_fini (votes_t *self)

@@ -158,8 +158,7 @@ void paxos_votes_close (paxos_t *self, const gtrid_t *gtrid)
 
 void paxos_votes_sweep (paxos_t *self, bool (*is_closed) (void *arg, const gtrid_t *gtrid), void *arg)
 {
-    LIST_EACH (&self->votes.list, link)
-    {
+    LIST_EACH (&self->votes.list, link) {
         held_vote_t *vote = CONTAINER (link, held_vote_t, link);
         if (is_closed (arg, &vote->gtrid))
             votes_remove (&self->votes, vote);
@@ -171,8 +170,7 @@ void paxos_votes_sweep (paxos_t *self, bool (*is_closed) (void *arg, const gtrid
 /* In a list of values, a vote is recognized by its kind, and its slot has no meaning. */
 uint8_t *paxos_votes_pack (const paxos_t *self, uint8_t *bytes)
 {
-    LIST_EACH ((list_t *) &self->votes.list, link)
-    {
+    LIST_EACH ((list_t *) &self->votes.list, link) {
         const held_vote_t *vote = CONTAINER (link, held_vote_t, link);
         bytes = paxos_value_pack (&(paxos_value_t){.slot = 1,
                                                    .ballot = vote->ballot,
@@ -227,8 +225,7 @@ void paxos_vote_found (paxos_t *self, const paxos_value_t *value)
 static void s_visit (paxos_t *self, const votes_t *votes, paxos_vote_visit_t *visit)
 {
     rec_t *record = mem_alloc (sizeof *record);
-    LIST_EACH ((list_t *) &votes->list, link)
-    {
+    LIST_EACH ((list_t *) &votes->list, link) {
         const held_vote_t *vote = CONTAINER (link, held_vote_t, link);
         bool decoded = self->config.codec->decode (vote->bytes, vote->size, record);
         ASSERT (decoded);

@@ -34,7 +34,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 15
+#define TXC_RM_ABI 16
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -436,6 +436,7 @@ typedef struct txc_rm_setup {
      * passwords that `login` returns, the work account may use tables that are created later, and the
      * administrator may enlist its own connections. */
     bool is_development;
+    const char *extra_sql; /* a repeatable statement for the administrator to run before the grants */
 
     void *arg;
     /* Names an account of the agent.  If is_new, the plugin will create it with the password that this
@@ -494,9 +495,6 @@ typedef struct txc_rm_switch {
      * that `ping`, `finish` and the group `branch` wait only through the loop, on all connections but those
      * of the recovery account.  NULL: these functions block. */
     void (*use_loop) (const txc_rm_loop_t *loop);
-    /* Clears what other coroutines have left in thread-local variables.  The loop calls this each time before
-     * it continues a coroutine of this plugin.  NULL: there is nothing to clear. */
-    void (*clear_thread) (void);
 } txc_rm_switch_t;
 
 /* Returns the plugin's functions.  The structure is static. */

@@ -1,14 +1,8 @@
 /*
  * txc_xopen.h - additional functions of txcoord for programs that use tx.h.
  *
- *     tx_open ();
- *     tx_begin ();
- *     txc_tx_t *tx = txc_xopen_current ();
- *     txc_tx_exec (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1", 0, NULL, NULL);
- *     txc_tx_exec (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL, NULL);
- *     if (tx_commit () != TX_OK)
- *         puts (txc_xopen_reason ());
- *     tx_close ();
+ * Between tx_begin and tx_commit, txc_xopen_current returns the transaction for
+ * txc_tx_exec.  doc/examples/tx.c is a whole program.
  *
  * A program can also work on its own connections, which tx.cfg(5) describes:
  * see txc_xopen_pg.h and txc_xopen_mysql.h.

@@ -1,13 +1,9 @@
 /*
  * txcoord.h - distributed transactions over several databases: the C API.
  *
- *     txc_client_t *client = txc_client_new ("tcp://127.0.0.1:7400", NULL);
- *     txc_tx_t *tx = txc_tx_begin (client, NULL);
- *     txc_tx_exec (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1", 0, NULL, NULL);
- *     txc_tx_exec (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL, NULL);
- *     int rc = txc_tx_commit (tx);
- *     txc_tx_destroy (&tx);
- *     txc_client_destroy (&client);
+ * A program makes one client (txc_client_new).  For each transaction it calls
+ * txc_tx_begin, txc_tx_exec, txc_tx_commit and txc_tx_destroy.
+ * doc/examples/transfer.c is a whole program, with the checks that it needs.
  *
  * Results (txc_codes.h): 0 is success.  A positive value is an outcome other
  * than "committed".  A negative value is an error.

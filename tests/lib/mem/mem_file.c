@@ -317,8 +317,7 @@ static int s_rewrite (txc_rm_t *rm, txc_rm_error_t *error)
              node = hash_step (&rm->markers, &cursor))
             if (!CONTAINER (node, mem_marker_t, node)->holder)
                 s_put_marker_line (file, CONTAINER (node, mem_marker_t, node));
-        LIST_EACH (&rm->cursors, at)
-        {
+        LIST_EACH (&rm->cursors, at) {
             const mem_cursor_t *swept = CONTAINER (at, mem_cursor_t, node);
             s_put_swept (file, swept->rm, &swept->cursor, 0, NULL);
         }

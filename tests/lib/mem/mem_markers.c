@@ -51,8 +51,7 @@ mem_marker_t *mem_marker_put (txc_rm_t *rm, const txc_rm_key_t *key, mem_mark_t 
 
 txc_rm_cursor_t *mem_cursor (txc_rm_t *rm, uint64_t key)
 {
-    LIST_EACH (&rm->cursors, at)
-    {
+    LIST_EACH (&rm->cursors, at) {
         if (CONTAINER (at, mem_cursor_t, node)->rm == key)
             return &CONTAINER (at, mem_cursor_t, node)->cursor;
     }
@@ -65,14 +64,12 @@ txc_rm_cursor_t *mem_cursor (txc_rm_t *rm, uint64_t key)
 void mem_markers_free (txc_rm_t *rm)
 {
     hash_cursor_t cursor;
-    EACH_MARKER (rm, at, cursor)
-    {
+    EACH_MARKER (rm, at, cursor) {
         hash_remove (&rm->markers, at);
         free (CONTAINER (at, mem_marker_t, node));
     }
     hash_fini (&rm->markers);
-    LIST_EACH (&rm->cursors, at)
-    {
+    LIST_EACH (&rm->cursors, at) {
         free (CONTAINER (at, mem_cursor_t, node));
     }
 }
@@ -142,8 +139,7 @@ static txc_rm_status_t s_list_markers (txc_rm_conn_t *conn, uint64_t key, txc_rm
     buffer_t sessions = {0};
     hash_cursor_t cursor;
     for (size_t i = 0; found && i < sizeof order / sizeof *order; i++)
-        EACH_MARKER (conn->rm, at, cursor)
-        {
+        EACH_MARKER (conn->rm, at, cursor) {
             const mem_marker_t *marker = CONTAINER (at, mem_marker_t, node);
             txc_rm_marker_t one = {marker->key, order[i].kind};
             if (max == 0 || marker->holder || marker->key.rm != key || marker->state != order[i].state)
@@ -169,8 +165,7 @@ static void s_plan (buffer_t *changes, const txc_rm_key_t *key, mem_mark_t state
 static void s_plan_one_phase (txc_rm_t *rm, const txc_rm_key_t *below, buffer_t *changes)
 {
     hash_cursor_t cursor;
-    EACH_MARKER (rm, at, cursor)
-    {
+    EACH_MARKER (rm, at, cursor) {
         const mem_marker_t *marker = CONTAINER (at, mem_marker_t, node);
         bool is_of_session = marker->key.rm == below->rm && marker->key.session == below->session;
         if (is_of_session && marker->state == MEM_MARK_ONE_PHASE && marker->key.n < below->n)

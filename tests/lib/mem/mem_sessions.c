@@ -51,8 +51,7 @@ static txc_rm_status_t s_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_
 {
     if (!s_enter (conn, error))
         return TXC_RM_LOST;
-    LIST_EACH (&conn->rm->connections, at)
-    {
+    LIST_EACH (&conn->rm->connections, at) {
         const txc_rm_conn_t *waiter = CONTAINER (at, txc_rm_conn_t, node);
         if (waiter->awaited && waiter->awaited->holder)
             s_tell_wait (waiter, describe, found, arg);

@@ -196,8 +196,7 @@ void mem_session_end (txc_rm_conn_t *conn)
 
 void mem_session_kill (txc_rm_t *rm, uint64_t session)
 {
-    LIST_EACH (&rm->connections, at)
-    {
+    LIST_EACH (&rm->connections, at) {
         txc_rm_conn_t *conn = CONTAINER (at, txc_rm_conn_t, node);
         if (conn->session == session)
             mem_session_end (conn);

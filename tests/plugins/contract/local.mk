@@ -2,14 +2,6 @@
 if HAVE_CMOCKA
 check_PROGRAMS += tests/plugins/contract/rm_contract
 endif
-if HAVE_CMOCKA
-if HAVE_PGSQL
-if HAVE_MYSQL
-TESTS += tests/plugins/contract/plugin_contract
-endif
-endif
-endif
-EXTRA_DIST += tests/plugins/contract/plugin_contract
 
 tests_plugins_contract_rm_contract_SOURCES = tests/plugins/contract/rm_contract.c
 tests_plugins_contract_rm_contract_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS)

@@ -3,7 +3,7 @@
  *
  * usage: rm_contract DIRECTORY PLUGIN [KEY=VALUE]...
  *
- * The pairs are the plugin's configuration.  The script plugin_contract starts the servers, and runs this
+ * The pairs are the plugin's configuration.  test_contract.py starts the servers, and runs this
  * program for every plugin.  A test runs only if the plugin has the group or the feature that it is about.
  */
 #include "config.h"

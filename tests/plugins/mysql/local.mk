@@ -2,10 +2,8 @@
 if HAVE_CMOCKA
 if HAVE_MYSQL
 check_PROGRAMS += tests/plugins/mysql/plugin_mysql
-TESTS += tests/plugins/mysql/run_plugin_mysql
 endif
 endif
-EXTRA_DIST += tests/plugins/mysql/run_plugin_mysql
 
 tests_plugins_mysql_plugin_mysql_SOURCES = tests/plugins/mysql/my_fixture.c tests/plugins/mysql/my_fixture.h \
 	tests/plugins/mysql/my_chain.c \
@@ -17,3 +15,4 @@ tests_plugins_mysql_plugin_mysql_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(MYSQL_
 tests_plugins_mysql_plugin_mysql_LDADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la \
 	$(CMOCKA_LIBS) $(MYSQL_LIBS)
 EXTRA_tests_plugins_mysql_plugin_mysql_DEPENDENCIES = plugins/mysql/txc_rm_mysql.la
+tests_plugins_mysql_plugin_mysql_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)

@@ -13,7 +13,7 @@ static const char s_take[] = "UPDATE acct SET bal = bal - 10 WHERE id = 0";
 static void s_crash (void)
 {
     assert_true (signal (SIGPIPE, SIG_DFL) != SIG_ERR);
-    fx_server ("mariadb_restart");
+    fx_server ("restart");
 }
 
 static void active_branch_is_lost (void **state)
@@ -149,11 +149,11 @@ static void unreachable_server_is_lost (void **state)
     (void) state;
     txc_rm_conn_t *conn = NULL;
     txc_rm_error_t error = {0};
-    fx_server ("mariadb_kill");
+    fx_server ("kill");
     assert_status (fx_rm->connection->connect (fx_bank, TXC_RM_WORK, &conn, &error), TXC_RM_LOST);
     assert_int_equal (error.code, TXC_ERMFAIL);
     assert_non_null (strstr (error.text, "cannot connect"));
-    fx_server ("mariadb_start");
+    fx_server ("start");
     conn = fx_connect (fx_bank);
     assert_status (fx_rm->connection->ping (conn, FX_LOCK, &error), TXC_RM_OK);
     fx_disconnect (&conn);

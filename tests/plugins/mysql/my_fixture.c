@@ -4,6 +4,7 @@
 #include "config.h"
 
 #include "my_fixture.h"
+#include "tests/lib/control.h"
 
 #include <dlfcn.h>
 #include <inttypes.h>
@@ -27,7 +28,7 @@ static const char *s_env (const char *name)
 {
     const char *value = getenv (name);
     if (!value) {
-        fprintf (stderr, "%s is not set: run tests/plugins/mysql/run_plugin_mysql\n", name);
+        fprintf (stderr, "%s is not set: run tests/plugins/mysql/test_plugin_mysql.py\n", name);
         exit (99);
     }
     return value;
@@ -202,14 +203,10 @@ void fx_install (const char *database)
     fx_admin ("GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON %s.* TO txagent@localhost", database);
 }
 
-void fx_server (const char *function)
+void fx_server (const char *request)
 {
-    char command[1024];
-    snprintf (command, sizeof command, ". '%s/tests/lib/mariadb.sh' && %s '%s'", s_env ("TXC_TEST_SOURCE"),
-              function, s_env ("TXC_TEST_SERVER"));
-    if (system (command) != 0)
-        fail_msg ("%s failed", command);
-    if (strcmp (function, "mariadb_kill") != 0)
+    assert_true (control_request (request));
+    if (strcmp (request, "start") == 0 || strcmp (request, "restart") == 0)
         s_admin_connect();
 }
 

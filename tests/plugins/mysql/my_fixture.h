@@ -2,9 +2,9 @@
  * my_fixture.h - what the tests of the MariaDB plugin share: a private server,
  * the plugin loaded as the agent loads it, an administrator's connection.
  *
- * tests/plugins/mysql/run_plugin_mysql makes the server and sets
- *     TXC_TEST_SERVER   its folder (tests/lib/mariadb.sh)
- *     TXC_TEST_SOURCE   the top of the sources
+ * tests/plugins/mysql/test_plugin_mysql.py makes the server and sets
+ *     TXC_TEST_SERVER   its directory
+ *     TXC_TEST_TXCTL    the program txctl
  *     TXC_TEST_PLUGIN   the plugin's file
  */
 #ifndef INTEGRATION_MY_FIXTURE_H
@@ -109,9 +109,9 @@ void fx_wait_gone (unsigned long session);
 void fx_expect_ended (unsigned long session);
 /* Opens another administrator's connection, for use in a second thread. The caller closes it. */
 MYSQL *fx_admin_connection (void);
-/* A function of tests/lib/mariadb.sh on the server; its failure fails the test.  The administrator is
- * connected again. */
-void fx_server (const char *function);
+/* Asks for "kill", "start", "restart" (a kill and a start), "freeze" or "thaw".  After a start, the
+ * administrator is connected again. */
+void fx_server (const char *request);
 
 /* --- branches ------------------------------------------------------------------------- */
 

@@ -425,18 +425,37 @@ static void server_that_does_not_greet_is_lost_in_time (void **state)
     fx_rm->connection->close (&rm);
 }
 
+/* The ping must not wait for read_timeout, which is an hour by default. */
+static void ping_of_a_silent_server_ends_after_connect_timeout (void **state)
+{
+    (void) state;
+    txc_rm_t *rm = fx_open ("bank", "connect_timeout", "3s");
+    txc_rm_conn_t *conn;
+    txc_rm_error_t error;
+    assert_int_equal (fx_rm->connection->connect (rm, TXC_RM_WORK, &conn, &error), TXC_RM_OK);
+    fx_server ("freeze");
+    txc_rm_status_t status = fx_rm->connection->ping (conn, 1, &error);
+    bool is_alive = fx_rm->connection->is_alive (conn);
+    fx_rm->connection->disconnect (&conn);
+    fx_server ("thaw");
+    assert_int_equal (status, TXC_RM_LOST);
+    assert_false (is_alive);
+    assert_non_null (strstr (error.text, "connect_timeout"));
+    fx_rm->connection->close (&rm);
+}
+
 /* A number means another session behind a restart. */
 static void cancel_spares_sessions_of_another_run (void **state)
 {
     (void) state;
     fx_branch_t old, branch;
-    fx_server ("mariadb_restart"); /* numbers are small */
+    fx_server ("restart"); /* numbers are small */
     for (int i = 0; i < 20; i++)
         mysql_close (fx_admin_connection());
     fx_begin (&old, NULL);
     assert_status (fx_exec (&old, "SELECT 1"), TXC_RM_OK);
     unsigned long number = old.session;
-    fx_server ("mariadb_restart");
+    fx_server ("restart");
     txc_rm_conn_t *conn = NULL;
     for (;;) { /* until a session of this run has that number */
         fx_begin (&branch, NULL);
@@ -511,6 +530,7 @@ int my_odd_tests (void)
         cmocka_unit_test_setup (client_library_does_not_connect_anew_by_itself, fx_fresh),
         cmocka_unit_test_setup (option_that_hides_what_was_changed_is_refused, fx_fresh),
         cmocka_unit_test_setup (server_that_does_not_greet_is_lost_in_time, fx_fresh),
+        cmocka_unit_test_setup (ping_of_a_silent_server_ends_after_connect_timeout, fx_fresh),
         cmocka_unit_test_setup (cached_statement_follows_its_table, fx_fresh),
         cmocka_unit_test_setup (cancel_spares_sessions_of_another_run, fx_fresh),
     };

@@ -2,7 +2,7 @@
  * plugin_mysql.c - the MariaDB plugin against a real server, as the agent uses
  * it.  Each pitfall of two-phase commit in MariaDB is one test.
  *
- *     plugin_mysql [PATTERN]    run by tests/plugins/mysql/run_plugin_mysql
+ *     plugin_mysql [PATTERN]    run by tests/plugins/mysql/test_plugin_mysql.py
  */
 #include "config.h"
 

@@ -1,6 +1,7 @@
 #include "config.h"
 
 #include "pgsql_harness.h"
+#include "tests/lib/control.h"
 
 #include <dlfcn.h>
 #include <stdio.h>
@@ -16,7 +17,7 @@ static const char *s_env (const char *name)
 {
     const char *value = getenv (name);
     if (value == NULL)
-        fail_msg ("%s is not set: run tests/plugins/pgsql/run_plugin_pgsql", name);
+        fail_msg ("%s is not set: run tests/plugins/pgsql/test_plugin_pgsql.py", name);
     return value;
 }
 
@@ -27,14 +28,12 @@ const char *cluster (void)
 
 void server (const char *format, ...)
 {
-    char verb[512], command[1024];
+    char request[512];
     va_list args;
     va_start (args, format);
-    vsnprintf (verb, sizeof verb, format, args);
+    vsnprintf (request, sizeof request, format, args);
     va_end (args);
-    snprintf (command, sizeof command, "bash %s/postgres.sh %s", s_env ("TXC_TEST_LIB"), verb);
-    if (system (command) != 0)
-        fail_msg ("failed: %s", command);
+    assert_true (control_request (request));
 }
 
 PGconn *admin_connect (void)

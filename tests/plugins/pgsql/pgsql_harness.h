@@ -2,7 +2,7 @@
  * pgsql_harness.h - the PostgreSQL plugin under test, as the agent would hold it, and its private server.
  *
  * The server's folder comes from TXC_TEST_CLUSTER, the plugin's path from
- * TXC_TEST_PLUGIN, tests/lib from TXC_TEST_LIB (see run_plugin_pgsql).
+ * TXC_TEST_PLUGIN (see test_plugin_pgsql.py).
  */
 #ifndef INTEGRATION_PGSQL_HARNESS_H
 #define INTEGRATION_PGSQL_HARNESS_H
@@ -55,7 +55,7 @@ extern txc_rm_t *rm; /* opened with the role txagent on the database bank */
 /* --- the server ---------------------------------------------------------- */
 
 const char *cluster (void);
-/* Runs tests/lib/postgres.sh; fails the test unless it succeeds. */
+/* Asks for one of the actions of verbs_of in test_plugin_pgsql.py, and waits for it. */
 void server (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
 /* Statements as the superuser in the bank, one after the other; NULL ends them. */
 void admin (const char *sql, ...);

@@ -62,8 +62,7 @@ static void test_a_scan_lists_what_is_prepared_in_this_database_only (void **sta
     assert_status (vote (&b), TXC_RM_OK);
     admin ("BEGIN", "SELECT pg_current_xact_id()", "PREPARE TRANSACTION 'no colon: but a space'", NULL);
     admin ("BEGIN", "SELECT pg_current_xact_id()", "PREPARE TRANSACTION 'foreign'", NULL);
-    server ("sql %s BEGIN 'SELECT pg_current_xact_id()' \"PREPARE TRANSACTION 'elsewhere:x'\" >/dev/null",
-            cluster());
+    server ("sql BEGIN; SELECT pg_current_xact_id(); PREPARE TRANSACTION 'elsewhere:x'");
     scan_t scan = s_scan();
     assert_int_equal (scan.n, 2); /* ours, and one that happens to have a colon; core tells them apart */
     admin ("ROLLBACK PREPARED 'no colon: but a space'", "ROLLBACK PREPARED 'foreign'", NULL);
@@ -73,7 +72,7 @@ static void test_a_scan_lists_what_is_prepared_in_this_database_only (void **sta
     assert_string_equal (scan.last.bqual, b.bqual);
     assert_int_equal (scan.last.format_id, 0x54584331);
     assert_status (commit_prepared (&b), TXC_RM_OK);
-    server ("sql %s \"ROLLBACK PREPARED 'elsewhere:x'\"", cluster());
+    server ("sql ROLLBACK PREPARED 'elsewhere:x'");
     done (&b);
 }
 
@@ -116,7 +115,7 @@ static void *s_kill_when_waiting (void *arg)
 {
     (void) arg;
     admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'", "1");
-    server ("kill %s", cluster());
+    server ("kill");
     return NULL;
 }
 
@@ -151,7 +150,7 @@ static void test_a_server_killed_in_the_middle_of_a_phase_is_asked_afterwards (v
             fail_msg ("%s answered %d", phases[phase], (int) answer);
         done (&b);
 
-        server ("start %s", cluster());
+        server ("start");
         await_standby (false);
         assert_int_equal (s_scan().n, phase < 2 ? 1 : 0);
         assert_status (settle (&b, false), phase < 2 ? TXC_RM_HELD : TXC_RM_OK);
@@ -194,13 +193,13 @@ static void test_a_prepared_branch_survives_kill_9_with_its_locks (void **state)
     begin (&b);
     assert_status (run (&b, DEBIT), TXC_RM_OK);
     assert_status (vote (&b), TXC_RM_OK);
-    server ("kill %s", cluster());
+    server ("kill");
     assert_status (commit_prepared (&b), TXC_RM_LOST);
     done (&b);
     txc_rm_error_t error;
     assert_status (plugin->connection->connect (rm, TXC_RM_WORK, &b.conn, &error), TXC_RM_LOST);
     assert_int_equal (error.code, TXC_ERMFAIL);
-    server ("start %s", cluster());
+    server ("start");
     begin_with (&other, TXC_ISOLATION_DEFAULT, 100);
     assert_status (run (&other, DEBIT), TXC_RM_ERROR);
     assert_error (other, TXC_ERM, "55P03");
@@ -352,24 +351,11 @@ static void test_the_recovery_role_runs_no_branch (void **state)
 
 /* --- failover ------------------------------------------------------------ */
 
-/* Starts a standby that gets no more changes, and writes its folder. */
-static void s_start_standby (char folder[256])
-{
-    char command[512];
-    snprintf (command, sizeof command, "bash %s/postgres.sh standby %s", getenv ("TXC_TEST_LIB"), cluster());
-    FILE *made = popen (command, "r");
-    assert_non_null (made);
-    assert_non_null (fgets (folder, 256, made));
-    folder[strcspn (folder, "\n")] = '\0';
-    assert_int_equal (pclose (made), 0);
-    server ("set %s \"primary_conninfo = ''\"", folder);
-    server ("start %s", folder);
-}
-
 static void test_a_promoted_standby_has_the_marker_exactly_if_it_has_the_commit (void **state)
 {
     (void) state;
     char standby[256], conninfo[512];
+    snprintf (standby, sizeof standby, "%s-standby", cluster());
     branch_t kept, lost;
     txc_rm_identity_t before, after;
     txc_rm_error_t error;
@@ -379,7 +365,7 @@ static void test_a_promoted_standby_has_the_marker_exactly_if_it_has_the_commit 
     for (int i = 0; i < 2; i++) {
         branch_t *b = i ? &lost : &kept;
         if (b == &lost)
-            s_start_standby (standby);
+            server ("start-standby %s", standby);
         begin (b);
         assert_status (run (b, DEBIT), TXC_RM_OK);
         assert_status (vote (b), TXC_RM_OK);
@@ -390,7 +376,7 @@ static void test_a_promoted_standby_has_the_marker_exactly_if_it_has_the_commit 
     configure ((config_t[]){{"conninfo", conninfo}, {NULL, NULL}});
     assert_status (plugin->connection->connect (rm, TXC_RM_RECOVERY, &conn, &error), TXC_RM_LOST);
     assert_non_null (strstr (error.text, "standby"));
-    server ("promote %s", standby);
+    server ("promote-standby");
     conn = recovering();
     assert_status (plugin->connection->ping (conn, AGENT_LOCK, &error), TXC_RM_ERROR);
     assert_status (plugin->connection->identify (conn, &after, &error), TXC_RM_OK);
@@ -398,7 +384,6 @@ static void test_a_promoted_standby_has_the_marker_exactly_if_it_has_the_commit 
     assert_status (settle (&kept, false), TXC_RM_OK);
     assert_status (settle (&lost, false), TXC_RM_ABSENT);
     plugin->connection->disconnect (&conn);
-    server ("remove %s", standby);
 }
 
 const struct CMUnitTest pgsql_recovery_tests[] = {

@@ -194,9 +194,9 @@ static void test_no_function_takes_the_durability_from_a_commit (void **state)
         if (i == 1)
             begin_again (&b, TXC_ISOLATION_DEFAULT, 0);
     }
-    server ("kill %s", cluster());
+    server ("kill");
     done (&b);
-    server ("start %s", cluster());
+    server ("start");
     assert_string_equal (admin_value ("SELECT bal FROM acct WHERE id = 1"), "998");
     admin ("ALTER SYSTEM RESET wal_writer_delay", "SELECT pg_reload_conf()", NULL);
 }

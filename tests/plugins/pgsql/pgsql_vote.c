@@ -152,8 +152,7 @@ static void test_what_cannot_be_prepared_is_a_no (void **state)
 static void test_no_slot_for_prepared_transactions_is_a_no_that_says_what_to_change (void **state)
 {
     (void) state;
-    server ("set %s 'max_prepared_transactions = 1'", cluster());
-    server ("restart %s", cluster());
+    server ("restart-with max_prepared_transactions=1");
     branch_t a, b;
     begin (&a);
     begin (&b);
@@ -167,8 +166,7 @@ static void test_no_slot_for_prepared_transactions_is_a_no_that_says_what_to_cha
     done (&a);
     done (&b);
 
-    server ("set %s 'max_prepared_transactions = 0'", cluster());
-    server ("restart %s", cluster());
+    server ("restart-with max_prepared_transactions=0");
     begin (&a);
     assert_status (run (&a, DEBIT), TXC_RM_OK);
     assert_status (vote (&a), TXC_RM_ROLLED_BACK);
@@ -180,8 +178,7 @@ static void test_no_slot_for_prepared_transactions_is_a_no_that_says_what_to_cha
     assert_int_equal (a.error.code, TXC_ECONFIG);
     assert_non_null (strstr (a.error.text, "max_prepared_transactions"));
     done (&a);
-    server ("set %s 'max_prepared_transactions = 100'", cluster());
-    server ("restart %s", cluster());
+    server ("restart-with max_prepared_transactions=100");
     assert_balance ("1000");
 }
 
@@ -417,9 +414,9 @@ static void test_the_commit_of_a_last_resource_is_on_disk (void **state)
     assert_status (run_last (&b, DEBIT, &answer), TXC_RM_OK);
     assert_status (answer, TXC_RM_OK);
     assert_status (commit_prepared (&b), TXC_RM_ABSENT);
-    server ("kill %s", cluster());
+    server ("kill");
     done (&b);
-    server ("start %s", cluster());
+    server ("start");
     admin ("ALTER ROLE txagent SET synchronous_commit = on", "ALTER SYSTEM RESET wal_writer_delay",
            "SELECT pg_reload_conf()", NULL);
     assert_balance ("995");

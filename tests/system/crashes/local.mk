@@ -2,19 +2,10 @@
 if HAVE_PGSQL
 if HAVE_MYSQL
 check_PROGRAMS += tests/system/crashes/hold_rows
-TESTS += tests/system/crashes/test_leases.py
 check_PROGRAMS += tests/system/crashes/snapshot_load
-PLAIN_TESTS += tests/system/crashes/test_snapshot_load.py
-if HAVE_MICROHTTPD
-PLAIN_TESTS += tests/system/crashes/test_batch_kills.py
-endif
 endif
 endif
 check_PROGRAMS += tests/system/crashes/client_stress
-TESTS += tests/system/crashes/client_crash
-PLAIN_TESTS += tests/system/crashes/test_going_on.py
-EXTRA_DIST += tests/system/crashes/crash_matrix tests/system/crashes/run tests/system/crashes/client_crash \
-	tests/system/crashes/test_going_on.py tests/system/crashes/test_leases.py tests/system/crashes/test_batch_kills.py
 
 tests_system_crashes_client_stress_SOURCES = tests/system/crashes/client_stress.c
 tests_system_crashes_client_stress_LDADD = src/libtxcoord/libtxcoord.la
@@ -26,7 +17,6 @@ tests_system_crashes_hold_rows_LDADD = src/libtxcoord/libtxcoord-pg.la src/libtx
 	$(tests_bank_bank_tx_LDADD)
 tests_system_crashes_hold_rows_LDFLAGS = $(tests_bank_bank_tx_LDFLAGS)
 
-EXTRA_DIST += tests/system/crashes/test_snapshot_load.py
 tests_system_crashes_snapshot_load_SOURCES = tests/system/crashes/snapshot_load.c
 tests_system_crashes_snapshot_load_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir) $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
 tests_system_crashes_snapshot_load_LDADD = src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la \

@@ -4,7 +4,7 @@ Each call inserts its own number into the table `booking` of both databases.  Th
 twice is booked twice.  Afterwards every answer is compared with the tables.  A trigger also writes each attempt into PostgreSQL's
 log, with the database's own transaction id.  So the test sees which calls have shared a transaction, and which have run again.
 
---rounds says how many kills the last case makes at random moments, under constant load (default: 1).  With this option, some
+--rounds says how many kills the last case makes at random moments, under constant load (default: 12).  Some
 outages last until outcomes are unknown.
 """
 import collections
@@ -370,11 +370,11 @@ def test_random_kills(bank, rounds, seed):
     with concurrent.futures.ThreadPoolExecutor(MEMBERS) as threads:
         workers = [threads.submit(work, index) for index in range(MEMBERS)]
         try:
-            for _ in range(rounds or 1):
+            for _ in range(rounds or 12):
                 commits_go_on()
                 victim = chance.choice(("txcoord", "agent_pg", "agent_my", "postgres", "mariadb", "txgate"))
                 victims[victim] += 1
-                bank.kill_and_restart(victim, HASTY + 11 if rounds and chance.random() < 0.15 else 0)
+                bank.kill_and_restart(victim, HASTY + 11 if chance.random() < 0.15 else 0)
             commits_go_on()
         finally:
             ends.set()

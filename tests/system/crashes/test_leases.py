@@ -12,6 +12,8 @@ from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, Failure, poll
 from enlisted import EnlistBank, accounts, configuration, is_stopped
 
+pytestmark = pytest.mark.asan
+
 LEASE, MARGIN = 3, 2  # seconds
 BUSY = 3  # seconds more for a busy machine: still less than until the next search, or any time-out
 IDLE = 10  # seconds that PostgreSQL waits for an application that has stopped, behind its transaction's time-out

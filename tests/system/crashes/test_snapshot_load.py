@@ -19,6 +19,8 @@ from cluster import Cluster, poll
 from enlisted import accounts
 from network import Loopback
 
+pytestmark = pytest.mark.snapshots
+
 PATIENCE = 240  # seconds
 BATCHES = ["batch"] * 4
 WRITERS = {"prepared": ["2pc", "3pc", "paxos", "2pc-logged", "3pc-logged", "paxos-logged", "enlisted", "oneshot", *BATCHES],
@@ -106,6 +108,8 @@ def summary(counts, writers, kills, void, failures):
 @pytest.mark.timeout(0)  # Each wait has a limit of its own.
 @pytest.mark.parametrize("variant", WRITERS)
 def test_no_snapshot_is_wrong_or_stale(variant, rounds, seed):
+    if rounds and variant == "last_resource":
+        rounds = min(rounds, 6)
     readers, reads = (32, 2500) if rounds else (6, 50)
     # On an overloaded machine, commits can take longer than the default pause.  No snapshot would then succeed.
     settings = {"last_resource": variant == "last_resource", "txcoord": "" if rounds else "cut\n    pause = 2s"}

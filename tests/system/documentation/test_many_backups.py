@@ -12,6 +12,8 @@ from backups import PROCEDURES, RESTORE, new_site
 from cluster import poll
 from databases import setup_command
 
+pytestmark = [pytest.mark.long, pytest.mark.backups]
+
 DUMPS, RESTORES = 20, 5
 
 

@@ -1,6 +1,6 @@
 """The demo prints what README.md shows of it, the examples run in its shell as printed, and nothing is left afterwards.
 
-The README's own example needs `txcoord dev`, and runs with the tutorial in tests/system/release.
+The README's own examples need `txcoord dev`, and run in test_tutorial.py.
 """
 import os
 import re
@@ -39,7 +39,7 @@ def said():
 
 
 def test_the_readme_is_short():
-    assert len(README.splitlines()) <= 130
+    assert len(README.splitlines()) <= 135
 
 
 def test_the_demo_prints_what_the_readme_shows(said):

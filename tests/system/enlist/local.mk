@@ -2,12 +2,8 @@
 if HAVE_PGSQL
 if HAVE_MYSQL
 check_PROGRAMS += tests/system/enlist/enlist_calls tests/system/enlist/enlist_misuse tests/system/enlist/enlist_lost
-TESTS += tests/system/enlist/enlist tests/system/enlist/test_pooler.py
-PLAIN_TESTS += tests/system/enlist/test_xa_names.py
 endif
 endif
-EXTRA_DIST += tests/system/enlist/enlist tests/system/enlist/test_pooler.py tests/system/enlist/enlist_crash
-EXTRA_DIST += tests/system/enlist/test_xa_names.py
 
 tests_system_enlist_enlist_calls_SOURCES = tests/system/enlist/enlist_calls.c tests/system/enlist/enlist_driver.c \
 	tests/system/enlist/enlist_driver.h tests/system/enlist/enlist_fixture.c tests/system/enlist/enlist_fixture.h

@@ -15,6 +15,8 @@ from databases import free_port
 from enlisted import EnlistBank, accounts, crash
 from processes import Process, as_user
 
+pytestmark = pytest.mark.asan
+
 THREADS, SESSIONS = 12, 3
 
 

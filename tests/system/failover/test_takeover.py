@@ -284,6 +284,7 @@ def faults_of(site, rng):
 
 @executed_load
 @pytest.mark.timeout(0)  # --rounds has no limit, and each wait has its own.
+@pytest.mark.takeover_all
 def test_restarts_and_failovers_in_random_order_block_nothing(site, seed, rounds):
     rng, rounds = random.Random(seed), rounds or ROUNDS
     faults = faults_of(site, rng)

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+import examples
 from cluster import Cluster, Process, balances, poll
 from enlisted import accounts
 from shop import TOP, Gate
@@ -92,6 +93,10 @@ def test_the_transfer_of_the_guide_has_at_most_20_lines_and_runs(go, gopath, clu
     with pytest.raises(AssertionError, match="check constraint"):
         run(gopath / "transfer", "9000000", env=cluster.environment())
     assert balances(cluster) == (pg - 5, my + 5)
+    assert examples.blocks("doc/go.md", "go")[0] in EXAMPLE.read_text().expandtabs(4)
+    transfer = examples.runner(cluster, gopath / "transfer", "5")
+    examples.check_refusals(cluster, transfer)
+    examples.check_unknown_outcome(cluster, transfer, gate=cluster.gate)
 
 
 def test_the_rules(go_tests, cluster):
@@ -101,6 +106,7 @@ def test_the_rules(go_tests, cluster):
 
 
 @pytest.mark.timeout(2400)
+@pytest.mark.go_orders
 def test_each_order_is_booked_once_despite_lost_answers_cancellations_and_kills(go_tests, cluster, rounds, seed):
     orders = rounds or 400
     step = min(orders // 8, 200)  # orders between two kills

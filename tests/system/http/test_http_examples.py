@@ -11,6 +11,7 @@ import sys
 
 import pytest
 
+import examples
 from cluster import balances, poll
 from shop import EXAMPLES, Shop, example
 
@@ -38,11 +39,15 @@ def test_the_shell_script_transfers(shop):
     script = os.path.join(EXAMPLES, "transfer.sh")
     assert '"state":"committed"' in moves(shop, 5, "sh", script), "committed"
     assert "no client or operator with this key" in moves(shop, 0, "sh", script, TXGATE_KEY="0" * 40), "it says what is wrong"
+    transfer = examples.runner(shop, "sh", script, **shop.gate.environment())
+    examples.check_refusals(shop, transfer)
+    examples.check_unknown_outcome(shop, transfer, gate=shop.gate)
 
 
 def test_the_python_program_books_an_order_once(shop):
     for arguments, said in ((("A", "1", "1", "5.10"), "order A is booked"), (("A", "1", "1", "5.10"), "order A was booked before"),
-                            (("B", "2", "1", "5.10"), "CONSTRAINT"), (("C", "1", "2", "5.10"), "the card is declined")):
+                            (("B", "2", "1", "5.10"), "CONSTRAINT"), (("C", "1", "2", "5.10"), "the card is declined"),
+                            (("D", "99", "1", "5.10"), "no such row")):
         printed = shop.run(sys.executable, "-B", "-I", "-S", os.path.join(EXAMPLES, "order.py"), *arguments)[1]
         assert said in printed, f"{said}: {printed}"
     poll(lambda: shop.payment.card(1) == ("994.90", "0.00") and shop.prepared() == 0, 30, "one is paid")
@@ -62,6 +67,9 @@ def test_the_node_program_transfers_on_its_own_connections(shop):
     assert moves(shop, 7, *command, "7", **variables) == "moved 7", "committed"
     assert "constraint" in moves(shop, 0, *command, "9000000", **variables), "PostgreSQL refuses"
     assert "--app stranger" in moves(shop, 0, *command, "7", **variables | {"PGUSER": "stranger"}), "a role that the agent lacks"
+    transfer = examples.runner(shop, *command, **variables, **shop.gate.environment())
+    examples.check_refusals(shop, transfer)
+    examples.check_unknown_outcome(shop, transfer, gate=shop.gate)
 
 
 class Lossy(order.Gate):

@@ -14,6 +14,8 @@ from cluster import poll
 from databases import free_port
 from paths import TOP
 
+pytestmark = pytest.mark.activemq
+
 CLIENT = ["activemq-client", "geronimo-jms_1.1_spec", "geronimo-j2ee-management-1.1-spec", "hawtbuf", "slf4j-api",
           "slf4j-nop", "postgresql"]
 BROKER = ["activemq-broker", "activemq-kahadb-store", "activemq-protobuf", "activemq-openwire-legacy", "jackson-core",

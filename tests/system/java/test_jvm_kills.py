@@ -18,6 +18,8 @@ from paths import TOP
 from teller import SOURCES, Order, Teller, ledgers, locked, prepared
 from transfer import is_stopped
 
+pytestmark = pytest.mark.java_kills
+
 ACCOUNTS, BALANCE = 100, 1000000
 PATIENCE = 120
 ROUTES = ("pg,my", "my,pg", "pg", "my")

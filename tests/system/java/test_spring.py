@@ -1,6 +1,7 @@
 """Spring's JtaTransactionManager with HikariCP, JdbcTemplate and EclipseLink, on PostgreSQL and MariaDB."""
 import subprocess
 
+import examples
 import jvm
 import pytest
 from cluster import balances
@@ -43,6 +44,29 @@ def test_the_example(cluster, tmp_path, api):
     assert (good.returncode, good.stdout) == (0, "committed\n"), good.stderr
     assert "DataIntegrityViolationException" in transfer(postgres).stderr
     assert balances(cluster) == (postgres - 5, mariadb + 5)
+    if api == "javax":
+        run = examples.runner(cluster, *jvm.java(path, "SpringTransfer", "1", "5", properties=properties))
+        examples.check_refusals(cluster, run)
+        examples.check_unknown_outcome(cluster, run)
+
+
+def test_the_plain_jta_of_the_guide(cluster, tmp_path):
+    block, = [block for block in examples.blocks("doc/java.md", "java") if "UPDATE acct" in block]
+    (tmp_path / "Guide.java").write_text(f"""
+        import java.sql.*; import javax.sql.DataSource; import txcoord.*;
+        public class Guide {{
+            public static void main(String[] arguments) throws Exception {{
+                var postgresPool = new org.postgresql.ds.PGSimpleDataSource();
+                postgresPool.setUrl(System.getProperty("test.postgres"));
+                var mariadbPool = new org.mariadb.jdbc.MariaDbDataSource(System.getProperty("test.mariadb"));
+                {block.replace("ipc:///run/txcoord/socket", cluster.endpoint)}
+            }}
+        }}""")
+    path = jvm.javac(tmp_path, [tmp_path / "Guide.java"], *jvm.JDBC)
+    run = examples.runner(cluster, *jvm.java(path, "Guide", properties=cluster.properties))
+    examples.check_commit(cluster, run)
+    examples.check_refusals(cluster, run)
+    examples.check_unknown_outcome(cluster, run)
 
 
 def test_spring_and_jpa(cluster, tmp_path):

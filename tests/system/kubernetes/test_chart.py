@@ -10,7 +10,7 @@ import yaml
 
 from paths import TOP
 
-pytestmark = pytest.mark.skipif("TXC_KUBERNETES" not in os.environ, reason="these tests need contrib/check kubernetes")
+pytestmark = [pytest.mark.long, pytest.mark.kubernetes]
 
 CHART = f"{TOP}/contrib/helm"
 DOMAIN = "shop.svc.cluster.local"

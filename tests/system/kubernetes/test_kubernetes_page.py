@@ -22,7 +22,7 @@ from kubernetes import DNS_CACHE_SECONDS, Kubernetes
 from paths import TOP
 from processes import poll
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
 PAGE = pathlib.Path(TOP, "doc/kubernetes.md").read_text(encoding="utf-8")
 FUNCTIONS = "".join(re.findall(r"^\w+ \(\) \{.*\n", PAGE, re.MULTILINE))
@@ -138,7 +138,7 @@ class Site(Cluster):
 @pytest.fixture(scope="module")
 def site():
     """The cluster after "Install"."""
-    lacking = network.missing() or name_server.missing() or ("TXC_KUBERNETES" not in os.environ and "contrib/check kubernetes")
+    lacking = network.missing() or name_server.missing()
     if lacking:
         pytest.skip(f"these tests need {lacking}")
     with Site() as site, name_server.isolated(), contextlib.ExitStack() as stack:

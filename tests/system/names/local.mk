@@ -2,17 +2,8 @@
 if HAVE_PGSQL
 if HAVE_MYSQL
 check_PROGRAMS += tests/system/names/names_shell
-TESTS += tests/system/names/test_names.py
 endif
 endif
-if HAVE_PGSQL
-if HAVE_MYSQL
-if HAVE_MICROHTTPD
-PLAIN_TESTS += tests/system/names/test_names_tools.py
-endif
-endif
-endif
-EXTRA_DIST += tests/system/names/test_names.py tests/system/names/test_names_tools.py
 
 tests_system_names_names_shell_SOURCES = tests/system/names/names_shell.c tests/bank/bank_crash.c \
 	tests/bank/bank_crash.h

@@ -17,6 +17,8 @@ from cluster import Cluster, balances, poll
 from enlisted import accounts, is_stopped
 from keys import Keyed
 
+pytestmark = pytest.mark.asan
+
 ANY, NO_NODE, FOREVER = 2 ** 64 - 1, 0, 2 ** 32 - 1
 CACHED, EPHEMERAL, SHARED = 1, 2, 4
 HELD, UNCERTAIN, LOST = 0, 1, 2

@@ -11,6 +11,8 @@ import pytest
 from cluster import Cluster, balances, poll
 from transfer import is_stopped
 
+pytestmark = pytest.mark.asan
+
 KINDS = ("pg", "my")
 LEASE = 6  # seconds; a session must outlive the copying of the log, for which the coordinator is stopped
 BEYOND_LEASE = LEASE + 3

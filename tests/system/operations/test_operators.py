@@ -13,6 +13,8 @@ import pytest
 from cluster import Cluster, Failure, balances, poll
 from transfer import Transfer, is_stopped
 
+pytestmark = pytest.mark.asan
+
 KINDS = {"pg": "bank_pg", "my": "bank_my"}
 TRANSFER = ("\\begin 60s", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
             "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", "\\commit")

@@ -5,6 +5,8 @@ import pytest
 
 from cluster import Cluster, poll
 
+pytestmark = pytest.mark.asan
+
 NOT_READY = 3
 
 

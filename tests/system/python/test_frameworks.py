@@ -1,6 +1,6 @@
 """Django and SQLAlchemy in global transactions, as their users write them.
 
-Debian's Python runs it with Debian's versions; frameworks_current runs it with the newest ones.
+Debian's Python runs it with Debian's versions; test_current_frameworks.py runs it with the newest ones.
 """
 import asyncio
 import concurrent.futures
@@ -349,7 +349,7 @@ def test_a_durable_block_is_the_outermost(cluster, client):
         assert Account.objects.count() == ROWS, "it works afterwards"
 
 
-# Debian 12 has an older Django.  frameworks_current runs the next three tests.
+# Debian 12 has an older Django.  test_current_frameworks.py runs the next three tests.
 if django.VERSION >= (4, 2):
     def test_a_robust_function_of_on_commit_stops_no_other(cluster, client):
         def fails():

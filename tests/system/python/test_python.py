@@ -1641,6 +1641,6 @@ def test_the_example_runs(cluster):
 
 
 def test_its_types_are_right(cluster):
-    done = subprocess.run(["mypy", "--strict", "--cache-dir=/dev/null", "-p", "txcoord"], cwd=cluster.folder, text=True,
+    done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--cache-dir=/dev/null", "-p", "txcoord"], cwd=cluster.folder, text=True,
                           capture_output=True, timeout=300, env=dict(os.environ, MYPYPATH=PACKAGE), check=False)
     assert done.returncode == 0, f"mypy: {done.stdout + done.stderr}"

@@ -1,19 +1,30 @@
-"""Enlisted connections of mysql-connector-python.  Debian 12 does not have this driver, so `make check` does not run this test.
-
-To run it, put the directory with the driver in PYTHONPATH.
-"""
+"""Enlisted connections of mysql-connector-python.  Debian does not have this driver, so it comes from PyPI."""
 import contextlib
+import importlib
+import sys
 
 import pytest
 
 import txcoord
 from cluster import Cluster, balances
 from enlisted import accounts
+from programs import run
 
-connector = pytest.importorskip("mysql.connector", reason="put mysql-connector-python in PYTHONPATH")
+connector = None  # the module, which the fixture `driver` installs
 
 GIVE = "UPDATE acct SET bal = bal + 5 WHERE id = 1"
 DUPLICATE = "UPDATE acct SET id = 1 WHERE id = 2"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def driver(tmp_path_factory):
+    global connector
+    directory = tmp_path_factory.mktemp("connector")
+    run(sys.executable, "-m", "pip", "install", "--no-compile", "--target", directory, "mysql-connector-python==9.1.0")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(directory)
+        connector = importlib.import_module("mysql.connector")
+        yield
 
 
 def account(cluster):

@@ -12,6 +12,8 @@ import pytest
 from cluster import Cluster
 from paths import PYTHONPATH
 
+pytestmark = pytest.mark.interrupts
+
 PROGRAM = os.path.join(os.path.dirname(__file__), "interrupted_rounds.py")
 KINDS = ("signals", "forks", "greenlets", "tasks")
 

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from cluster import Cluster
+from dev import Dev, two_servers
 
 SYSTEM = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|resolv|gcc_s|stdc\+\+|nss_\w+))\.so")
 
@@ -110,3 +111,14 @@ def test_txcoord_dev_names_the_package_of_a_missing_part(release, clean_environm
     done = subprocess.run([tmp_path / "part/bin/txcoord", "dev", "postgres://127.0.0.1:1/shop"], cwd=tmp_path, env=clean_environment,
                           capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode != 0 and f"(Debian: {package})" in done.stderr
+
+
+def test_txcoord_dev_runs_only_programs_of_the_release(release, clean_environment, run):
+    with two_servers() as servers, Dev(["bin/txcoord", "dev", "--yes", "--tutorial", servers.pg_url, servers.my_url],
+                                       release, env=clean_environment) as dev:
+        assert set(dev.ready().daemons) == {"txcoord", "txagent", "txgate"}
+        for pid in dev.daemons.values():
+            assert os.path.dirname(os.readlink(f"/proc/{pid}/exe")) == f"{release}/bin"
+        assert "plugins" not in (release / ".txcoord/txagent.cfg").read_text()
+        assert f"{release}/python/txcoord-" in dev.said()
+        assert "committed" in run("sh", "-ec", 'cd "$0"' + dev.field("with C:(.*)or with Python"), release).stdout

@@ -1,9 +1,5 @@
-"""What the disk of a replica can do to the group: be full, be slow, fail.  Faults for tests/system/replication/group."""
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from processes import Failure, poll  # noqa: E402
+"""Faults for test_group.py: the disk of a replica is full, is slow, or fails."""
+from processes import Failure, poll
 
 EXIT_IO = 74  # of txcoord: a failed write of its log
 SLOWER_MS = 100

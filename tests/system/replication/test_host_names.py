@@ -9,6 +9,8 @@ import name_server
 from cluster import Cluster, poll
 from keys import Keyed
 
+pytestmark = pytest.mark.asan
+
 PORT = 7400  # the test has a network of its own
 PATIENCE = 60
 

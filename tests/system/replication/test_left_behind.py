@@ -7,6 +7,8 @@ import pytest
 
 from cluster import Cluster, poll
 
+pytestmark = pytest.mark.asan
+
 LEASE = "3s"  # long enough for the leader to go on for a while without the others
 
 

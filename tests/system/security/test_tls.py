@@ -11,6 +11,8 @@ from cluster import Cluster, Failure, balances, poll
 from databases import free_port, setup_command
 from enlisted import configuration
 
+pytestmark = pytest.mark.asan
+
 ADDRESS = f"127.1.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"  # so that no other server has its port
 
 

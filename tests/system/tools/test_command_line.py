@@ -17,6 +17,8 @@ from cluster import Cluster, poll
 from paths import TOP
 from wire import VERSION, messages_of
 
+pytestmark = pytest.mark.asan
+
 PATIENCE = 60
 NOBODY = "ipc:///nowhere/at/all"
 ESCAPE = re.compile(r"\x1b\[[0-9]*[mK]")

@@ -98,19 +98,8 @@ def refusal(dev, status=1):
 
 def test_without_urls_it_says_how_to_get_databases(start, tmp_path):
     said = refusal(start(), 2)
-    assert "docker run" in said and "contrib/demo --databases" in said
+    assert "docker run" in said and "contrib/dev" in said
     assert not list(tmp_path.iterdir())
-
-
-def test_the_command_that_the_demo_prints_works(tmp_path):
-    with Dev([sys.executable, f"{TOP}/contrib/demo.py", BUILD, "--databases"], tmp_path) as demo:
-        try:
-            demo.await_text("Their URLs change")
-            command = shlex.split(demo.field(r"terminal:\n(.*?)\nTheir").replace("\\\n", ""))
-            with Dev(command, tmp_path, typed="y\n") as dev:
-                assert paste_example(dev.ready()) == ["shop", "billing"]
-        finally:
-            assert demo.stop(signal.SIGINT) == 0
 
 
 def test_nothing_is_changed_without_consent(servers, start):

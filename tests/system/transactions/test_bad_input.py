@@ -1,6 +1,6 @@
 """What goes wrong at an agent with real databases, and whether the error says what to do: nothing lost, no crash.
 
-(What goes wrong at the coordinator is in tests/system/coordinator/coordinator; wrong values of every key in the unit tests.)
+(What goes wrong at the coordinator is in tests/system/coordinator/test_daemon.py; wrong values of every key in the unit tests.)
 """
 import os
 import socket

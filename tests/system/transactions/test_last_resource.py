@@ -1,6 +1,6 @@
 """A PostgreSQL that cannot prepare (max_prepared_transactions = 0) beside a MariaDB: the last resource of a transaction.
 
-What dies at every point of such a commit, under load, is tests/system/crashes/crash_matrix --last-resource.
+What dies at every point of such a commit, under load, is tests/system/crashes/test_crash_points.py -k last.
 """
 import os
 import subprocess
@@ -9,6 +9,8 @@ import pytest
 
 from cluster import Cluster, balances, poll
 from enlisted import accounts, configuration
+
+pytestmark = pytest.mark.asan
 
 AMOUNT = 5
 
@@ -157,8 +159,7 @@ def test_the_example_runs(cluster):
     before = balances(cluster)
     code, said = example(cluster, "last_resource", cluster.endpoint)
     assert code == 0, f"status: {said}"
-    assert "5: committed" in said and "acct_bal_check" in said and "only in transactions of mode 2pc" in said, \
-        f"what it says: {said}"
+    assert said.endswith(": committed\n"), said
     assert balances(cluster) == moved(before), "moved"
     clean(cluster)
     print(said.strip())

@@ -8,6 +8,8 @@ import pytest
 
 from cluster import Cluster, balances, poll
 
+pytestmark = pytest.mark.asan
+
 BALANCE = 10000
 NOBODY = -1  # no account has this id
 REPEATABLE_READ = 2

@@ -6,6 +6,8 @@ import pytest
 
 from cluster import Cluster, poll
 
+pytestmark = pytest.mark.asan
+
 POSTGRESQL = """
 CREATE TABLE owned (tenant text, what text);
 GRANT ALL ON owned TO txagent;

@@ -10,6 +10,8 @@ import pytest
 
 from cluster import Cluster, balances, poll
 
+pytestmark = pytest.mark.asan
+
 BALANCE, ACCOUNTS = 10000, 20
 RMS = ["bank_pg", "bank_my"]
 POSTGRESQL, MARIADB = 1, 2  # txc_server_t

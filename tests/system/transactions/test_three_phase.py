@@ -10,6 +10,8 @@ import pytest
 from cluster import Cluster, poll
 from transfer import Coordinators, Transfer, balances, prepared, transferred
 
+pytestmark = pytest.mark.asan
+
 
 def logs(cluster):
     """What each agent has said."""

@@ -1,10 +1,7 @@
 # What earlier releases have written, and a group whose replicas have different versions.
 # txcoord_next is the coordinator as the next release may have it (src/base/version.h).
 check_PROGRAMS += tests/system/upgrade/txcoord_next
-TESTS += tests/system/upgrade/rolling_upgrade
-PLAIN_TESTS += tests/system/upgrade/test_formats.py
-EXTRA_DIST += tests/system/upgrade/rolling_upgrade tests/system/upgrade/test_formats.py \
-	tests/system/upgrade/write_formats tests/formats
+EXTRA_DIST += tests/system/upgrade/write_formats tests/formats
 
 tests_system_upgrade_txcoord_next_SOURCES = $(src_txcoord_txcoord_SOURCES) src/wire/frame.c src/wire/rows.c \
 	src/log/format.c src/log/segment.c

@@ -2,11 +2,9 @@
 if HAVE_PGSQL
 if HAVE_MYSQL
 check_PROGRAMS += tests/system/xopen/tx_connection_calls tests/system/xopen/tx_lost tests/system/xopen/xa_transfer
-TESTS += tests/system/xopen/test_tx.py tests/system/xopen/test_tx_connections.py tests/system/xopen/test_xa.py
 endif
 endif
 check_PROGRAMS += tests/system/xopen/tx_calls tests/system/xopen/tx_outcomes
-EXTRA_DIST += tests/system/xopen/test_tx.py tests/system/xopen/test_tx_connections.py tests/system/xopen/test_xa.py
 
 tests_system_xopen_tx_calls_SOURCES = tests/system/xopen/tx_calls.c
 tests_system_xopen_tx_calls_LDADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord.la

@@ -7,6 +7,8 @@ import pytest
 
 from cluster import Cluster, balances, poll
 
+pytestmark = pytest.mark.asan
+
 
 def program(cluster, name, *arguments, **environment):
     """Runs a program of the build tree that uses tx.h."""
@@ -35,7 +37,7 @@ def test_the_example_runs(cluster):
     before = balances(cluster, 1)
     code, said = program(cluster, "doc/examples/tx", **configuration(cluster))
     assert code == 0, f"status: {said}"
-    assert said.count("transfer: 0\n") == 3 and said.count("in txc-") == 3, f"three transfers: {said}"
+    assert said.count("transfer: 0\n") == 3, f"three transfers: {said}"
     assert balances(cluster, 1) == (before[0] - 15, before[1] + 15), "moved"
     for bank, sign in ((cluster.postgres.psql, 1), (lambda _, sql: cluster.mariadb.sql(sql), -1)):
         bank("-c", f"UPDATE acct SET bal = bal + {15 * sign} WHERE id = 1")

@@ -6,19 +6,18 @@ prepared, both ledgers equal, all that was told true.  Behind that: what program
 With --long there is a cell for every statement, every place and both signals.
 """
 import os
-import random
 import subprocess
 
 import pytest
 
+import matrix
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, balances, poll
-from enlisted import VERBS, EnlistBank, accounts, asleep, configuration, crash, kill
+from enlisted import VERBS, EnlistBank, accounts, cells_of, configuration, play
+
+pytestmark = pytest.mark.asan
 
 SHORT = ("kill after XA PREPARE", "kill before XA COMMIT", "postgres killed")
-LONG = [f"{how} {where} {verb}" for verb in VERBS if verb != "COMMIT" for where in ("before", "sent", "after")
-        for how in ("kill", "stop")]
-LONG += [f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")] * 5 + ["asleep"] * 3
 THREADS = 6
 CASES = 17  # of tx_connection_calls
 
@@ -95,11 +94,6 @@ def purse(cluster):
     return cluster.purse
 
 
-def pytest_generate_tests(metafunc):
-    if "cell" in metafunc.fixturenames:
-        metafunc.parametrize("cell", LONG if metafunc.config.getoption("long") else SHORT, ids=lambda cell: cell.replace(" ", "_"))
-
-
 class TestUnderLoad:
     @pytest.fixture(scope="class")
     def bank(self, cluster):
@@ -108,21 +102,16 @@ class TestUnderLoad:
         cluster.postgres.psql("-c", "UPDATE acct SET bal = 1000")
         cluster.mariadb.sql("UPDATE acct SET bal = 1000")
 
-    @pytest.fixture(scope="class")
-    def rng(self, seed):
-        return random.Random(seed)
-
     def test_without_a_fault(self, bank):
         bank.start_load()
         bank.await_progress(100)
         bank.stop_load()
         bank.check()
 
-    def test_all_is_clean_after(self, bank, cell, rng):
-        how = kill if cell.endswith("killed") else asleep if cell == "asleep" else crash
-        prepared = how(bank, cell, rng)
-        took = bank.check()
-        print(f"{cell:40} prepared {prepared:3} clean {took:5.2f} s checked {bank.checked:6}")
+    @pytest.mark.parametrize("cell", matrix.named_cases(cells_of(verb for verb in VERBS if verb != "COMMIT"), SHORT))
+    def test_all_is_clean_after(self, bank, cell, rng, rounds):
+        for _ in range(rounds or 1):
+            play(bank, cell, rng)
 
 
 def test_every_call_does_what_it_says(cluster, purse):

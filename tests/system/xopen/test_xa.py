@@ -6,6 +6,8 @@ import pytest
 
 from cluster import Cluster, poll
 
+pytestmark = pytest.mark.asan
+
 AMOUNT = 5
 
 

@@ -1,7 +1,6 @@
 # Unit tests of src/base.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/base/test_base
-TESTS += tests/unit/base/test_base
 endif
 
 tests_unit_base_test_base_SOURCES = tests/unit/base/test_base.c tests/unit/test.h

@@ -286,8 +286,7 @@ static void s_list_keeps_order (void **state)
     list_remove (&items[2].link);
     list_remove (&items[2].link); /* on no list: nothing happens */
     uint64_t expected[] = {0, 1, 3, 4}, at = 0;
-    LIST_EACH (&list, node)
-    {
+    LIST_EACH (&list, node) {
         assert_int_equal (ITEM (node, link)->key, expected[at++]);
         if (at == 2)
             list_remove (node);

@@ -2,7 +2,6 @@
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/test_core
 check_LTLIBRARIES += tests/unit/core/libcoreworld.la
-TESTS += tests/unit/core/test_core
 endif
 
 tests_unit_core_libcoreworld_la_SOURCES = tests/unit/core/core_world.c tests/unit/core/core_world.h tests/unit/test.h \

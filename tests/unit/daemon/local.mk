@@ -1,7 +1,6 @@
 # Unit tests of src/daemon.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/daemon/test_config tests/unit/daemon/test_daemon
-TESTS += tests/unit/daemon/test_config tests/unit/daemon/test_daemon
 endif
 
 tests_unit_daemon_test_config_SOURCES = tests/unit/daemon/test_config.c

@@ -8,8 +8,12 @@ import random
 import tempfile
 import time
 
+import pytest
+
 import history
 from history import BANKS, COMMITTED, FOREIGN, FORGOTTEN, HORIZON, MIXED, PENDING, ROLLED_BACK, UNKNOWN
+
+pytestmark = pytest.mark.quick
 
 A, B, C, D, E = "txc-1.1.1p", "txc-1.1.2p", "txc-1.1.3p", "txc-1.1.4p", "txc-1.1.5p"
 

@@ -1,10 +1,8 @@
 # Unit tests of src/libtxcoord-tx.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/libtxcoord-tx/test_tx_states tests/unit/libtxcoord-tx/test_tx_rms
-TESTS += tests/unit/libtxcoord-tx/test_tx_states tests/unit/libtxcoord-tx/test_tx_rms
 endif
 dist_check_SCRIPTS += tests/unit/libtxcoord-tx/test_tx_symbols
-TESTS += tests/unit/libtxcoord-tx/test_tx_symbols
 
 tests_unit_libtxcoord_tx_test_tx_states_SOURCES = tests/unit/libtxcoord-tx/test_tx_states.c \
 	tests/unit/libtxcoord-tx/tx_world.c tests/unit/libtxcoord-tx/tx_world.h

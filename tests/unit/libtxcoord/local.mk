@@ -4,19 +4,9 @@ check_PROGRAMS += tests/unit/libtxcoord/test_client_api tests/unit/libtxcoord/te
 	tests/unit/libtxcoord/test_client_leader tests/unit/libtxcoord/test_client_pieces \
 	tests/unit/libtxcoord/test_client_script_my tests/unit/libtxcoord/test_client_script_pg \
 	tests/unit/libtxcoord/test_client_fork tests/unit/libtxcoord/test_xa_calls
-TESTS += tests/unit/libtxcoord/test_client_api tests/unit/libtxcoord/test_client_loop \
-	tests/unit/libtxcoord/test_client_leader tests/unit/libtxcoord/test_client_pieces \
-	tests/unit/libtxcoord/test_client_script_my tests/unit/libtxcoord/test_client_script_pg \
-	tests/unit/libtxcoord/test_xa_calls
-PLAIN_TESTS += tests/unit/libtxcoord/test_client_fork
-TSAN_TESTS += tests/unit/libtxcoord/test_client_api tests/unit/libtxcoord/test_client_loop \
-	tests/unit/libtxcoord/test_client_leader
 check_PROGRAMS += tests/unit/libtxcoord/test_client_batch
-TESTS += tests/unit/libtxcoord/test_client_batch
-TSAN_TESTS += tests/unit/libtxcoord/test_client_batch
 endif
 dist_check_SCRIPTS += tests/unit/libtxcoord/test_client_symbols
-TESTS += tests/unit/libtxcoord/test_client_symbols
 
 client_patience = tests/lib/patience.c tests/lib/patience.h
 

@@ -1,8 +1,6 @@
 # Unit tests of src/log.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/log/test_log tests/unit/log/test_log_damage tests/unit/log/test_log_store
-TESTS += tests/unit/log/test_log tests/unit/log/test_log_damage tests/unit/log/test_log_store
-TSAN_TESTS += tests/unit/log/test_log
 endif
 
 LOG_LDADD = tests/lib/libfakedisk.la src/log/liblog.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)

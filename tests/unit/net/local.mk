@@ -1,7 +1,6 @@
 # Unit tests of src/net.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/net/test_net tests/unit/net/test_net_keys
-TESTS += tests/unit/net/test_net tests/unit/net/test_net_keys
 endif
 
 tests_unit_net_test_net_SOURCES = tests/unit/net/test_net.c

@@ -1,12 +1,10 @@
 # Unit tests of the parts of plugins that need no server.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/plugins/test_xa_codes
-TESTS += tests/unit/plugins/test_xa_codes
 endif
 if HAVE_CMOCKA
 if HAVE_MYSQL
 check_PROGRAMS += tests/unit/plugins/test_mysql_screen
-TESTS += tests/unit/plugins/test_mysql_screen
 endif
 endif
 

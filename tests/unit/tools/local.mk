@@ -1,7 +1,6 @@
 # Unit tests of src/tools.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/tools/test_client_admin
-TESTS += tests/unit/tools/test_client_admin
 endif
 
 tests_unit_tools_test_client_admin_SOURCES = tests/unit/tools/test_client_admin.c

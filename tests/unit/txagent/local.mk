@@ -3,9 +3,6 @@ if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/txagent/test_agent_pool tests/unit/txagent/test_agent_daemon \
 	tests/unit/txagent/test_agent_leader tests/unit/txagent/test_agent_journal \
 	tests/unit/txagent/test_agent_config
-TESTS += tests/unit/txagent/test_agent_pool tests/unit/txagent/test_agent_daemon tests/unit/txagent/test_agent_leader \
-	tests/unit/txagent/test_agent_journal tests/unit/txagent/test_agent_config
-TSAN_TESTS += tests/unit/txagent/test_agent_pool tests/unit/txagent/test_agent_daemon
 endif
 
 tests_unit_txagent_test_agent_pool_SOURCES = tests/unit/txagent/test_agent_pool.c

@@ -1,7 +1,6 @@
 # Unit tests of src/txcoord.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/txcoord/test_txcoord
-TESTS += tests/unit/txcoord/test_txcoord
 endif
 
 tests_unit_txcoord_test_txcoord_SOURCES = tests/unit/txcoord/test_txcoord.c tests/unit/wrong_values.h \

@@ -1,7 +1,6 @@
 # Unit tests of src/txsql.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/txsql/test_txsql_split
-TESTS += tests/unit/txsql/test_txsql_split
 endif
 
 tests_unit_txsql_test_txsql_split_SOURCES = tests/unit/txsql/test_txsql_split.c

@@ -2,8 +2,6 @@
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/wire/test_wire_codec tests/unit/wire/test_wire_frame tests/unit/wire/test_wire_hostile \
 	tests/unit/wire/test_wire_rows
-TESTS += tests/unit/wire/test_wire_codec tests/unit/wire/test_wire_frame tests/unit/wire/test_wire_hostile \
-	tests/unit/wire/test_wire_rows
 endif
 
 wire_test_cflags = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(PROTOBUF_C_CFLAGS)

@@ -4,9 +4,6 @@ check_PROGRAMS += tests/unit/core/agent/test_core_orphan tests/unit/core/agent/t
 	tests/unit/core/agent/test_core_agent_resolve tests/unit/core/agent/test_core_agent_database \
 	tests/unit/core/agent/test_core_agent_member tests/unit/core/agent/test_core_agent_snapshot
 check_LTLIBRARIES += tests/unit/core/agent/libagentrig.la
-TESTS += tests/unit/core/agent/test_core_orphan tests/unit/core/agent/test_core_agent_open \
-	tests/unit/core/agent/test_core_agent_resolve tests/unit/core/agent/test_core_agent_database \
-	tests/unit/core/agent/test_core_agent_member tests/unit/core/agent/test_core_agent_snapshot
 endif
 
 tests_unit_core_agent_test_core_orphan_SOURCES = tests/unit/core/agent/test_core_orphan.c

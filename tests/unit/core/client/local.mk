@@ -2,8 +2,6 @@
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/client/test_core_session tests/unit/core/client/test_core_ticket \
 	tests/unit/core/client/test_core_owner tests/unit/core/client/test_core_snapshot
-TESTS += tests/unit/core/client/test_core_session tests/unit/core/client/test_core_ticket \
-	tests/unit/core/client/test_core_owner tests/unit/core/client/test_core_snapshot
 endif
 
 tests_unit_core_client_test_core_session_SOURCES = tests/unit/core/client/test_core_session.c

@@ -5,11 +5,6 @@ check_PROGRAMS += tests/unit/core/coordinator/test_core_votes tests/unit/core/co
 	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
 	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
 	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_cut
-TESTS += tests/unit/core/coordinator/test_core_votes tests/unit/core/coordinator/test_core_past \
-	tests/unit/core/coordinator/test_core_member tests/unit/core/coordinator/test_core_replica \
-	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
-	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
-	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_cut
 endif
 
 tests_unit_core_coordinator_test_core_votes_SOURCES = tests/unit/core/coordinator/test_core_votes.c

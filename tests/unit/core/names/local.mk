@@ -1,7 +1,6 @@
 # Unit tests of src/core/names.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/names/test_core_names
-TESTS += tests/unit/core/names/test_core_names
 endif
 
 tests_unit_core_names_test_core_names_SOURCES = tests/unit/core/names/test_core_names.c

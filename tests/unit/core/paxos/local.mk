@@ -1,7 +1,6 @@
 # Unit tests of src/core/paxos.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/paxos/test_core_group
-TESTS += tests/unit/core/paxos/test_core_group
 endif
 
 tests_unit_core_paxos_test_core_group_SOURCES = tests/unit/core/paxos/test_core_group.c

@@ -1,0 +1,61 @@
+"""Runs "txcoord dev" on two private databases.  contrib/dev calls it with the path of txcoord."""
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/lib"))
+from databases import MariaDb, Postgres  # noqa: E402
+from processes import Failure  # noqa: E402
+
+STATE = Path(".txcoord")
+STOP = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+def start_databases(stack, directory):
+    """Returns their URLs.  The servers have no passwords, so only this user may reach their sockets."""
+    os.chmod(directory, 0o711)  # As root, each server runs as its own user.
+    postgres, mariadb = Postgres(f"{directory}/pg"), MariaDb(f"{directory}/my")
+    for server in postgres, mariadb:
+        os.chmod(server.folder, 0o700)
+        stack.callback(server.stop)
+        server.start(start_new_session=True)  # Ctrl-C must stop txcoord before its databases.
+    postgres.psql("-c", "CREATE DATABASE shop", database="postgres")
+    mariadb.sql("CREATE DATABASE billing", database=None)
+    print(f"Two private databases run until Ctrl-C. Their shells:\n"
+          f"  psql -h {postgres.folder} -U postgres shop\n"
+          f"  mariadb --no-defaults -S {mariadb.socket} -u root billing\n", flush=True)
+    return postgres.url(database="shop"), mariadb.url(database="billing")
+
+
+def main(txcoord):
+    for number in STOP:
+        signal.signal(number, signal.default_int_handler)
+    # A start with a wrong URL leaves the directory without a configuration, and so without a log of decisions.
+    if (STATE / "http.key").exists() and not (STATE / "txcoord.cfg").exists():
+        shutil.rmtree(STATE)
+    if os.path.lexists(STATE):
+        return f"contrib/dev: {STATE} is from an earlier start: give the URLs, or run this in another directory"
+    with tempfile.TemporaryDirectory(prefix="txc-dev.") as directory, contextlib.ExitStack() as stack:
+        print("starting a private PostgreSQL and a private MariaDB", flush=True)
+        urls = start_databases(stack, directory)
+        os.mkdir(f"{directory}/state", 0o700)
+        STATE.symlink_to(f"{directory}/state")
+        stack.callback(STATE.unlink, missing_ok=True)
+        child = subprocess.Popen([txcoord, "dev", "--tutorial", "--yes", *urls], start_new_session=True)
+        for number in STOP:
+            signal.signal(number, lambda *_: child.terminate())
+        return child.wait()
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(*sys.argv[1:]))
+    except Failure as failure:
+        sys.exit(f"contrib/dev: {failure}")
+    except KeyboardInterrupt:
+        sys.exit(130)

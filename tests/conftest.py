@@ -1,0 +1,198 @@
+"""What all tests share.  Run them with tests/run, from the build directory or with --build=DIRECTORY.
+
+A module starts its daemons and databases in a fixture, with Cluster of tests/lib/cluster.py:
+system/transactions/test_one_phase.py shares one cluster, and test_early_prepare.py beside it has one for each test.
+No two modules have the same name.
+
+"contrib/check full" runs every test without the marker `long`.  A long test must also have the marker of a suite with
+--long in the file "suites", so that no test is left without a suite.
+"""
+import collections
+import os
+import random
+import signal
+import sys
+import unittest.mock
+from pathlib import Path
+
+import pytest
+
+from cluster import Cluster
+from matrix import Banks
+
+HERE = Path(__file__).parent
+DURATIONS = HERE / "durations"
+# By default a sanitizer ends its program with the exit status 1, which many tests expect for other reasons.
+# A smaller quarantine for freed memory saves a quarter of the time.
+SANITIZER_OPTIONS = {"ASAN_OPTIONS": "abort_on_error=1:quarantine_size_mb=32",
+                     "UBSAN_OPTIONS": "abort_on_error=1:print_stacktrace=1"}
+
+pytest.register_assert_rewrite("examples")
+sys.dont_write_bytecode = True
+os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
+
+
+def read_suites():
+    """Returns the options of each suite, by the name of its marker."""
+    rows = [line.split("|") for line in (HERE / "suites").read_text().splitlines() if line[:1].isalpha()]
+    return {name.strip().replace("-", "_"): options.split() for name, _, options, _ in rows}
+
+
+SUITES = read_suites()
+LONG_SUITES = {name for name, options in SUITES.items() if "--long" in options}
+
+
+def pytest_addoption(parser):
+    seed = os.environ.setdefault("TXC_SEED", str(random.randrange(1 << 30)))  # The workers of xdist inherit it.
+    parser.addoption("--build", default=os.environ.get("TXC_BUILD", "."), type=os.path.abspath,
+                     help="the build directory")
+    parser.addoption("--asan-build", type=os.path.abspath,
+                     help="the build directory for the modules with the marker asan (default: --build)")
+    parser.addoption("--rounds", type=int, help="how often a test with random faults repeats them")
+    parser.addoption("--seed", type=int, default=seed, help="of the random faults")
+    parser.addoption("--long", action="store_true", help="also run the tests with the marker long")
+    parser.addoption("--fail-skipped", action="store_true", help="count a skipped test as a failure")
+    parser.addoption("--rates", action="store_true", help="measure how much each attack slows transactions down")
+    parser.addoption("--keep", action="store_true", help="keep the directories of the clusters with random faults")
+    parser.addoption("--record-durations", action="store_true", help="update tests/durations, which orders the queue")
+
+
+def pytest_configure(config):
+    if config.getoption("rounds") is not None and config.getoption("rounds") < 1:
+        raise pytest.UsageError("--rounds must be at least 1")
+    for name in SUITES:
+        config.addinivalue_line("markers", f"{name}: a suite of tests/suites")
+    # pytest tears its fixtures down after a KeyboardInterrupt, so no daemon or database stays behind.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    # nohup and background jobs ignore signals.  A child inherits that, but it gets the default in place of a handler.
+    for number in (signal.SIGHUP, signal.SIGQUIT):
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
+
+
+def pytest_report_header(config):
+    return f"random faults: --seed {config.getoption('seed')}"
+
+
+def pytest_collection(session):
+    """Enters the build directory before the modules are imported, because importing txcoord loads its library."""
+    os.chdir(session.config.getoption("build"))
+    if not os.path.exists("src/txcoord/txcoord"):
+        raise pytest.UsageError(f"{os.getcwd()} has no build of txcoord: run the tests there, or give --build=DIRECTORY")
+    os.environ["TXC_BUILD"] = os.getcwd()
+    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+
+
+# --- which tests run, and in which order
+
+
+def read_durations():
+    return {group: int(seconds) for seconds, group in map(str.split, DURATIONS.read_text().splitlines())}
+
+
+def group_of(item):
+    """The tests of one group share their servers, and so run in one worker of xdist, in their own order."""
+    if not item.get_closest_marker("xdist_group"):
+        item.add_marker(pytest.mark.xdist_group(item.path.stem))
+    return item.get_closest_marker("xdist_group").args[0]
+
+
+@pytest.hookimpl(tryfirst=True)  # Both -m and xdist must see the markers that this hook adds.
+def pytest_collection_modifyitems(config, items):
+    for item in items:
+        for name in set(item.path.relative_to(HERE).parts) & SUITES.keys() - LONG_SUITES:
+            item.add_marker(name)
+        if item.get_closest_marker("long") and not any(mark.name in LONG_SUITES for mark in item.iter_markers()):
+            raise pytest.UsageError(f"no suite runs {item.nodeid}: give it the marker of a suite with --long")
+    if not config.getoption("long"):
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
+        items[:] = [item for item in items if not item.get_closest_marker("long")]
+    if hasattr(config, "workerinput"):  # The longest groups start first, so that all workers end at about the same time.
+        durations = read_durations()
+        items.sort(key=lambda item: -durations.get(group_of(item), 0))
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    if not config.getoption("record_durations"):
+        return
+    measured = collections.Counter()
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            if isinstance(report, pytest.TestReport):
+                measured[report.nodeid.rpartition("@")[2]] += report.duration  # xdist appends the group
+    DURATIONS.write_text("".join(f"{seconds:.0f} {group}\n" for group, seconds in measured.most_common() if seconds > 5))
+
+
+# --- reports
+
+
+def fail_if_skipped(config, report):
+    if report.skipped and config.getoption("fail_skipped"):
+        report.outcome, report.longrepr = "failed", f"--fail-skipped: {report.longrepr}"
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report(collector):
+    fail_if_skipped(collector.config, (yield).get_result())
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """Adds the last lines of each daemon's log to the report of a failure."""
+    report = (yield).get_result()
+    fail_if_skipped(item.config, report)
+    if report.failed:
+        logs = Cluster.last_logs + [log for cluster in Cluster.entered for log in cluster.logs()]
+        report.sections += [(f"the end of {name}", text) for name, text in logs]
+    Cluster.last_logs = []
+
+
+# --- fixtures
+
+
+@pytest.fixture(scope="module", autouse=True)
+def module_environment(request):
+    """Runs a module in its build directory.  The next module gets none of its variables and signal handlers."""
+    build = request.config.getoption("build")
+    if request.node.get_closest_marker("asan"):
+        build = request.config.getoption("asan_build") or build
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGUSR1)}
+    with unittest.mock.patch.dict(os.environ, SANITIZER_OPTIONS, TXC_BUILD=build):
+        os.chdir(build)
+        yield
+        os.chdir(request.config.getoption("build"))
+    for number, handler in handlers.items():
+        signal.signal(number, handler)
+
+
+@pytest.fixture(scope="module")
+def banks(pytestconfig):
+    """The cluster that the cells of a matrix share."""
+    banks = Banks(keep=pytestconfig.getoption("keep"))
+    yield banks
+    banks.close()
+
+
+@pytest.fixture
+def rng(request, seed):
+    """Random numbers that depend only on --seed and on the test's name."""
+    return random.Random(f"{seed} {request.node.name}")
+
+
+@pytest.fixture(scope="session")
+def rounds(pytestconfig):
+    """None without --rounds: each test has its own default."""
+    return pytestconfig.getoption("rounds")
+
+
+@pytest.fixture(scope="session")
+def seed(pytestconfig):
+    return pytestconfig.getoption("seed")
+
+
+@pytest.fixture(scope="session")
+def proto(tmp_path_factory):
+    """The messages of src/wire/txcoord.proto, as a Python module."""
+    from wire import messages_of  # Only the tests that speak the protocol need ZeroMQ's Python module.
+    return messages_of(str(tmp_path_factory.mktemp("proto")))

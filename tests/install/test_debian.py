@@ -1,0 +1,101 @@
+"""The README's commands on new systems with Debian 12 and 13, as a user with sudo, from a clone of the last commit.
+
+Run "contrib/check debian" as root.  debootstrap makes the systems, which have nothing but git and sudo.  If TXC_SYSTEMS
+names a directory, they stay there afterwards, for a look at a failure.
+"""
+import os
+import shlex
+import shutil
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from databases import free_port
+from examples import blocks
+from paths import TOP
+from programs import run
+
+pytestmark = [pytest.mark.long, pytest.mark.debian, pytest.mark.timeout(2700)]
+
+# The directory /opt/first has programs that only fail, in place of other versions of Python, Go and Java.
+USER_PATH = "/opt/first:/usr/local/bin:/usr/bin:/bin"
+NEW_SYSTEM = """
+echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/fast
+useradd --create-home ann
+echo 'ann ALL = (ALL) NOPASSWD: ALL' >/etc/sudoers.d/ann
+mkdir /opt/first
+for name in python3 go java javac; do ln -s /bin/false /opt/first/$name; done
+"""
+
+
+def inside(root, script, user="ann", **options):
+    """Runs a script in the system.  Its mounts and all its processes end with it."""
+    mounts = 'mount --bind "$0" "$0"; mount -t proc proc "$0/proc"; mount --rbind /dev "$0/dev"; exec chroot "$0" "$@"'
+    path = USER_PATH if user == "ann" else "/usr/sbin:/usr/bin"
+    return run("unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", mounts, root,
+               "setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups", "--reset-env",
+               "bash", "-ec", f"PATH={path}; cd\n{script}\ntrue", **options)
+
+
+@pytest.fixture(scope="module", params=["bookworm", "trixie"])
+def system(request):
+    assert os.geteuid() == 0, "run these tests as root"
+    with tempfile.TemporaryDirectory(prefix="txc-debian.", dir="/var/tmp") as directory:
+        root = Path(os.environ.get("TXC_SYSTEMS", directory), request.param)
+        assert not root.exists(), f"remove {root} first"
+        run("debootstrap", "--variant=minbase", "--include=sudo,git", request.param, root)
+        shutil.copy("/etc/hosts", root / "etc/hosts")
+        run("git", "-c", "safe.directory=*", "-C", TOP, "bundle", "create", root / "srv/txcoord.bundle", "HEAD")
+        inside(root, NEW_SYSTEM, user="root")
+        inside(root, "git clone --quiet /srv/txcoord.bundle txcoord")
+        yield root
+
+
+def test_bootstrap_names_what_is_missing(system):
+    assert "autoconf automake libtool autoconf-archive pkg-config" in inside(system, "txcoord/bootstrap", status=1)
+
+
+def test_the_demo(system):
+    assert "Done: no money was lost" in inside(system, "cd txcoord; contrib/demo")
+
+
+def test_the_check(system):
+    assert inside(system, "cd txcoord; contrib/check").endswith(" passed, 0 failed\n")
+
+
+def test_the_plugins_and_tls_with_the_servers_of_the_system(system):
+    inside(system, "cd txcoord/tests; ./run --build=../build-check/gcc -n 4 --dist=loadgroup plugins "
+                   "system/security/test_tls.py system/transactions/test_one_loop.py")
+
+
+def test_the_tutorial_on_the_services_of_the_system(system):
+    """The servers have Debian's configuration, except for their ports."""
+    pg_port, my_port = free_port(), free_port()
+    accounts, _, in_c, in_python, *_ = blocks("doc/tutorial.md", "sh")
+    said = inside(system, f"""
+        printf '[mysqld]\\nport = {my_port}\\n' | sudo tee /etc/mysql/conf.d/port.cnf
+        sudo pg_conftool set port {pg_port}
+        sudo service postgresql start; sudo service mariadb start
+        {accounts}
+        sudo -u postgres psql -c {shlex.quote(blocks("doc/tutorial.md", "sql")[0])}
+        sudo service postgresql restart
+        cd txcoord
+        mkfifo ../output
+        contrib/dev --yes postgresql://dev:SECRET@127.0.0.1:{pg_port}/shop \\
+            mysql://dev:SECRET@127.0.0.1:{my_port}/billing >../output &
+        exec <../output
+        sed '/Press Ctrl-C/q'
+        {in_c}
+        {in_python}""")
+    assert said.count("\ncommitted txc-") == 2 and "shop has 800, billing has 1200" in said
+
+
+def test_the_usual_installation(system):
+    said = inside(system, """
+        git clone --quiet txcoord usual; cd usual
+        ./bootstrap; ./configure CFLAGS=-O0; make -j"$(nproc)"; sudo make install
+        txctl --version
+        cc doc/examples/enlisted.c $(pkg-config --cflags --libs libtxcoord-pg libtxcoord-mysql) -o enlisted
+        ./enlisted || true""")
+    assert "usage: enlisted" in said

@@ -1,0 +1,110 @@
+"""Runs a test's own programs: cmocka programs, the simulator, and scripts."""
+import contextlib
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from paths import TOP
+from processes import Failure
+
+# A program that only computes begins with this.  It leaves the processor to the tests that have time-outs.
+NICE = ("nice", "-n", "15")
+UNIT_PROGRAMS = {path.stem: str(path.relative_to(TOP).with_suffix(""))
+                 for path in sorted(Path(TOP, "tests/unit").rglob("test_*.c"))}
+
+
+def print_stacks(pid):
+    """Prints where a process and its descendants are."""
+    if shutil.which("gdb"):
+        subprocess.run(["timeout", "30", "gdb", "--batch", "--nx", f"--pid={pid}", "-ex", "thread apply all bt 24"],
+                       stdin=subprocess.DEVNULL, check=False)
+    for child in subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, check=False).stdout.split():
+        print_stacks(int(child))
+
+
+def run(*command, status=0, env=None, meanwhile=None, **options):
+    """Runs a program, and returns its output.  If the test's time is over, the report says where the program hangs.
+
+    status: the expected exit status; None accepts all.  env: more variables.  meanwhile: a function to call while the
+    program runs.  The program's children end with it.
+    """
+    with tempfile.TemporaryFile("w+", errors="replace") as file:
+        child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
+                                 env=os.environ | {"srcdir": TOP} | (env or {}), **options)
+        try:
+            if meanwhile:
+                meanwhile()
+            child.wait()
+        except pytest.fail.Exception:  # from pytest-timeout
+            print_stacks(child.pid)
+            raise
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(child.pid, signal.SIGKILL)
+            child.wait()
+            file.seek(0)
+            output = file.read()
+            print(output[-30000:])
+    if status is not None and child.returncode != status:
+        raise Failure(f"{' '.join(map(str, command))}: exit status {child.returncode}, not {status}")
+    return output
+
+
+def run_cmocka(*command, may_skip=False, **options):
+    """Runs a cmocka program.  Its exit status alone would also be 0 if no test had run."""
+    output = run(*command, **options)
+    if "[       OK ]" not in output or "[  FAILED  ]" in output:
+        raise Failure(f"{command[0]} has run no test, or has hidden a failure")
+    skipped = set(re.findall(r"^\[  SKIPPED \] ([a-z]\w*)", output, re.MULTILINE))
+    if skipped and not may_skip:
+        pytest.skip(", ".join(sorted(skipped)))
+    return output
+
+
+def run_cmocka_with_server(*command, verbs, env, **options):
+    """Runs a cmocka program that asks for changes of its database server (control.h).
+
+    verbs has a function for each first word of a request.  The rest of the request, if any, is its argument.
+    """
+    ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+
+    def serve():
+        theirs.close()
+        while request := ours.recv(4096).decode():
+            verb, *argument = request.split(" ", 1)
+            verbs[verb](*argument)
+            ours.send(b"\n")
+
+    with ours, theirs:
+        run_cmocka(*command, env=env | {"TXC_TEST_CONTROL": str(theirs.fileno())}, pass_fds=[theirs.fileno()],
+                   meanwhile=serve, **options)
+
+
+def run_tests(*arguments, **variables):
+    """Runs other tests in a new process with more variables, such as those that choose another database server."""
+    command = [f"{TOP}/tests/run", f"--build={variables.get('TXC_BUILD', os.getcwd())}", *arguments]
+    # The templates hold the data of the system's own servers.
+    subprocess.run(command, cwd=f"{TOP}/tests", env=os.environ | {"TXC_TEMPLATES": ""} | variables, check=True)
+
+
+def from_conda(name, *packages):
+    """Installs packages of conda-forge once, below $TXC_SERVERS or in a temporary directory.  Returns their prefix."""
+    # Servers run as other users, who may be unable to read the build directory.
+    parent = Path(os.environ.get("TXC_SERVERS", f"/var/tmp/txc-servers.{os.geteuid()}"))
+    parent.mkdir(mode=0o755, exist_ok=True)
+    if parent.lstat().st_uid != os.geteuid():
+        raise Failure(f"{parent} belongs to another user: set TXC_SERVERS to a directory of your own")
+    prefix = parent / re.sub(r"[>=]+", "-", name)
+    if not prefix.exists():
+        if not shutil.which("micromamba"):
+            raise Failure(f"{name} needs micromamba: https://mamba.readthedocs.io")
+        subprocess.run(["micromamba", "create", "--quiet", "--yes", "--prefix", prefix, "--override-channels",
+                        "--channel", "conda-forge", *(packages or [name])], check=True)
+    return prefix

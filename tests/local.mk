@@ -1,0 +1,24 @@
+# make only builds the tests.  pytest finds and runs them (tests/run, contrib/check).
+EXTRA_DIST += tests/run tests/pytest.ini tests/suites tests/durations
+EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/*, \
+	$(addprefix $(srcdir)/$(directory)/*.,py java go pml)))
+
+.PHONY: check-programs
+check-programs: all
+	$(MAKE) $(AM_MAKEFLAGS) $(check_PROGRAMS) $(check_LTLIBRARIES)
+
+# "make check" runs the suite quick.  The other modules are not even imported, because they need more packages.
+CHECK_OPTIONS =
+check-local:
+	PYTHON='$(PYTHON)' $(srcdir)/tests/run -m quick $(CHECK_OPTIONS) \
+		$$(grep -rl --include='test_*.py' 'pytest\.mark\.quick' $(srcdir)/tests | sort)
+
+include tests/lib/local.mk
+include tests/unit/local.mk
+include tests/sim/local.mk
+include tests/fuzz/local.mk
+include tests/bank/local.mk
+include tests/plugins/local.mk
+include tests/system/local.mk
+include tests/bench/local.mk
+include tests/install/local.mk

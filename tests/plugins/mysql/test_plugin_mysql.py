@@ -1,0 +1,46 @@
+"""Runs plugin_mysql.c on a private server.  TXC_TEST_FILTER, a pattern with * and ?, chooses among its tests."""
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from cluster import Cluster
+from databases import MYSQLD, MariaDb, set_up
+from paths import TOP
+from programs import run_cmocka_with_server
+
+pytestmark = pytest.mark.asan
+
+SERVERS = {
+    # Only sql/mariadb/in_doubt.sql needs the performance schema.
+    "plain": ["--performance-schema=ON", "--performance-schema-instrument=transaction=ON",
+              "--performance-schema-consumer-events-transactions-current=ON"],
+    "binlog": ["--log-bin=bin", "--sync-binlog=1", "--server-id=1", "--log-bin-trust-function-creators=1",
+               *(["--xa-detach-on-prepare=OFF"] if MYSQLD else [])]}
+
+
+@pytest.mark.parametrize("kind", SERVERS)
+def test_the_plugin(kind):
+    def restart():
+        server.kill()
+        server.start()
+
+    def freeze():
+        server.signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, server.process.pid, os.WSTOPPED)
+
+    with Cluster() as cluster:
+        options = ["--innodb-lock-wait-timeout=20", "--lock-wait-timeout=20", *SERVERS[kind]]
+        server = cluster.mariadb = MariaDb(cluster.path("my"), options, template="mariadb")
+        server.start()
+        server.sql(Path(TOP, "sql/mariadb/bank.sql").read_text(), database=None)
+        set_up(server.url())
+        if not MYSQLD:
+            server.sql(Path(TOP, "sql/mariadb/in_doubt.sql").read_text())
+        run_cmocka_with_server(
+            "tests/plugins/mysql/plugin_mysql", os.environ.get("TXC_TEST_FILTER", "*"), may_skip=bool(MYSQLD),
+            verbs={"kill": server.kill, "start": server.start, "restart": restart, "freeze": freeze,
+                   "thaw": lambda: server.signal(signal.SIGCONT)},
+            env={"TXC_TEST_SERVER": server.folder, "TXC_TEST_TXCTL": cluster.program("txctl"),
+                 "TXC_TEST_PLUGIN": f"{cluster.build}/plugins/mysql/.libs/txc_rm_mysql.so"})

@@ -1,0 +1,43 @@
+"""The plugins with other servers than the system's, and with MySQL's own client library.  All come from conda-forge."""
+import os
+
+import pytest
+
+from paths import TOP
+from programs import from_conda, run, run_tests
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(2700)]
+
+
+def kill_at_random(agent, server, **variables):
+    run_tests("system/crashes/test_crash_points.py", "--long", "--rounds=2",
+              "-k", f"mixed-{agent}-SIG or mixed-{server}-SIG", **variables)
+
+
+@pytest.mark.versions
+@pytest.mark.parametrize("version", ["system", 16, 17, 18])
+def test_postgresql(version):
+    variables = {} if version == "system" else {"TXC_PG_BIN": f"{from_conda(f'postgresql={version}')}/bin"}
+    # The rights of an administrator who is no superuser differ between the versions.
+    run_tests("plugins/pgsql", "system/setup/test_setup.py", **variables)
+    kill_at_random("agent_pg", "postgres", **variables)
+
+
+@pytest.mark.versions
+@pytest.mark.parametrize("version", ["system", 8, 9])
+def test_mysql(version):
+    variables = {} if version == "system" else {"TXC_MYSQLD": f"{from_conda(f'mysql-server={version}')}/bin/mysqld"}
+    run_tests("plugins/mysql", **variables)
+    kill_at_random("agent_my", "mariadb", **variables)
+
+
+@pytest.mark.mysqlclient
+def test_the_client_library_of_mysql(tmp_path):
+    mysql = from_conda("mysql-devel=8", "mysql-devel=8", "mysql-server=8")
+    run(f"{TOP}/configure", "--enable-werror", "--without-java", "CFLAGS=-O0", f"MYSQL_CFLAGS=-I{mysql}/include/mysql",
+        f"MYSQL_LIBS=-L{mysql}/lib -lmysqlclient -Wl,-rpath,{mysql}/lib", cwd=tmp_path)
+    for target in "all", "tests/plugins/contract/rm_contract":
+        run("make", f"-j{os.cpu_count()}", target, cwd=tmp_path)
+    assert "libmysqlclient" in run("readelf", "-d", tmp_path / "plugins/mysql/.libs/txc_rm_mysql.so")
+    for server in "", f"{mysql}/bin/mysqld":
+        run_tests("plugins/contract/test_contract.py::test_mysql", TXC_BUILD=str(tmp_path), TXC_MYSQLD=server)

@@ -1,0 +1,38 @@
+"""The simulator over a short range of seeds in each mode.  These are too few seeds to meet every kind of fault."""
+import re
+
+import pytest
+
+from programs import NICE, run
+
+pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.timeout(3600)]
+
+RUNS = [
+    "--seeds 1-600",
+    "--count",
+    "--seeds 1-190 --mode paxos",
+    "--seeds 1-300 --mode 3pc",
+    "--seeds 11058430 --mode 3pc",  # An operator rolls back a member that has only read.
+    "--seeds 1-300 --members-alone",
+    "--seeds 1-20 --names",
+    "--seeds 1-15 --names --hostile",
+    "--seeds 81-100 --names --goes-back",
+    "--seeds 1-100 --readers --mode mixed",
+    "--seeds 1-30 --readers --hostile",
+    *(f"--seeds 1-150 --mode {mode} --hostile" for mode in ("2pc", "3pc", "paxos")),
+    "--seeds 1-200 --stopped",
+    "--seeds 1-190 --goes-back",
+    "--seeds 1-150 --mode 3pc --group-gone",
+    "--schedule partition",
+    "--schedule leader-dies",
+]
+
+
+@pytest.mark.parametrize("options", RUNS)
+def test_no_invariant_is_violated(options):
+    run(*NICE, "tests/sim/txsim", *options.split())
+
+
+def test_two_phase_commit_only_blocks_without_the_group():
+    output = run(*NICE, "tests/sim/txsim", *"--seeds 1-60 --mode 2pc --group-gone --verbose".split(), status=1)
+    assert set(re.findall(r"^seed \d+: ([^:\n]+):", output, re.MULTILINE)) == {"blocked"}

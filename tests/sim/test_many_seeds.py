@@ -1,0 +1,28 @@
+"""The simulator over 7,380 fixed seeds, and over some that change with each commit."""
+import subprocess
+import zlib
+
+import pytest
+
+from paths import TOP
+from programs import NICE, run
+
+pytestmark = pytest.mark.timeout(3600)
+
+FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 --stopped",
+         "5001-6000 --enlisted --mode mixed", "6001-6190 --enlisted --goes-back", "1-190 --forgets", "4001-4400 --names",
+         "4401-4600 --names --mode mixed", "7001-7300 --readers --enlisted", "7301-7600 --readers --mode mixed"]
+
+
+@pytest.mark.parametrize("options", FIXED)
+def test_fixed_seeds(options):
+    run(*NICE, "tests/sim/txsim", "--seeds", *options.split())
+
+
+@pytest.mark.parametrize("options", ["--mode mixed", "--enlisted"])
+def test_the_seeds_of_this_commit(options):
+    """A failure repeats on the same commit.  A tarball has no commit, and so always gets the same seeds."""
+    commit = subprocess.run(["git", "-c", "safe.directory=*", "-C", TOP, "rev-parse", "HEAD"], capture_output=True,
+                            check=False).stdout
+    first = 10000 + zlib.crc32(commit)
+    run(*NICE, "tests/sim/txsim", "--seeds", f"{first}-{first + 149}", *options.split())

@@ -1,0 +1,77 @@
+"""An invariant of the simulator must catch each mutant of mutant.h, in a seed that passes without the mutant."""
+import re
+from pathlib import Path
+
+import pytest
+
+from matrix import matches, select
+from mutate import mutate
+from programs import NICE, run
+
+pytestmark = pytest.mark.timeout(3600)
+
+SEEDS = 6000
+MUTANTS = re.findall(r"^    X \((\w+),", Path(__file__).with_name("mutant.h").read_text(encoding="utf-8"), re.MULTILINE)
+
+# The options of the seeds that most often need a mutant's rule.  The first match counts.
+OPTIONS = {
+    "--mode paxos": """VOTE_BELOW_* VOTE_TOLD_* VOTES_* FOUND_VOTES_* *_OPEN_VOTES CLOSED_VOTES_* *_DROPS_VOTES
+        ONE_ACCEPTOR_* READ_ONLY_NOT_HELD CLOSE_NOT_AWAITED""",
+    "--mode 3pc": """ONE_ACK_DECIDES GRANT_NOT_FORCED PRECOMMIT_* VOTE_NOT_FORCED LOST_JOURNAL_* LOG_ALONE_*
+        CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* ORIGIN_IS_SESSION TOKEN_BEFORE_BIRTH OLD_JOURNAL_TRUSTED TIMERS_END
+        UNVOTED_*""",
+    "--members-alone": "LAST_ATTEMPT_IGNORED ANY_NUMBER_ATTEMPTS LOWER_NUMBER_GRANTED CHECKPOINT_KEEPS_OLD_END",
+    "--goes-back": """PRESUMED_UNACCEPTED LOSS_IS_ROLLED_BACK SESSION_IS_SLOT SLOT_ALONE_PROVES LOG_LOSS_IGNORED
+        UNEXPLAINED_ACCEPTED MARKER_COMMITS_THE_REST UNSURE_IS_LOST""",
+    "--enlisted": """OWNER_* OWN_* SILENT_OWNER_* ANY_LOCK_COUNTS MARK_WITHOUT_LOCK NEVER_BELIEVED_AT_ONCE
+        NEVER_WITHOUT_REFUSAL BUSY_IS_NEVER ONE_PHASE_UNKNOWN_IS_NO""",
+    "--forgets": "GAP_* *_BEHIND_GAP UNSWEPT_FORGOTTEN",
+    "--stopped": "STALLED_* TIMEOUT_ASKS_NO_ABORT",
+    "--services": "LOST_TRY_* TRY_WITHOUT_* CANCEL_LEAVES_* LAPSED_IS_* ANY_ANSWER_COUNTS HEURISTIC_LET_GO",
+    "--readers --mode 3pc": "CUT_NO_LEFTOVERS_EPOCH CUT_NO_ERA_FORGET",
+    "--readers --mode paxos": "CUT_HELD_TIMES_OUT",
+    "--readers": "CUT_*",
+    "--names --mode mixed": "GUARDED_ANY_MODE LOCK_WAITS_FOR_CLOSE",
+    "--names": "GUARD* LOCK_* CACHE_* NAMES_* HISTORY_*",
+    "": "*",
+}
+
+
+def catch(name, options, last):
+    """Returns the first seed up to `last` in which an invariant catches the mutant, or None."""
+    txsim, first = [*NICE, "tests/sim/txsim", "--quiet", *options.split()], 1
+    while first <= last:
+        output = run(*txsim, f"--seeds={first}-{last}", f"--mutant={name}", status=None)
+        violation = re.search(r"^seed (\d+): (\w+)", output, re.MULTILINE)
+        if not violation:
+            break
+        seed = int(violation[1])
+        if violation[2] != "assertion":  # An assertion of the product can fail before the damage shows outside.
+            run(*txsim, f"--seeds={seed}")
+            return seed
+        first = seed + 1
+    return None
+
+
+@pytest.mark.parametrize("name", MUTANTS)
+def test_the_simulator_catches(name):
+    options = next(options for options, patterns in OPTIONS.items() if matches(name, patterns.split()))
+    # With members alone, seeds are much shorter, and fewer of them meet a rule.
+    assert catch(name, options, 5 * SEEDS if options == "--members-alone" else SEEDS)
+
+
+def test_a_mutant_whose_rule_is_never_needed_is_not_caught():
+    assert catch("LOST_TRY_IS_UNDONE", "", 20) is None  # These seeds have no services.
+
+
+def test_the_lists_of_mutants_agree():
+    assert MUTANTS == [line.split()[0] for line in run("tests/sim/txsim", "--list-mutants").splitlines()]
+    select(MUTANTS, " ".join(OPTIONS.values()).split())
+
+
+def test_an_edit_must_have_exactly_one_place():
+    sources = {"a.c": "if (a &&\n    b) f ();", "b.c": "f ();"}
+    assert mutate(sources, [("(a && b)", "(a)")]) == {"a.c": "if (a) f ();", "b.c": "f ();"}
+    for edits, error in ([("g ()", "")], "0 times"), ([("f ()", "")], "2 times"), ([("a &&", ""), ("&& b", "")], "overlaps"):
+        with pytest.raises(ValueError, match=error):
+            mutate(sources, edits)

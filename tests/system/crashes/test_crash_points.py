@@ -1,0 +1,396 @@
+"""The bank under load while processes are killed: at every crash point, and at random.
+
+A cell is a victim and a crash point.  Under load, the victim first stops in the middle of a commit, with a branch
+prepared.  If its point needs another event, the test causes that event now.  The victim goes on, and dies at its point.
+It is started again, and the load continues for a while.  tests/lib/members.py adds cells for three-phase commits
+without a leader, or with a later one.
+
+Then everything must be clean within 30 s, without an operator: nothing is prepared, both ledgers are equal, the totals
+are exact, and all answers to the clients agree with the ledgers (tests/lib/history.py).  A cell also fails if its point
+is never reached, or if its faults find no prepared branch.  --rounds repeats each cell.
+"""
+import contextlib
+import dataclasses
+import random
+import signal
+import subprocess
+import time
+
+import pytest
+
+import matrix
+import members
+from cluster import Failure, poll
+from enlisted import is_stopped
+from matrix import conclude, count_hit, crash_points, matches
+from members import NotHit
+
+pytestmark = pytest.mark.matrices
+
+HIT_WITHIN = 120  # on a machine that does other things as well
+PROGRESS = 10  # transfers after each fault
+
+# Where the victim sleeps before its point counts: with a branch prepared, in the middle of a commit.
+MID_COMMIT = {"txcoord": "send.before.PHASE2_COMMIT", "agent_pg": "work.after.PREPARE", "agent_my": "work.after.PREPARE"}
+
+SIGNALS = ("SIGKILL", "SIGSTOP")  # in the place of a crash point: the victim gets this signal at a random moment
+NOTHING_PREPARED = ("journal.*.BIRTH", *SIGNALS)  # faults that need not find a prepared branch
+
+VISITORS = []
+
+
+def victim_process(cluster, name):
+    if name == "postgres":
+        return cluster.postgres
+    if name == "mariadb":
+        return cluster.mariadb
+    return cluster.processes[name]
+
+
+def provoke(cluster, point):
+    """What must happen elsewhere for this point to be reached at all."""
+    if what(point) in ("ADMIN_REPLY", "ADMIN"):
+        cluster.txctl("--json", "status")
+        for kind in cluster.agents:
+            cluster.txctl("--agent", f"ipc://{cluster.path(f'agent_{kind}.sock')}", "--json", "branches")
+
+
+def arm(cluster, name, point, count, how):
+    """The victim is started anew with its crash point armed."""
+    armed = f"{point}:{count}"
+    if how == "stop":
+        options = ["--stop-at", armed]
+    elif what(point) in NEW_JOURNAL:
+        options = ["--crash-at", armed]
+    else:
+        options = ["--stop-at", f"{MID_COMMIT[name]}:{random.randint(1, 20)}", "--crash-at", armed]
+    cluster.processes[name].stop()
+    if what(point) in NEW_JOURNAL:
+        members.lose_journal(cluster, name.removeprefix("agent_"))
+    cluster.restart(name, *options)
+
+
+def await_mid_commit(cluster, name):
+    """Until the victim sleeps there; its process."""
+    process = cluster.processes[name]
+    members.until(lambda: not process.running() or is_stopped(process.pid), f"{name} sleeps at {MID_COMMIT[name]}")
+    return process
+
+
+def wake_in_mid_commit(bank, name, point, rng):
+    """The victim sleeps in the middle of a commit; what has to happen first happens, and it goes on."""
+    cluster = bank.cluster
+    process = await_mid_commit(cluster, name)
+    if what(point) in AT_START:
+        process.kill()
+        cluster.restart(name, "--crash-at", f"{point}:1")
+        return
+    helper(bank, name, point, rng)
+    process.signal(signal.SIGCONT)
+
+
+def is_hit(process, how):
+    """It is dead, or sleeps, at its point."""
+    return not process.running() or (how == "stop" and is_stopped(process.pid))
+
+
+def await_hit(bank, name, point, rng, how):
+    cluster = bank.cluster
+    end = time.monotonic() + HIT_WITHIN
+    helper_at = time.monotonic() + 1
+    process = cluster.processes[name]
+    while not is_hit(process, how):
+        if time.monotonic() > end:
+            raise NotHit(f"not hit within {HIT_WITHIN} s")
+        if time.monotonic() > helper_at:
+            helper_at = time.monotonic() + 1
+            helper(bank, name, point, rng)
+        provoke(cluster, point)
+        time.sleep(0.02)
+
+
+@contextlib.contextmanager
+def by_load(bank, name, point, rng, how):
+    """The load brings the victim to its point, with some help."""
+    count = 1 if rng.random() < 0.3 or what(point) in RARE | NEW_JOURNAL else rng.randint(2, 40)
+    if what(point) in ORPHANS:
+        with orphans(bank, name, point, how):
+            yield
+        return
+    arm(bank.cluster, name, point, count, how)
+    bank.start_load()
+    if how == "kill" and what(point) not in NEW_JOURNAL:
+        wake_in_mid_commit(bank, name, point, rng)
+    await_hit(bank, name, point, rng, how)
+    yield
+
+
+def await_other_vote(cluster, late, kind):
+    """Until late sleeps before it votes for a transaction whose other branch has voted.  Not each has one that does: it only
+    reads, or comes after a statement that was its branch's last; then late is started anew, for another one."""
+    end = time.monotonic() + HIT_WITHIN
+    await_mid_commit(cluster, late)
+    while True:
+        try:
+            poll(lambda: members.has_voted(cluster, kind), 5, "the other branch has voted")
+            return
+        except Failure as failure:
+            if time.monotonic() > end:
+                raise NotHit(str(failure)) from None
+        cluster.processes[late].kill()
+        cluster.restart(late, "--stop-at", f"{MID_COMMIT[late]}:{random.randint(1, 20)}")
+        await_mid_commit(cluster, late)
+
+
+@contextlib.contextmanager
+def orphans(bank, name, point, how):
+    """A branch has voted, or is about to, another one has not, their application sleeps, and a coordinator is started that
+    has never heard of them: an agent asks, and nothing is known."""
+    cluster = bank.cluster
+    of_agent = name != "txcoord"
+    early_voters = ("my",) if cluster.settings["last_resource"] else ("pg", "my")
+    kind = name.removeprefix("agent_") if of_agent else random.choice(early_voters)
+    late = name if of_agent and how == "kill" else f"agent_{members.other_kind(kind)}"  # sleeps before it votes
+    armed = ("--stop-at" if how == "stop" else "--crash-at", f"{point}:1")
+    for agent in {late} | ({name} if of_agent else set()):
+        cluster.processes[agent].stop()
+        stops = ("--stop-at", f"{MID_COMMIT[agent]}:{random.randint(1, 20)}") if agent == late else ()
+        cluster.restart(agent, *stops, *(armed if agent == name else ()))
+    bank.start_load()
+    try:
+        if late == name:
+            await_mid_commit(cluster, late)
+        else:
+            await_other_vote(cluster, late, kind)
+        bank.load.signal(signal.SIGSTOP)
+        cluster.processes["txcoord"].kill()
+        cluster.restart("txcoord", *(() if of_agent else armed))
+        if late == name:
+            cluster.processes[name].signal(signal.SIGCONT)
+        members.until(lambda: is_hit(cluster.processes[name], how), f"{name} comes to {point}")
+        yield
+    finally:
+        bank.load.signal(signal.SIGCONT)
+        if late != name:
+            cluster.processes[late].signal(signal.SIGCONT)
+
+
+def bring_back(cluster, name, rng):
+    """What died at its point is started again; what sleeps there wakes up, later than it is waited for, at times."""
+    process = cluster.processes[name]
+    if process.running():
+        time.sleep(rng.choice((0.5, 5)))
+        process.signal(signal.SIGCONT)
+    else:
+        cluster.restart(name)
+    cluster.wait_ready()
+
+
+def cell_round(bank, name, point, make, how, rng, row):
+    if not make and bank.mode == "3pc":
+        members.set_roles(bank.cluster)
+    with make(bank, name, point, rng) if make else by_load(bank, name, point, rng, how):
+        killed = time.monotonic()
+        count_hit(bank, row)
+    bring_back(bank.cluster, name, rng)
+    pause = time.monotonic() - killed
+    bank.await_progress(PROGRESS)
+    conclude(bank, row, pause)
+
+
+def what(point):
+    """The last part of its name."""
+    return point.rpartition(".")[2]
+
+
+# Points that one load passes only a few times: they are hit at the first pass.
+RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", "SESSION_ALIVE", "DIRECTORY_REPLY",
+        "AGENT_WELCOME", "AGE", "MARK", "ENDED", "ABORT", "HEURISTIC", "INQUIRY_PENDING", "ADMIN_REPLY", "ADMIN",
+        "SNAPSHOT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT", "SETTLE",
+        "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK"}
+
+# Points that are reached only when something else goes wrong as well: what is killed for that.
+HELPED = {"SETTLE": "session", "AGENT_WELCOME": "agents",
+          "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor", "DIRECTORY_REPLY": "visitor"}
+
+# Points that only a process passes that was started just then, the second time in the middle of commits.
+AT_START = {"RECOVER", "BARRIER"}
+
+# Points of an agent without a journal.
+NEW_JOURNAL = {"BIRTH"}
+
+# Points that are passed for branches which nobody else knows of.
+ORPHANS = {"INQUIRY", "INQUIRY_PENDING"}
+
+# No load reaches these points.  Unit tests and the simulator cover them.
+UNREACHABLE = {"*.FORMAT": "the group is formatted once",
+               "*.HEURISTIC": "only an operator's resolution writes it",
+               "append.*.MEMBERS": "a group of one does not change its members",
+               "append.*.NOOP": "only a leader that takes over from another finds a gap to fill",
+               "append.*.PROMISED": "a group of one has nobody to promise anything",
+               "append.*.LEARNED": "a group of one has nobody to learn from",
+               "append.*.CHOSEN": "in a group of one what is durable is chosen",
+               "send.*.PAXOS_*": "a group of one has nobody to send it to",
+               "work.*.FORGET": "only an XA switch keeps heuristic ends",
+               "send.*.NOT_LEADER": "a group of one has no other leader",
+               "append.*.LOSS": "only an older copy of the log causes it: test_old_logs.py",
+               "append.*.NAMES": "only locks and nodes need it: txsim --names",
+               "append.*.LAPSE": "only locks and nodes need it: txsim --names",
+               "append.*.AGENT": "an agent is put on record once",
+               "journal.*.HEURISTIC_END": "only an operator's resolution leads to it",
+               "work.*.END_SESSION": "only an application that hangs needs it: test_enlist.py"}
+ONLY_3PC = ("*.TERMINATE", "*.MEMBER_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.MEMBER", "*.MEMBER_END",
+            "*.ELECTED", "*.BIRTH", "*.ENDED")
+
+
+def visit(cluster):
+    """Another application opens a session, looks where things are, and leaves.  Nobody waits for it."""
+    script = cluster.write("visit.sql", "\\begin 5s\n@bank_pg SELECT 1;\n\\rollback\n")
+    with open(script, encoding="utf-8") as commands:
+        VISITORS.append(subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], stdin=commands,
+                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=cluster.environment()))
+
+
+def end_visits():
+    while VISITORS:
+        VISITORS[-1].kill()
+        VISITORS.pop().wait()
+
+
+def helper(bank, name, point, rng):
+    kind = HELPED.get(what(point))
+    cluster = bank.cluster
+    if kind == "visitor":  # somebody else comes and goes
+        visit(cluster)
+    elif kind == "agents":
+        cluster.processes["agent_pg"].kill()
+        cluster.restart("agent_pg")
+    elif kind == "session":  # the agents' sessions are cut in the middle of their work
+        if "my" in name or rng.random() < 0.5:
+            ids = cluster.mariadb.sql("SELECT id FROM information_schema.processlist WHERE user LIKE 'txagent%'",
+                                      database=None).split()
+            for session in rng.sample(ids, min(8, len(ids))):
+                subprocess.run(["mariadb", "--no-defaults", "-u", "root", "-S", cluster.mariadb.socket, "-e",
+                                f"KILL {session}"], stderr=subprocess.DEVNULL, check=False)
+        if "pg" in name or rng.random() < 0.5:
+            cluster.postgres.psql("-c", "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity "
+                                        "WHERE usename LIKE 'txagent%' AND random() < 0.3")
+
+
+def random_round(bank, name, point, rng, row):
+    """Any of the processes, at any moment, killed or stopped for a while."""
+    cluster = bank.cluster
+    bank.start_load()
+    time.sleep(rng.uniform(0.5, 2.0))  # the moment of the kill is the random variable
+    killed = time.monotonic()
+    if name == "client" and point == "SIGKILL":
+        bank.stop_load(kill=True)
+        count_hit(bank, row)
+        bank.start_load()
+    elif point == "SIGSTOP":
+        process = bank.load if name == "client" else victim_process(cluster, name)
+        count_hit(bank, row)  # a server that sleeps answers nobody
+        process.signal(signal.SIGSTOP)
+        time.sleep(rng.uniform(1, 7))  # it wakes up late: later than a lease, at times
+        process.signal(signal.SIGCONT)
+    else:
+        victim_process(cluster, name).kill()
+        count_hit(bank, row)
+        cluster.restart(name)
+    cluster.wait_ready()
+    pause = time.monotonic() - killed
+    bank.await_progress(PROGRESS)  # a load that has just been started does not handle SIGTERM yet
+    conclude(bank, row, pause)
+
+
+@dataclasses.dataclass
+class Variant:
+    short: tuple = ()  # patterns of the cells that "contrib/check full" runs
+    mode: str = "2pc"
+    load: str = "executed"  # "mixed": also branches on the application's own connections
+    last_resource: bool = False  # PostgreSQL cannot prepare
+    how: str = "kill"  # "stop": the victim sleeps at its point for a while, and goes on
+
+    def reaches(self, victim, point):
+        absent = [*UNREACHABLE]
+        if self.mode != "3pc":
+            absent += ONLY_3PC
+        if self.mode != "paxos":
+            absent += ["append.*.VOTE"]
+        if self.load == "executed":
+            absent += ["send.*.DECISION"]
+        if not self.last_resource:
+            absent += ["append.*.INTENT"]
+        elif victim == "agent_pg":  # These points need a prepared branch.
+            absent += ["work.*.COMMIT", "work.*.ROLLBACK", "send.*.INQUIRY"]
+        return not matches(point, absent)
+
+    def cells(self):
+        cells = {}
+        for victim in MID_COMMIT:
+            for point in crash_points(victim):
+                if not self.reaches(victim, point):
+                    continue
+                situations, load_reaches = members.situations(victim, point) if self.mode == "3pc" else ([], True)
+                if load_reaches:
+                    cells[f"{victim}-{point}"] = victim, point, None
+                cells |= {f"{victim}-{words}-{point}": (victim, point, make) for words, make in situations}
+        for victim in (*MID_COMMIT, "postgres", "mariadb", "client"):
+            cells |= {f"{victim}-{point}": (victim, point, None) for point in SIGNALS}
+        return cells
+
+
+VARIANTS = {
+    "2pc": Variant(("*",)),
+    "3pc": Variant(("*-journal.after.MEMBER", "*-append.after.ELECTED", "*-send.before.TERMINATE",
+                    "*-send.before.MEMBER_STATE", "*-send.before.*DECIDE*"), mode="3pc"),
+    "paxos": Variant(mode="paxos"),
+    "last": Variant(("*.INTENT", "*-work.*.PREPARE"), last_resource=True),
+    "mixed": Variant(("*-send.*.DECISION", "*-work.after.SWEEP"), load="mixed"),
+    "mixed_last": Variant(load="mixed", last_resource=True),
+    "mixed_stop": Variant(load="mixed", how="stop"),
+}
+
+
+def cases(name):
+    def group(cell):
+        """Only the whole matrix of two-phase commit is long enough for several clusters."""
+        victim = cell.partition("-")[0]
+        return f"crash_{name}_{victim}" if name == "2pc" and victim in MID_COMMIT else f"crash_{name}"
+
+    return matrix.cases(name, VARIANTS[name].cells(), VARIANTS[name].short, group)
+
+
+def start(banks, name):
+    variant = VARIANTS[name]
+    cluster = banks.cluster(settings={"log": matrix.SMALL_LOG, "lease": "3s", "last_resource": variant.last_resource})
+    return matrix.start_bank(cluster, variant.mode, variant.load)
+
+
+@pytest.mark.parametrize("variant, victim, point, make", [case for name in VARIANTS for case in cases(name)])
+def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds, request):
+    def one_round(row):
+        if point in SIGNALS:
+            random_round(bank, victim, point, rng, row)
+        else:
+            cell_round(bank, victim, point, make, VARIANTS[variant].how, rng, row)
+
+    request.addfinalizer(end_visits)
+    with banks.use(variant, start) as bank:
+        matrix.repeat(bank, one_round, rounds or 1, needs_prepared=not matches(point, NOTHING_PREPARED))
+
+
+def test_each_excuse_names_a_crash_point():
+    matrix.select(crash_points("txcoord") + crash_points("agent"), [*UNREACHABLE, *ONLY_3PC])
+
+
+@pytest.mark.parametrize("sql, finding", [("DELETE FROM ledger LIMIT 1", "1 TORN"),
+                                          ("UPDATE acct SET bal = bal + 1 WHERE id = 1", "money is not conserved")],
+                         ids=["tear", "money"])
+def test_the_check_of_the_bank_finds_a_planted_fault(banks, sql, finding):
+    with pytest.raises(Failure, match=finding), banks.use("2pc", start) as bank:
+        bank.start_load()
+        bank.await_progress(PROGRESS)
+        bank.stop_load()
+        bank.cluster.mariadb.sql(sql)
+        bank.check()

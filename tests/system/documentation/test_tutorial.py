@@ -1,0 +1,250 @@
+"""The commands of doc/tutorial.md and the examples of README.md, as they are printed, in a copy of the checkout."""
+import json
+import os
+import re
+import shlex
+import subprocess
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+import examples
+from dev import Dev, two_servers
+from paths import TOP, copy_sources
+from processes import poll
+
+README = Path(TOP, "README.md").read_text()
+ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "CFLAGS": "-O0"}
+C_PROGRAM = """
+#include <stdio.h>
+#include <txcoord/txcoord.h>
+int main (int argc, char **argv)
+{
+    txc_tx_t *tx = txc_tx_begin (txc_client_new (argv[1], NULL), NULL);
+    %s
+}
+"""
+MODELS = """
+import txcoord.sqlalchemy
+from sqlalchemy import Column, Integer, Text, create_engine
+from sqlalchemy.orm import Session, declarative_base
+
+shop, billing = create_engine("postgresql+psycopg2://"), create_engine("mysql+pymysql://")
+client = txcoord.Client(open(".txcoord/endpoint").read().strip())
+
+class Order(declarative_base()):
+    __tablename__ = "orders"
+    id, item = Column(Integer, primary_key=True), Column(Text)
+
+class Invoice(declarative_base()):
+    __tablename__ = "invoices"
+    order_id, cents = Column(Integer, primary_key=True), Column(Integer)
+"""
+
+
+def blocks(heading, language):
+    """Returns the texts of the code blocks in one section."""
+    section = Path(TOP, "doc/tutorial.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return re.findall(rf"^```{language}\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
+
+
+def without_ids(text):
+    return re.sub(r"txc-\S+", "ID", text)
+
+
+class Reader:
+    """Types the tutorial's commands with the URLs of the test's own databases."""
+
+    def __init__(self, directory, environment, servers):
+        self.directory, self.environment, self.servers = directory, environment, servers
+        self.dev = self.first_output = None
+
+    def command(self, text):
+        text = text.replace("postgresql://postgres:secret@127.0.0.1/shop", shlex.quote(self.servers.pg_url))
+        return text.replace("mysql://root:secret@127.0.0.1/billing", shlex.quote(self.servers.my_url))
+
+    def run(self, text):
+        return subprocess.run(["sh", "-c", self.command(text)], cwd=self.directory, env=self.environment, text=True, timeout=300,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+
+    def start(self, text):
+        """Runs a command in another terminal."""
+        return subprocess.Popen(["sh", "-c", self.command(text)], cwd=self.directory, env=self.environment, text=True,
+                                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    def python(self, program):
+        """Runs a program with the models and the engines that the README's example needs."""
+        program = MODELS + program
+        for driver, url in (("postgresql+psycopg2", self.servers.pg_url), ("mysql+pymysql", self.servers.my_url)):
+            program = re.sub(re.escape(driver) + r'://[^"]*', f"{driver}://{url.partition('://')[2]}", program)
+        (self.directory / "program.py").write_text(program)
+        done = self.run(self.dev.field(r"^  Python +(.*?)$"))
+        assert done.returncode == 0, done.stdout
+        return done.stdout
+
+
+@pytest.fixture(scope="module")
+def reader(tmp_path_factory):
+    """A reader who has run the commands of the first section.  contrib/dev still runs."""
+    checkout = tmp_path_factory.mktemp("tutorial") / "txcoord"
+    copy_sources(checkout)
+    with two_servers() as servers:
+        reader = Reader(checkout, ENVIRONMENT, servers)
+        first, others = blocks("Commit in both databases", "sh")
+        with Dev(["sh", "-c", f"exec {reader.command(first)}"], checkout, env=ENVIRONMENT, typed="y\n") as reader.dev:
+            reader.dev.await_text("Connecting to the databases", seconds=1500)
+            reader.dev.ready()
+            reader.first_output = reader.run(others).stdout
+            yield reader
+
+
+@pytest.mark.timeout(1800)  # The fixture builds txcoord.
+def test_three_commands_in_the_checkout_lead_to_a_commit(reader):
+    commands = "".join(blocks("Commit in both databases", "sh")).splitlines()
+    assert len(commands) == 3
+    assert not any(re.search(r"[;&|<>]", command) for command in commands), "no line has two commands, or writes a file"
+    assert without_ids(reader.first_output) == without_ids(blocks("Commit in both databases", "text")[0])
+    balance = "SELECT balance FROM tutorial_account"
+    assert (reader.servers.pg(balance), reader.servers.my(balance)) == ("900", "1100")
+    assert reader.servers.prepared() == (0, 0)
+
+
+def test_it_prints_the_commands_of_the_tutorial(reader):
+    for command in (blocks("Commit in both databases", "sh")[1] + blocks("The same in Python", "sh")[0]).splitlines():
+        assert f"\n  {command}\n" in reader.dev.said()
+
+
+def test_without_urls_it_brings_databases_and_deletes_them(reader, tmp_path):
+    """The first python3 in PATH is useless, and an earlier run was killed."""
+    (tmp_path / "python3").symlink_to("/bin/false")
+    (tmp_path / ".txcoord").symlink_to("/nowhere/txc-dev.gone/state")
+    command, environment = [reader.directory / "contrib/dev"], ENVIRONMENT | {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    with Dev(command, tmp_path, env=environment) as dev:
+        private = (dev.ready().cwd / ".txcoord").resolve().parent
+        printed = re.findall(r"^  (.*tutorial.*)", dev.field("Move 100(.*)"), re.MULTILINE)
+        said = Reader(tmp_path, environment, reader.servers).run("\n".join(printed)).stdout
+        assert said.count("committed") == 2 and said.endswith("shop has 800, billing has 1200\n")
+        with Dev(command, tmp_path, env=environment) as second:
+            assert second.ended() == 1 and "another contrib/dev runs" in second.said()
+        assert dev.stop() == 0 and dev.has_left_nothing()
+    assert not private.exists() and not os.path.lexists(tmp_path / ".txcoord")
+
+
+def test_postgresql_accepts_the_one_setting(reader):
+    reader.servers.pg(re.search(r"^```sql\n(.*?)^```$", Path(TOP, "doc/tutorial.md").read_text(), re.MULTILINE | re.DOTALL)[1])
+
+
+def test_the_tutorial_quotes_what_txcoord_dev_prints(reader):
+    for quoted in ("Set these databases up? [y/N]", "txcoord is ready."):
+        assert quoted in reader.dev.said() and f"`{quoted}`" in Path(TOP, "doc/tutorial.md").read_text()
+
+
+def test_the_tutorial_shows_the_code_of_the_example():
+    assert blocks("The same in Python", "python")[0] in Path(TOP, "doc/examples/tutorial.py").read_text()
+
+
+def test_the_readme_starts_txcoord_dev_as_the_tutorial_does():
+    assert f"\n    {blocks('Commit in both databases', 'sh')[0]}" in README
+
+
+def watch_a_lock_wait(reader, function):
+    section = "Watch a lock wait in the console"
+    (shell, transfer), (lock, unlock) = blocks(section, "sh"), blocks(section, "txsql")
+    console = reader.dev.field(r"^  Console +(\S+)")
+
+    def shown(key):
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{console}api/cluster", timeout=120) as answer:
+            return json.load(answer)[key]
+
+    def waits():
+        return [wait for wait in shown("waits") if wait["rm"] == "shop" and wait["waiter"] and wait["blocker"]]
+
+    with reader.start(shell) as txsql:
+        txsql.stdin.write(lock)
+        txsql.stdin.flush()
+        free_rows = "SELECT count(*) FROM (SELECT FROM tutorial_account FOR UPDATE SKIP LOCKED) AS free"
+        poll(lambda: reader.servers.pg(free_rows) == "0", 120, "txsql has locked the account")
+        with reader.start(function + transfer) as waiting:
+            try:
+                poll(waits, 120, "the console shows the wait")
+                assert waiting.poll() is None
+            finally:
+                said = txsql.communicate(unlock, timeout=120)[0]
+            assert txsql.returncode == 0, said
+            assert without_ids(waiting.communicate(timeout=300)[0]) == without_ids(blocks(section, "text")[0])
+    poll(lambda: any(one["gtrid"] in said for one in shown("rollbacks")), 120, "the console shows the rollback of txsql")
+
+
+def test_the_other_sections_print_what_the_tutorial_shows(reader):
+    """This is one test, because each section begins with the balances of the one before it."""
+    python = reader.run(*blocks("The same in Python", "sh")).stdout
+    assert without_ids(python) == without_ids(*blocks("The same in Python", "text"))
+    function, rollback = blocks("Roll back", "sh")
+    crash, show = blocks("Crash in the middle of a commit", "sh")
+    crashed, shown = blocks("Crash in the middle of a commit", "text")
+    assert reader.run(function + rollback).stdout == blocks("Roll back", "text")[0]
+    assert reader.run(function + crash).stdout.removesuffix("Killed\n") == crashed
+    assert reader.run(function + show).stdout == shown
+    watch_a_lock_wait(reader, function)
+    assert reader.run(*blocks("Ask whether all is well", "sh")).stdout.startswith("healthy\n")
+    assert reader.servers.prepared() == (0, 0)
+
+
+def test_the_program_reports_a_wrong_name_in_one_line(reader):
+    done = reader.run(blocks("The same in Python", "sh")[0].replace("billing", "billing_misspelt"))
+    assert done.returncode == 1 and len(done.stdout.splitlines()) == 1 and "billing_misspelt" in done.stdout
+
+
+def test_the_python_program_moves_nothing_without_the_payer(reader):
+    before = reader.servers.my("SELECT balance FROM tutorial_account")
+    reader.servers.pg("DELETE FROM tutorial_account")
+    done = reader.run(*blocks("The same in Python", "sh"))
+    assert (done.returncode, done.stdout) == (1, "no such account\n")
+    assert reader.servers.my("SELECT balance FROM tutorial_account") == before
+
+
+@pytest.fixture
+def example(reader):
+    """The README's example, and empty tables for it."""
+    reader.servers.pg("DROP TABLE IF EXISTS orders; CREATE TABLE orders (id int PRIMARY KEY, item text)")
+    reader.servers.my("DROP TABLE IF EXISTS invoices; CREATE TABLE invoices (order_id int PRIMARY KEY, cents int)")
+    return examples.blocks("README.md", "python")[0]
+
+
+def test_the_example_of_the_readme_commits(reader, example):
+    reader.python(example)
+    assert (reader.servers.pg("SELECT * FROM orders"), reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")
+
+
+def test_the_c_of_the_readme_bills_only_what_is_in_stock(reader, example):
+    (reader.directory / "program.c").write_text(C_PROGRAM % examples.blocks("README.md", "c")[0])
+    order = reader.dev.field(r"^  C +(.*?)$") + ' && ./a.out "$(cat .txcoord/endpoint)"'
+    reader.servers.pg("CREATE TABLE stock (item text, n int)")
+    assert reader.run(order).stdout.startswith("TXC_ROLLED_BACK: ")
+    assert reader.servers.my("SELECT * FROM invoices") == ""
+    reader.servers.pg("INSERT INTO stock VALUES ('book', 1)")
+    assert reader.run(order).stdout == ""
+    assert (reader.servers.pg("SELECT n FROM stock"), reader.servers.my("SELECT * FROM invoices")) == ("0", "17\t1290")
+
+
+def test_names_in_place_of_engines_are_explained(reader, example):
+    with pytest.raises(AssertionError, match="TypeError: .*each engine"):
+        reader.python(example.replace('{shop: "shop", billing: "billing"}', '{"shop": shop, "billing": billing}'))
+
+
+def test_the_example_of_the_readme_tries_again_with_another_gtrid(reader, example):
+    reader.servers.pg("""CREATE SEQUENCE tries;
+        CREATE FUNCTION fail_once () RETURNS trigger LANGUAGE plpgsql AS
+            $$ BEGIN IF nextval ('tries') = 1 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$;
+        CREATE TRIGGER fail_once BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION fail_once ()""")
+    head = "def place_order(session):\n"
+    first, second, afterwards = reader.python(example.replace(head, f"{head}    print(txcoord.sqlalchemy.gtrid(session))\n") + """
+try:
+    txcoord.sqlalchemy.gtrid(session)
+except Exception as error:
+    print(error)
+""").splitlines()
+    assert first != second and first.startswith("txc-") and "is in no global transaction" in afterwards
+    assert "committed" in reader.run(f'TXCOORD=$(cat .txcoord/endpoint) build-dev/bin/txctl show {second}').stdout
+    assert (reader.servers.pg("SELECT * FROM orders"), reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")

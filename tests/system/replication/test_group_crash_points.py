@@ -1,0 +1,227 @@
+"""The bank under load on three replicas while one of them dies at the crash points that only a group passes.
+
+In each cell a replica is started with its crash point armed.  Leadership moves and other replicas die until the victim
+reaches that point.  It comes back and catches up, and everything must be clean as in test_crash_points.py.
+tests/lib/members.py adds cells for three-phase commits without a leader, or with a later one.
+"""
+import signal
+import time
+
+import pytest
+
+import matrix
+import members
+from cluster import poll
+from matrix import conclude, count_hit, crash_points, matches
+from members import NotHit
+from transfer import is_stopped
+
+pytestmark = pytest.mark.matrices
+
+HIT_WITHIN = 90
+PROGRESS = 20
+FEW, FAR = 3, 150  # transfers; group/keep has room for some of them
+
+OF_A_GROUP = ("append.*.PROMISED", "append.*.LEARNED", "append.*.CHOSEN", "append.*.NOOP", "append.*.BARRIER",
+              "append.*.COMMIT", "checkpoint.*", "send.*.PAXOS_*", "send.*.NOT_LEADER", "send.*.PHASE2_COMMIT", "send.*.SWEEP")
+
+# Not by chance: test_group.py has new members; a refusal takes two candidates at once; the bank's snapshots
+# have one chunk, so that no second one is asked for.
+ELSEWHERE = ("*.PAXOS_JOIN", "*.PAXOS_REJECT", "*.PAXOS_SNAPSHOT_FETCH", "*.NOOP")
+
+OF_MODE = {"2pc": (), "3pc": ("send.*.PRE_DECIDE",), "paxos": ("append.*.VOTE", "send.*.PAXOS_VOTED")}
+
+# Of a leader that sleeps meanwhile, and has to lead still when it wakes up: with longer elections.
+PATIENT = ("send.*.DECIDED",)
+
+# Passed by a replica that is a few transfers behind, and by who leads it; who is further behind gets a snapshot.
+BEHIND = ("append.*.LEARNED", "send.*.PAXOS_FETCH", "send.*.PAXOS_CHOSEN", "send.*.PAXOS_SNAPSHOT")
+
+
+class Cell:
+    def __init__(self, bank, point, rng):
+        self.bank, self.group, self.point, self.rng = bank, bank.cluster.group, point, rng
+        self.victim = rng.choice(sorted(self.group.members))
+        self.other = rng.choice([number for number in sorted(self.group.members) if number != self.victim])
+
+    def dead(self):
+        return not self.group.process(self.victim).running()
+
+    def arm(self):
+        """It was away for a while, and has to catch up when it is back."""
+        self.group.process(self.victim).stop()
+        self.bank.await_progress(PROGRESS)
+        self.group.start(self.victim, "--crash-at", f"{self.point}:{self.rng.randint(1, 4)}")
+
+    def transfer(self, number):
+        """As far as that goes: either of the two may die of it."""
+        self.bank.cluster.txctl("--timeout", "2s", "leader", "transfer", str(number))
+
+    def provoke(self, turn):
+        """The victim leads, a follower of it dies, another one leads, and dies as well."""
+        if turn % 2:
+            self.group.process(self.other).kill()
+            time.sleep(1)  # for a while there are only two
+            self.group.start(self.other)
+        else:
+            self.transfer(self.victim if turn == 0 else self.other)
+
+    def run(self, row):
+        self.bank.start_load()
+        self.bank.await_progress(PROGRESS)
+        self.arm()
+        end, turn = time.monotonic() + HIT_WITHIN, 0
+        while not self.dead():
+            if time.monotonic() > end:
+                raise NotHit(f"not hit within {HIT_WITHIN} s")
+            self.provoke(turn % 4)
+            turn += 1
+            until = time.monotonic() + 1.5
+            poll(lambda: self.dead() or time.monotonic() > until, 5, "a second and a half")
+        self.come_back(row)
+
+    def come_back(self, row):
+        count_hit(self.bank, row)
+        took = self.bank.await_progress(PROGRESS)
+        self.group.start(self.victim)
+        self.group.await_caught_up(self.victim)
+        conclude(self.bank, row, took)
+
+
+class Behind(Cell):
+    """A replica was away for some transfers, and comes back in the middle of commits that do not go on: an agent sleeps
+    that has prepared a branch."""
+
+    def lead(self):
+        """The victim is armed, and the one to ask."""
+        self.group.process(self.victim).stop()
+        self.group.start(self.victim, "--crash-at", f"{self.point}:1")
+        self.group.await_caught_up(self.victim)
+        while not self.dead() and not self.group.leads(self.victim):
+            self.transfer(self.victim)
+
+    def run(self, row):
+        cluster = self.bank.cluster
+        far = self.point.endswith("PAXOS_SNAPSHOT")
+        tells = far or self.point.endswith("PAXOS_CHOSEN")
+        late = self.other if tells else self.victim
+        agent = self.rng.choice(("agent_pg", "agent_my"))
+        self.bank.start_load()
+        self.bank.await_progress(PROGRESS)
+        if tells:
+            self.lead()
+        self.group.process(late).stop()
+        missed = self.bank.count() + (FAR if far else FEW)
+        poll(lambda: self.dead() or self.bank.count() >= missed, HIT_WITHIN, "some transfers commit")  # dead: asked at once
+        cluster.processes[agent].stop()
+        cluster.restart(agent, "--stop-at", f"work.after.PREPARE:{self.rng.randint(1, 5)}")
+        asleep = cluster.processes[agent]
+        try:
+            members.until(lambda: self.dead() or is_stopped(asleep.pid), "an agent has prepared a branch")
+            self.group.start(late, *(() if tells else ("--crash-at", f"{self.point}:1")))
+            until = time.monotonic() + HIT_WITHIN
+            while not self.dead():
+                if time.monotonic() > until:
+                    raise NotHit(f"not hit within {HIT_WITHIN} s")
+                time.sleep(0.02)
+            killed = time.monotonic()
+            count_hit(self.bank, row)
+        finally:
+            if is_stopped(asleep.pid):
+                asleep.signal(signal.SIGCONT)
+            else:  # The victim died before the agent came to its point, where it would now sleep for good.
+                asleep.kill()
+                cluster.restart(agent)
+        self.group.start(self.victim)
+        self.group.await_caught_up(self.victim)
+        self.bank.await_progress(PROGRESS)
+        conclude(self.bank, row, time.monotonic() - killed)
+
+
+class Lonely(Cell):
+    """The victim stands for election: the others sleep, and so do commits."""
+
+    def run(self, row):
+        self.bank.start_load()
+        self.bank.await_progress(PROGRESS)
+        self.group.process(self.victim).stop()
+        self.group.start(self.victim, "--crash-at", f"{self.point}:1")
+        members.until(lambda: self.dead() or self.group.status(self.victim).get("leader"), f"{self.victim} has a leader")
+        others = [self.group.process(number) for number in self.group.members if number != self.victim]
+        try:
+            for process in others:
+                process.signal(signal.SIGSTOP)
+            members.until(self.dead, f"{self.victim} dies at {self.point}")
+            killed = time.monotonic()
+            count_hit(self.bank, row)
+        finally:
+            for process in others:
+                process.signal(signal.SIGCONT)
+        self.group.start(self.victim)
+        self.group.await_caught_up(self.victim)
+        self.bank.await_progress(PROGRESS)
+        conclude(self.bank, row, time.monotonic() - killed)
+
+
+class Situation:
+    """Members are left without a leader, or get a later one; who is dead then comes back when there is one."""
+
+    def __init__(self, bank, victim, point, make, rng):
+        self.bank, self.victim, self.point, self.make, self.rng = bank, victim, point, make, rng
+
+    def run(self, row):
+        cluster = self.bank.cluster
+        with self.make(self.bank, self.victim, self.point, self.rng):
+            killed = time.monotonic()
+            count_hit(self.bank, row)
+        if self.victim == "txcoord":  # those that are still armed could die at any time
+            for number in sorted(cluster.group.members):
+                cluster.group.process(number).kill()
+                cluster.group.start(number)
+        else:
+            cluster.restart(self.victim)
+        cluster.wait_ready()
+        self.bank.await_progress(PROGRESS)
+        conclude(self.bank, row, time.monotonic() - killed)
+
+
+# name: the mode, the load, and patterns of the cells that "contrib/check full" runs
+VARIANTS = {"2pc": ("2pc", "executed", ["*-send.*.PAXOS_[AG]*", "*-send.after.SWEEP"]),
+            "paxos": ("paxos", "executed", ["*[._]VOTE*"]),
+            "3pc": ("3pc", "executed", ["*-append.before.ELECTED"]),
+            "mixed": ("2pc", "mixed", [])}
+
+
+def cases(name):
+    mode, _, short = VARIANTS[name]
+    absent = [*ELSEWHERE, *(point for other, points in OF_MODE.items() if other != mode for point in points)]
+    points = matrix.select(crash_points("txcoord"), OF_A_GROUP + OF_MODE[mode])
+    cells = {f"replica-{point}": ("replica", point, None) for point in points if not matches(point, absent)}
+    if mode == "3pc":
+        cells |= {f"{victim}-{words}-{point}": (victim, point, make) for victim in ("txcoord", "agent_pg", "agent_my")
+                  for point in crash_points(victim) for words, make in members.situations(victim, point)[0]}
+    return matrix.cases(name, cells, short, lambda _: f"group_crash_{name}")
+
+
+def start(banks, variant):
+    name, election = variant
+    mode, load, _ = VARIANTS[name]
+    settings = {"log": matrix.SMALL_LOG, "group": f"keep = 16K\nelection = {election}"}
+    return matrix.start_bank(banks.cluster(settings=settings, replicas=3), mode, load)
+
+
+@pytest.mark.parametrize("variant, victim, point, make", [case for name in VARIANTS for case in cases(name)])
+def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds):
+    def one_round(row):
+        if make:
+            Situation(bank, victim, point, make, rng).run(row)
+            return
+        if bank.mode == "3pc":
+            members.set_roles(bank.cluster)
+            bank.cluster.wait_ready()
+        kind = Behind if matches(point, BEHIND) else Lonely if point.endswith("_PREVOTE") else Cell
+        kind(bank, point, rng).run(row)
+
+    election = "3s" if victim == "txcoord" and matches(point, PATIENT) else "300ms"
+    with banks.use((variant, election), start) as bank:
+        matrix.repeat(bank, one_round, rounds or 1)

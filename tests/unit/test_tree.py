@@ -1,0 +1,96 @@
+"""Runs the scripts that check the whole tree, and shows that each finds a planted fault."""
+import os
+from pathlib import Path
+
+import pytest
+
+from paths import TOP, copy_sources
+from programs import NICE, run
+
+HERE = Path(__file__).parent
+
+
+@pytest.fixture
+def copy(tmp_path):
+    copy_sources(tmp_path)
+    return tmp_path
+
+
+def replace(path, old, new):
+    text = path.read_text(encoding="utf-8")
+    assert old in text
+    path.write_text(text.replace(old, new, 1), encoding="utf-8")
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("script", ["test_purity", "test_documentation", "libtxcoord/test_client_symbols",
+                                    "libtxcoord-tx/test_tx_symbols"])
+def test_the_script_passes(script):
+    run(HERE / script)  # test_purity plants its own faults.
+
+
+def test_wrong_documentation_is_found(copy):
+    faults = {"shows another": ("doc/examples/transfer.c", "bal - 5", "bal - 6"),
+              "there is no doc/absent.md": ("README.md", "(doc/c.md)", "(doc/absent.md)"),
+              "no heading for": ("README.md", "#tested-databases", "#absent"),
+              "names src/absent": ("doc/architecture.md", "`src/base`", "`src/absent`"),
+              "lacks absent_key": ("plugins/mysql/switch.c", '"connect_timeout",', '"absent_key",'),
+              "pom.xml lacks": ("configure.ac", "[txcoord], [", "[txcoord], [9"),
+              "conflicting types": ("src/include/txcoord/txcoord.h", "int txc_tx_commit (", "long txc_tx_commit (")}
+    for file, old, new in faults.values():
+        replace(copy / file, old, new)
+    output = run(HERE / "test_documentation", status=1, env={"srcdir": str(copy), "LC_ALL": "C"})
+    assert [finding for finding in faults if finding not in output] == []
+
+
+@pytest.mark.parametrize("script, header, function", [
+    ("libtxcoord/test_client_symbols", "txcoord/txcoord.h", "txc_tx_commit"),
+    ("libtxcoord-tx/test_tx_symbols", "tx.h", "tx_commit")])
+def test_a_function_that_is_not_exported_is_found(copy, script, header, function):
+    replace(copy / "src/include" / header, f"int {function} (", f"int {function}_absent (")
+    assert f"{function}_absent" in run(HERE / script, status=1, env={"srcdir": str(copy)})
+
+
+def test_the_api_reference_explains_each_function(copy):
+    run(HERE / "test_reference")
+    replace(copy / "src/libtxcoord/libtxcoord.map", "txc_tx_commit;", "txc_absent;")
+    assert "txc_absent" in run(HERE / "test_reference", status=1, env={"srcdir": str(copy)})
+
+
+def test_programs_and_libraries_are_hardened(tmp_path):
+    run(HERE / "test_hardening")
+    for name in "Makefile", "src":
+        (tmp_path / name).symlink_to(os.path.abspath(name))
+    (tmp_path / "plugins/soft/.libs").mkdir(parents=True)
+    run("cc", "-shared", "-Wl,-z,norelro", "-xc", os.devnull, "-o", tmp_path / "plugins/soft/.libs/soft.so")
+    assert "soft.so lacks RELRO" in run(HERE / "test_hardening", status=1, cwd=tmp_path)
+
+
+def test_every_source_file_is_formatted(copy):
+    check = ("clang-format", "--dry-run", "-Werror")
+    files = [path for name in ("src", "plugins", "tests", "doc/examples") for path in (copy / name).rglob("*.[ch]")]
+    run(*check, *files)
+    replace(copy / "src/base/mem.c", "\n{", " {")
+    assert copy / "src/base/mem.c" in files
+    run(*check, copy / "src/base/mem.c", status=1)
+
+
+@pytest.mark.xdist_group("distcheck")
+@pytest.mark.timeout(3600)
+def test_the_tarball_is_complete_and_builds_with_clang(tmp_path):
+    """make distcheck builds the test programs, too.  The warnings of clang do not depend on its optimization."""
+    run(f"{TOP}/configure", "--disable-dependency-tracking", cwd=tmp_path)
+    run(*NICE, "make", f"-j{os.cpu_count()}", "distcheck", "XZ_OPT=-0",
+        "DISTCHECK_CONFIGURE_FLAGS=--enable-werror --disable-dependency-tracking CC=clang CFLAGS=-O0",
+        "CHECK_OPTIONS=--build=. -k test_base", cwd=tmp_path)
+    if Path(TOP, ".git").exists():
+        packed = {name.partition("/")[2] for name in run("tar", "-tf", *tmp_path.glob("*.tar.xz")).splitlines()}
+        tracked = run("git", "-c", "safe.directory=*", "-C", TOP, "ls-files").splitlines()
+        assert [name for name in tracked if name not in packed and "/." not in f"/{name}"] == []
+
+
+def test_configure_names_each_missing_package(tmp_path):
+    output = run(f"{TOP}/configure", status=1, cwd=tmp_path, env={"PKG_CONFIG_LIBDIR": "/nowhere", "PKG_CONFIG_PATH": ""})
+    error = output.partition("configure: error:")[2]
+    for package in "libzmq3-dev", "libsodium-dev", "libjansson-dev", "libedit-dev", "libpq-dev", "libmariadb-dev":
+        assert package in error
