@@ -1,5 +1,6 @@
 """Runs "txcoord dev" on two private databases.  contrib/dev calls it with the path of txcoord."""
 import contextlib
+import ctypes
 import os
 import shutil
 import signal
@@ -14,6 +15,10 @@ from processes import Failure  # noqa: E402
 
 STATE = Path(".txcoord")
 STOP = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+PR_SET_PDEATHSIG = 1
+# A child does not get the terminal's Ctrl-C, because txcoord must stop before its databases.  If this script is killed,
+# the kernel sends SIGTERM to the child.
+CHILD = {"start_new_session": True, "preexec_fn": lambda: ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)}
 
 
 def start_databases(stack, directory):
@@ -23,7 +28,7 @@ def start_databases(stack, directory):
     for server in postgres, mariadb:
         os.chmod(server.folder, 0o700)
         stack.callback(server.stop)
-        server.start(start_new_session=True)  # Ctrl-C must stop txcoord before its databases.
+        server.start(**CHILD)
     postgres.psql("-c", "CREATE DATABASE shop", database="postgres")
     mariadb.sql("CREATE DATABASE billing", database=None)
     print(f"Two private databases run until Ctrl-C. Their shells:\n"
@@ -33,10 +38,11 @@ def start_databases(stack, directory):
 
 
 def main(txcoord):
+    stops = []  # An exception in place of this list could interrupt the start of a server, or the cleanup.
     for number in STOP:
-        signal.signal(number, signal.default_int_handler)
+        signal.signal(number, lambda received, _: stops.append(received))
     # A start with a wrong URL leaves the directory without a configuration, and so without a log of decisions.
-    if (STATE / "http.key").exists() and not (STATE / "txcoord.cfg").exists():
+    if (STATE / "http.key").exists() and not any((STATE / name).exists() for name in ("txcoord.cfg", "log")):
         shutil.rmtree(STATE)
     if os.path.lexists(STATE):
         return f"contrib/dev: {STATE} is from an earlier start: give the URLs, or run this in another directory"
@@ -46,9 +52,11 @@ def main(txcoord):
         os.mkdir(f"{directory}/state", 0o700)
         STATE.symlink_to(f"{directory}/state")
         stack.callback(STATE.unlink, missing_ok=True)
-        child = subprocess.Popen([txcoord, "dev", "--tutorial", "--yes", *urls], start_new_session=True)
+        child = subprocess.Popen([txcoord, "dev", "--tutorial", "--yes", *urls], **CHILD)
         for number in STOP:
             signal.signal(number, lambda *_: child.terminate())
+        if stops:
+            child.terminate()
         return child.wait()
 
 
@@ -57,5 +65,3 @@ if __name__ == "__main__":
         sys.exit(main(*sys.argv[1:]))
     except Failure as failure:
         sys.exit(f"contrib/dev: {failure}")
-    except KeyboardInterrupt:
-        sys.exit(130)

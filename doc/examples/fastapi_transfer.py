@@ -12,6 +12,7 @@ import asyncpg
 import pydantic
 import txcoord.aio
 from fastapi import Depends, FastAPI, HTTPException, Request
+from fastapi.responses import JSONResponse
 
 
 @contextlib.asynccontextmanager
@@ -52,8 +53,9 @@ async def make_transfer(order: Transfer, request: Request, pg=Depends(lent_conne
         return await txcoord.aio.run(request.app.state.client, transfer, timeout=10)
     except asyncpg.CheckViolationError:
         raise HTTPException(409, "insufficient funds") from None
-    except txcoord.OutcomeUnknown as error:  # perhaps committed: to try again might pay twice
-        raise HTTPException(503, {"transaction": error.gtrid, "outcome": "not known yet"}) from None
+    except txcoord.OutcomeUnknown as error:  # It may be committed.  After a status 5xx, a proxy might try again and pay twice.
+        return JSONResponse({"transaction": error.gtrid, "outcome": "UNKNOWN"}, 202,
+                            {"Location": f"/transfers/{error.gtrid}"})
 
 
 @app.get("/transfers/{gtrid}")

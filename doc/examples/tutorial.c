@@ -20,7 +20,7 @@ static int transfer (txc_tx_t *tx, const char *from, const char *to)
     else if (rc == TXC_UNKNOWN)
         printf ("outcome unknown: do not repeat the transfer, but run txctl show %s\n", txc_tx_gtrid (tx));
     else
-        printf ("%s: %s\n", txc_code_name (rc), txc_tx_error (tx).text);
+        printf ("%s %s: %s\n", txc_code_name (rc), txc_tx_error (tx).rm, txc_tx_error (tx).text);
     for (int i = 0; i < 4; i++)
         txc_result_destroy (&results[i]);
     return rc;
@@ -31,7 +31,9 @@ int main (int argc, char **argv)
     if (argc != 4)
         errx (2, "usage: tutorial ENDPOINT FROM TO");
     txc_client_t *client = txc_client_new (argv[1], NULL);
-    txc_tx_t *tx = client ? txc_tx_begin (client, &(txc_tx_options_t){.timeout_ms = 10000}) : NULL;
+    /* With `ordered`, all transfers lock the databases in the same order, and so cannot deadlock. */
+    txc_tx_options_t options = {.timeout_ms = 10000, .ordered = 1};
+    txc_tx_t *tx = client ? txc_tx_begin (client, &options) : NULL;
     if (!tx)
         errx (1, "%s", txc_last_error().text);
     int rc = transfer (tx, argv[2], argv[3]);

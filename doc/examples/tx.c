@@ -41,15 +41,13 @@ int main (void)
     if (report ("tx_open", tx_open()) != TX_OK)
         return 1;
     tx_set_transaction_timeout (10);
-    tx_set_transaction_control (TX_CHAINED); /* the end of one transaction begins the next */
-    int rc = report ("tx_begin", tx_begin());
-    for (int i = 0; rc == TX_OK && i < 3; i++)
-        rc = report ("transfer", transfer ("5"));
-    if (rc == TX_FAIL) /* X/Open allows no further call. */
-        return 1;
-    tx_set_transaction_control (TX_UNCHAINED);
-    if (tx_info (NULL) == 1)
-        report ("tx_rollback", tx_rollback()); /* the last one of the chain, which did nothing */
-    report ("tx_close", tx_close());
+    int rc = TX_OK;
+    for (int i = 0; rc == TX_OK && i < 3; i++) {
+        rc = report ("tx_begin", tx_begin());
+        if (rc == TX_OK)
+            rc = report ("transfer", transfer ("5"));
+    }
+    if (rc != TX_FAIL) /* After TX_FAIL, X/Open allows no further call. */
+        report ("tx_close", tx_close());
     return rc == TX_OK ? 0 : 1;
 }

@@ -248,13 +248,16 @@ static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_accou
                  "cannot connect: %.120s; run txctl setup, and check "
                  "user, password_file and database",
                  mysql_error (my));
+    else if (mysql_errno (my) == MY_TLS_REQUIRED)
+        my_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
+                 "cannot connect: the server requires TLS: give ssl_ca or ssl_verify");
     else
         my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %s", mysql_error (my));
     error->native = (int) mysql_errno (my);
     copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
 }
 
-/* Returns a new session, or NULL with error.  read_timeout_ms limits each wait after the login. */
+/* Returns a new session, or NULL with error.  read_timeout_ms limits each wait for a statement. */
 static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_timeout_ms, txc_rm_error_t *error)
 {
     my_thread_begin();
@@ -537,11 +540,10 @@ static bool s_number (MYSQL *my, const char *sql, uint64_t *number)
 
 static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    int rc = s_session_begin (conn, error);
     /* An option file may have turned multi-statements on. */
-    conn->takes_chains = (my_info (conn->my).capabilities & CLIENT_MULTI_STATEMENTS) != 0;
-    if (rc == 0)
-        rc = my_allow_chains (conn, false, error);
+    if (mysql_set_server_option (conn->my, MYSQL_OPTION_MULTI_STATEMENTS_OFF) != 0)
+        return my_error (conn, "multi-statements off", error);
+    int rc = s_session_begin (conn, error);
     if (rc == 0 && conn->account == TXC_RM_RECOVERY)
         rc = s_recovery_begin (conn, error);
     if (rc == 0)
@@ -550,12 +552,20 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0)
         rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
     my_name_locks (conn, database);
-    if (rc != 0 || conn->mariadb)
-        return rc;
-    char detaches[8]; /* stays empty before MySQL 8.0.29, which lacks the variable */
-    rc = my_value (conn, "SELECT @@xa_detach_on_prepare", detaches, sizeof detaches, error);
-    conn->detaches = strcmp (detaches, "1") == 0;
-    return rc == MY_LOST ? MY_LOST : 0;
+    uint64_t detaches = 0;
+    if (rc == 0 && !conn->mariadb)
+        s_number (conn->my, "SELECT @@xa_detach_on_prepare", &detaches);
+    conn->detaches = detaches != 0;
+    return rc;
+}
+
+static bool s_greet_in_time (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    my_deadline_t deadline;
+    if (!my_deadline_begin (&deadline, conn, error))
+        return false;
+    int rc = s_greet (conn, error);
+    return my_deadline_end (&deadline, error) && rc == 0;
 }
 
 txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn_p,
@@ -571,7 +581,6 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->rm = rm;
     conn->account = account;
     conn->my = my;
-    conn->is_probing = true;
     conn->wire = fcntl (my_info (my).socket, F_DUPFD_CLOEXEC, 0);
     conn->session = mysql_thread_id (my);
     conn->mariadb = strstr (mysql_get_server_info (my), "MariaDB") != NULL;
@@ -582,13 +591,12 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     snprintf (conn->guard, sizeof conn->guard, "txc_%016" PRIx64, random);
     if (conn->wire < 0)
         my_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
-    if (conn->wire < 0 || s_greet (conn, error) != 0) {
+    if (conn->wire < 0 || !s_greet_in_time (conn, error)) {
         if (error->code == TXC_ERM)
             error->code = TXC_ERMFAIL;
         my_disconnect (&conn);
         return TXC_RM_LOST;
     }
-    conn->is_probing = false;
     s_conn_add (conn);
     *conn_p = conn;
     return TXC_RM_OK;
@@ -619,11 +627,12 @@ txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
     my_thread_begin();
     if (conn->lost)
         return my_fail_lost (error);
+    my_deadline_t deadline;
+    if (!my_deadline_begin (&deadline, conn, error))
+        return TXC_RM_LOST;
     my_session_renew (conn);
-    conn->is_probing = true;
     txc_rm_status_t status = my_test_lock (conn, lock, error);
-    conn->is_probing = false;
-    return status;
+    return my_deadline_end (&deadline, error) ? status : TXC_RM_LOST;
 }
 
 /* While a session runs a stored program with SQL SECURITY DEFINER, such as the marker's procedure, the server

@@ -7,6 +7,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/chain.c \
 	plugins/mysql/check.c \
 	plugins/mysql/conn.c \
+	plugins/mysql/deadline.c \
 	plugins/mysql/ending.c \
 	plugins/mysql/examine.c plugins/shared/findings.c plugins/shared/findings.h \
 	plugins/mysql/finish.c \

@@ -3,6 +3,7 @@
  *
  *     switch.c   the ABI's table, configuration
  *     conn.c     connections: connect, ping, cancel, cut off, the session's state
+ *     deadline.c a time limit for a connection's first statements, and for a ping
  *     query.c    statements of our own, pipelined; errors
  *     screen.c   refuses SQL that would end a branch by mistake
  *     stmt.c     prepared statements, cached by text
@@ -34,6 +35,7 @@
 #define MYSQL_MY_H
 
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -93,6 +95,7 @@ enum {
     MY_XA_RBROLLBACK = 1402,
     MY_XA_RBTIMEOUT = 1613,
     MY_XA_RBDEADLOCK = 1614,
+    MY_TLS_REQUIRED = 3159,
     MY_LOCK_NOWAIT = 3572 /* MySQL */
 };
 
@@ -159,7 +162,6 @@ struct txc_rm_conn {
     bool detaches;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
     bool lost;         /* the connection is unusable */
     bool takes_chains; /* the server accepts several statements in one request */
-    bool is_probing; /* the statements wait for no lock, so connect_timeout limits the wait for each answer */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
 
     /* the locks; see lock.c */
@@ -197,6 +199,22 @@ struct txc_rm_conn {
     bool state_seen; /* the server has reported the transaction's state, so the last two are valid */
     bool unreported; /* a statement has returned rows since then; such answers carry no report */
 };
+
+/* --- deadline.c ------------------------------------------------------- */
+
+/* Ends a connection whose statements, which wait for no lock, take longer than connect_timeout. */
+typedef struct my_deadline {
+    txc_rm_conn_t *conn;
+    pthread_t thread;
+    sem_t met;
+    bool has_passed;
+} my_deadline_t;
+
+/* Returns false, with error, if the system gives no thread.  Otherwise the caller must call my_deadline_end.
+ */
+bool my_deadline_begin (my_deadline_t *self, txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Returns false, with error, if the deadline has passed.  The connection is then lost. */
+bool my_deadline_end (my_deadline_t *self, txc_rm_error_t *error);
 
 /* --- query.c ---------------------------------------------------------- */
 

@@ -6,7 +6,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -168,18 +167,6 @@ void my_note_state (txc_rm_conn_t *conn)
 
 /* --- one statement ------------------------------------------------------------------ */
 
-/* Waits until an answer begins to arrive.  The client library cannot shorten the time-out of an open
- * connection, so the plugin watches the socket itself.  Returns 0 or MY_LOST. */
-static int s_await_probe (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    if (waiting_for (conn->wire, POLLIN, (int) conn->rm->connect_timeout_ms))
-        return 0;
-    shutdown (conn->wire, SHUT_RDWR);
-    conn->lost = true;
-    my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the server has not answered within connect_timeout");
-    return MY_LOST;
-}
-
 int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
@@ -190,7 +177,7 @@ int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *
     my_thread_begin();
     my_session_renew (conn);
     if (!conn->lost && mysql_send_query (conn->my, sql, (unsigned long) size) == 0)
-        return conn->is_probing ? s_await_probe (conn, error) : 0;
+        return 0;
     my_error (conn, "", error);
     conn->lost = true; /* a part of the statement may have been sent, so the connection is unusable */
     return MY_LOST;

@@ -554,7 +554,7 @@ static void s_require_prepared_transactions (s_setup_t *self)
            "  2. Restart PostgreSQL (a reload is not enough), for example with one of these commands:\n"
            "         sudo systemctl restart postgresql\n"
            "         docker restart CONTAINER\n"
-           "  3. Start txcoord dev again.",
+           "  3. Repeat your command, with the same URLs.",
            S_CONNECTIONS);
     pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "max_prepared_transactions is 0; nothing was changed");
 }

@@ -72,7 +72,27 @@ static bool s_verifies (MYSQL *my)
     mysql_get_option (my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verifies);
     return verifies != 0;
 }
+
+/* From version 3.4, the library accepts any self-signed certificate at a local address, unless it has an
+ * authority.  Such an address can be the end of a tunnel. */
+static bool s_trusts_blindly (MYSQL *my)
+{
+    const char *host = NULL, *authority = NULL, *authorities = NULL;
+    mariadb_get_infov (my, MARIADB_CONNECTION_HOST, &host);
+    mysql_get_option (my, MYSQL_OPT_SSL_CA, &authority);
+    mysql_get_option (my, MYSQL_OPT_SSL_CAPATH, &authorities);
+    if (mysql_get_client_version() < 30400 || authority || authorities)
+        return false;
+    return !host || strcmp (host, "localhost") == 0 || strcmp (host, "127.0.0.1") == 0 ||
+           strcmp (host, "::1") == 0;
+}
 #else
+static bool s_trusts_blindly (MYSQL *my)
+{
+    (void) my;
+    return false;
+}
+
 static void s_require (MYSQL *my, bool verify)
 {
     unsigned int mode = verify ? SSL_MODE_VERIFY_IDENTITY : SSL_MODE_REQUIRED;
@@ -120,5 +140,8 @@ const char *my_tls_check (const my_tls_t *self, MYSQL *my)
     if (self->verify && !s_verifies (my))
         return "an option file turns off the verification of the server's TLS certificate: remove that "
                "option";
+    if (self->verify && s_trusts_blindly (my))
+        return "at a local address, the client library verifies a TLS certificate only with an authority: "
+               "give ssl_ca, or turn the verification off";
     return NULL;
 }

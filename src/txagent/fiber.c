@@ -217,6 +217,12 @@ void fiber_block (fiber_fn *call, void *arg)
         pthread_join (self->thread, NULL);
 }
 
+void fiber_end_thread (void)
+{
+    if (s_running->has_thread)
+        fiber_block (NULL, NULL);
+}
+
 const txc_rm_loop_t fiber_waiting = {.wait = s_wait, .yield = s_yield, .block = fiber_block};
 
 /* --- a fiber's life ------------------------------------------------------------------------- */
@@ -227,8 +233,7 @@ static void s_begin (void)
     WITH_ASAN (
         __sanitizer_finish_switch_fiber (NULL, &self->loop->context.stack, &self->loop->context.stack_size));
     self->run (self->arg);
-    if (self->has_thread)
-        fiber_block (NULL, NULL);
+    fiber_end_thread();
     s_suspend (self, ENDED, NULL);
 }
 

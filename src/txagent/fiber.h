@@ -43,6 +43,9 @@ void fiber_wake (fiber_t *self);
  * a fiber, on any thread, this is a plain call. */
 void fiber_block (fiber_fn *call, void *arg);
 
+/* Ends the thread that the running fiber keeps, if there is one, and suspends the fiber meanwhile. */
+void fiber_end_thread (void);
+
 /* The functions with which plugins wait.  Any thread. */
 extern const txc_rm_loop_t fiber_waiting;
 

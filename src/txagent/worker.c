@@ -448,12 +448,14 @@ static void s_worker (void *arg)
         }
         (self->kind == WORKER_KEEPER ? s_keep : s_run) (self, self->item);
         s_await_canceler (self);
+        /* A stack keeps every page that was ever used, so the fiber and its thread end with the connection.
+         * The thread ends first.  The worker still has its item then, and so gets no other one meanwhile. */
+        bool ends = self->kind == WORKER_BRANCH && !self->conn;
+        if (ends)
+            fiber_end_thread();
         list_append (&self->group->finished, &self->item->back);
         self->item = NULL;
-        /* A stack keeps every page that was ever used, so the fiber ends with the connection.  A fiber that
-         * keeps a thread goes on.  It would have to wait until its thread has ended, and an item that came
-         * during this wait would never run. */
-        if (!self->conn && s_runs_on_loop (self))
+        if (ends)
             return;
     }
     s_drop_connection (self);

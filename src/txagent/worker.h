@@ -112,8 +112,8 @@ worker_t *worker_new (worker_group_t *group, worker_kind_t kind);
 /* Gives an item to a worker that has none. */
 void worker_post (worker_t *self, item_t *item);
 
-/* Frees the worker's fiber if it has ended.  The fiber of a branch worker whose plugin has use_loop ends when
- * an item leaves this worker without a connection. */
+/* Frees the worker's fiber if it has ended.  The fiber of a branch worker ends when an item leaves this
+ * worker without a connection. */
 void worker_reap (worker_t *self);
 
 /* Lets the canceler look after the worker's item, if there is one.  The caller repeats this until the item

@@ -126,6 +126,15 @@ static const char *s_parameter (const database_t *database, const char *name, co
     return value ? text_of ("&%s=%s", name, text_for_url (value)) : "";
 }
 
+/* Any of these parameters makes Python's drivers for MySQL use TLS.  They verify only with an authority. */
+static const char *s_tls_parameters (const database_t *database)
+{
+    const char *authority = s_parameter (database, "ssl_ca", "ssl_ca");
+    if (!*authority && strcmp (s_option (database, "ssl_verify", ""), "1") == 0)
+        authority = "&ssl_capath=/etc/ssl/certs";
+    return text_of ("%s%s", authority, s_parameter (database, "ssl_check_hostname", "ssl_verify"));
+}
+
 /* Returns SQLAlchemy's URL for the work account.  With it, the example needs none of the user's passwords. */
 static const char *s_example_url (const database_t *database)
 {
@@ -142,8 +151,8 @@ static const char *s_example_url (const database_t *database)
         const char *host = s_option (database, "host", "localhost");
         server =
             text_of (strchr (host, ':') ? "[%s]:%s" : "%s:%s", host, s_option (database, "port", "3306"));
-        parameters = text_of ("%s%s", s_parameter (database, "unix_socket", "socket"),
-                              s_parameter (database, "ssl_ca", "ssl_ca"));
+        parameters =
+            text_of ("%s%s", s_parameter (database, "unix_socket", "socket"), s_tls_parameters (database));
     }
     const char *own_name = s_is_postgresql (database) ? "dbname" : "database";
     return text_of ("%s://%s:%s@%s/?%s%s", database->driver, database->accounts[TXC_RM_WORK],

@@ -15,7 +15,7 @@ from paths import TOP
 from processes import Failure
 
 # A program that only computes begins with this.  It leaves the processor to the tests that have time-outs.
-NICE = ("nice", "-n", "15")
+NICE = ("nice", "-n", "5")
 UNIT_PROGRAMS = {path.stem: str(path.relative_to(TOP).with_suffix(""))
                  for path in sorted(Path(TOP, "tests/unit").rglob("test_*.c"))}
 
@@ -29,14 +29,15 @@ def print_stacks(pid):
         print_stacks(int(child))
 
 
-def run(*command, status=0, env=None, meanwhile=None, **options):
+def run(*command, status=0, env=None, meanwhile=None, stdin=subprocess.DEVNULL, **options):
     """Runs a program, and returns its output.  If the test's time is over, the report says where the program hangs.
 
     status: the expected exit status; None accepts all.  env: more variables.  meanwhile: a function to call while the
     program runs.  The program's children end with it.
     """
     with tempfile.TemporaryFile("w+", errors="replace") as file:
-        child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
+        # A new session would undo NICE, because Linux gives each session the same share of the processor.
+        child = subprocess.Popen(command, stdin=stdin, stdout=file, stderr=file, preexec_fn=os.setpgrp,
                                  env=os.environ | {"srcdir": TOP} | (env or {}), **options)
         try:
             if meanwhile:
@@ -68,7 +69,7 @@ def run_cmocka(*command, may_skip=False, **options):
     return output
 
 
-def run_cmocka_with_server(*command, verbs, env, **options):
+def run_cmocka_with_server(*command, verbs, **options):
     """Runs a cmocka program that asks for changes of its database server (control.h).
 
     verbs has a function for each first word of a request.  The rest of the request, if any, is its argument.
@@ -83,8 +84,7 @@ def run_cmocka_with_server(*command, verbs, env, **options):
             ours.send(b"\n")
 
     with ours, theirs:
-        run_cmocka(*command, env=env | {"TXC_TEST_CONTROL": str(theirs.fileno())}, pass_fds=[theirs.fileno()],
-                   meanwhile=serve, **options)
+        run_cmocka(*command, stdin=theirs, meanwhile=serve, **options)
 
 
 def run_tests(*arguments, **variables):

@@ -3,6 +3,7 @@
 TXC_TRANSACTIONS says how many the application has behind the commit that waits [200,000], TXC_WRITES of how many one
 writes something [1,000].
 """
+import concurrent.futures
 import multiprocessing
 import os
 import re
@@ -77,14 +78,18 @@ def test_a_commit_that_waits_for_ever_stops_nobody(cluster, client):
         except txcoord.Error as error:
             told.append(error.code)
 
+    def go_on():
+        for i in range(TRANSACTIONS):
+            other = begin(client)
+            if i % WRITES == 0:
+                other.execute("mem_a", "add other 1")
+            other.commit()
+
     waits = threading.Thread(target=commit)
     waits.start()
     began = time.monotonic()
-    for i in range(TRANSACTIONS):
-        other = begin(client)
-        if i % WRITES == 0:
-            other.execute("mem_a", "add other 1")
-        other.commit()
+    # The main thread would hand each call to a helper thread, which takes milliseconds on a busy machine.
+    concurrent.futures.ThreadPoolExecutor(1).submit(go_on).result()
     print(f"  {TRANSACTIONS:,} transactions behind a commit that waits, {TRANSACTIONS // WRITES:,} of them writing: "
           f"{TRANSACTIONS / (time.monotonic() - began):,.0f} a second", flush=True)
     with txcoord.Client(cluster.endpoint) as another:

@@ -3,6 +3,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import urllib.request
 from pathlib import Path
@@ -93,6 +94,8 @@ def reader(tmp_path_factory):
         reader = Reader(checkout, ENVIRONMENT, servers)
         first, others = blocks("Commit in both databases", "sh")
         with Dev(["sh", "-c", f"exec {reader.command(first)}"], checkout, env=ENVIRONMENT, typed="y\n") as reader.dev:
+            reader.dev.await_text("building in")
+            assert "sesame" not in Path(f"/proc/{reader.dev.child.pid}/cmdline").read_text(), "ps shows no password"
             reader.dev.await_text("Connecting to the databases", seconds=1500)
             reader.dev.ready()
             reader.first_output = reader.run(others).stdout
@@ -129,6 +132,13 @@ def test_without_urls_it_brings_databases_and_deletes_them(reader, tmp_path):
             assert second.ended() == 1 and "another contrib/dev runs" in second.said()
         assert dev.stop() == 0 and dev.has_left_nothing()
     assert not private.exists() and not os.path.lexists(tmp_path / ".txcoord")
+
+
+def test_private_databases_end_when_the_script_is_killed(reader, tmp_path):
+    with Dev([reader.directory / "contrib/dev"], tmp_path, env=ENVIRONMENT) as dev:
+        assert set(dev.ready().daemons) == {"txcoord-dev", "postgres", "mariadbd"}
+        dev.kill()
+    shutil.rmtree((tmp_path / ".txcoord").resolve().parent)
 
 
 def test_postgresql_accepts_the_one_setting(reader):

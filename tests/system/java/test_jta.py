@@ -5,6 +5,7 @@ import subprocess
 import jvm
 from cluster import poll
 from paths import TOP
+from programs import run
 
 CLASSES = ["TransactionManagerTest", "SqlCallbacksTest"]
 LAYOUT = {
@@ -40,3 +41,7 @@ def test_the_rules_of_jta(tmp_path):
         cluster.start_daemons()
         poll(lambda: [rm["up"] for rm in cluster.rms().values()] == [True] * 3, 60, "all resource managers are up")
         jvm.junit(path, CLASSES, {**cluster.properties, "test.purses": cluster.folder})
+
+
+def test_the_reference_builds_without_a_warning():
+    run("make", "javadoc")

@@ -229,3 +229,12 @@ def test_a_server_of_another_authority_is_refused(cluster):
             rm = cluster.ask_agent(kind, "status").get("rms", [{"up": True}])[0]
             return not rm["up"] and "certificate" in rm["last_error"].lower()
         poll(refused, 30, f"the agent of {kind} names the certificate")
+
+
+def test_an_unknown_certificate_is_refused_at_a_local_address_too(cluster):
+    certificate, key = cluster.path("other.pem"), cluster.path("other.key")
+    os.chmod(key, 0o644)  # The server runs as another user.
+    cluster.mariadb.stop()
+    cluster.mariadb.options = [f"--ssl-cert={certificate}", f"--ssl-key={key}"]
+    cluster.mariadb.start()
+    expect_refusals(cluster, {"self_signed": (mariadb_with(cluster, "ssl_verify = 1"), "certificate")})

@@ -193,7 +193,7 @@ def test_an_error_of_tls_fails_no_other_connection(client, gates):
         healthy.execute("my_tls", "SELECT 1")
         with gates["my_tls"].closed("spoil"), pytest.raises(txcoord.Error):
             length_of(client, "my_tls", 300000)
-        healthy.execute("my_tls", "DO SLEEP(0.1)")
+        healthy.execute("my_tls", "DO SLEEP(5)")  # Under TLS, the client library has a wait of 3.6 s, which must not end this.
         healthy.commit()
 
 

@@ -15,18 +15,19 @@ from programs import run, run_cmocka
 @pytest.mark.parametrize("body, options, status", [
     ("def test_it(): pass", [], 0),
     ("def test_it(): assert False", [], 1),
+    ("def test_it(): thread = threading.Thread(target=lambda: 1 / 0); thread.start(); thread.join()", [], 1),
     ("def test_it(): pass", ["-k", "absent"], 5),
     ("def test_it(): pass", ["--rounds=0"], 4),
     ("def test_it(): pytest.skip()", ["--fail-skipped"], 1),
     ("pytest.importorskip('absent')", ["--fail-skipped"], 2),
     ("@pytest.mark.parametrize('cell', [])\ndef test_it(cell): pass", [], 2),
     ("@pytest.mark.long\ndef test_it(): pass", ["--long"], 4),
-], ids=["pass", "fail", "no_match", "no_rounds", "skip", "skipped_module", "no_cells", "no_suite"])
+], ids=["pass", "fail", "thread", "no_match", "no_rounds", "skip", "skipped_module", "no_cells", "no_suite"])
 def test_the_exit_status(tmp_path, body, options, status):
     for name in "conftest.py", "pytest.ini", "suites":
         shutil.copy(Path(TOP, "tests", name), tmp_path)
     (tmp_path / "lib").symlink_to(Path(TOP, "tests/lib"))
-    (tmp_path / "test_planted.py").write_text(f"import pytest\n{body}\n")
+    (tmp_path / "test_planted.py").write_text(f"import pytest, threading\n{body}\n")
     run(f"{TOP}/tests/run", tmp_path / "test_planted.py", f"--build={os.getcwd()}", *options, status=status)
 
 

@@ -1037,7 +1037,6 @@ static void test_a_worker_without_a_connection_gives_its_stack_back (void **stat
     (void) state;
     enum { BRANCHES = 8 };
     fixture_t f;
-    plugin.use_loop = s_use_loop;
     s_open (&f, BRANCHES);
     for (uint64_t first = 1; first <= 2 * BRANCHES; first += BRANCHES) {
         for (uint64_t branch = first; branch < first + BRANCHES; branch++)
@@ -1053,6 +1052,12 @@ static void test_a_worker_without_a_connection_gives_its_stack_back (void **stat
             assert_int_equal (s_count_stacks(), with_connections - BRANCHES);
     }
     s_close (&f);
+}
+
+static void test_a_worker_on_the_loop_gives_its_stack_back (void **state)
+{
+    plugin.use_loop = s_use_loop;
+    test_a_worker_without_a_connection_gives_its_stack_back (state);
 }
 
 static void s_disconnect_that_hangs (txc_rm_conn_t **conn_p)
@@ -1165,6 +1170,7 @@ int main (void)
         TEST (test_a_branch_that_never_waits_lets_the_others_run),
         TEST (test_a_slow_cancel_holds_back_only_its_own_branch),
         TEST (test_a_worker_without_a_connection_gives_its_stack_back),
+        TEST (test_a_worker_on_the_loop_gives_its_stack_back),
         TEST (test_an_item_waits_for_the_pools_own_fence),
         TEST (test_a_slow_disconnect_holds_back_only_its_own_branch),
     };

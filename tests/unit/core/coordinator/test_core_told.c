@@ -317,7 +317,10 @@ static void s_check (const struct way *way, int mode, int recorded)
     for (int i = 0; i < N_AGES; i++) {
         while (world.now_ms < ended + ages[i]) {
             world.trace[0] = '\0'; /* a long trace makes each step slow */
-            world_pass (&world, SECOND);
+            /* After a minute only heartbeats are left.  They may come late, as long as no lease ends. */
+            bool is_idle = world.now_ms > ended + MINUTE;
+            world.now_ms += is_idle ? 3 * SECOND : 0;
+            world_pass (&world, is_idle ? 1 : SECOND);
         }
         int told = world_ask (&world, &gtrid);
         if (told != (i == N_AGES - 1 && s_is_forgotten_at_last (way, wanted) ? TXC_FORGOTTEN : wanted))
