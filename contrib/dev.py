@@ -16,19 +16,26 @@ from processes import Failure  # noqa: E402
 STATE = Path(".txcoord")
 STOP = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PR_SET_PDEATHSIG = 1
-# A child does not get the terminal's Ctrl-C, because txcoord must stop before its databases.  If this script is killed,
-# the kernel sends SIGTERM to the child.
-CHILD = {"start_new_session": True, "preexec_fn": lambda: ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)}
+
+
+def as_child(stop_signal):
+    """Returns options for Popen.
+
+    The child gets a session of its own, and so no Ctrl-C from the terminal: txcoord must stop before its databases.
+    If this script is killed, the kernel sends stop_signal to the child.
+    """
+    return {"start_new_session": True, "preexec_fn": lambda: ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, stop_signal)}
 
 
 def start_databases(stack, directory):
     """Returns their URLs.  The servers have no passwords, so only this user may reach their sockets."""
     os.chmod(directory, 0o711)  # As root, each server runs as its own user.
     postgres, mariadb = Postgres(f"{directory}/pg"), MariaDb(f"{directory}/my")
-    for server in postgres, mariadb:
+    # After SIGTERM, PostgreSQL would wait for its last client.
+    for server, stop_signal in (postgres, signal.SIGINT), (mariadb, signal.SIGTERM):
         os.chmod(server.folder, 0o700)
         stack.callback(server.stop)
-        server.start(**CHILD)
+        server.start(**as_child(stop_signal))
     postgres.psql("-c", "CREATE DATABASE shop", database="postgres")
     mariadb.sql("CREATE DATABASE billing", database=None)
     print(f"Two private databases run until Ctrl-C. Their shells:\n"
@@ -38,10 +45,11 @@ def start_databases(stack, directory):
 
 
 def main(txcoord):
-    stops = []  # An exception in place of this list could interrupt the start of a server, or the cleanup.
+    # The handlers only record a signal.  An exception could interrupt the start of a server, or the cleanup.
+    stops = []
     for number in STOP:
         signal.signal(number, lambda received, _: stops.append(received))
-    # A start with a wrong URL leaves the directory without a configuration, and so without a log of decisions.
+    # A start with a wrong URL leaves a directory with a key for HTTP, but with no log of decisions.  It can go.
     if (STATE / "http.key").exists() and not any((STATE / name).exists() for name in ("txcoord.cfg", "log")):
         shutil.rmtree(STATE)
     if os.path.lexists(STATE):
@@ -49,10 +57,12 @@ def main(txcoord):
     with tempfile.TemporaryDirectory(prefix="txc-dev.") as directory, contextlib.ExitStack() as stack:
         print("starting a private PostgreSQL and a private MariaDB", flush=True)
         urls = start_databases(stack, directory)
+        if stops:
+            return 128 + stops[0]
         os.mkdir(f"{directory}/state", 0o700)
         STATE.symlink_to(f"{directory}/state")
         stack.callback(STATE.unlink, missing_ok=True)
-        child = subprocess.Popen([txcoord, "dev", "--tutorial", "--yes", *urls], **CHILD)
+        child = subprocess.Popen([txcoord, "dev", "--tutorial", "--yes", *urls], **as_child(signal.SIGTERM))
         for number in STOP:
             signal.signal(number, lambda *_: child.terminate())
         if stops:

@@ -2,7 +2,7 @@
 
 A module starts its daemons and databases in a fixture, with Cluster of tests/lib/cluster.py:
 system/transactions/test_one_phase.py shares one cluster, and test_early_prepare.py beside it has one for each test.
-No two modules have the same name.
+The file name of each module must be unique.
 
 "contrib/check full" runs every test without the marker `long`.  A long test must also have the marker of a suite with
 --long in the file "suites", so that no test is left without a suite.
@@ -10,6 +10,7 @@ No two modules have the same name.
 import collections
 import os
 import random
+import re
 import signal
 import sys
 import unittest.mock
@@ -65,7 +66,7 @@ def pytest_configure(config):
     # pytest tears its fixtures down after a KeyboardInterrupt, so no daemon or database stays behind.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    # nohup and background jobs ignore signals.  A child inherits that, but it gets the default in place of a handler.
+    # nohup and background jobs ignore signals, and a child would inherit that.  It does not inherit an empty handler.
     for number in (signal.SIGHUP, signal.SIGQUIT):
         if signal.getsignal(number) == signal.SIG_IGN:
             signal.signal(number, lambda *_: None)
@@ -101,7 +102,7 @@ def group_of(item):
 @pytest.hookimpl(tryfirst=True)  # Both -m and xdist must see the markers that this hook adds.
 def pytest_collection_modifyitems(config, items):
     for item in items:
-        for name in set(item.path.relative_to(HERE).parts) & SUITES.keys() - LONG_SUITES:
+        for name in set(item.path.relative_to(HERE).parts) & (SUITES.keys() - LONG_SUITES):
             item.add_marker(name)
         if item.get_closest_marker("long") and not any(mark.name in LONG_SUITES for mark in item.iter_markers()):
             raise pytest.UsageError(f"no suite runs {item.nodeid}: give it the marker of a suite with --long")
@@ -119,9 +120,10 @@ def pytest_terminal_summary(terminalreporter, config):
     measured = collections.Counter()
     for reports in terminalreporter.stats.values():
         for report in reports:
-            if isinstance(report, pytest.TestReport):
-                measured[report.nodeid.rpartition("@")[2]] += report.duration  # xdist appends the group
-    DURATIONS.write_text("".join(f"{seconds:.0f} {group}\n" for group, seconds in measured.most_common() if seconds > 5))
+            if isinstance(report, pytest.TestReport) and (group := re.search(r"@(\w+)$", report.nodeid)):
+                measured[group[1]] += report.duration  # xdist appends the group to the name
+    durations = collections.Counter(read_durations() | dict(measured))
+    DURATIONS.write_text("".join(f"{seconds:.0f} {group}\n" for group, seconds in durations.most_common() if seconds > 5))
 
 
 # --- reports

@@ -53,7 +53,9 @@ async def make_transfer(order: Transfer, request: Request, pg=Depends(lent_conne
         return await txcoord.aio.run(request.app.state.client, transfer, timeout=10)
     except asyncpg.CheckViolationError:
         raise HTTPException(409, "insufficient funds") from None
-    except txcoord.OutcomeUnknown as error:  # It may be committed.  After a status 5xx, a proxy might try again and pay twice.
+    except txcoord.OutcomeUnknown as error:
+        # It may be committed.  After a status 5xx, a proxy might try again and pay twice.  So only 200 means
+        # "committed", and after 202 the caller must ask at Location.
         return JSONResponse({"transaction": error.gtrid, "outcome": "UNKNOWN"}, 202,
                             {"Location": f"/transfers/{error.gtrid}"})
 

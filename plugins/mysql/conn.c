@@ -281,7 +281,7 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
     }
     s_options (rm, my, read_timeout_ms);
     my_tls_t tls = rm->tls;
-    why = my_tls_demand (&tls, my, rm->default_file, rm->default_group);
+    why = my_tls_demand (&tls, my, rm->host, rm->default_file, rm->default_group);
     bool good = !why && mysql_real_connect (my, rm->host, user, password_file ? password : rm->password,
                                             rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
     explicit_bzero (password, sizeof password);
@@ -552,10 +552,16 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0)
         rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
     my_name_locks (conn, database);
-    uint64_t detaches = 0;
-    if (rc == 0 && !conn->mariadb)
-        s_number (conn->my, "SELECT @@xa_detach_on_prepare", &detaches);
-    conn->detaches = detaches != 0;
+    if (rc != 0 || conn->mariadb)
+        return rc;
+    /* Before 8.0.29, MySQL has no such variable, so only a lost connection is an error. */
+    char detaches[8] = "";
+    txc_rm_error_t why = {0};
+    rc = my_value (conn, "SELECT @@xa_detach_on_prepare", detaches, sizeof detaches, &why);
+    conn->detaches = rc == 0 && strcmp (detaches, "1") == 0;
+    if (!conn->lost)
+        return 0;
+    *error = why;
     return rc;
 }
 

@@ -14,7 +14,7 @@
 
 #include "my.h"
 
-/* A statement of a new connection sleeps for this time if the server has just started (S_SERVER_START). */
+/* The limit is this much longer, because the query S_SERVER_START sleeps if the server has just started. */
 enum { S_GRACE_S = 1 };
 
 static void *s_watch (void *arg)
@@ -25,7 +25,7 @@ static void *s_watch (void *arg)
     until.tv_sec += (self->conn->rm->connect_timeout_ms + 999) / 1000 + S_GRACE_S;
     int rc;
     do
-        rc = sem_clockwait (&self->met, CLOCK_MONOTONIC, &until);
+        rc = sem_clockwait (&self->done, CLOCK_MONOTONIC, &until);
     while (rc != 0 && errno == EINTR);
     self->has_passed = rc != 0;
     if (self->has_passed)
@@ -36,11 +36,11 @@ static void *s_watch (void *arg)
 bool my_deadline_begin (my_deadline_t *self, txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     self->conn = conn;
-    int rc = sem_init (&self->met, 0, 0);
+    int rc = sem_init (&self->done, 0, 0);
     ASSERT (rc == 0);
     if (pthread_create (&self->thread, NULL, s_watch, self) == 0)
         return true;
-    sem_destroy (&self->met);
+    sem_destroy (&self->done);
     conn->lost = true;
     my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot create a thread: raise the limit of processes");
     return false;
@@ -48,10 +48,10 @@ bool my_deadline_begin (my_deadline_t *self, txc_rm_conn_t *conn, txc_rm_error_t
 
 bool my_deadline_end (my_deadline_t *self, txc_rm_error_t *error)
 {
-    sem_post (&self->met);
+    sem_post (&self->done);
     int rc = pthread_join (self->thread, NULL);
     ASSERT (rc == 0);
-    sem_destroy (&self->met);
+    sem_destroy (&self->done);
     if (!self->has_passed)
         return true;
     self->conn->lost = true;

@@ -206,7 +206,7 @@ struct txc_rm_conn {
 typedef struct my_deadline {
     txc_rm_conn_t *conn;
     pthread_t thread;
-    sem_t met;
+    sem_t done; /* posted when the statements have returned */
     bool has_passed;
 } my_deadline_t;
 

@@ -74,11 +74,12 @@ static bool s_verifies (MYSQL *my)
 }
 
 /* From version 3.4, the library accepts any self-signed certificate at a local address, unless it has an
- * authority.  Such an address can be the end of a tunnel. */
-static bool s_trusts_blindly (MYSQL *my)
+ * authority.  Such an address can be the end of a tunnel.  If host is NULL, the connection's host counts. */
+static bool s_trusts_blindly (MYSQL *my, const char *host)
 {
-    const char *host = NULL, *authority = NULL, *authorities = NULL;
-    mariadb_get_infov (my, MARIADB_CONNECTION_HOST, &host);
+    const char *authority = NULL, *authorities = NULL;
+    if (!host)
+        mariadb_get_infov (my, MARIADB_CONNECTION_HOST, &host);
     mysql_get_option (my, MYSQL_OPT_SSL_CA, &authority);
     mysql_get_option (my, MYSQL_OPT_SSL_CAPATH, &authorities);
     if (mysql_get_client_version() < 30400 || authority || authorities)
@@ -87,9 +88,10 @@ static bool s_trusts_blindly (MYSQL *my)
            strcmp (host, "::1") == 0;
 }
 #else
-static bool s_trusts_blindly (MYSQL *my)
+static bool s_trusts_blindly (MYSQL *my, const char *host)
 {
     (void) my;
+    (void) host;
     return false;
 }
 
@@ -107,11 +109,19 @@ static bool s_verifies (MYSQL *my)
 }
 #endif
 
-const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *file, const char *group)
+static const char s_needs_authority[] =
+    "at a local address, the client library verifies a TLS certificate only with an authority: "
+    "give ssl_ca (ssl-ca in an option file), or turn the verification off";
+
+const char *my_tls_demand (my_tls_t *self, MYSQL *my, const char *host, const char *file, const char *group)
 {
     if (file && !s_read_file (self, file, group))
         return "default_file cannot be read, so its options for TLS would be ignored: "
                "correct its name or its permissions";
+    /* An option file may still give the host or an authority.  Then my_tls_check refuses, after the login. */
+    bool has_option_file = file || group;
+    if (self->verify && !has_option_file && s_trusts_blindly (my, host))
+        return s_needs_authority;
     if (self->required)
         s_require (my, self->verify);
     return NULL;
@@ -140,8 +150,7 @@ const char *my_tls_check (const my_tls_t *self, MYSQL *my)
     if (self->verify && !s_verifies (my))
         return "an option file turns off the verification of the server's TLS certificate: remove that "
                "option";
-    if (self->verify && s_trusts_blindly (my))
-        return "at a local address, the client library verifies a TLS certificate only with an authority: "
-               "give ssl_ca, or turn the verification off";
+    if (self->verify && s_trusts_blindly (my, NULL))
+        return s_needs_authority;
     return NULL;
 }

@@ -80,7 +80,7 @@ static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
         return false;
     }
     my_tls_t tls = {0};
-    why = my_tls_demand (&tls, mysql, rm->default_file, rm->default_group);
+    why = my_tls_demand (&tls, mysql, rm->host, rm->default_file, rm->default_group);
     bool good = !why && mysql_real_connect (mysql, rm->host, rm->user, rm->password_file ? password : NULL,
                                             rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
     explicit_bzero (password, sizeof password);

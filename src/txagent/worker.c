@@ -484,7 +484,7 @@ void worker_post (worker_t *self, item_t *item)
         fiber_wake (self->fiber);
         return;
     }
-    /* XA ties a connection to the thread that has opened it. */
+    /* MySQL's client library has state for each thread, and XA ties a connection to its thread. */
     bool keeps_thread = !s_runs_on_loop (self);
     self->fiber = fiber_new (self->group->loop, s_worker, self, keeps_thread);
 }

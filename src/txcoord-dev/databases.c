@@ -130,7 +130,10 @@ static const char *s_parameter (const database_t *database, const char *name, co
 static const char *s_tls_parameters (const database_t *database)
 {
     const char *authority = s_parameter (database, "ssl_ca", "ssl_ca");
-    if (!*authority && strcmp (s_option (database, "ssl_verify", ""), "1") == 0)
+    const char *verify = s_option (database, "ssl_verify", "");
+    if (strcmp (verify, "0") == 0)
+        authority = "";
+    else if (!*authority && strcmp (verify, "1") == 0)
         authority = "&ssl_capath=/etc/ssl/certs";
     return text_of ("%s%s", authority, s_parameter (database, "ssl_check_hostname", "ssl_verify"));
 }

@@ -223,7 +223,8 @@ def ceilings(figures):
     thread_us = figures.row("transfers/oneshot", n)["agent_thread_us"]
     return ["## The ceilings of one agent and one leader",
             wrap("The loads above share their cores with both databases. With more cores, one thread in each daemon becomes the limit."),
-            bullets([f"**One agent** runs its branches in PostgreSQL and MariaDB on one thread. With {counted(n)}, its busiest thread "
+            bullets([f"**One agent** handles all messages and all branches of PostgreSQL on one thread. "
+                     f"With {counted(n)}, its busiest thread "
                      f"takes {thread_us:,.0f} µs for a one-shot transfer. So with a core of its own, it ends at about "
                      f"{round(1e6 / thread_us, -2):,.0f} transfers a second. This is an estimate, not a measured rate.",
                      "**One leader** decides all transactions of its cluster on one thread, and never sees their SQL. Without databases, and "

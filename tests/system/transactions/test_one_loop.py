@@ -1,4 +1,4 @@
-"""One thread of the agent drives all branches, so nothing that one branch waits for may stop this thread.
+"""All branches need the main thread of the agent, so nothing that one branch waits for may stop it.
 
 The agent reaches each database directly, and through two gates: one with TLS and one without.  A test closes a gate,
 sees that a branch has run into it, and commits a transfer on the direct connections.  Only then it opens the gate.  No

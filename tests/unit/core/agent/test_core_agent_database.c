@@ -69,6 +69,17 @@ static void a_standby_keeps_waiting_for_the_lock (void **state)
     assert_non_null (rig_work (rig, WORK_RECOVER));
 }
 
+static void a_failure_without_a_code_or_a_text_gets_a_general_reason (void **state)
+{
+    static const errinfo_t errors[] = {{.code = TXC_ERMFAIL}, {.code = TXC_OK, .text = "left over"}};
+    rig_t *rig = *state;
+    for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
+        rig_start (rig);
+        rig_done (rig, (work_done_t){.op = WORK_RECOVER, .status = WORK_ERROR, .error = errors[i]});
+        assert_string_equal (s_view (rig).trouble, txc_strerror (TXC_ERMFAIL));
+    }
+}
+
 static void an_agent_that_is_not_chosen_gives_its_lock_up (void **state)
 {
     rig_t *rig = *state;
@@ -439,6 +450,7 @@ int main (void)
     const struct CMUnitTest tests[] = {
         TEST (each_attempt_takes_a_new_lock),
         TEST (a_standby_keeps_waiting_for_the_lock),
+        TEST (a_failure_without_a_code_or_a_text_gets_a_general_reason),
         TEST (an_agent_that_is_not_chosen_gives_its_lock_up),
         TEST (a_standby_keeps_the_leaders_reason_until_it_is_chosen),
         TEST (only_the_leader_that_has_welcomed_the_agent_is_obeyed),

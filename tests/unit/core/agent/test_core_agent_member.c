@@ -249,7 +249,6 @@ static void a_member_knows_that_its_branch_had_a_marker (void **state)
     assert_int_equal (rig_expect (rig, MSG_PHASE2_DONE)->phase2_done.heur, HEUR_ROLLED_BACK);
 }
 
-/* The new member would not know its earlier answers, and could abort a commit together with its peers. */
 /* A new leader has asked this standby for the vote, so it is already asking the database. */
 static void a_standby_misses_no_marker_of_a_member_that_only_read (void **state)
 {
@@ -264,6 +263,7 @@ static void a_standby_misses_no_marker_of_a_member_that_only_read (void **state)
     assert_int_equal (rig_expect (rig, MSG_PHASE2_DONE)->phase2_done.heur, HEUR_NONE);
 }
 
+/* The new member would not know its earlier answers, and could abort a commit together with its peers. */
 static void a_late_prepare_does_not_make_a_member_again (void **state)
 {
     rig_t *rig = *state;
@@ -396,6 +396,30 @@ static void a_terminator_without_a_majority_keeps_asking_the_group (void **state
     assert_int_equal (rig_expect (rig, MSG_TERMINATE)->route, ROUTE_LEADER);
 }
 
+static void a_terminator_repeats_an_unanswered_attempt_before_it_begins_a_new_election (void **state)
+{
+    rig_t *rig = *state;
+    branch_id_t id = s_voted (rig, WORK_OK);
+    rig_pass (rig, 6000);
+    rig_sync (rig);
+    msg_t answer = {.type = MSG_MEMBER_STATE, .gtrid = id.gtrid, .rm = "shop", .token = 2};
+    answer.member.number = answer.member.elected = rig_expect (rig, MSG_TERMINATE)->member.number;
+    answer.member.attempt = NUMBER_FIRST;
+    answer.member.vote = VOTE_YES;
+    rig_deliver (rig, answer);
+    rig_sync (rig);
+    rig_expect (rig, MSG_PRE_DECIDE);
+    rig_drop_messages (rig);
+
+    rig_pass (rig, 500);
+    rig_sync (rig);
+    assert_int_equal (rig_expect (rig, MSG_PRE_DECIDE)->member.number, answer.member.number);
+    assert_null (rig_take (rig, MSG_TERMINATE));
+    rig_pass (rig, 5000);
+    rig_sync (rig);
+    assert_true (rig_expect (rig, MSG_TERMINATE)->member.number > answer.member.number);
+}
+
 int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, rig_teardown)
@@ -420,6 +444,7 @@ int main (void)
         TEST (a_full_table_of_peers_makes_room_for_a_new_one),
         TEST (a_peer_that_nobody_asks_is_forgotten),
         TEST (a_terminator_without_a_majority_keeps_asking_the_group),
+        TEST (a_terminator_repeats_an_unanswered_attempt_before_it_begins_a_new_election),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -109,6 +109,23 @@ static void a_forgotten_branch_does_not_begin_again (void **state)
     assert_int_equal (s_refusal (rig, exec), TXC_ENOTA);
 }
 
+static void the_database_gets_the_time_that_the_transaction_has_left (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    branch_id_t id = rig_id (rig, MODE_2PC);
+    msg_t exec = rig_exec (rig, &id, false);
+    exec.exec.timeout_ms = 800;
+    rig_deliver (rig, exec);
+    assert_int_equal (rig_work (rig, WORK_EXEC)->timeout_ms, 800);
+    rig_answer (rig, WORK_EXEC, WORK_OK);
+    id.token = rig_expect (rig, MSG_EXEC_REPLY)->token;
+
+    rig_pass (rig, 300);
+    rig_deliver (rig, rig_about (rig, MSG_PREPARE, &id));
+    assert_int_equal (rig_take_work (rig, WORK_PREPARE).timeout_ms, 500);
+}
+
 static void statements_wait_in_order_up_to_a_limit (void **state)
 {
     rig_t *rig = *state;
@@ -518,6 +535,7 @@ int main (void)
         TEST (a_session_belongs_to_the_key_that_used_it_first),
         TEST (a_repeated_statement_is_answered_and_not_run_again),
         TEST (a_forgotten_branch_does_not_begin_again),
+        TEST (the_database_gets_the_time_that_the_transaction_has_left),
         TEST (statements_wait_in_order_up_to_a_limit),
         TEST (a_failed_statement_is_a_final_no),
         TEST (a_commit_that_names_another_count_is_refused),

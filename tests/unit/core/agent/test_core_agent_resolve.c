@@ -442,6 +442,21 @@ static void a_heuristic_end_is_forgotten_only_after_it_is_recorded (void **state
     rig_take_work (rig, WORK_FORGET);
 }
 
+static void the_report_tells_a_heuristic_end_from_a_missing_branch (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    branch_id_t ended = rig_prepared (rig), missing = rig_prepared (rig);
+    rig_decide (rig, &ended, true);
+    rig_done (rig, (work_done_t){.op = WORK_COMMIT, .status = WORK_HEURISTIC, .heur = HEUR_ROLLED_BACK});
+    assert_non_null (strstr (rig_expect (rig, MSG_PHASE2_DONE)->error->text, "ended the branch by itself"));
+
+    rig_decide (rig, &missing, true);
+    rig_answer (rig, WORK_COMMIT, WORK_ABSENT);
+    rig_answer (rig, WORK_SETTLE, WORK_ABSENT);
+    assert_non_null (strstr (rig_expect (rig, MSG_PHASE2_DONE)->error->text, "does not have the branch"));
+}
+
 static void a_try_whose_answer_was_lost_is_cancelled_although_it_is_not_listed (void **state)
 {
     rig_t *rig = *state;
@@ -722,6 +737,7 @@ int main (void)
         TEST (an_operators_end_without_a_marker_is_repeated_after_a_failover),
         TEST (an_operators_command_whose_result_was_lost_is_a_hazard),
         TEST (a_heuristic_end_is_forgotten_only_after_it_is_recorded),
+        TEST (the_report_tells_a_heuristic_end_from_a_missing_branch),
         TEST (a_try_whose_answer_was_lost_is_cancelled_although_it_is_not_listed),
         TEST (the_pause_after_a_failed_confirm_or_cancel_doubles_up_to_30_s),
         TEST (only_a_valid_traceparent_is_passed_on),

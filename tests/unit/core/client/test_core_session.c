@@ -291,6 +291,32 @@ static void an_agent_that_does_not_serve_it_is_asked_once (void **state)
     assert_int_equal (w->codes[statement], TXC_ENORM);
 }
 
+/* A restarted agent refuses each copy that names its earlier incarnation.  Only a further refusal is about
+ * the new copy. */
+static void a_first_statement_survives_one_refusal_for_each_copy_sent_before_a_restart (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = world_begin (w);
+    w->drop = MSG_EXEC;
+    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_PENDING);
+    uint64_t statement = w->operation;
+    world_pass (w, 1000);
+    int copies = w->dropped;
+    assert_true (copies > 1);
+    const msg_t *sent = &w->last[MSG_EXEC];
+    msg_t refusal = {
+        .type = MSG_EXEC_REPLY,
+        .gtrid = sent->gtrid,
+        .rm = "bank_pg",
+        .exec_reply = {.origin = sent->exec.origin, .seq = 1, .code = TXC_ENOTA, .incarnation = 77}};
+    for (int i = 0; i < copies; i++)
+        world_forge (w, 'C', refusal);
+    assert_int_equal (w->codes[statement], TXC_PENDING);
+    assert_int_equal (sent->exec.incarnation, 77);
+    world_forge (w, 'C', refusal);
+    assert_int_equal (w->codes[statement], TXC_EBRANCH);
+}
+
 /* --- answers that fit nothing ------------------------------------------------------ */
 
 static void a_reply_of_another_statement_branch_or_process_is_dropped (void **state)
@@ -421,6 +447,43 @@ static void only_the_own_session_can_be_lost (void **state)
     assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EBRANCH);
     assert_int_equal (world_begin (w), 0);
     assert_int_equal (w->codes[w->operation], TXC_ESESSION);
+}
+
+static void a_refused_renewal_ends_only_the_session_that_it_names (void **state)
+{
+    world_t *w = *state;
+    uint64_t tx = world_begin (w), own = world_gtrid (w, tx).session;
+    msg_t refusal = {.type = MSG_NAMES_RENEWED, .names_renewed = {.code = TXC_ESESSION, .session = own + 1}};
+    world_forge (w, 'C', refusal);
+    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_OK);
+    refusal.names_renewed.session = own;
+    world_forge (w, 'C', refusal);
+    assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EBRANCH);
+}
+
+/* A commit gets no answer.  The session tries another replica only if the leader sends nothing else either.
+ */
+static void a_session_stays_with_a_leader_that_answers_about_names (void **state)
+{
+    world_t *w = *state;
+    session_destroy (&w->session);
+    session_config_t config = {
+        .nonce = 0x77, .seed = 6, .n_coordinators = 2, .coordinators = {"ipc:///a", "ipc:///b"}};
+    w->session = session_new (&config);
+    assert_int_equal (s_op (w, OP_OPEN, 0), TXC_OK);
+    w->drop = MSG_COMMIT;
+    static const msg_t answers[] = {{.type = MSG_NAMES_REPLY}, {.type = MSG_NAMES_RENEWED}};
+    for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
+        assert_int_equal (world_commit (w, world_transfer (w)), TXC_PENDING);
+        for (int step = 0; step < 10; step++) {
+            world_forge (w, 'C', answers[i]);
+            world_pass (w, 100);
+            assert_string_equal (session_leader (w->session), "ipc:///a");
+        }
+    }
+    for (int step = 0; step < 50 && strcmp (session_leader (w->session), "ipc:///a") == 0; step++)
+        world_pass (w, 100);
+    assert_string_equal (session_leader (w->session), "ipc:///b");
 }
 
 static void a_session_opens_by_a_whole_answer_to_its_own_request (void **state)
@@ -581,12 +644,15 @@ int main (void)
         TEST (a_first_statement_follows_its_agent),
         TEST (a_statement_that_may_have_prepared_goes_to_no_other_agent),
         TEST (an_agent_that_does_not_serve_it_is_asked_once),
+        TEST (a_first_statement_survives_one_refusal_for_each_copy_sent_before_a_restart),
         TEST (a_reply_of_another_statement_branch_or_process_is_dropped),
         TEST (an_agent_that_cannot_tell_leaves_a_one_phase_commit_unknown),
         TEST (an_outcome_that_is_none_is_not_believed),
         TEST (a_commit_that_the_group_refuses_ends_with_its_code),
         TEST (the_groups_rollback_of_what_it_never_heard_of_is_a_rollback),
         TEST (only_the_own_session_can_be_lost),
+        TEST (a_refused_renewal_ends_only_the_session_that_it_names),
+        TEST (a_session_stays_with_a_leader_that_answers_about_names),
         TEST (a_session_opens_by_a_whole_answer_to_its_own_request),
         TEST (requests_are_repeated_less_and_less_often),
         TEST (only_so_many_transactions_are_open_at_once),

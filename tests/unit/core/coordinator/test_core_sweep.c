@@ -758,6 +758,64 @@ static void an_agent_with_a_new_connection_gets_its_orders_at_once (void **state
     assert_int_equal (s_expect (MSG_PHASE2_COMMIT)->route, 7);
 }
 
+static void clients_are_told_when_a_database_stops_offering_snapshots (void **state)
+{
+    (void) state;
+    w.offers[A].no_snapshots = true;
+    s_hello();
+    assert_int_equal (s_expect (MSG_DIRECTORY_REPLY)->route, CLIENT);
+    assert_true (s_entry (A).no_snapshots);
+}
+
+/* The agent casts these votes without asking its database, so they are true on any server. */
+static void only_a_read_only_vote_and_a_final_no_count_under_another_lock (void **state)
+{
+    static const struct {
+        vote_t vote;
+        int outcome;
+    } cases[] = {{VOTE_READ_ONLY, TXC_OK},
+                 {VOTE_NO, TXC_ROLLED_BACK},
+                 {VOTE_YES, TXC_PENDING},
+                 {VOTE_NO_NOT_FINAL, TXC_PENDING}};
+    (void) state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        gtrid_t gtrid = s_gtrid (1 + i);
+        s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+        s_vote (A, gtrid, VOTE_YES, LOCK);
+        s_vote (B, gtrid, cases[i].vote, LOCK + 1);
+        assert_int_equal (s_sent (MSG_PHASE2_COMMIT) != NULL, cases[i].outcome == TXC_OK);
+        assert_int_equal (s_sent (MSG_PHASE2_ROLLBACK) != NULL, cases[i].outcome == TXC_ROLLED_BACK);
+    }
+}
+
+/* Otherwise, an agent that no longer has the branch would search its database and report a lost commit. */
+static void the_order_to_commit_says_which_branch_has_only_read (void **state)
+{
+    (void) state;
+    s_ask (MSG_COMMIT, s_gtrid (1), (branch_ref_t){.count = 1});
+    s_vote (A, s_gtrid (1), VOTE_YES, LOCK);
+    s_vote (B, s_gtrid (1), VOTE_READ_ONLY, LOCK);
+    unsigned orders = 0;
+    for (unsigned i = 0; i < w.n_sent; i++)
+        if (w.sent[i]->type == MSG_PHASE2_COMMIT) {
+            assert_int_equal (w.sent[i]->phase2.read_only, strcmp (w.sent[i]->rm, s_rms[B]) == 0);
+            orders++;
+        }
+    assert_int_equal (orders, RMS);
+}
+
+static void a_new_leader_knows_the_age_of_an_unfinished_commit (void **state)
+{
+    (void) state;
+    uint64_t decided_ms = w.now_ms;
+    gtrid_t gtrid = s_decide (1);
+    s_pass (3000);
+    s_restore_log (w.log_size);
+    gtx_view_t view;
+    assert_true (replica_find (w.replica, &gtrid, &view));
+    assert_int_equal (view.age_ms, w.now_ms - decided_ms);
+}
+
 /* --- enlisted branches ------------------------------------------------------------------------ */
 
 static void a_vote_from_a_clone_does_not_commit (void **state)
@@ -823,6 +881,29 @@ static void a_heuristic_end_is_not_released_before_the_decision (void **state)
     s_expect (MSG_INQUIRY_PENDING);
     assert_null (s_sent (MSG_ENDED));
     assert_int_equal (w.records[REC_HEURISTIC], 0);
+}
+
+static void a_heuristic_end_of_a_transaction_in_the_history_is_recorded_once (void **state)
+{
+    static const struct {
+        heur_t heur;
+        int outcome;
+    } cases[] = {{HEUR_ROLLED_BACK, TXC_MIXED}, {HEUR_HAZARD, TXC_HAZARD}};
+    (void) state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        gtrid_t gtrid = s_commit (1 + i);
+        s_keep_alive (w.session, gtrid.n + 1); /* The outcome moves into the history. */
+        s_pass (2000);
+        msg_t question = s_about (MSG_INQUIRY, A, gtrid);
+        question.inquiry.finished = true;
+        question.inquiry.heur = (uint8_t) cases[i].heur;
+        s_send (AGENT, question);
+        assert_int_equal (s_outcome (gtrid), cases[i].outcome);
+
+        s_send (AGENT, question);
+        s_expect (MSG_ENDED);
+        assert_int_equal (w.records[REC_HEURISTIC], 1 + i);
+    }
 }
 
 /* No agent can acknowledge such a branch, so each such Commit would keep a place in the table for ever. */
@@ -940,11 +1021,16 @@ int main (void)
         TEST (a_new_leader_waits_for_the_chosen_agent),
         TEST (another_database_never_takes_the_place_of_one_with_its_name),
         TEST (an_agent_with_a_new_connection_gets_its_orders_at_once),
+        TEST (clients_are_told_when_a_database_stops_offering_snapshots),
+        TEST (only_a_read_only_vote_and_a_final_no_count_under_another_lock),
+        TEST (the_order_to_commit_says_which_branch_has_only_read),
+        TEST (a_new_leader_knows_the_age_of_an_unfinished_commit),
         TEST (a_vote_from_a_clone_does_not_commit),
         TEST (a_vote_for_a_branch_without_a_token_does_not_commit),
         TEST (a_vote_does_not_count_under_the_next_leader),
         TEST (an_owner_is_not_told_rolled_back_by_an_unchecked_log),
         TEST (a_heuristic_end_is_not_released_before_the_decision),
+        TEST (a_heuristic_end_of_a_transaction_in_the_history_is_recorded_once),
         TEST (a_read_only_vote_of_the_library_counts_without_a_lock),
         TEST (the_agent_is_asked_only_for_what_the_library_leaves),
         TEST (a_rollback_finds_a_branch_that_was_committed_by_hand),

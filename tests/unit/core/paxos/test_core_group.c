@@ -335,6 +335,24 @@ static void leadership_is_handed_over_without_an_election_pause (void **state)
     assert_true (s_open (next) != 0);
 }
 
+static void leadership_is_handed_to_the_replica_that_has_learned_most (void **state)
+{
+    (void) state;
+    uint32_t old = s_three();
+    const paxos_t *paxos = s_world.replicas[old]->paxos;
+    /* The lagging replica is the first in the leader's list, and still answers heartbeats. */
+    uint32_t behind = paxos->peers[1].id, ahead = paxos->peers[2].id;
+    s_world.lost[behind] = MSG_PAXOS_ACCEPT;
+    s_world.lost[old] = MSG_PAXOS_FETCH;
+    assert_true (s_open (old) != 0);
+    s_pass (200);
+    assert_true (s_status (behind).applied_slot < s_status (ahead).applied_slot);
+    assert_int_equal (s_step (old, (event_t){.type = EVENT_TRANSFER}), TXC_OK);
+    s_world.lost[behind] = s_world.lost[old] = 0;
+    s_pass (100);
+    assert_int_equal (s_leader(), ahead);
+}
+
 static int s_add (uint32_t leader, uint32_t id)
 {
     int rc = s_step (leader, (event_t){.type = EVENT_MEMBER_ADD, .member = &(member_t){.id = id}});
@@ -643,6 +661,56 @@ static void candidate_that_learns_of_a_higher_barrier_gives_up (void **state)
                         .epoch = ballot});
     assert_int_equal (s_status (1).applied_slot, 1);
     assert_int_equal (s_status (1).leader, 0);
+}
+
+/* No time passes after the answers, so the timer that repeats a fetch plays no part. */
+static void replica_fetches_more_at_once_only_if_the_answer_brought_progress (void **state)
+{
+    (void) state;
+    uint32_t leader = s_three(), behind = leader % 3 + 1;
+    const paxos_t *paxos = s_world.replicas[leader]->paxos;
+    uint64_t known = s_status (behind).applied_slot, high;
+    s_world.cut[behind] = true;
+    for (int i = 0; i < 2; i++)
+        assert_true (s_open (leader) != 0);
+    s_world.cut[behind] = false;
+    msg_t answer = {.type = MSG_PAXOS_CHOSEN,
+                    .paxos = {.replica = leader, .disk = paxos->disk, .chosen_slot = paxos->chosen}};
+    s_forge (behind, answer);
+    s_deliver();
+    assert_int_equal (s_status (behind).applied_slot, known);
+    answer.body = paxos_pack (paxos, known + 1, known + 1, false, &high);
+    s_forge (behind, answer);
+    blob_destroy (&answer.body);
+    assert_int_equal (s_status (behind).applied_slot, known + 1);
+    s_deliver();
+    s_assert_equal_states (leader, behind);
+}
+
+static void s_forge_prevote (uint32_t to, uint32_t from, uint64_t chosen_slot)
+{
+    s_forge (to,
+             (msg_t){.type = MSG_PAXOS_PREVOTE,
+                     .paxos = {.replica = from, .disk = s_status (from).disk, .chosen_slot = chosen_slot}});
+}
+
+static void replica_does_not_fetch_from_a_candidate_that_knows_nothing_new (void **state)
+{
+    (void) state;
+    uint32_t ahead = s_three(), behind = ahead % 3 + 1, other = behind % 3 + 1;
+    uint64_t known = s_status (behind).applied_slot;
+    s_forge_prevote (behind, ahead, known + 5);
+    s_forge_prevote (behind, other, known);
+    assert_int_equal (s_status (behind).lag, 5);
+    assert_int_equal (s_world.replicas[behind]->paxos->fetch_from, ahead);
+}
+
+static void leader_does_not_catch_up_with_a_candidate (void **state)
+{
+    (void) state;
+    uint32_t leader = s_three();
+    s_forge_prevote (leader, leader % 3 + 1, s_status (leader).applied_slot + 5);
+    assert_int_equal (s_status (leader).lag, 0);
 }
 
 /* Tells a replica of one value, as chosen (PAXOS_CHOSEN) or proposed (PAXOS_ACCEPT), in the leader's name. */
@@ -1147,6 +1215,7 @@ int main (void)
         TEST (every_replica_tells_an_agent_how_far_its_journal_was),
         TEST (leader_that_is_cut_off_answers_nobody_and_is_followed),
         TEST (leadership_is_handed_over_without_an_election_pause),
+        TEST (leadership_is_handed_to_the_replica_that_has_learned_most),
         TEST (nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable),
         TEST (a_snapshot_that_was_sent_is_not_kept_for_ever),
         TEST (an_old_snapshot_is_kept_only_while_it_is_fetched),
@@ -1160,6 +1229,9 @@ int main (void)
         TEST (group_that_shrank_to_one_leads_itself_after_a_restart),
         TEST (lost_disk_never_votes_and_comes_back_under_a_new_number),
         TEST (candidate_that_learns_of_a_higher_barrier_gives_up),
+        TEST (replica_fetches_more_at_once_only_if_the_answer_brought_progress),
+        TEST (replica_does_not_fetch_from_a_candidate_that_knows_nothing_new),
+        TEST (leader_does_not_catch_up_with_a_candidate),
         TEST (value_that_cannot_be_read_is_refused),
         TEST (snapshot_of_another_slot_is_refused),
         TEST (leader_without_a_lease_answers_when_a_majority_has_confirmed_it),
