@@ -7,8 +7,9 @@ if command -v dpkg-query >/dev/null; then
     export PATH=/usr/bin:$PATH:/usr/sbin
     unset PYTHONHOME GOROOT
     export JAVA_HOME=/usr/lib/jvm/default-java
+    PYTHON=${PYTHON:-/usr/bin/python3}  # contrib/packages may have to install it first
 fi
-export PYTHON=${PYTHON:-$(command -v python3 || echo /usr/bin/python3)}
+export PYTHON=${PYTHON:-$(command -v python3 || echo python3)}
 export PYTHONDONTWRITEBYTECODE=1
 # libtool is a shell script that runs for each file and each link.  With dash, a link takes a third less.
 export CONFIG_SHELL=${CONFIG_SHELL:-$(command -v dash || command -v sh)}
