@@ -279,7 +279,7 @@ class MariaDb:
     def _ready(self):
         if not self.process.running():
             raise Failure("MariaDB ended at start: see mariadb.log")
-        return subprocess.run(["mariadb-admin", "--no-defaults", "-u", "root", "-S", self.socket, "ping"],
+        return subprocess.run(["mariadb-admin", "--no-defaults", "--skip-ssl", "-u", "root", "-S", self.socket, "ping"],
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=False).returncode == 0
 
     # --- txcoord's accounts and markers
@@ -371,7 +371,8 @@ class MariaDb:
 
     def client(self, database="bank"):
         """The command of a session, which reads SQL."""
-        command = ["mariadb", "--no-defaults", "-u", "root", "-S", self.socket, "-N", "-B", "--unbuffered"]
+        # From version 11.4, the client would refuse the certificate of a test's authority.
+        command = ["mariadb", "--no-defaults", "--skip-ssl", "-u", "root", "-S", self.socket, "-N", "-B", "--unbuffered"]
         return command + ([database] if database else [])
 
     def sql(self, sql, database="bank"):

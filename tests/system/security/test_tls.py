@@ -35,7 +35,7 @@ def make_certificates(cluster):
 @pytest.fixture(scope="module")
 def cluster():
     """Its servers have no TLS, until a test at the end of the module asks for tls_servers."""
-    with Cluster() as cluster:
+    with Cluster(settings={"mariadb": ["--skip-ssl"]}) as cluster:
         cluster.start_databases(rows=10)
         make_certificates(cluster)
         cluster.group.start_all()
@@ -168,8 +168,8 @@ def tls_servers(cluster):
             server.settings += ["ssl=on", f"ssl_cert_file={certificate}", f"ssl_key_file={key}"]
         else:
             server.port = free_port()
-            server.options += ["--skip-networking=0", "--skip-name-resolve", f"--bind-address={ADDRESS}", f"--port={server.port}",
-                               f"--ssl-cert={certificate}", f"--ssl-key={key}"]
+            server.options = ["--skip-networking=0", "--skip-name-resolve", f"--bind-address={ADDRESS}", f"--port={server.port}",
+                              f"--ssl-cert={certificate}", f"--ssl-key={key}"]
         server.start()
     cluster.mariadb.sql("CREATE USER txagent@'%', txagent_recovery@'%' REQUIRE SSL", database=None)
     cluster.mariadb.install(host="%")
