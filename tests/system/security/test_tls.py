@@ -88,7 +88,7 @@ def test_no_option_ends_in_plain_text(cluster):
     service = f"[secure]\nsslrootcert={authority}\n"
     cluster.extra_environment = {"PGSERVICEFILE": cluster.write("services", service)}
     expect_refusals(cluster, {
-        "verify": (mariadb_with(cluster, "ssl_verify = 1"), "SSL"),
+        "verify": (mariadb_with(cluster, "ssl_verify = 1"), "TLS"),
         "no_verify": (mariadb_with(cluster, "ssl_verify = 0"), "TLS"),
         "authority": (mariadb_with(cluster, f"ssl_ca = {authority}", "ssl_verify = 0"), "TLS"),
         "in_file": (mariadb_with(cluster, option_file(cluster, "file", f"ssl-ca = {authority}")), "TLS"),
