@@ -852,10 +852,10 @@ async def test_the_fastapi_example_transfers(cluster, client):
                 answer = await request
             finally:
                 coordinator.signal(signal.SIGCONT)
-            assert answer.status_code == 503, f"not known: {answer.text}"
+            assert answer.status_code == 202, f"not known: {answer.text}"
 
             async def known():
-                return (await web.get("/transfers/" + answer.json()["detail"]["transaction"])).json()["outcome"]
+                return (await web.get(answer.headers["Location"])).json()["outcome"]
 
             while (outcome := await known()) not in ("OK", "ROLLED_BACK"):
                 pass
