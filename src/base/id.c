@@ -8,7 +8,7 @@
 static const char s_prefix[] = "txc-";
 static const char s_trace_prefix[] = "trace=";
 
-enum { RECORDED = MODE_PAXOS + 1 - MODE_2PC }; /* added to the letter of the mode */
+enum { RECORDED = MODE_LETTERS }; /* added to the letter of the mode */
 
 bool gtrid_equal (const gtrid_t *a, const gtrid_t *b)
 {
@@ -28,13 +28,13 @@ uint64_t gtrid_hash (const gtrid_t *gtrid)
 static const struct {
     commit_mode_t mode;
     const char *name;
-} s_modes[] = {{MODE_2PC, "2pc"}, {MODE_3PC, "3pc"}, {MODE_PAXOS, "paxos"}};
+} s_modes[] = {{MODE_2PC, "2pc"}, {MODE_3PC, "3pc"}, {MODE_REMOVED, "paxos"}};
 
-_Static_assert(sizeof s_modes / sizeof *s_modes == MODES, "each mode has a name");
+_Static_assert(sizeof s_modes / sizeof *s_modes == MODE_LETTERS, "each mode has a name");
 
 const char *mode_name (unsigned mode)
 {
-    for (size_t i = 0; i < MODES; i++)
+    for (size_t i = 0; i < MODE_LETTERS; i++)
         if (s_modes[i].mode == mode)
             return s_modes[i].name;
     return "?";
@@ -55,9 +55,9 @@ char gtrid_letter (const gtrid_t *gtrid)
 
 bool gtrid_set_letter (gtrid_t *gtrid, char letter)
 {
-    if (letter < MODE_2PC || letter > MODE_PAXOS + RECORDED)
+    if (letter < MODE_2PC || letter > MODE_REMOVED + RECORDED)
         return false;
-    gtrid->recorded = letter > MODE_PAXOS;
+    gtrid->recorded = letter > MODE_REMOVED;
     gtrid->mode = (uint8_t) (letter - (gtrid->recorded ? RECORDED : 0));
     return true;
 }
@@ -121,7 +121,7 @@ static bool s_number (const char *text, size_t size, size_t *at, uint64_t *value
 
 static bool s_is_mode (char letter)
 {
-    return letter >= MODE_2PC && letter <= MODE_PAXOS;
+    return letter >= MODE_2PC && letter <= MODE_REMOVED;
 }
 
 bool gtrid_parse (const char *text, size_t size, gtrid_t *gtrid)
@@ -138,7 +138,7 @@ bool gtrid_parse (const char *text, size_t size, gtrid_t *gtrid)
         return false;
     if (at + 1 != size)
         return false;
-    gtrid->recorded = text[at] > MODE_PAXOS;
+    gtrid->recorded = text[at] > MODE_REMOVED;
     gtrid->mode = (uint8_t) (text[at] - (gtrid->recorded ? RECORDED : 0));
     return s_is_mode ((char) gtrid->mode);
 }

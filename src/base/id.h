@@ -18,11 +18,16 @@
 /* The protocol that ends the transaction: part of the gtrid, since recovery differs.  The letters follow one
  * another, as the values of txc_mode_t do. */
 typedef enum commit_mode {
-    MODE_2PC = 'p',  /* two-phase commit with presumed abort */
-    MODE_3PC = 'q',  /* three-phase commit, ended by a quorum of its members */
-    MODE_PAXOS = 'r' /* Paxos Commit: the votes themselves are replicated */
+    MODE_2PC = 'p',    /* two-phase commit with presumed abort */
+    MODE_3PC = 'q',    /* three-phase commit, ended by a quorum of its members */
+    MODE_REMOVED = 'r' /* Paxos Commit of version 0.3: such gtrids are still read, but none is committed */
 } commit_mode_t;
-enum { MODES = MODE_PAXOS - MODE_2PC + 1 };
+enum {
+    MODES = MODE_3PC - MODE_2PC + 1,           /* the modes that a transaction can choose */
+    MODE_LETTERS = MODE_REMOVED - MODE_2PC + 1 /* the modes that a gtrid can name */
+};
+
+#define MODE_REMOVED_TEXT "the mode paxos (Paxos Commit) was removed: use 2pc"
 
 /* A global transaction id.  All zero is "none". */
 typedef struct gtrid {
@@ -49,10 +54,10 @@ bool gtrid_equal (const gtrid_t *a, const gtrid_t *b);
 bool gtrid_is_none (const gtrid_t *gtrid);
 uint64_t gtrid_hash (const gtrid_t *gtrid);
 
-/* "2pc", "3pc" or "paxos"; "?" for anything else.  The string is static. */
+/* "2pc", "3pc", or "paxos" for MODE_REMOVED; "?" for anything else.  The string is static. */
 const char *mode_name (unsigned mode);
 
-/* The mode of that name; 0: there is none. */
+/* The mode of that name; 0: no transaction can choose such a mode. */
 unsigned mode_of_name (const char *name);
 
 /* Returns the last letter of the gtrid's text.  The letter encodes `mode` and `recorded`. */

@@ -17,8 +17,7 @@ noinst_LTLIBRARIES += src/core/paxos/libpaxos.la
 paxos_sources = \
 	src/core/paxos/acceptor.c src/core/paxos/catchup.c src/core/paxos/election.c src/core/paxos/learner.c \
 	src/core/paxos/members.c src/core/paxos/paxos.c src/core/paxos/paxos.h src/core/paxos/private.h \
-	src/core/paxos/proposer.c src/core/paxos/snapshot.c src/core/paxos/values.c src/core/paxos/values.h \
-	src/core/paxos/vote_table.c src/core/paxos/vote_table.h src/core/paxos/votes.c
+	src/core/paxos/proposer.c src/core/paxos/snapshot.c src/core/paxos/values.c src/core/paxos/values.h
 src_core_paxos_libpaxos_la_SOURCES = $(paxos_sources)
 
 # nodes, locks, watches, caches
@@ -37,7 +36,7 @@ coordinator_sources = \
 	src/core/coordinator/history.c src/core/coordinator/history.h src/core/coordinator/inquiry.c \
 	src/core/coordinator/last.c src/core/coordinator/names.c src/core/coordinator/owner.c \
 	src/core/coordinator/registry_history.c src/core/coordinator/sweep.c src/core/coordinator/verdict.c \
-	src/core/coordinator/paxos_commit.c src/core/coordinator/private.h \
+	src/core/coordinator/upgrade.c src/core/coordinator/upgrade.h src/core/coordinator/private.h \
 	src/core/coordinator/cut.c src/core/coordinator/cut.h src/core/coordinator/readers.c \
 	src/core/coordinator/read.c src/core/coordinator/registry.c src/core/coordinator/registry.h \
 	src/core/coordinator/registry_intent.c src/core/coordinator/registry_member.c \

@@ -16,7 +16,7 @@ static const config_key_t s_keys[] = {
     {.path = "coordinator", .type = KEY_STRING, .fallback = "ipc:///run/txcoord/socket"},
     {.path = "key", .type = KEY_STRING},
     {.path = "keyring", .type = KEY_STRING},
-    {.path = "mode", .type = KEY_CHOICE, .fallback = "2pc", .help = "2pc|3pc|paxos"},
+    {.path = "mode", .type = KEY_CHOICE, .fallback = "2pc", .help = "2pc|3pc"},
     {.path = "isolation", .type = KEY_CHOICE, .fallback = "default", .help = ISOLATIONS},
     {.path = "connect_timeout", .type = KEY_DURATION, .fallback = "5s", .min = 1, .max = 3600000},
     {.path = "outcome_wait", .type = KEY_DURATION, .fallback = "60s", .min = 1, .max = 86400000},

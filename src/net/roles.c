@@ -98,7 +98,6 @@ static const struct {
     [MSG_PAXOS_SNAPSHOT] = {REPLICA, OWN_NUMBER},
     [MSG_PAXOS_TRANSFER] = {REPLICA, OWN_NUMBER},
     [MSG_PAXOS_JOIN] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_VOTED] = {REPLICA, OWN_NUMBER},
 };
 
 /* Commands that change nothing. */

@@ -216,6 +216,8 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
         error_set (error, rc, "%.120s: the log cannot be read after slot %llu: %s", directory,
                    (unsigned long long) replay.slot, txc_strerror (rc));
     if (rc == TXC_OK)
+        rc = replica_check_upgrade (self->replica, error);
+    if (rc == TXC_OK)
         rc = s_check_group (self, directory, replay.entries, init, error);
     if (rc)
         return rc;

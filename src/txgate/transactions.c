@@ -448,7 +448,7 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
 {
     static const char *const levels[] = {"default", "read committed", "repeatable read", "serializable",
                                          NULL};
-    static const char *const modes[] = {"2pc", "3pc", "paxos", NULL};
+    static const char *const modes[] = {"2pc", "3pc", NULL};
     const char *level = NULL, *mode = NULL;
     json_int_t timeout = 60;
     json_error_t error;
@@ -465,7 +465,7 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
         return api_problem (400, TXC_EINVAL, RETRY_NO,
                             "isolation must be \"read committed\", \"repeatable read\" or \"serializable\"");
     if (s_choose (mode, modes) < 0)
-        return api_problem (400, TXC_EINVAL, RETRY_NO, "mode must be \"2pc\", \"3pc\" or \"paxos\"");
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "mode must be \"2pc\" or \"3pc\"");
     options->timeout_ms = (uint32_t) timeout * 1000;
     options->isolation = (txc_isolation_t) s_choose (level, levels);
     options->mode = (txc_mode_t) s_choose (mode, modes);

@@ -145,9 +145,8 @@ static sql_status_t s_begin (sql_shell_t *shell, const s_words_t *words)
     txc_tx_options_t options = {0};
     for (int i = 1; i < words->n; i++)
         if (!s_begin_option (words->words[i], &options))
-            return s_wrong (shell,
-                            "usage: \\begin [TIMEOUT] [read-committed|repeatable-read|serializable] "
-                            "[2pc|3pc|paxos]; the time-out needs a unit (500ms, 10s, 5m; at most 24h)");
+            return s_wrong (shell, "usage: \\begin [TIMEOUT] [read-committed|repeatable-read|serializable] "
+                                   "[2pc|3pc]; the time-out needs a unit (500ms, 10s, 5m; at most 24h)");
     if (s_open (shell, &options) != SQL_OK)
         return SQL_FAILED;
     if (!shell->quiet)

@@ -82,7 +82,7 @@
 
 #define WIRE Txcoord__Gtrid
 #define CORE gtrid_t
-SHAPE (s_gtrid_t, gtrid, ID (cluster), ID (session), ID (n), ENUM (mode, MODE_2PC, MODE_PAXOS),
+SHAPE (s_gtrid_t, gtrid, ID (cluster), ID (session), ID (n), ENUM (mode, MODE_2PC, MODE_REMOVED),
        BOOL (recorded))
 #undef WIRE
 #undef CORE
@@ -270,7 +270,7 @@ SHAPE (s_prepare, prepare, EPOCH, BRANCH, U32 (count), FLAG (last_resource, LAST
 #define WIRE Txcoord__VoteCast
 #define PART vote.
 SHAPE (s_vote, vote_cast, EPOCH, BRANCH, U64 (journal), VOTE (vote), ERROR, BOOL (marked), U64 (lock),
-       BRANCHES, BALLOT (cast), BOOL (read_only))
+       BALLOT (cast), BOOL (read_only))
 #undef WIRE
 #undef PART
 #define WIRE Txcoord__Phase2
@@ -455,11 +455,6 @@ SHAPE (s_snapshot, snapshot, OF_REPLICA, U64 (slot), U64 (offset), U64 (size), U
 #define WIRE Txcoord__Transfer
 SHAPE (s_transfer, transfer, OF_REPLICA, EPOCH)
 #undef WIRE
-#define WIRE Txcoord__PaxosVoted
-#define PART paxos.voted.
-SHAPE (s_paxos_voted, paxos_voted, OF_REPLICA, EPOCH, BRANCH, VOTE (vote), BOOL (marked))
-#undef WIRE
-#undef PART
 #define WIRE Txcoord__Join
 #define PART paxos.join.
 SHAPE (s_join, join, OF_REPLICA, U64 (durable), MEMBERS)
@@ -516,7 +511,6 @@ static const shape_t *const s_messages[] = {
     [MSG_PAXOS_SNAPSHOT] = &s_snapshot,
     [MSG_PAXOS_TRANSFER] = &s_transfer,
     [MSG_PAXOS_JOIN] = &s_join,
-    [MSG_PAXOS_VOTED] = &s_paxos_voted,
     [MSG_OWNER_DONE] = &s_phase2_done,
     [MSG_SWEEP_REQUEST] = &s_sweep_request,
     [MSG_TERMINATE] = &s_terminate,

@@ -139,7 +139,7 @@ class Client:
               ordered: bool = False, batch: bool = False) -> Transaction:
         """Begins a transaction; costs no round trip.  timeout: seconds from here to the decision [60].  isolation: an
         Isolation, or its name: "serializable"; it holds within each database, not across them (doc/isolation.md).
-        mode: a Mode, or its name: "2pc", "3pc", "paxos".  recorded: outcome() shall
+        mode: a Mode, or its name: "2pc" or "3pc".  recorded: outcome() shall
         tell everybody how it ended, even if it writes to one database only.  name: what it is for, at most 32 characters;
         traceparent: of the caller's trace (W3C Trace Context).  Operators see both beside the gtrid, also in the logs.
         ordered, batch: only for Transaction.oneshot; Client.oneshot explains them."""

@@ -99,12 +99,11 @@ class Mode(enum.IntEnum):
 
     TWO_PHASE = 0
     THREE_PHASE = 1
-    PAXOS = 2
 
     @classmethod
     def named(cls, name: str) -> "Mode":
-        """As the tools spell them: "2pc", "3pc", "paxos"."""
-        names = {"2pc": cls.TWO_PHASE, "3pc": cls.THREE_PHASE, "paxos": cls.PAXOS}
+        """As the tools spell them: "2pc" or "3pc"."""
+        names = {"2pc": cls.TWO_PHASE, "3pc": cls.THREE_PHASE}
         if name not in names:
             raise ValueError(f"mode is {name!r}, not one of {', '.join(names)}")
         return names[name]

@@ -236,14 +236,6 @@ static void s_vote (agent_t *self, const note_t *note)
 
     /* The leader needs all votes before it can go on, so they may as well share a frame. */
     vote->may_wait = cast->vote == VOTE_YES && open_is_preparing (self->open, &note->id.gtrid);
-
-    /* In Paxos Commit, every replica is an acceptor of the vote, which names all participants. */
-    size_t size = prepare->prepare.n_branches * sizeof *prepare->prepare.branches;
-    if (agrees && note->id.gtrid.mode == MODE_PAXOS && size > 0) {
-        vote->route = context->all_replicas;
-        vote->vote.n_branches = prepare->prepare.n_branches;
-        vote->vote.branches = memcpy (update_alloc (context->update, size), prepare->prepare.branches, size);
-    }
 }
 
 static void s_inquire (agent_t *self, const note_t *note)

@@ -102,12 +102,11 @@ typedef struct context {
     uint64_t now_ms, started_ms;
 
     /* Facts written by leader.c: */
-    uint64_t cluster;      /* 0: no leader has answered yet */
-    epoch_t epoch;         /* of the leader that the agent obeys */
-    bool registered;       /* this leader has welcomed the agent */
-    bool draining;         /* the agent is stopping */
-    uint64_t welcomed_ms;  /* when a leader has last welcomed the agent */
-    uint64_t all_replicas; /* the route to every replica of the coordinator */
+    uint64_t cluster;     /* 0: no leader has answered yet */
+    epoch_t epoch;        /* of the leader that the agent obeys */
+    bool registered;      /* this leader has welcomed the agent */
+    bool draining;        /* the agent is stopping */
+    uint64_t welcomed_ms; /* when a leader has last welcomed the agent */
 
     /* Facts written by three_phase/: */
     uint32_t birth;   /* the durable number of the journal; 0: there is none */

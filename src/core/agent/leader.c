@@ -25,7 +25,6 @@ struct registration {
 static void s_learn_replicas (registration_t *self, const member_t *members, uint32_t n)
 {
     leader_learn (&self->leader, members, n);
-    self->context->all_replicas = self->leader.n > 1 ? ROUTE_ALL : ROUTE_LEADER;
 }
 
 registration_t *registration_new (context_t *context)
@@ -34,7 +33,6 @@ registration_t *registration_new (context_t *context)
     const agent_config_t *config = &context->config;
     self->context = context;
     leader_init (&self->leader, config->coordinators, config->n_coordinators);
-    context->all_replicas = self->leader.n > 1 ? ROUTE_ALL : ROUTE_LEADER;
     return self;
 }
 
@@ -101,7 +99,8 @@ void registration_hello (registration_t *self, rm_entry_t *entries, buffer_t *se
     }
 
     /* Every replica gets the heartbeat, so that a new leader knows its agents at once. */
-    msg_t *hello = update_message (context->update, MSG_AGENT_HELLO, context->all_replicas);
+    msg_t *hello =
+        update_message (context->update, MSG_AGENT_HELLO, self->leader.n > 1 ? ROUTE_ALL : ROUTE_LEADER);
     hello->epoch = context->epoch;
     memcpy (hello->agent_hello.agent, config->name, sizeof hello->agent_hello.agent);
     hello->agent_hello.incarnation = config->incarnation;

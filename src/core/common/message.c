@@ -103,8 +103,6 @@ static s_list_t s_list (msg_t *self)
         return LIST (not_leader, members);
     case MSG_PREPARE:
         return LIST (prepare, branches);
-    case MSG_VOTE:
-        return LIST (vote, branches);
     case MSG_TERMINATE:
     case MSG_MEMBER_STATE:
     case MSG_PRE_DECIDE:

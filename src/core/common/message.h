@@ -30,7 +30,7 @@
     X (PAXOS_PREVOTE, 30) X (PAXOS_PREVOTED, 31) X (PAXOS_PREPARE, 32) X (PAXOS_PROMISE, 33)                 \
     X (PAXOS_ACCEPT, 34) X (PAXOS_ACCEPTED, 35) X (PAXOS_REJECT, 36) X (PAXOS_HEARTBEAT, 37)                 \
     X (PAXOS_GRANT, 38) X (PAXOS_FETCH, 39) X (PAXOS_CHOSEN, 40) X (PAXOS_SNAPSHOT_FETCH, 41)                \
-    X (PAXOS_SNAPSHOT, 42) X (PAXOS_TRANSFER, 43) X (PAXOS_JOIN, 44) X (PAXOS_VOTED, 45)                     \
+    X (PAXOS_SNAPSHOT, 42) X (PAXOS_TRANSFER, 43) X (PAXOS_JOIN, 44)                                         \
     X (OWNER_DONE, 46) X (SWEEP_REQUEST, 47) X (TERMINATE, 48) X (MEMBER_STATE, 49) X (PRE_DECIDE, 50)       \
     X (PRE_DECIDED, 51) X (DECIDED, 52) X (LOCK_WAITS, 53) X (DEADLOCK, 54) X (DECISION, 55)      \
     X (NAMES_CHANGE, 56) X (NAMES_READ, 57) X (NAMES_REPLY, 58) X (NAMES_RENEW, 59) X (NAMES_RENEWED, 60) \
@@ -413,7 +413,7 @@ typedef struct msg {
             uint32_t count;     /* statements whose replies the application has */
             bool last_resource; /* all others voted yes: commit, or never */
             uint32_t n_branches;
-            const branch_ref_t *branches; /* 3pc and Paxos Commit: all participants */
+            const branch_ref_t *branches; /* 3pc: all participants */
         } prepare;
 
         /* VOTE (A -> L): the branch's vote; answers PREPARE. */
@@ -424,8 +424,6 @@ typedef struct msg {
             bool marked;      /* as in branch_ref_t */
             bool read_only;   /* as in branch_ref_t */
             uint64_t lock;    /* as in branch_ref_t */
-            uint32_t n_branches;
-            const branch_ref_t *branches; /* Paxos Commit: as PREPARE had them */
         } vote;
 
         /* PHASE2_COMMIT, PHASE2_ROLLBACK (L -> A): end the branch; also answers to INQUIRY. */
@@ -669,12 +667,6 @@ typedef struct msg {
                     uint32_t n_members;
                     const member_t *members; /* one: itself */
                 } join;
-
-                /* PAXOS_VOTED: Paxos Commit: this vote is held here, durably. */
-                struct {
-                    uint8_t vote; /* vote_t */
-                    bool marked;
-                } voted;
             };
         } paxos;
     };

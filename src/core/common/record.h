@@ -101,8 +101,8 @@ typedef struct rec {
          * From now on only its own answer can roll the transaction back.  The list has the branches that
          * voted yes, and the last resource. */
 
-        /* VOTE (gtrid, rm, token, branches): a vote of Paxos Commit, as an acceptor stores it; never a value
-         * of the log.  The list has all participants, and this one has `vote` and `marked`. */
+        /* VOTE (gtrid, rm, token, branches): a vote of Paxos Commit, which only version 0.3 wrote
+         * (coordinator/upgrade.h).  It was never a value of the log. */
 
         /* ELECTED (gtrid): the group, as a member of a three-phase commit, grants this number, also to
          * itself. PRE_DECIDED (gtrid, branches): the group accepts PreCommit or PreAbort under this number.

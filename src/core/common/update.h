@@ -29,7 +29,7 @@ typedef enum entry_form {
     ENTRY_CHOSEN,
     /* bytes: the replica and disk of this log, and the first members; the first entry of a log */
     ENTRY_DISK,
-    ENTRY_VOTED, /* epoch: the ballot, bytes: the vote (REC_VOTE) that was accepted here */
+    ENTRY_VOTED, /* bytes: a REC_VOTE, which only version 0.3 wrote */
     ENTRY_FORMS
 } entry_form_t;
 

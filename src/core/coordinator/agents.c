@@ -157,9 +157,9 @@ static void s_welcome (replica_t *self, const char *name, uint64_t route, const 
     reply->agent_welcome.n_members = replica_members (self, &reply->agent_welcome.members);
 }
 
-/* Adds to the answer which of these sessions are closed, or will be closed as soon as open votes are decided.
- * A session of an earlier leadership that the log does not know was lost with a restored log, so it counts as
- * closed. */
+/* Adds to the answer which of these sessions are closed, or will be closed as soon as a last resource has
+ * answered. A session of an earlier leadership that the log does not know was lost with a restored log, so it
+ * counts as closed. */
 static void s_tell_closed (replica_t *self, const blob_t *sessions)
 {
     size_t count = numbers_count (sessions), n = 0;

@@ -1,5 +1,5 @@
 /* The part of a commit that is the same for all commit protocols.  The differences (protocol_t) are in
- * two_phase.c, three_phase.c and paxos_commit.c.  The last resource is in last.c. */
+ * two_phase.c and three_phase.c.  The last resource is in last.c. */
 #include <string.h>
 
 #include "base/check.h"
@@ -80,12 +80,12 @@ static bool s_is_true (const gtx_t *gtx, int code)
 {
     switch (code) {
     case TXC_OK:
-        return gtx->state != GTX_ABORTING && (gtx->recorded || gtx_is_agreed (gtx));
+        return gtx->state != GTX_ABORTING && (gtx_is_committed (gtx) || gtx_is_agreed (gtx));
     case TXC_ROLLED_BACK:
         return gtx->state == GTX_ABORTING;
     case TXC_UNKNOWN:
     case TXC_FORGOTTEN:
-        return !gtx->recorded;
+        return !gtx_is_committed (gtx);
     default:
         return code == TXC_MIXED || code == TXC_HAZARD;
     }
@@ -236,7 +236,6 @@ static void s_wake (replica_t *self, gtx_t *gtx, const char *rm)
 {
     if (replica_last_try (self, gtx))
         return;
-    replica_votes_decide (self, gtx);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx_branch_t *branch = &gtx->branches[i];
         /* A branch without any try is not due yet: its library has some time left. */
@@ -357,9 +356,6 @@ void replica_forgotten (replica_t *self, gtx_t *gtx)
     replica_transaction_remove (self, gtx);
 }
 
-/* A valid Commit record was applied, or the votes have decided. */
-static void s_committed (replica_t *self, gtx_t *gtx);
-
 void replica_unknown (replica_t *self, gtx_t *gtx)
 {
     errinfo_t error;
@@ -402,13 +398,6 @@ void replica_propose_commit (replica_t *self, gtx_t *gtx)
         replica_propose (self, replica_commit_record (self, gtx), true);
 }
 
-void replica_commit_lazily (replica_t *self, gtx_t *gtx)
-{
-    INVARIANT (gtx->state == GTX_PREPARING && !gtx->recovered && gtx_is_agreed (gtx));
-    replica_propose (self, replica_commit_record (self, gtx), false);
-    s_committed (self, gtx);
-}
-
 /* The client knows of each branch that it is committed, and does not wait for an answer. */
 static bool s_is_told (const gtx_t *gtx)
 {
@@ -442,8 +431,6 @@ static void s_propose_end (replica_t *self, gtx_t *gtx)
         gtx->route = 0;
     if (gtx->answer == TXC_PENDING)
         replica_answer_waiting (self, gtx, replica_result (self, gtx, true));
-    if (!gtx->recorded)
-        return;
     gtx_move (gtx, GTX_ENDING);
     s_measure (self, gtx, PHASE_ENDED);
     heap_set (&self->timers, &gtx->timer, NEVER_MS);
@@ -473,18 +460,9 @@ static void s_committed (replica_t *self, gtx_t *gtx)
 void replica_outcome_applied (replica_t *self, const rec_t *record, outcome_t *outcome)
 {
     gtx_t *gtx = replica_transaction (self, &record->gtrid);
-    if (gtx && gtx->state == GTX_COMMITTING &&
-        !gtx->recorded) { /* Paxos Commit: the votes had already decided */
-        INVARIANT (outcome && outcome->commit);
-        gtx->recorded = true;
-        if (gtx_is_acknowledged (gtx))
-            s_propose_end (self, gtx);
-        return;
-    }
     if (!gtx || (gtx->state != GTX_COMMIT_LOGGING && gtx->state != GTX_ABORT_LOGGING))
         return;
     if (outcome && outcome->commit) {
-        gtx->recorded = true;
         s_committed (self, gtx);
         return;
     }
@@ -522,7 +500,6 @@ static void s_resume (replica_t *self, outcome_t *outcome)
         gtx->branches[i].heur = outcome->heur[i];
         gtx->branches[i].done = outcome->heur[i] != HEUR_NONE;
     }
-    gtx->recorded = true;
     replica_transaction_add (self, session, gtx);
     s_committed (self, gtx);
 }
@@ -625,12 +602,12 @@ void replica_go_on_preparing (replica_t *self, gtx_t *gtx)
 }
 
 /* The caller of commit still waits: its library learns for what, to say so if it gives up.  Not if another
- * leader may have told more than "pending": this one has no lease, or has found the votes or the Abort. */
+ * leader may have told more than "pending": this one has no lease, or has found the Abort. */
 static void s_tell_why (replica_t *self, const gtx_t *gtx)
 {
     errinfo_t error;
     bool commits = gtx->state == GTX_COMMITTING;
-    if (gtx->answer != TXC_PENDING || !gtx->route || (commits ? !gtx->recorded : gtx->recovered) ||
+    if (gtx->answer != TXC_PENDING || !gtx->route || gtx->recovered ||
         !paxos_has_lease_at (self->paxos, self->now_ms) || !replica_explain (self, gtx, &error))
         return;
     msg_t *message = replica_answer (self, gtx->route, &gtx->gtrid, commits ? TXC_OK : TXC_PENDING, &error);
@@ -747,6 +724,8 @@ static reg_session_t *s_admit (replica_t *self, const msg_t *message)
         s_refuse (self, message, TXC_FORGOTTEN, "the client's low-water mark has passed this transaction");
     else if (registry_is_beyond (session, gtrid->n))
         s_refuse (self, message, TXC_EOVERLOAD, "too many transactions beyond the low-water mark");
+    else if (gtrid->mode == MODE_REMOVED)
+        s_refuse (self, message, TXC_EINVAL, MODE_REMOVED_TEXT);
     else if (s_is_pointless (message) || message->commit.n_branches > BRANCHES_MAX)
         s_refuse (self, message, TXC_EINVAL, "a commit names 1 to 32 branches");
     else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > NAME_ITEMS_MAX ||
@@ -812,17 +791,6 @@ void replica_commit (replica_t *self, const msg_t *message)
     }
     if (s_refuse_overdue (self, message))
         return;
-    const protocol_t *protocol = protocol_of (&message->gtrid);
-    int admitted = protocol->admit ? protocol->admit (self, session) : TXC_OK;
-    if (admitted == TXC_EOVERLOAD) {
-        s_refuse (self, message, TXC_EOVERLOAD, "the coordinator holds as many votes as it may");
-        return;
-    }
-    if (admitted != TXC_OK) {
-        replica_drop (self, message,
-                      "members change, or the session is being closed: the application asks again");
-        return;
-    }
     replica_session_extend (session, self->now_ms + self->config.lease_ms);
     uint64_t low = message->commit.low, n = message->gtrid.n;
     replica_session_low (self, session, low < n ? low : n, false); /* no mark passes what is committed now */

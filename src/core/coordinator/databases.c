@@ -283,10 +283,6 @@ int replica_accept_log (replica_t *self)
         is_rejected = database_is_rejected (&self->databases[i]);
     if (!is_rejected)
         return TXC_ENOTA;
-    /* A Loss closes sessions at once.  That would void the Commit record which follows votes that have
-     * decided. */
-    if (!replica_votes_settle (self))
-        return TXC_ENOTREADY;
     replica_propose (self, replica_record (self, REC_LOSS), true);
     return TXC_OK;
 }

@@ -49,8 +49,7 @@ static void s_tell_undecidable (replica_t *self, const msg_t *question, int code
         s_tell_pending (self, question, code);
 }
 
-/* The vote with which the branch committed; NULL: it is no longer kept.  (In Paxos Commit the votes decide
- * before the record does.) */
+/* The vote with which the branch committed; NULL: it is no longer kept. */
 static const branch_ref_t *s_vote (const replica_t *self, const msg_t *question)
 {
     const outcome_t *outcome = registry_outcome (&self->registry, &question->gtrid);
@@ -83,7 +82,7 @@ static void s_inquiry_in_flight (replica_t *self, const msg_t *question, const g
     case GTX_ENDING:
         if (!question->inquiry.finished || place < 0)
             s_tell_outcome (self, question,
-                            gtx->recorded && registry_recall (&self->registry, &gtx->gtrid, &decision)
+                            registry_recall (&self->registry, &gtx->gtrid, &decision)
                                 ? decision_commits (&decision, question->rm, question->token)
                                 : place >= 0);
         else if (gtx->branches[place].vote == VOTE_READ_ONLY)
@@ -148,13 +147,6 @@ static bool s_is_only (const replica_t *self, const msg_t *question)
            !registry_is_member (&self->registry, gtrid);
 }
 
-/* An earlier leader may have sent the outcome that these votes decide, so "pending" could contradict it.
- * There is no answer now: the agent asks again, and the record will be there. */
-static bool s_is_about_to_be_known (const gtx_t *gtx)
-{
-    return gtx->recovered && gtx->state == GTX_COMMIT_LOGGING;
-}
-
 void replica_inquiry (replica_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_INQUIRY);
@@ -166,8 +158,6 @@ void replica_inquiry (replica_t *self, const msg_t *message)
         return;
     }
     const gtx_t *gtx = replica_transaction (self, gtrid);
-    if (gtx && s_is_about_to_be_known (gtx))
-        return;
     if (gtx) {
         s_inquiry_in_flight (self, message, gtx);
         return;
@@ -268,8 +258,6 @@ void replica_outcome_query (replica_t *self, const msg_t *message)
     decision_t decision;
     bool decided = registry_recall (&self->registry, &message->gtrid, &decision);
     int code;
-    if (!decided && gtx && s_is_about_to_be_known (gtx))
-        return;
     /* An operator may have committed a branch by hand.  (An earlier leader may already have answered that
      * none was committed.) */
     if (gtx && gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING)

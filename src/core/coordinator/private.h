@@ -4,7 +4,7 @@
  *   replica.c    start, leadership, dispatch of events
  *   sessions.c   sessions and their leases
  *   commit.c     common part of all commit protocols: commit requests, votes, phase 2
- *   two_phase.c, three_phase.c, paxos_commit.c    the differences between them (protocol_t)
+ *   two_phase.c, three_phase.c    the differences between them (protocol_t)
  *   last.c       the last resource
  *   owner.c      enlisted branches, which the library prepares and ends
  *   inquiry.c    questions about outcomes: from agents, applications, operators
@@ -30,7 +30,6 @@
 #include "core/paxos/paxos.h"
 #include "core/coordinator/registry.h"
 #include "core/coordinator/replica.h"
-#include "core/paxos/vote_table.h"
 
 /* A session that was proposed, but is not open yet. */
 typedef struct opening {
@@ -109,8 +108,7 @@ struct replica {
     uint64_t greedy_until_ms; /* until this time, `greedy` is refused without counting its sessions again */
     uint64_t aged_ms;         /* when the last AGE was applied, or this replica started */
     uint64_t age_due_ms;      /* when the next Age record is due */
-    uint64_t
-        votes_held_ms; /* until then no Paxos Commit begins, because the members of the group will change */
+    buffer_t voted;           /* during the replay: see upgrade.h */
     /* of this leadership's barrier: transactions that began after it began under this leader */
     uint64_t lead_slot;
     uint64_t lead_ms; /* when the barrier was applied */
@@ -298,9 +296,6 @@ typedef struct protocol {
     bool votes_travel;   /* a vote can come with the reply to the last statement */
     bool may_be_unknown; /* if an agent stays away, the application is told "unknown" after some time */
     bool takes_last;     /* one resource manager that cannot prepare can take part, as the last resource */
-    /* Whether a transaction of this session can start to commit: TXC_OK, TXC_EOVERLOAD, or TXC_PENDING (not
-     * now).  NULL: always. */
-    int (*admit) (const replica_t *self, const reg_session_t *session);
     /* Whether prepare requests can be sent.  NULL: always. */
     bool (*is_ready) (const replica_t *self, const gtx_t *gtx);
     /* Adds the fields that this protocol needs to a message for a branch.  NULL: it needs none. */
@@ -313,40 +308,14 @@ typedef struct protocol {
     void (*give_up) (replica_t *self, gtx_t *gtx);
 } protocol_t;
 
-extern const protocol_t protocol_2pc, protocol_3pc, protocol_paxos;
+extern const protocol_t protocol_2pc, protocol_3pc;
 
 /* Returns the protocol of a gtrid's mode. */
 static inline const protocol_t *protocol_of (const gtrid_t *gtrid)
 {
-    return gtrid->mode == MODE_3PC     ? &protocol_3pc
-           : gtrid->mode == MODE_PAXOS ? &protocol_paxos
-                                       : &protocol_2pc;
+    return gtrid->mode == MODE_3PC ? &protocol_3pc : &protocol_2pc;
 }
 
-/* --- Paxos Commit */
-/* A vote for all acceptors (Paxos Commit), not only for the leader. */
-bool replica_is_cast (const msg_t *message);
-int replica_vote_cast (replica_t *self, const msg_t *message);
-/* A record was applied: removes the votes that it makes superfluous. */
-void replica_votes_applied (replica_t *self, const rec_t *record);
-void replica_votes_sweep (replica_t *self); /* removes the votes of all decided transactions */
-/* The log calls this function when an acceptor holds a vote.  bit: the acceptor's. */
-void replica_voted (void *arg, uint32_t bit, const msg_t *message);
-/* A new leader continues the transactions whose votes it has found. */
-void replica_votes_recover (replica_t *self);
-/* True while votes may decide a transaction of this session that has no record yet.  The session cannot be
- * closed before. */
-bool replica_votes_are_open (const replica_t *self, const reg_session_t *session);
-/* True if no votes are open, so the members of the group can change.  Otherwise no new votes are requested
- * for some time. */
-bool replica_votes_let_change (replica_t *self);
-/* Before sessions are closed without a question: false if votes have decided a transaction whose Commit is
- * not recorded yet.  From now on no votes do that. */
-bool replica_votes_settle (replica_t *self);
-/* Commits the transaction if its votes are in, and are enough. */
-void replica_votes_decide (replica_t *self, gtx_t *gtx);
-/* The votes have decided; the Commit record follows later. */
-void replica_commit_lazily (replica_t *self, gtx_t *gtx);
 /* Proposes a Commit record, which decides. */
 void replica_propose_commit (replica_t *self, gtx_t *gtx);
 /* Closes the session if nothing delays this any more. */

@@ -192,12 +192,6 @@ uint64_t registry_first_number (const registry_t *self)
     return self->n_barriers ? s_number (self->barrier, self->barriers[self->n_barriers - 1].slot) + 1 : 0;
 }
 
-uint64_t registry_slot_ahead (const registry_t *self, uint64_t number)
-{
-    uint64_t next = self->applied_slot + 1;
-    return next + ((number - next) & ((UINT64_C (1) << ROUND_SHIFT) - 1));
-}
-
 bool registry_is_passed (const reg_session_t *session, uint64_t n)
 {
     return session && n < session->sure;
@@ -367,7 +361,7 @@ static outcome_t *s_apply_outcome (registry_t *self, uint64_t slot, reg_session_
     hash_add (&self->outcomes, &outcome->node, gtrid_hash (&outcome->gtrid));
     list_append (&session->outcomes, &outcome->link);
     unsigned mode = (unsigned) outcome->gtrid.mode - MODE_2PC;
-    if (mode < MODES)
+    if (mode < MODE_LETTERS)
         (outcome->commit ? self->commits : self->aborts)[mode]++;
     return outcome;
 }

@@ -99,7 +99,7 @@ typedef struct reg_session {
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
     bool closing;                     /* SessionClose is proposed, or will be */
-    /* the close waits for open votes of Paxos Commit, or for the answer of a last resource */
+    /* the close waits for the answer of a last resource */
     bool close_waits;
     list_t transactions;
     uint32_t n_transactions, n_terminating; /* of the list; and those that the group terminates */
@@ -142,7 +142,7 @@ typedef struct registry {
     uint32_t n_rms, max_rms;
     reg_barrier_t *barriers; /* the latest barriers, in the order of the log */
     uint32_t n_barriers, max_barriers;
-    uint64_t commits[MODES], aborts[MODES]; /* from MODE_2PC on */
+    uint64_t commits[MODE_LETTERS], aborts[MODE_LETTERS]; /* from MODE_2PC on */
     uint64_t ends, heuristics, voids;
 } registry_t;
 
@@ -188,9 +188,6 @@ uint64_t registry_number (const registry_t *self, epoch_t epoch, uint64_t slot);
 
 /* Returns the lowest number that a session of the latest leadership can have. */
 uint64_t registry_first_number (const registry_t *self);
-
-/* Returns the slot in which a session with this number would be opened, if the log has not reached it yet. */
-uint64_t registry_slot_ahead (const registry_t *self, uint64_t number);
 
 /* True if the transaction is below the session's mark, and the log had lost nothing when the mark passed it.
  * session may be NULL. */

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/coordinator/upgrade.h"
 
 #define REPLICA_MAGIC 0x7c03e911u
 
@@ -68,6 +69,7 @@ void replica_destroy (replica_t **self_p)
     LIST_EACH (&self->agents, agent)
         free (CONTAINER (agent, replica_agent_t, link));
     registry_fini (&self->registry);
+    free (self->voted.bytes);
     paxos_destroy (&self->paxos);
     MAGIC_CLEAR (self, REPLICA_MAGIC);
     free (self);
@@ -102,6 +104,12 @@ int replica_replay (replica_t *self, const entry_t *entry)
 {
     MAGIC_CHECK (self, REPLICA_MAGIC);
     return paxos_replay (self->paxos, entry);
+}
+
+int replica_check_upgrade (const replica_t *self, errinfo_t *error)
+{
+    MAGIC_CHECK (self, REPLICA_MAGIC);
+    return upgrade_check (&self->voted, &self->registry, error);
 }
 
 int replica_force_new_group (replica_t *self, uint64_t *cluster)
@@ -169,7 +177,6 @@ static void s_lead (replica_t *self)
     replica_agents_welcome (self);
     replica_resume_all (self);
     replica_resume_intents (self);
-    replica_votes_recover (self);
     replica_session_close_lapsed (self);
 }
 
@@ -263,7 +270,6 @@ static bool s_on_chosen (void *arg, uint64_t slot, uint8_t kind, const uint8_t *
         record.n_branches = 0;
     }
     s_see (self, record.clock);
-    replica_votes_applied (self, &record);
     if (valid && self->config.applied)
         self->config.applied (self->config.applied_arg, slot, &record);
     if (self->update) /* a replay has no effects */
@@ -320,6 +326,12 @@ static void s_on_deposed (void *arg)
     replica_databases_forget (self);
 }
 
+static int s_on_obsolete (void *arg, const uint8_t *bytes, size_t size)
+{
+    replica_t *self = arg;
+    return upgrade_note_vote (&self->voted, self->config.codec, bytes, size);
+}
+
 static void s_on_save (void *arg, buffer_t *to, parts_t *parts)
 {
     const replica_t *self = arg;
@@ -343,7 +355,6 @@ static int s_on_load (void *arg, uint64_t slot, const void *bytes, size_t size)
     registry_fini (&self->registry);
     registry_take_over (&self->registry, &loaded);
     s_see (self, self->registry.clock);
-    replica_votes_sweep (self); /* those of transactions that the snapshot decides */
     return TXC_OK;
 }
 
@@ -372,7 +383,7 @@ static paxos_t *s_paxos_new (replica_t *self)
         .chosen = s_on_chosen,
         .elected = s_on_elected,
         .deposed = s_on_deposed,
-        .voted = replica_voted,
+        .obsolete = s_on_obsolete,
         .members = s_on_members,
         .save = s_on_save,
         .load = s_on_load,
@@ -428,8 +439,6 @@ static int s_message (replica_t *self, const msg_t *message)
     }
     if (paxos_is_message (message->type))
         return paxos_message (self->paxos, message);
-    if (replica_is_cast (message))
-        return replica_vote_cast (self, message); /* every replica accepts votes, whether it leads or not */
     if (!self->leading && !paxos_leads (self->paxos)) {
         if (message->type == MSG_AGENT_HELLO)
             replica_agent_noted (self, message);
@@ -596,7 +605,6 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     switch (event->type) {
     case EVENT_START:
         self->aged_ms = self->now_ms;
-        replica_votes_sweep (self); /* votes that the replayed records decide */
         paxos_start (self->paxos);
         break;
     case EVENT_MESSAGE:
@@ -625,10 +633,10 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         rc = paxos_transfer (self->paxos, event->replica);
         break;
     case EVENT_MEMBER_ADD:
-        rc = !replica_votes_let_change (self) ? TXC_ENOTREADY : paxos_add (self->paxos, event->member);
+        rc = paxos_add (self->paxos, event->member);
         break;
     case EVENT_MEMBER_REMOVE:
-        rc = !replica_votes_let_change (self) ? TXC_ENOTREADY : paxos_remove (self->paxos, event->replica);
+        rc = paxos_remove (self->paxos, event->replica);
         break;
     case EVENT_MEMBER_MOVE:
         rc = paxos_move (self->paxos, event->member);

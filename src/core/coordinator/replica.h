@@ -98,7 +98,7 @@ typedef enum event_type {
      * alive, and lists them all */
     EVENT_AGENT_FORGET,
     /* an operator accepts that this log is an older copy: proposes a Loss record.  TXC_ENOTLEADER; TXC_ENOTA:
-     * no database has rejected the log; TXC_ENOTREADY: a Paxos Commit must be recorded first, so try again */
+     * no database has rejected the log */
     EVENT_ACCEPT_LOG
 } event_type_t;
 
@@ -126,6 +126,10 @@ int replica_restore (replica_t *self, const void *bytes, size_t size);
 /* Replays one entry of the log after the snapshot, in the order in which they were written.  Entries that the
  * snapshot contains do no harm.  TXC_ECORRUPT: not a valid entry; TXC_ECONFIG: the log of another replica. */
 int replica_replay (replica_t *self, const entry_t *entry);
+
+/* Call this after the replay, if an earlier version may have written the log.  TXC_ECONFIG, with *error: the
+ * replica must not be started on this log (upgrade.h). */
+int replica_check_upgrade (const replica_t *self, errinfo_t *error);
 
 /* For an operator, when a majority of the group is lost for good.  Makes this replica a new group of one.
  * The group gets a new cluster id (config->new_cluster), so that lost replicas which come back stay outside.
@@ -162,10 +166,9 @@ typedef struct replica_status {
     uint32_t sessions, transactions, outcomes, agents;
     uint64_t history;   /* entries for ended transactions, kept for sweeps and later questions */
     epoch_t lost_epoch; /* of the latest Loss record, which covers all older epochs; round 0: there is none */
-    uint32_t votes;     /* votes of Paxos Commit that its acceptor holds */
     uint32_t questions; /* questions that wait until a majority has confirmed this leader */
     uint64_t commits, aborts, ends, heuristics, voids, dropped, refused;
-    uint64_t commits_of[MODES], aborts_of[MODES]; /* by mode, from MODE_2PC on */
+    uint64_t commits_of[MODE_LETTERS], aborts_of[MODE_LETTERS]; /* by mode, from MODE_2PC on */
     uint32_t elections; /* elections that this replica has won since the process started */
     cut_view_t cuts;
 } replica_status_t;
@@ -193,10 +196,6 @@ bool replica_serves (const replica_t *self, uint64_t now_ms, epoch_t *epoch);
 
 /* For tests: reads the acceptor's value for entry->slot.  Sets epoch, kind, size and bytes (borrowed). */
 bool replica_accepted (const replica_t *self, entry_t *entry);
-
-/* For tests: whether its acceptor holds this resource manager's vote of Paxos Commit, and under which
- * epoch. */
-bool replica_vote_held (const replica_t *self, const gtrid_t *gtrid, const char *rm, epoch_t *ballot);
 
 /* A branch, as operators see it.  Texts are valid until the next step. */
 typedef struct gtx_branch_view {

@@ -218,7 +218,7 @@ static void s_close (replica_t *self, reg_session_t *session)
         return;
     bool is_new = !session->closing;
     session->closing = true;
-    session->close_waits = replica_votes_are_open (self, session) || replica_last_is_open (session);
+    session->close_waits = replica_last_is_open (session);
     s_check (session);
     if (session->close_waits && is_new)
         replica_names_lapse (self, session);

@@ -30,7 +30,6 @@ const transitions_t *gtx_transitions (void)
                              [GTX_LAST_ASKED] = true,     /* an earlier leader has recorded an Intent */
                              [GTX_COMMITTING] = true},    /* an earlier leader has recorded a Commit */
                 [GTX_PREPARING] = {[GTX_COMMIT_LOGGING] = true,
-                                   [GTX_COMMITTING] = true,     /* Paxos Commit: the votes have decided */
                                    [GTX_ABORT_LOGGING] = true,  /* the time-out, or a no that is not final */
                                    [GTX_ABORTING] = true,       /* a final no, or the close of the session */
                                    [GTX_PRECOMMITTING] = true,  /* 3pc */
@@ -121,25 +120,24 @@ typedef enum may { NO = 1, YES = 2, EITHER = NO | YES } may_t;
 
 typedef struct combination {
     uint8_t answered; /* its client has the answer */
-    uint8_t recorded; /* its Commit is applied */
     uint8_t last;     /* a last resource may have been asked, or will be */
     char mode;        /* commit_mode_t; 0: any */
 } combination_t;
 
 static const combination_t s_allowed[GTX_STATES] = {
-    [GTX_PREPARING] = {NO, NO, NO, 0},
-    [GTX_PRECOMMITTING] = {NO, NO, NO, MODE_3PC},
-    [GTX_ELECTING] = {NO, NO, NO, MODE_3PC},
-    [GTX_TERMINATING] = {NO, NO, NO, MODE_3PC},
-    [GTX_INTENT_LOGGING] = {NO, NO, YES, MODE_2PC},
-    [GTX_LAST_ASKED] = {NO, NO, YES, 0},
-    [GTX_COMMIT_LOGGING] = {NO, NO, EITHER, 0},
-    [GTX_ABORT_LOGGING] = {NO, NO, EITHER, 0},
-    [GTX_COMMITTING] = {NO, EITHER, EITHER, 0},
-    [GTX_ABORTING] = {NO, NO, EITHER, 0},
-    [GTX_ENDING] = {YES, YES, EITHER, 0},
-    [GTX_TOLD] = {YES, NO, EITHER, 0},
-    [GTX_GONE] = {YES, EITHER, EITHER, 0},
+    [GTX_PREPARING] = {NO, NO, 0},
+    [GTX_PRECOMMITTING] = {NO, NO, MODE_3PC},
+    [GTX_ELECTING] = {NO, NO, MODE_3PC},
+    [GTX_TERMINATING] = {NO, NO, MODE_3PC},
+    [GTX_INTENT_LOGGING] = {NO, YES, MODE_2PC},
+    [GTX_LAST_ASKED] = {NO, YES, 0},
+    [GTX_COMMIT_LOGGING] = {NO, EITHER, 0},
+    [GTX_ABORT_LOGGING] = {NO, EITHER, 0},
+    [GTX_COMMITTING] = {NO, EITHER, 0},
+    [GTX_ABORTING] = {NO, EITHER, 0},
+    [GTX_ENDING] = {YES, EITHER, 0},
+    [GTX_TOLD] = {YES, EITHER, 0},
+    [GTX_GONE] = {YES, EITHER, 0},
 };
 
 static may_t s_is (bool condition)
@@ -158,7 +156,6 @@ static void s_check (const gtx_t *self)
 {
     const combination_t *allowed = &s_allowed[self->state];
     INVARIANT (allowed->answered & s_is (self->answer != TXC_PENDING));
-    INVARIANT (allowed->recorded & s_is (self->recorded));
     INVARIANT (allowed->last & s_is (self->last >= 0));
     INVARIANT (!allowed->mode || allowed->mode == self->gtrid.mode);
     ASSERT (self->answer == TXC_PENDING || !self->route);
@@ -172,15 +169,11 @@ static void s_check (const gtx_t *self)
         INVARIANT (gtx_is_agreed (self));
         break;
     case GTX_COMMIT_LOGGING:
-        INVARIANT (gtx_is_agreed (self) && (!gtx_is_read_only (self) || self->gtrid.recorded || self->items ||
-                                            self->gtrid.mode == MODE_PAXOS || self->last >= 0));
+        INVARIANT (gtx_is_agreed (self) &&
+                   (!gtx_is_read_only (self) || self->gtrid.recorded || self->items || self->last >= 0));
         break;
     case GTX_ABORT_LOGGING: /* After an Intent, only the last resource's no can abort the transaction. */
         INVARIANT (self->last < 0 || self->branches[self->last].vote == VOTE_NO);
-        break;
-    case GTX_COMMITTING: /* without a record only votes decide that were cast for this very leader */
-        INVARIANT (self->recorded ||
-                   (self->gtrid.mode == MODE_PAXOS && !self->recovered && gtx_is_agreed (self)));
         break;
     case GTX_ENDING:
         INVARIANT (gtx_is_acknowledged (self));
@@ -265,10 +258,14 @@ bool gtx_is_owned (const gtx_t *self)
     return false;
 }
 
+bool gtx_is_committed (const gtx_t *self)
+{
+    return self->state == GTX_COMMITTING || self->state == GTX_ENDING;
+}
+
 bool gtx_is_decided (const gtx_t *self)
 {
-    return (self->recorded && (self->state == GTX_COMMITTING || self->state == GTX_ENDING)) ||
-           self->state == GTX_ABORTING || self->state == GTX_TOLD;
+    return gtx_is_committed (self) || self->state == GTX_ABORTING || self->state == GTX_TOLD;
 }
 
 bool gtx_is_awaited (const gtx_t *self)

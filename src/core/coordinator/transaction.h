@@ -1,7 +1,7 @@
 /*
  * transaction.h - a global transaction, on the coordinator's side.
  *
- * Two-phase commit with presumed abort, three-phase commit and Paxos Commit use
+ * Two-phase commit with presumed abort and three-phase commit use
  * the same state machine.  A table has the allowed changes of state.  Every
  * change goes through gtx_move.
  */
@@ -44,10 +44,8 @@ typedef struct gtx_branch {
     uint8_t heur;
     bool done;        /* has acknowledged phase 2 */
     bool client_told; /* and the client knows that it is committed */
-    /* Paxos Commit: one bit for each acceptor that holds its vote under the leader's epoch */
-    uint32_t holders;
-    uint32_t tries;  /* of the message that was sent last */
-    uint64_t due_ms; /* when this message is repeated */
+    uint32_t tries;   /* of the message that was sent last */
+    uint64_t due_ms;  /* when this message is repeated */
     cut_mark_t mark;
 } gtx_branch_t;
 
@@ -60,12 +58,9 @@ typedef struct gtx {
     gtrid_t gtrid;
     bool decision_logged; /* the client wants its answer when the decision is durable */
     bool tell_client;     /* the client hears from the agents that the branches are committed */
-    /* Paxos Commit: a new leader found it by its votes, and only a record decides.  Aborting: an earlier
-     * leader has recorded the Abort */
-    bool recovered;
-    bool recorded;    /* its Commit record is applied */
-    bool passed;      /* the cuts know that a branch may commit from now on (cut.h) */
-    list_t held_link; /* among the commits that wait for the end of a pause */
+    bool recovered;       /* its Abort was recorded before this leader began to roll it back */
+    bool passed;          /* the cuts know that a branch may commit from now on (cut.h) */
+    list_t held_link;     /* among the commits that wait for the end of a pause */
     /* The transaction is known to have two or more branches, so the application can be told "rolled back". */
     bool several;
     uint64_t route; /* of the client that waits; 0: none */
@@ -119,6 +114,8 @@ bool gtx_is_owned (const gtx_t *self);
 bool gtx_branch_is_enlisted (const gtx_branch_t *branch);
 /* True if an enlisted branch has not ended yet. */
 bool gtx_has_enlisted (const gtx_t *self);
+/* True if its Commit record is applied. */
+bool gtx_is_committed (const gtx_t *self);
 /* True if a Commit is recorded, or the transaction is finally rolled back. */
 bool gtx_is_decided (const gtx_t *self);
 /* True if a branch that voted yes has not reported its end yet: an operator may have committed it. */

@@ -34,11 +34,10 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .dropped = self->dropped,
         .refused = self->refused,
         .questions = self->n_questions,
-        .votes = paxos_votes_count (self->paxos),
         .elections = paxos_elections (self->paxos),
         .cuts = cut_view (self->cut),
     };
-    for (int i = 0; i < MODES; i++) {
+    for (int i = 0; i < MODE_LETTERS; i++) {
         status->commits += status->commits_of[i] = registry->commits[i];
         status->aborts += status->aborts_of[i] = registry->aborts[i];
     }
@@ -81,10 +80,6 @@ bool replica_accepted (const replica_t *self, entry_t *entry)
     return paxos_accepted (self->paxos, entry);
 }
 
-bool replica_vote_held (const replica_t *self, const gtrid_t *gtrid, const char *rm, epoch_t *ballot)
-{
-    return paxos_vote_held (self->paxos, gtrid, rm, ballot);
-}
 static const char *s_branch_state (const gtx_t *gtx, const gtx_branch_t *branch)
 {
     if (branch->heur)
@@ -152,8 +147,6 @@ static const char *s_branch_waits (const replica_t *self, const gtx_t *gtx, cons
         return "its database to be compared with the coordinator's log";
     if (standing == STANDING_REJECTED)
         return "an operator, because its database has rejected the coordinator's log (see txctl status)";
-    if (votes && branch->holders)
-        return "a majority of acceptors to hold its vote";
     if (states)
         return "its state, for the group to terminate it";
     if (attempts)

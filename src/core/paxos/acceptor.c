@@ -85,8 +85,6 @@ static void s_send_promise (paxos_t *self, paxos_peer_t *to)
     if (from < self->first)
         from = self->first;
     blob_t *body = paxos_pack (self, from, self->last, true, &high);
-    if (high >= self->last) /* this is the last part of the promise */
-        body = paxos_votes_append (self, body);
     msg_t *message = paxos_send (self, to, MSG_PAXOS_PROMISE);
     message->epoch = self->promised;
     message->paxos.promise.from = from;
@@ -229,10 +227,6 @@ void paxos_durable (paxos_t *self, uint64_t number)
         self->n_pending--;
         if (done.form == ENTRY_PROMISED) {
             s_promise_durable (self, done.ballot);
-            continue;
-        }
-        if (done.form == ENTRY_VOTED) {
-            paxos_vote_durable (self, done.number);
             continue;
         }
         const paxos_slot_t *at = paxos_slot (self, done.slot);

@@ -23,8 +23,6 @@ paxos_t *paxos_new (const paxos_config_t *config, const paxos_hooks_t *hooks)
     self->election_due_ms = self->heartbeat_due_ms = NEVER_MS;
     self->fetch_due_ms = self->join_due_ms = self->transfer_due_ms = NEVER_MS;
     list_init (&self->held);
-    votes_init (&self->votes);
-    votes_init (&self->found_votes);
     paxos_peer_add (self, config->id);
     return self;
 }
@@ -38,8 +36,6 @@ void paxos_destroy (paxos_t **self_p)
     MAGIC_CHECK (self, PAXOS_MAGIC);
     paxos_forget_found (self);
     paxos_forget_held (self);
-    votes_fini (&self->votes);
-    votes_fini (&self->found_votes);
     paxos_slots_drop (self, self->last | (PAXOS_BLOCK - 1));
     free (self->blocks);
     free (self->pending);
@@ -243,11 +239,6 @@ bool paxos_is_quorum (const paxos_t *self, uint32_t bits)
     return count > self->n_members / 2;
 }
 
-bool paxos_is_majority (const paxos_t *self, uint32_t bits)
-{
-    return paxos_is_quorum (self, bits);
-}
-
 bool paxos_is_alone (const paxos_t *self)
 {
     return self->n_members == 1 && self->voter;
@@ -321,7 +312,7 @@ uint64_t paxos_next_ms (const paxos_t *self)
 
 bool paxos_is_message (unsigned type)
 {
-    return (type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN) || type == MSG_PAXOS_VOTED;
+    return type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN;
 }
 
 /* Returns the sender if its messages count: a member, or a replica that wants to join. */
@@ -384,8 +375,6 @@ int paxos_message (paxos_t *self, const msg_t *message)
         return paxos_on_transfer (self, from, message);
     case MSG_PAXOS_JOIN:
         return paxos_on_join (self, from, message);
-    case MSG_PAXOS_VOTED:
-        return paxos_on_voted (self, from, message);
     default:
         return TXC_EPROTO;
     }
@@ -458,17 +447,6 @@ bool paxos_accepted (const paxos_t *self, entry_t *entry)
     entry->size = at->size;
     entry->bytes = at->bytes;
     return true;
-}
-
-bool paxos_expects (const paxos_t *self, uint64_t slot, uint8_t kind)
-{
-    const paxos_slot_t *at = slot > self->chosen ? paxos_slot (self, slot) : NULL;
-    return at && at->kind == kind;
-}
-
-bool paxos_is_changing (const paxos_t *self)
-{
-    return self->members_open || !list_is_empty (&self->held);
 }
 
 const member_t *paxos_members (const paxos_t *self, uint32_t *n)

@@ -47,9 +47,9 @@ typedef struct paxos_hooks {
     void (*elected) (void *arg, epoch_t ballot);
     /* This replica no longer leads. */
     void (*deposed) (void *arg);
-    /* A vote of Paxos Commit is on the disk of an acceptor.  bit: the acceptor's, for paxos_is_majority.  The
-     * message has epoch (the ballot of the vote), gtrid, rm, token, vote and marked. */
-    void (*voted) (void *arg, uint32_t bit, const msg_t *vote);
+    /* The replay has found a record that an earlier version kept beside the values of the log.  Returns
+     * TXC_OK or TXC_ECORRUPT. */
+    int (*obsolete) (void *arg, const uint8_t *bytes, size_t size);
     /* The members have changed. */
     void (*members) (void *arg);
     /* Converts the applied state to bytes, which the caller frees, and back. */
@@ -83,30 +83,6 @@ void paxos_checkpointed (paxos_t *self, uint64_t slot);
 /* Handles a message from another replica.  TXC_OK, or the reason why it was refused. */
 int paxos_message (paxos_t *self, const msg_t *message);
 bool paxos_is_message (unsigned type);
-
-/* --- votes of Paxos Commit (paxos/votes.c) */
-
-/* Accepts a vote (yes or read-only) of a participant that its list names.  TXC_OK: accepted; the leader of
- * its epoch is told when the vote is on disk.  TXC_ESTALE: the promise is higher, or the participant has cast
- * another vote.  TXC_EOVERLOAD: too many votes are held. */
-int paxos_vote (paxos_t *self, const msg_t *message);
-bool paxos_votes_are_full (const paxos_t *self);
-uint32_t paxos_votes_count (const paxos_t *self);
-bool paxos_vote_held (const paxos_t *self, const gtrid_t *gtrid, const char *rm, epoch_t *ballot);
-/* An applied record decides this transaction: removes its votes. */
-void paxos_votes_close (paxos_t *self, const gtrid_t *gtrid);
-/* Removes the votes of all transactions for which is_closed returns true. */
-void paxos_votes_sweep (paxos_t *self, bool (*is_closed) (void *arg, const gtrid_t *gtrid), void *arg);
-/* For a new leader: visits every vote that it holds or has found in phase 1, and then forgets the ones that
- * it found.  A vote may be visited more than once.  arg is the owner. */
-typedef void paxos_vote_visit_t (void *arg, const rec_t *record);
-void paxos_votes_found (paxos_t *self, paxos_vote_visit_t *visit);
-/* True if the bits are a majority of the members. */
-bool paxos_is_majority (const paxos_t *self, uint32_t bits);
-/* True while a change of the members is proposed, but not in force. */
-bool paxos_is_changing (const paxos_t *self);
-/* True if a value of this kind was accepted in this slot, and is not applied yet. */
-bool paxos_expects (const paxos_t *self, uint64_t slot, uint8_t kind);
 
 /* --- the leader */
 

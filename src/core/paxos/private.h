@@ -5,7 +5,6 @@
  *   paxos.c     start, dispatch of events, the slots
  *   acceptor.c  promises and accepted values on disk
  *   proposer.c  phase 1, the values that it finds, phase 2
- *   votes.c     votes of Paxos Commit
  *   learner.c   which values are chosen, and when they are applied
  *   election.c  election, heartbeats, the lease
  *   catchup.c   chosen values and snapshots for replicas that are behind
@@ -19,7 +18,6 @@
 #include "base/list.h"
 #include "core/paxos/paxos.h"
 #include "core/paxos/values.h"
-#include "core/paxos/vote_table.h"
 
 enum {
     PAXOS_PEERS_MAX = 32,
@@ -127,7 +125,6 @@ struct paxos {
     size_t pending_head, n_pending, pending_room;
     uint64_t promised_number; /* of the log entry with the promise */
     uint64_t promise_from;    /* the first slot that the promised candidate asked for */
-    votes_t votes;            /* votes of Paxos Commit */
 
     /* the learner */
     uint64_t chosen;      /* every slot up to it is chosen and applied */
@@ -158,7 +155,6 @@ struct paxos {
     uint64_t members_open;  /* the slot of a proposed list of members that is not chosen yet; 0: none */
     paxos_found_t *found;
     uint64_t found_first, n_found, found_room;
-    votes_t found_votes;
     list_t held;
     uint64_t next_slot; /* for the next value */
     epoch_t prior;      /* the ballot of a leader that has handed leadership over to this replica; or none */
@@ -231,16 +227,6 @@ void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, c
 void paxos_promise (paxos_t *self, epoch_t ballot);
 int paxos_on_prepare (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 int paxos_on_accept (paxos_t *self, paxos_peer_t *from, const msg_t *message);
-
-/* --- votes */
-void paxos_vote_durable (paxos_t *self, uint64_t number); /* the log entry with this number is durable */
-int paxos_on_voted (paxos_t *self, paxos_peer_t *from, const msg_t *message);
-/* Appends all votes that this acceptor holds to the values in body.  Frees body and returns a new one. */
-blob_t *paxos_votes_append (const paxos_t *self, blob_t *body);
-uint8_t *paxos_votes_pack (const paxos_t *self, uint8_t *bytes);
-/* TXC_ECORRUPT: it is not a valid vote. */
-int paxos_vote_replay (paxos_t *self, epoch_t ballot, const uint8_t *bytes, uint32_t size);
-void paxos_vote_found (paxos_t *self, const paxos_value_t *value);
 
 /* --- proposer */
 void paxos_prepare (paxos_t *self); /* phase 1a, when the replica's own promise is durable */

@@ -86,7 +86,6 @@ void paxos_campaign (paxos_t *self, uint64_t round)
     INVARIANT (epoch_compare (self->ballot, self->promised) > 0);
     self->role = PAXOS_PREPARING;
     self->found_first = self->chosen + 1;
-    votes_clear (&self->found_votes);
     for (uint32_t i = 0; i < self->n_peers; i++) {
         self->peers[i].promised = false;
         self->peers[i].promise_next = self->found_first;
@@ -142,7 +141,7 @@ int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     paxos_value_t value;
     size_t at = 0;
     while (message->body && paxos_value_next (message->body, &at, &value))
-        (value.kind == REC_VOTE ? paxos_vote_found : s_found_add) (self, &value);
+        s_found_add (self, &value);
     if (message->paxos.promise.to >= message->paxos.promise.last) {
         from->promised = true;
         paxos_recover (self);

@@ -1,8 +1,8 @@
 /*
  * The state of acceptor and learner as bytes, and the replay of the log.
  *
- * A replica's own snapshot has its promise, its disk, the values that it
- * accepted after the applied state, and its votes.  Another replica gets only
+ * A replica's own snapshot has its promise, its disk, and the values that it
+ * accepted after the applied state.  Another replica gets only
  * the inner part: the members and the applied state.
  */
 #include "core/paxos/private.h"
@@ -116,7 +116,7 @@ parts_t paxos_snapshot (const paxos_t *self)
     own_header_t header = {.magic = OWN_MAGIC,
                            .disk = self->disk,
                            .promised_round = self->promised.round,
-                           .values_size = s_values_size (self) + self->votes.bytes,
+                           .values_size = s_values_size (self),
                            .promised_replica = self->promised.replica,
                            .id = self->config.id};
     uint8_t *at = buffer_extend (&to, sizeof header + header.values_size) + sizeof header;
@@ -132,7 +132,6 @@ parts_t paxos_snapshot (const paxos_t *self)
                                                     .bytes = value->bytes},
                                    at);
     }
-    at = paxos_votes_pack (self, at);
     ASSERT (at == to.bytes + to.size);
     size_t state = to.size;
     paxos_state_save (self, &to, &parts);
@@ -181,7 +180,7 @@ int paxos_restore (paxos_t *self, const void *data, size_t size)
     size_t at = 0;
     while (rc == TXC_OK && paxos_value_next (body, &at, &value))
         if (value.kind == REC_VOTE)
-            rc = paxos_vote_replay (self, value.ballot, value.bytes, value.size);
+            rc = self->hooks.obsolete (self->hooks.arg, value.bytes, value.size);
         else if (value.slot > self->chosen)
             s_keep (self, &value);
     blob_destroy (&body);
@@ -232,7 +231,7 @@ int paxos_replay (paxos_t *self, const entry_t *entry)
     case ENTRY_LEARNED:
         return s_replay_value (self, entry);
     case ENTRY_VOTED:
-        return paxos_vote_replay (self, entry->epoch, entry->bytes, entry->size);
+        return self->hooks.obsolete (self->hooks.arg, entry->bytes, entry->size);
     case ENTRY_CHOSEN:
         for (uint64_t slot = self->chosen + 1; slot <= entry->slot && slot <= self->last; slot++) {
             paxos_slot_t *at = paxos_slot (self, slot);

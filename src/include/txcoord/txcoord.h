@@ -62,8 +62,7 @@ typedef enum txc_isolation {
 typedef enum txc_mode {
     TXC_MODE_2PC = 0, /* two-phase commit */
     /* three-phase commit: agents can finish prepared transactions if every coordinator replica is lost */
-    TXC_MODE_3PC = 1,
-    TXC_MODE_PAXOS = 2 /* Paxos Commit: the votes are replicated, which saves one message delay */
+    TXC_MODE_3PC = 1
 } txc_mode_t;
 
 typedef enum txc_commit_return {
