@@ -7,7 +7,7 @@
  *
  * usage: latency ENDPOINTS MODE SECONDS
  *    ENDPOINTS  of the replicas, separated by commas
- *    MODE       2pc, 3pc or paxos
+ *    MODE       2pc or 3pc
  * output: one CSV line, commits,min_us,p50_us,p99_us
  * exit status: 3 if the library or the coordinator does not serve the mode
  */

@@ -14,7 +14,7 @@
  *         mem        as threads, over two in-memory resource managers
  *         enlisted   as threads, each on connections of its own (own.h)
  *         http       as threads, through txgate (http.h)
- *   MODE: how transactions are ended: 2pc (without it), 3pc or paxos
+ *   MODE: how transactions are ended: 2pc (without it) or 3pc
  *   TIMES: a file to be written: when each commit was answered, in µs of CLOCK_MONOTONIC
  *   $BENCH_WARM_UP: seconds of load before the measurement
  *   $BENCH_PAIRS: a one-shot transfer changes so many pairs of databases: bank_pg, bank_my, bank_pg2, ...

@@ -22,7 +22,7 @@ size_t LLVMFuzzerCustomMutator (uint8_t *bytes, size_t size, size_t max, unsigne
         return LLVMFuzzerMutate (bytes, size, max);
     frame_t *frame = frame_new();
     for (uint32_t left = 1 + test_below (4); left > 0; left--) {
-        wire_sample_fill (&sample, (msg_type_t) (1 + test_below (MSG_TYPES - 1)));
+        wire_sample_fill (&sample, wire_sample_type());
         frame_add (frame, &sample.message);
         wire_sample_fini (&sample);
     }

@@ -106,18 +106,7 @@
     X (AMNESIA_VOTES, "a member whose disk is a new one votes")                                                      \
     X (OLD_ORIGIN_VALID, "a value of an earlier leadership behind a barrier is valid")                               \
     X (SERVES_BEFORE_BARRIER, "a new leader serves before its barrier is applied")                                   \
-    X (VOTE_BELOW_PROMISE, "an acceptor takes votes below its promise, of instances that it had not heard of")       \
-    X (VOTE_TOLD_EARLY, "a vote is told to be held before it is durable")                                            \
-    X (VOTES_NOT_PROMISED, "a promise does not carry the votes that are held")                                       \
-    X (ONE_ACCEPTOR_IS_ENOUGH, "a vote that one acceptor holds counts")                                              \
-    X (READ_ONLY_NOT_HELD, "a read-only vote counts before a majority holds it")                                     \
-    X (VOTES_OVERRULE_ABORT, "votes decide although Abort is proposed")                                              \
-    X (CLOSE_NOT_AWAITED, "SessionClose is proposed while votes are open, and they decide nevertheless")             \
-    X (FOUND_VOTES_DECIDE, "votes that a new leader found decide, before Commit is applied")                         \
-    X (FOUND_VOTES_IGNORED, "a new leader does not look at votes that were cast")                                    \
-    X (SNAPSHOT_DROPS_VOTES, "installing a snapshot forgets the votes that are held")                                \
-    X (MEMBERS_CHANGE_OPEN_VOTES, "members change while votes are open")                                             \
-    X (CLOSED_VOTES_TAKEN, "votes for decided or closed transactions are taken")                                     \
+    X (CLOSE_NOT_AWAITED, "SessionClose is proposed while a last resource has not answered")                         \
     X (LAST_ATTEMPT_IGNORED, "an elected terminator pre-commits if any member is pre-committed, under whatever number") \
     X (ONE_ACK_DECIDES, "one member's pre-commit decides a three-phase commit")                                      \
     X (LOWER_NUMBER_GRANTED, "a member grants a terminator's number below one that it granted")                      \
@@ -139,7 +128,7 @@
     X (GUARD_UNCHECKED, "a Commit is applied although its lock was released")                                        \
     X (GUARDED_ONE_PHASE, "a guarded transaction with one branch commits in one phase")                              \
     X (GUARDED_READS_UNLOGGED, "a guarded transaction that only reads commits without a record")                     \
-    X (GUARDED_ANY_MODE, "guards are taken in mode paxos")                                                           \
+    X (GUARDED_ANY_MODE, "guards are taken in mode 3pc")                                                             \
     X (GUARDED_LAST_DECIDES, "a last resource decides a guarded transaction")                                        \
     X (GUARDED_NOTHING_IS_DONE, "a guarded transaction without branches counts as committed whatever the leader says") \
     X (LOCK_PASSES_BEFORE_END, "a lock passes on while a transaction that it has guarded is in phase 2")             \

@@ -22,9 +22,6 @@ bool sim_check_is_listed (const sim_tx_t *tx, uint64_t token)
     for (uint32_t i = 0; i < tx->n_listed; i++)
         if (tx->listed[i] == token)
             return true;
-    for (uint32_t i = 0; i < tx->n_votes && tx->chosen && tx->logged == SIM_OUTCOME_NONE; i++)
-        if (tx->votes[i].token == token && tx->votes[i].vote == VOTE_YES)
-            return true;
     return false;
 }
 
@@ -69,13 +66,11 @@ bool sim_check_may_be_heuristic (const sim_t *sim, const sim_tx_t *tx)
     return tx->by_hand || tx->operated || tx->limit || tx->gtrid.session < sim->reflog->lost;
 }
 
-/* Like sim_check_is_committed, for a message that says so.  From then on, votes that have decided are final.
- */
-static bool s_is_committed (const sim_t *sim, sim_tx_t *tx)
+/* True if the transaction is committed.  Notes which branches its record lists. */
+static bool s_is_committed (sim_tx_t *tx)
 {
-    if (!sim_check_is_committed (sim, tx))
+    if (tx->logged != SIM_OUTCOME_COMMIT)
         return false;
-    tx->decided |= tx->logged == SIM_OUTCOME_NONE;
     SIM_EACH_BRANCH (branch, tx)
         branch->was_listed |= sim_check_is_listed (tx, branch->token);
     return true;
@@ -91,7 +86,7 @@ static sim_branch_t *s_branch (const sim_t *sim, const msg_t *message)
 static void s_phase2_commit (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     sim_branch_t *branch = s_branch (sim, message);
-    bool is_committed = s_is_committed (sim, tx);
+    bool is_committed = s_is_committed (tx);
     if (branch && !branch->wrote && !sim_check_is_listed (tx, branch->token) &&
         (is_committed || !sim_tx_wrote (tx))) {
         branch->told_commit = true; /* a branch that only read may release its locks */
@@ -120,7 +115,7 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     }
     if (branch && branch->voted_read_only && !sim_tx_wrote (tx) && !sim_check_is_listed (tx, message->token))
         return; /* a stray branch of a transaction that only reads */
-    if (tx->logged == SIM_OUTCOME_COMMIT || tx->decided) {
+    if (tx->logged == SIM_OUTCOME_COMMIT) {
         /* An old question can be answered so after the commit is forgotten.  If an agent then rolls the
          * branch back, sim_check_rolled_back reports that. */
         bool is_allowed = tx->operated || sim_reflog_forgotten (sim->reflog, sim, tx);
@@ -145,7 +140,7 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     int code = message->outcome.code;
-    if (code == TXC_OK && sim_tx_wrote (tx) && tx->commit_sent && !s_is_committed (sim, tx))
+    if (code == TXC_OK && sim_tx_wrote (tx) && tx->commit_sent && !s_is_committed (tx))
         sim_violation (sim, "committed-told-not-durable", "%s is told committed, no valid Commit is durable",
                        s_gtrid (&message->gtrid));
     SIM_EACH_BRANCH (branch, tx) {
@@ -154,7 +149,7 @@ static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     }
     if (code != TXC_ROLLED_BACK)
         return;
-    if (tx->logged == SIM_OUTCOME_COMMIT || tx->decided)
+    if (tx->logged == SIM_OUTCOME_COMMIT)
         sim_violation (sim, "rolled-back-told-of-committed", "%s is told rolled back, a Commit is durable",
                        s_gtrid (&message->gtrid));
     else if (!sim_check_is_rolled_back (sim, tx))
@@ -217,11 +212,7 @@ static void s_note_told (sim_t *sim, const sim_coordinator_t *replica, const msg
                  (message->type == MSG_DECISION && message->outcome.code == TXC_OK) ||
                  (message->type == MSG_OUTCOME &&
                   (message->outcome.code == TXC_OK || message->outcome.code == TXC_ROLLED_BACK));
-    if (!tells || (tx->logged == SIM_OUTCOME_NONE && !tx->decided) || tx->told_at)
-        return;
-    /* After a final no "rolled back" rests on no record: the Abort that follows in Paxos Commit is for the
-     * votes. */
-    if (tx->final_no && tx->gtrid.mode == MODE_PAXOS)
+    if (!tells || tx->logged == SIM_OUTCOME_NONE || tx->told_at)
         return;
     tx->told_at = sim->now;
     s_check_servers (sim, tx);
@@ -490,7 +481,7 @@ static void s_no (sim_t *sim, sim_tx_t *tx, sim_branch_t *branch)
         return;
     }
     if (branch && (branch->told_rollback || branch->ap_rollback || branch->by_hand)) {
-        tx->final_no |= !sim_check_is_committed (sim, tx);
+        tx->final_no |= tx->logged != SIM_OUTCOME_COMMIT;
         return;
     }
     tx->final_no = true;

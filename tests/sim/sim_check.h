@@ -29,9 +29,6 @@ void sim_contradiction (sim_t *sim, sim_tx_t *tx, const char *name, const char *
 /* True if the transaction's decision lists the branch with this token. */
 bool sim_check_is_listed (const sim_tx_t *tx, uint64_t token);
 
-/* True if a record, or the votes of Paxos Commit, say that the transaction is committed. */
-bool sim_check_is_committed (const sim_t *sim, const sim_tx_t *tx);
-
 /* True if nothing can make the transaction commit any more. */
 bool sim_check_is_rolled_back (const sim_t *sim, const sim_tx_t *tx);
 

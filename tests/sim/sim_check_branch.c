@@ -173,7 +173,7 @@ static void s_check_second_phase (sim_t *sim, sim_branch_t *branch)
 {
     sim_tx_t *tx = branch->tx;
     bool members_decided = sim_check_decided (tx) == VOTE_YES;
-    bool is_decided = members_decided || sim_check_is_committed (sim, tx);
+    bool is_decided = members_decided || tx->logged == SIM_OUTCOME_COMMIT;
     if (tx->n_members && !members_decided)
         sim_contradiction (sim, tx, "commit-undecided", "%s commits, no majority has pre-committed",
                            sim_branch_name (branch));
@@ -224,7 +224,7 @@ void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
         return;
     if (tx->operated && tx->logged == SIM_OUTCOME_COMMIT)
         return; /* the operator can have said that it rolls back; the end of the seed demands a report */
-    bool is_committed = sim_check_is_committed (sim, tx) || sim_check_decided (tx) == VOTE_YES;
+    bool is_committed = tx->logged == SIM_OUTCOME_COMMIT || sim_check_decided (tx) == VOTE_YES;
     if (is_committed && sim_check_has_missed_end (sim, branch))
         sim_waive (sim, tx, SIM_WAIVER_MEMBER_STALE); /* the end of the seed demands a LOST marker */
     else if (is_committed && sim_check_is_listed (tx, branch->token))
@@ -251,7 +251,7 @@ void sim_check_session_ended (sim_t *sim, const sim_branch_t *branch)
 {
     const sim_tx_t *tx = branch->tx;
     bool is_over = branch->told_commit || branch->told_rollback || branch->by_hand || branch->ap_commit ||
-                   sim_check_is_committed (sim, tx) || sim_check_is_rolled_back (sim, tx);
+                   tx->logged == SIM_OUTCOME_COMMIT || sim_check_is_rolled_back (sim, tx);
     if (!is_over && !tx->lease_over && !tx->limit)
         sim_violation (sim, "session-ended-early", "the session of %s is ended, its transaction still runs",
                        sim_branch_name (branch));

@@ -273,11 +273,4 @@ void sim_check_end (sim_t *sim)
     for (uint32_t i = 0; i < sim->n_rms; i++)
         if (sim->rms[i]->markers)
             s_check_view (sim, sim->rms[i]);
-    const sim_coordinator_t *leader = sim_coordinator_leader (sim);
-    replica_status_t status = {0};
-    if (leader)
-        replica_status (leader->core, &status);
-    if (status.votes)
-        sim_violation (sim, "votes-left", "%s holds %u votes, everything has ended", leader->proc.name,
-                       status.votes);
 }

@@ -548,10 +548,7 @@ int sim_count_print (void)
         const char *name;
         commit_mode_t mode;
         bool own;
-    } modes[] = {{"2pc", MODE_2PC, false},
-                 {"3pc", MODE_3PC, false},
-                 {"paxos", MODE_PAXOS, false},
-                 {"enlisted", MODE_2PC, true}};
+    } modes[] = {{"2pc", MODE_2PC, false}, {"3pc", MODE_3PC, false}, {"enlisted", MODE_2PC, true}};
     static const uint32_t branches[] = {2, 5, 10};
     bool good = true;
     printf ("%-8s %3s %2s | %9s %6s | %9s %6s | %8s %6s %6s | %8s %6s\n", "mode", "N", "F", "to client",

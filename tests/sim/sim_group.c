@@ -8,7 +8,6 @@
 #include "core/paxos/values.h"
 #include "sim_reflog.h"
 #include "sim_trace.h"
-#include "sim_votes.h"
 #include "wire/codec.h"
 
 /* A value that was accepted in one slot under one ballot, and the replicas that accepted it. */
@@ -242,9 +241,6 @@ void sim_group_durable (sim_t *sim, const sim_coordinator_t *replica, const entr
                            entry->slot);
         return;
     }
-    case ENTRY_VOTED:
-        sim_votes_durable (sim, replica, entry, *promised);
-        return;
     case ENTRY_PROMISED:
         if (order < 0 && !replica->opening)
             sim_violation (sim, "promise-lowered", "%s promises round %" PRIu64 " after %" PRIu64,
@@ -291,7 +287,6 @@ void sim_group_opened (sim_t *sim, const sim_coordinator_t *replica)
         sim_violation (sim, "group-unknown", "%s has a vote and starts without knowing in which group",
                        replica->proc.name);
     s_check_remembered (sim, replica, status.applied_slot);
-    sim_votes_check_remembered (sim, replica);
     entry_t entry = {.form = ENTRY_ACCEPTED};
     for (entry.slot = status.applied_slot + 1; entry.slot <= status.proposed_slot; entry.slot++)
         if (replica_accepted (replica->core, &entry))
@@ -337,9 +332,8 @@ static void s_check_proposed (sim_t *sim, const sim_coordinator_t *replica, cons
 
 void sim_group_sent (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message)
 {
-    bool votes = message->type == MSG_PAXOS_ACCEPTED || message->type == MSG_PAXOS_VOTED ||
-                 message->type == MSG_PAXOS_PROMISE || message->type == MSG_PAXOS_GRANT ||
-                 message->type == MSG_PAXOS_PREPARE;
+    bool votes = message->type == MSG_PAXOS_ACCEPTED || message->type == MSG_PAXOS_PROMISE ||
+                 message->type == MSG_PAXOS_GRANT || message->type == MSG_PAXOS_PREPARE;
     if (votes && replica->disk_lost && !replica->formatted_again)
         sim_violation (sim, "amnesia-votes", "%s has lost its disk and sends %s", replica->proc.name,
                        msg_name (message->type));
@@ -350,10 +344,6 @@ void sim_group_sent (sim_t *sim, const sim_coordinator_t *replica, const msg_t *
         s_check_proposed (sim, replica, message);
     if (message->type == MSG_PAXOS_ACCEPTED && !replica->disk_lost)
         s_check_accepted (sim, replica, message);
-    if (message->type == MSG_PAXOS_VOTED)
-        sim_votes_check_told (sim, replica, message);
-    if (message->type == MSG_PAXOS_PROMISE)
-        sim_votes_check_remembered (sim, replica);
     if (message->type == MSG_PAXOS_PROMISE &&
         epoch_compare (message->epoch, sim->group->promised[replica->proc.index]) > 0)
         sim_violation (sim, "promise-not-durable", "%s sends a promise that its disk does not hold",

@@ -46,7 +46,7 @@ static bool s_choose_mutant (const char *name)
 
 static int s_usage (void)
 {
-    fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|paxos|mixed] "
+    fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|mixed] "
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--hostile] [--services] "
            "[--names] [--readers] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"

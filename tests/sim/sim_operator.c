@@ -81,7 +81,7 @@ static void s_meddle_with_undecided (sim_t *sim)
         sim_count (sim, SIM_FAULT_OPERATOR_TRANSACTION);
         /* The leader can be ahead of the log, and then takes the command as an answer for a branch. */
         tx->operated |=
-            s_has_last_resource (tx) || sim_check_is_committed (sim, tx) || tx->n_members || tx->limit;
+            s_has_last_resource (tx) || tx->logged == SIM_OUTCOME_COMMIT || tx->n_members || tx->limit;
         sim_coordinator_resolve (sim, leader, &tx->gtrid, sim_percent (sim, 50));
         return;
     }

@@ -12,7 +12,6 @@
 #include "sim_rm.h"
 #include "sim_trace.h"
 #include "sim_truth.h"
-#include "sim_votes.h"
 
 void sim_reflog_init (sim_reflog_t *self)
 {
@@ -128,7 +127,6 @@ static void s_mark (sim_reflog_t *self, sim_t *sim, const rec_t *record)
         sim_tx_t *tx = CONTAINER (node, sim_tx_t, list_node);
         if (tx->gtrid.session != record->session || tx->gtrid.n >= low)
             continue;
-        sim_votes_check_kept (sim, tx, "a mark passes it");
         if (!tx->passed_age)
             tx->passed_age = self->ages + 1;
     }
@@ -136,13 +134,8 @@ static void s_mark (sim_reflog_t *self, sim_t *sim, const rec_t *record)
         self->sessions[i].low = low;
 }
 
-static void s_close (sim_reflog_t *self, sim_t *sim, int session)
+static void s_close (sim_reflog_t *self, int session)
 {
-    LIST_EACH (&sim->tx_list, link) {
-        sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        if (tx->gtrid.session == self->sessions[session].number)
-            sim_votes_check_kept (sim, tx, "its session is closed");
-    }
     if (!self->sessions[session].closed)
         self->sessions[session].closed_ms = self->clock_ms;
     self->sessions[session].closed = true;
@@ -157,7 +150,7 @@ static void s_loss (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t *
     for (uint32_t i = 0; i < self->n_sessions; i++) {
         if (self->sessions[i].closed || self->sessions[i].number >= self->lost)
             continue;
-        s_close (self, sim, (int) i);
+        s_close (self, (int) i);
         close.type = REC_SESSION_CLOSE;
         close.epoch = record->epoch;
         close.session = self->sessions[i].number;
@@ -245,7 +238,7 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
     case REC_SESSION_CLOSE:
         session = s_find (self, record->session);
         if (session >= 0)
-            s_close (self, sim, session);
+            s_close (self, session);
         break;
     case REC_COMMIT:
         s_commit (self, sim, tx, record);
@@ -271,7 +264,6 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
             tx->intended[i] = record->branches[i].token;
         break;
     case REC_ABORT:
-        sim_votes_check_kept (sim, tx, "Abort is on record");
         if (tx->logged == SIM_OUTCOME_NONE)
             tx->logged = SIM_OUTCOME_ABORT;
         break;

@@ -36,18 +36,17 @@ typedef struct s_backup {
 
 static s_fate_t s_fate (const sim_t *sim, const sim_tx_t *tx)
 {
-    return (s_fate_t){tx->last_slot, sim_check_is_committed (sim, tx), sim_check_is_rolled_back (sim, tx)};
+    return (s_fate_t){tx->last_slot, tx->logged == SIM_OUTCOME_COMMIT, sim_check_is_rolled_back (sim, tx)};
 }
 
 /* Clears everything that the harness has read from the log about this transaction. */
 static void s_unlog (sim_tx_t *tx)
 {
     tx->logged = SIM_OUTCOME_NONE;
-    tx->logged_end = tx->logged_report = tx->chosen = tx->decided = false;
+    tx->logged_end = tx->logged_report = false;
     tx->last_slot = tx->ended_slot = tx->group_elected = tx->told_at = 0;
-    tx->ended_age = tx->passed_age = tx->n_intended = tx->n_votes = tx->unseen = 0;
+    tx->ended_age = tx->passed_age = tx->n_intended = tx->unseen = 0;
     tx->refused = TXC_OK;
-    memset (tx->votes, 0, sizeof tx->votes);
     if (tx->gtrid.mode != MODE_3PC) /* its members know the list, too */
         tx->n_listed = 0;
 }
@@ -75,13 +74,10 @@ static void s_add_entry (void *arg, const entry_t *entry)
     copy->entry.bytes = memcpy (mem_alloc (entry->size + 1u), entry->bytes, entry->size);
 }
 
-/* Votes of Paxos Commit count only in an open session, so the harness reads them after the log. */
-static void s_read (sim_t *sim, const s_backup_t *backup, bool votes)
+static void s_read (sim_t *sim, const s_backup_t *backup)
 {
     for (size_t i = 0; i < backup->n_entries; i++) {
         const s_entry_t *item = &backup->entries[i];
-        if ((item->entry.form == ENTRY_VOTED) != votes)
-            continue;
         item->replica->opening = true;
         sim_group_durable (sim, item->replica, &item->entry);
         item->replica->opening = false;
@@ -104,8 +100,7 @@ static void s_replace_disks (sim_t *sim, uint64_t at_us)
     sim_reflog_init (sim->reflog);
     if (sim->names)
         sim_names_model_init (&sim->names->model);
-    s_read (sim, &backup, false);
-    s_read (sim, &backup, true);
+    s_read (sim, &backup);
     for (size_t i = 0; i < backup.n_entries; i++)
         free (backup.entries[i].entry.bytes);
     free (backup.entries);

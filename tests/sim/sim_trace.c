@@ -272,7 +272,6 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add (line, " vote=%s", vote_name (m->vote.vote));
         s_add_bool (line, m->vote.marked, "marked");
         s_add_lock (line, m->vote.lock);
-        s_add_branches (line, m->vote.branches, m->vote.n_branches);
         break;
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:

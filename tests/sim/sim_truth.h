@@ -11,7 +11,7 @@
 #include "sim.h"
 
 enum { SIM_SERVERS = 2 /* copies of one database that can run at the same time */ };
-enum { SIM_STATEMENTS_MAX = 16, SIM_BALLOTS_MAX = 16, SIM_ATTEMPTS_MAX = 64 };
+enum { SIM_STATEMENTS_MAX = 16, SIM_ATTEMPTS_MAX = 64 };
 
 /* A statement of the workload. The bytes of this struct are sent in place of SQL. */
 typedef struct sim_statement {
@@ -139,18 +139,6 @@ typedef struct sim_issued {
     uint64_t incarnations[SIM_AGENTS_MAX]; /* of each agent: the last one that got it, correctly addressed */
 } sim_issued_t;
 
-/* A participant's vote of Paxos Commit, as the disks of acceptors hold it (sim_votes.h). */
-typedef struct sim_vote {
-    char rm[RM_NAME_MAX + 1];
-    uint64_t token;
-    uint8_t vote; /* vote_t; NONE: no acceptor holds the vote yet */
-    uint32_t n_held;
-    struct {
-        epoch_t ballot;
-        uint32_t replicas; /* one bit for each replica that has ever held the vote */
-    } held[SIM_BALLOTS_MAX];
-} sim_vote_t;
-
 /* A reader's attempts to get a cut. */
 typedef struct sim_cut {
     uint32_t rms;           /* one bit for each resource manager; 0: the transaction is no reader */
@@ -222,11 +210,6 @@ struct sim_tx {
     int refused;     /* why its Commit counts as an Abort */
     uint32_t moment; /* of the nodes, behind its Commit */
     uint32_t unseen; /* a bit for each listed branch for which only an operator has answered */
-    /* Paxos Commit: */
-    uint32_t n_votes; /* participants */
-    sim_vote_t votes[SIM_RMS_MAX];
-    bool chosen;  /* a majority came to hold every vote under one ballot before any record decided */
-    bool decided; /* chosen, and somebody was told that the transaction is committed */
 };
 
 /* Returns the record of this transaction, and creates the record if necessary. */

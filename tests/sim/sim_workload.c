@@ -74,7 +74,7 @@ static void s_plan (sim_t *sim, sim_slot_t *slot)
 /* Draws nothing where there is no choice, so that a seed of one mode is what it always was. */
 static uint8_t s_mode (sim_t *sim)
 {
-    return (uint8_t) (sim_mode ? sim_mode : MODE_2PC + sim_below (sim, MODE_PAXOS + 1 - MODE_2PC));
+    return (uint8_t) (sim_mode ? sim_mode : MODE_2PC + sim_below (sim, MODES));
 }
 
 /* Some never time out: their locks end with their session.  (Not where members change: an application that

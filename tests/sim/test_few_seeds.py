@@ -8,10 +8,9 @@ from programs import NICE, run
 pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.timeout(3600)]
 
 RUNS = [
-    "--seeds 1-600",
+    "--seeds 1-700",
     "--count",
-    "--seeds 1-190 --mode paxos",
-    "--seeds 1-300 --mode 3pc",
+    "--seeds 1-390 --mode 3pc",
     "--seeds 11058430 --mode 3pc",  # An operator rolls back a member that has only read.
     "--seeds 1-300 --members-alone",
     "--seeds 1-20 --names",
@@ -19,7 +18,7 @@ RUNS = [
     "--seeds 81-100 --names --goes-back",
     "--seeds 1-100 --readers --mode mixed",
     "--seeds 1-30 --readers --hostile",
-    *(f"--seeds 1-150 --mode {mode} --hostile" for mode in ("2pc", "3pc", "paxos")),
+    *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),
     "--seeds 1-200 --stopped",
     "--seeds 1-190 --goes-back",
     "--seeds 1-150 --mode 3pc --group-gone",

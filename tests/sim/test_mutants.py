@@ -15,8 +15,6 @@ MUTANTS = re.findall(r"^    X \((\w+),", Path(__file__).with_name("mutant.h").re
 
 # The options of the seeds that most often need a mutant's rule.  The first match counts.
 OPTIONS = {
-    "--mode paxos": """VOTE_BELOW_* VOTE_TOLD_* VOTES_* FOUND_VOTES_* *_OPEN_VOTES CLOSED_VOTES_* *_DROPS_VOTES
-        ONE_ACCEPTOR_* READ_ONLY_NOT_HELD CLOSE_NOT_AWAITED""",
     "--mode 3pc": """ONE_ACK_DECIDES GRANT_NOT_FORCED PRECOMMIT_* VOTE_NOT_FORCED LOST_JOURNAL_* LOG_ALONE_*
         CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* ORIGIN_IS_SESSION TOKEN_BEFORE_BIRTH OLD_JOURNAL_TRUSTED TIMERS_END
         UNVOTED_*""",
@@ -29,7 +27,6 @@ OPTIONS = {
     "--stopped": "STALLED_* TIMEOUT_ASKS_NO_ABORT",
     "--services": "LOST_TRY_* TRY_WITHOUT_* CANCEL_LEAVES_* LAPSED_IS_* ANY_ANSWER_COUNTS HEURISTIC_LET_GO",
     "--readers --mode 3pc": "CUT_NO_LEFTOVERS_EPOCH CUT_NO_ERA_FORGET",
-    "--readers --mode paxos": "CUT_HELD_TIMES_OUT",
     "--readers": "CUT_*",
     "--names --mode mixed": "GUARDED_ANY_MODE LOCK_WAITS_FOR_CLOSE",
     "--names": "GUARD* LOCK_* CACHE_* NAMES_* HISTORY_*",

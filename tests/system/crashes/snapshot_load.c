@@ -48,10 +48,8 @@ typedef struct kind {
 static const kind_t s_kinds[] = {
     {"2pc", EXECUTED, {.mode = TXC_MODE_2PC}},
     {"3pc", EXECUTED, {.mode = TXC_MODE_3PC}},
-    {"paxos", EXECUTED, {.mode = TXC_MODE_PAXOS}},
     {"2pc-logged", EXECUTED, {.mode = TXC_MODE_2PC, .commit_return = TXC_DECISION_LOGGED}},
     {"3pc-logged", EXECUTED, {.mode = TXC_MODE_3PC, .commit_return = TXC_DECISION_LOGGED}},
-    {"paxos-logged", EXECUTED, {.mode = TXC_MODE_PAXOS, .commit_return = TXC_DECISION_LOGGED}},
     {"enlisted", ENLISTED, {.mode = TXC_MODE_2PC}},
     {"oneshot", ONESHOT, {.mode = TXC_MODE_2PC}},
     {"batch", ONESHOT, {.batch = 1}}};

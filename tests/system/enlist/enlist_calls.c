@@ -247,18 +247,13 @@ static void s_one_way_each (void)
                      txc_tx_exec (tx, "bank_pg", "SELECT 1", 0, NULL, NULL));
 }
 
-/* In the other modes only agents vote and end branches. */
+/* In three-phase commit only agents vote and end branches. */
 static void s_other_modes (void)
 {
     fixture_remember();
     txc_tx_options_t options = {.mode = TXC_MODE_3PC};
     txc_tx_t *tx = txc_tx_begin (fixture.client, &options);
     fixture_check ("in a three-phase commit it is refused",
-                   tx && txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_EMODE, tx);
-    txc_tx_destroy (&tx);
-    options.mode = TXC_MODE_PAXOS;
-    tx = txc_tx_begin (fixture.client, &options);
-    fixture_check ("in a Paxos Commit it is refused",
                    tx && txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_EMODE && fixture_is_idle(), tx);
     txc_tx_destroy (&tx);
 }

@@ -116,7 +116,7 @@ static void s_modes_have_names_and_letters (void **state)
     static const struct {
         const char *name;
         char letter;
-    } modes[] = {{"2pc", 'p'}, {"3pc", 'q'}, {"paxos", 'r'}};
+    } modes[] = {{"2pc", 'p'}, {"3pc", 'q'}};
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
         char text[GTRID_MAX + 1];
         gtrid_t gtrid = {.cluster = 1, .session = 2, .n = 3, .mode = (uint8_t) modes[i].letter};
@@ -128,6 +128,22 @@ static void s_modes_have_names_and_letters (void **state)
     assert_int_equal (mode_of_name ("1pc"), 0);
     assert_int_equal (mode_of_name (""), 0);
     assert_string_equal (mode_name ('s'), "?");
+}
+
+static void s_gtrids_of_the_removed_mode_are_still_read (void **state)
+{
+    (void) state;
+    static const char *const texts[] = {"txc-4c17225d76d36cb3.300e000000d.3r",
+                                        "txc-4c17225d76d36cb3.300e000000d.3u"};
+    for (int recorded = 0; recorded < 2; recorded++) {
+        char text[GTRID_MAX + 1];
+        gtrid_t gtrid;
+        assert_true (gtrid_parse (texts[recorded], strlen (texts[recorded]), &gtrid));
+        assert_int_equal (gtrid.mode, MODE_REMOVED);
+        assert_int_equal (gtrid.recorded, recorded);
+        assert_string_equal (gtrid_format (&gtrid, text), texts[recorded]);
+    }
+    assert_int_equal (mode_of_name ("paxos"), 0);
 }
 
 static void s_bqual_names_rm_and_token (void **state)
@@ -417,6 +433,7 @@ int main (void)
         cmocka_unit_test (s_gtrid_of_random_text_is_foreign_or_exact),
         cmocka_unit_test (s_gtrids_of_one_session_differ),
         cmocka_unit_test (s_modes_have_names_and_letters),
+        cmocka_unit_test (s_gtrids_of_the_removed_mode_are_still_read),
         cmocka_unit_test (s_bqual_names_rm_and_token),
         cmocka_unit_test (s_names_are_of_few_letters),
         cmocka_unit_test (s_epochs_are_ordered_by_round_then_replica),

@@ -510,7 +510,7 @@ static void a_wrong_section_is_told (void **unused)
         {"rm\n    a\n        kind = pgsq\n        conninfo = x\n", "unknown key for the kind 'pgsq'"},
         {"rm\n    a\n        kind = pgsql\n        conninfo = x\n        colour = red\n", "colour"},
         {"mode = 3pc\nrm\n    a\n        kind = pgsql\n        conninfo = x\n", "set mode = 2pc"},
-        {"mode = paxos\nrm\n    a\n        kind = pgsql\n        conninfo = x\n", "set mode = 2pc"}};
+        {"mode = paxos\n", "2pc"}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         tx_world_configure (cases[i].text);
         assert_int_equal (tx_open(), TX_FAIL);

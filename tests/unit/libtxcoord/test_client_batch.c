@@ -85,7 +85,7 @@ static void test_only_equal_kinds_meet (void **state)
     options[1].timeout_ms++;
     options[2].isolation = TXC_ISOLATION_SERIALIZABLE;
     options[3].commit_return = TXC_DECISION_LOGGED;
-    options[4].mode = TXC_MODE_PAXOS;
+    options[4].mode = TXC_MODE_3PC;
     options[5].name = "other";
     options[6].traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     options[7].ordered = 1;

@@ -26,7 +26,7 @@ static void s_every_type_survives_the_round_trip (void **state)
     frame_t *frame = frame_new();
     frame_reader_t *reader = frame_reader_new();
     wire_sample_t *sample = malloc (sizeof *sample);
-    for (msg_type_t type = 1; type < MSG_TYPES; type++) {
+    for (msg_type_t type = 1; type < MSG_TYPES; type = wire_sample_next (type)) {
         for (int i = 0; i < 300; i++) {
             wire_sample_fill (sample, type);
             frame_reset (frame);
@@ -52,7 +52,7 @@ static void s_frame_keeps_the_order_of_messages (void **state)
     wire_sample_t *samples = malloc (MESSAGES * sizeof *samples);
     size_t count = 0;
     for (; count < MESSAGES; count++) {
-        wire_sample_fill (&samples[count], (msg_type_t) (1 + test_below (MSG_TYPES - 1)));
+        wire_sample_fill (&samples[count], wire_sample_type());
         int rc = frame_add (frame, &samples[count].message);
         if (rc == TXC_OK)
             continue;
@@ -121,7 +121,7 @@ static void s_fill_required (msg_t *message)
         message->deadlock.other = message->gtrid;
     else if (message->type == MSG_NAMES_READ)
         message->names_read.what = READ_NODE;
-    else if (message->type >= MSG_PAXOS_PREVOTE && message->type <= MSG_PAXOS_VOTED)
+    else if (message->type >= MSG_PAXOS_PREVOTE && message->type <= MSG_PAXOS_JOIN)
         message->paxos.replica = 1;
 }
 
@@ -132,7 +132,7 @@ static void s_full_frames_can_be_read (void **state)
     (void) state;
     frame_t *frame = frame_new();
     wire_sample_t *sample = malloc (sizeof *sample);
-    for (msg_type_t type = 1; type < MSG_TYPES; type++) {
+    for (msg_type_t type = 1; type < MSG_TYPES; type = wire_sample_next (type)) {
         size_t count = 0;
         if (strcmp (msg_name (type), "?") == 0)
             continue; /* a number that is left out */

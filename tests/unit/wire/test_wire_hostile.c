@@ -125,7 +125,7 @@ static uint8_t *s_valid (msg_type_t type, size_t *size_p)
 static void s_every_truncation_is_refused (void **state)
 {
     (void) state;
-    for (msg_type_t type = 1; type < MSG_TYPES; type++) {
+    for (msg_type_t type = 1; type < MSG_TYPES; type = wire_sample_next (type)) {
         for (int i = 0; i < 5; i++) {
             size_t size;
             uint8_t *bytes = s_valid (type, &size);
@@ -143,7 +143,7 @@ static void s_every_truncation_is_refused (void **state)
 static void s_every_flipped_bit_is_survived (void **state)
 {
     (void) state;
-    for (msg_type_t type = 1; type < MSG_TYPES; type++) {
+    for (msg_type_t type = 1; type < MSG_TYPES; type = wire_sample_next (type)) {
         for (int i = 0; i < 3; i++) {
             size_t size;
             uint8_t *bytes = s_valid (type, &size);
@@ -164,8 +164,8 @@ static void s_spliced_frames_are_survived (void **state)
     (void) state;
     for (int i = 0; i < 20000; i++) {
         size_t size, other_size;
-        uint8_t *bytes = s_valid ((msg_type_t) (1 + test_below (MSG_TYPES - 1)), &size);
-        uint8_t *other = s_valid ((msg_type_t) (1 + test_below (MSG_TYPES - 1)), &other_size);
+        uint8_t *bytes = s_valid (wire_sample_type(), &size);
+        uint8_t *other = s_valid (wire_sample_type(), &other_size);
         uint8_t *spliced = malloc (size + other_size);
         size_t head = test_below ((uint32_t) size + 1), tail = test_below ((uint32_t) other_size + 1);
         memcpy (spliced, bytes, head);
@@ -339,7 +339,7 @@ static void s_every_budget_is_survived (void **state)
 {
     (void) state;
     size_t done = 0;
-    for (msg_type_t type = 1; type < MSG_TYPES; type++) {
+    for (msg_type_t type = 1; type < MSG_TYPES; type = wire_sample_next (type)) {
         size_t size;
         uint8_t *bytes = s_valid (type, &size);
         for (size_t room = 0; room <= 8192; room += 16) {

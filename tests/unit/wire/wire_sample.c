@@ -274,11 +274,6 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
         m->paxos.join.durable = s_u64();
         m->paxos.join.members = s_members (self, &m->paxos.join.n_members);
         break;
-    case MSG_PAXOS_VOTED:
-        s_branch (m);
-        m->paxos.voted.vote = s_vote();
-        m->paxos.voted.marked = s_bool();
-        break;
     case MSG_PAXOS_ACCEPT:
     case MSG_PAXOS_CHOSEN:
         m->body = s_body();
@@ -487,7 +482,6 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         m->vote.marked = s_bool();
         m->vote.read_only = s_bool();
         m->vote.lock = s_u64();
-        m->vote.branches = s_branches (self, &m->vote.n_branches);
         m->error = s_error (self);
         break;
     case MSG_PHASE2_COMMIT:
@@ -725,7 +719,7 @@ void wire_sample_fill (wire_sample_t *self, msg_type_t type)
         type--;
     message->type = (uint8_t) type;
     message->clock = s_u64();
-    if ((type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN) || type == MSG_PAXOS_VOTED)
+    if (type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN)
         s_fill_paxos (self, type);
     else if (type >= MSG_NAMES_CHANGE && type <= MSG_NAMES_RENEWED)
         s_fill_names (self, type);
@@ -762,9 +756,6 @@ static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
     case MSG_PREPARE:
         *n = m->prepare.n_branches;
         return m->prepare.branches;
-    case MSG_VOTE:
-        *n = m->vote.n_branches;
-        return m->vote.branches;
     case MSG_TERMINATE:
     case MSG_MEMBER_STATE:
     case MSG_PRE_DECIDE:
@@ -890,4 +881,17 @@ void wire_sample_assert_equal (const msg_t *a, const msg_t *b)
     msg_strip (&y);
     x.route = y.route = 0;
     assert_memory_equal (&x, &y, sizeof x);
+}
+
+msg_type_t wire_sample_next (msg_type_t type)
+{
+    do
+        type++;
+    while (type < MSG_TYPES && strcmp (msg_name (type), msg_name (MSG_TYPES)) == 0);
+    return type;
+}
+
+msg_type_t wire_sample_type (void)
+{
+    return wire_sample_next ((msg_type_t) test_below (MSG_TYPES - 1));
 }

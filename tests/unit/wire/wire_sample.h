@@ -37,4 +37,10 @@ void wire_sample_name (char *name);             /* RM_NAME_MAX */
 void wire_sample_text (char *text, size_t max); /* anything but NUL */
 void wire_sample_printable (char *text, size_t max);
 
+/* The numbers of message types have gaps.  Returns the next type, or MSG_TYPES after the last one. */
+msg_type_t wire_sample_next (msg_type_t type);
+
+/* Returns a random message type. */
+msg_type_t wire_sample_type (void);
+
 #endif

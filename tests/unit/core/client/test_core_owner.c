@@ -164,8 +164,6 @@ static void only_two_phase_commit_allows_enlisting (void **state)
     app_t *app = *state;
     app_begin (app, (session_event_t){.mode = MODE_3PC});
     assert_int_equal (app->codes[s_start_enlist (app, PG, 0)], TXC_EMODE);
-    app_begin (app, (session_event_t){.mode = MODE_PAXOS});
-    assert_int_equal (app->codes[s_start_enlist (app, PG, 0)], TXC_EMODE);
 }
 
 static void enlisting_waits_until_the_database_is_served (void **state)

@@ -448,7 +448,7 @@ static void a_refused_snapshot_cannot_be_read (void **state)
         assert_int_equal (s_request (app, names[i], 0), TXC_EINVAL);
         assert_int_equal (s_exec (app, "bank_pg", 0), TXC_EBRANCH);
     }
-    app_begin (app, (session_event_t){.mode = MODE_PAXOS});
+    app_begin (app, (session_event_t){.mode = MODE_3PC});
     assert_int_equal (s_request (app, NULL, 0), TXC_EINVAL);
     app_begin (app, (session_event_t){.flags = FLAG_RECORDED});
     assert_int_equal (s_request (app, NULL, 0), TXC_EINVAL);

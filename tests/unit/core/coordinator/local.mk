@@ -1,15 +1,15 @@
 # Unit tests of src/core/coordinator.
 if HAVE_CMOCKA
-check_PROGRAMS += tests/unit/core/coordinator/test_core_votes tests/unit/core/coordinator/test_core_past \
+check_PROGRAMS += tests/unit/core/coordinator/test_core_upgrade tests/unit/core/coordinator/test_core_past \
 	tests/unit/core/coordinator/test_core_member tests/unit/core/coordinator/test_core_replica \
 	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
 	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
 	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_cut
 endif
 
-tests_unit_core_coordinator_test_core_votes_SOURCES = tests/unit/core/coordinator/test_core_votes.c
-tests_unit_core_coordinator_test_core_votes_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_coordinator_test_core_votes_LDADD = $(core_ldadd)
+tests_unit_core_coordinator_test_core_upgrade_SOURCES = tests/unit/core/coordinator/test_core_upgrade.c
+tests_unit_core_coordinator_test_core_upgrade_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_upgrade_LDADD = $(core_ldadd)
 
 tests_unit_core_coordinator_test_core_last_SOURCES = tests/unit/core/coordinator/test_core_last.c
 tests_unit_core_coordinator_test_core_last_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

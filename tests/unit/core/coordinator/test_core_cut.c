@@ -135,7 +135,6 @@ static void s_ends (int rm, gtrid_t gtrid)
 /* Asks for a commit in this mode, and lets both agents cast this vote. */
 static gtrid_t s_agree (uint64_t n, commit_mode_t mode, vote_t vote)
 {
-    const branch_ref_t branches[RMS] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
     gtrid_t gtrid = s_gtrid (n);
     gtrid.mode = (uint8_t) mode;
     s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
@@ -144,8 +143,6 @@ static gtrid_t s_agree (uint64_t n, commit_mode_t mode, vote_t vote)
         message.vote.vote = (uint8_t) vote;
         message.vote.cast = message.epoch;
         message.vote.lock = LOCK;
-        message.vote.branches = branches;
-        message.vote.n_branches = RMS;
         s_send (AGENT, message);
     }
     return gtrid;
@@ -290,12 +287,6 @@ static void a_three_phase_commit_runs_from_its_precommit_on (void **state)
     s_assert_runs (gtrid);
 }
 
-static void a_paxos_commit_runs_when_its_votes_decide (void **state)
-{
-    (void) state;
-    s_assert_runs (s_agree (1, MODE_PAXOS, VOTE_YES));
-}
-
 static void a_commit_after_the_pause_voids_the_cut (void **state)
 {
     (void) state;
@@ -334,8 +325,6 @@ static void a_transaction_that_only_reads_neither_waits_nor_voids (void **state)
     (void) state;
     reader_t reader = s_taking (1, BOTH);
     s_agree (1, MODE_2PC, VOTE_READ_ONLY);
-    s_expect (MSG_PHASE2_COMMIT);
-    s_agree (2, MODE_PAXOS, VOTE_READ_ONLY);
     s_expect (MSG_PHASE2_COMMIT);
     s_pre_decided (s_agree (3, MODE_3PC, VOTE_READ_ONLY), NUMBER_FIRST);
     s_expect (MSG_PHASE2_COMMIT);
@@ -394,16 +383,6 @@ static void an_intent_of_an_earlier_leader_runs (void **state)
     assert_int_equal (s_cut_open (&reader), SILENT);
     assert_int_equal (s_cut_close (&reader), SILENT);
     s_vote (B, gtrid, VOTE_YES, LOCK);
-    s_assert_runs (gtrid);
-}
-
-static void votes_that_an_earlier_leader_has_held_run (void **state)
-{
-    (void) state;
-    s_taking (1, BOTH);
-    gtrid_t gtrid = s_agree (1, MODE_PAXOS, VOTE_YES);
-    assert_int_equal (w.records[REC_COMMIT], 0);
-    s_new_leader();
     s_assert_runs (gtrid);
 }
 
@@ -484,7 +463,7 @@ static void a_pause_holds_the_commits_of_every_protocol (void **state)
     (void) state;
     reader_t reader = s_taking (1, BOTH);
     s_agree (1, MODE_2PC, VOTE_YES);
-    s_agree (2, MODE_PAXOS, VOTE_YES);
+    s_agree (2, MODE_2PC, VOTE_YES);
     s_agree (3, MODE_3PC, VOTE_YES);
     assert_null (s_sent (MSG_PRE_DECIDE));
     s_write_last (4);
@@ -765,7 +744,6 @@ int main (void)
         TEST (a_last_resource_runs_from_its_intent_on),
         TEST (a_last_resource_that_only_read_does_not_run_for_ever),
         TEST (a_three_phase_commit_runs_from_its_precommit_on),
-        TEST (a_paxos_commit_runs_when_its_votes_decide),
         TEST (a_commit_after_the_pause_voids_the_cut),
         TEST (other_databases_neither_wait_nor_void),
         TEST (a_read_only_branch_waits_and_voids_but_does_not_run),
@@ -774,7 +752,6 @@ int main (void)
         TEST (a_leader_without_a_lease_confirms_no_cut),
         TEST (a_commit_of_an_earlier_leader_runs),
         TEST (an_intent_of_an_earlier_leader_runs),
-        TEST (votes_that_an_earlier_leader_has_held_run),
         TEST (a_commit_of_members_is_not_held_and_voids_the_cut),
         TEST (a_reservation_on_a_former_server_is_stale),
         TEST (a_forgotten_precommit_begins_a_new_era),

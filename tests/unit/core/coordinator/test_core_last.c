@@ -292,7 +292,7 @@ static void a_coordinator_that_does_not_know_it_is_told (void **state)
 static void other_modes_are_refused (void **state)
 {
     world_t *w = *state;
-    const uint8_t modes[] = {MODE_3PC, MODE_PAXOS};
+    const uint8_t modes[] = {MODE_3PC, MODE_REMOVED};
     session_status_t session;
     session_status (w->session, &session);
     for (uint64_t i = 0; i < 2; i++) {

@@ -8,7 +8,7 @@
 
 enum { N_AGES = 4, SECOND = 1000, MINUTE = 60 * SECOND };
 
-static const uint8_t s_modes[MODES] = {MODE_2PC, MODE_3PC, MODE_PAXOS};
+static const uint8_t s_modes[MODES] = {MODE_2PC, MODE_3PC};
 
 /* --- what applications do --------------------------------------------------------- */
 
@@ -246,23 +246,23 @@ static const char *const s_codes[] = {[OK] = "TXC_OK",
 /* In each mode, without and with `recorded`. */
 #define ALWAYS(code)                                                                                         \
     {                                                                                                        \
-        {code, code}, {code, code},                                                                          \
+        {code, code},                                                                                        \
         {                                                                                                    \
             code, code                                                                                       \
         }                                                                                                    \
     }
 #define ONLY_RECORDED(code)                                                                                  \
     {                                                                                                        \
-        {UNKNOWN, code}, {UNKNOWN, code},                                                                    \
+        {UNKNOWN, code},                                                                                     \
         {                                                                                                    \
             UNKNOWN, code                                                                                    \
         }                                                                                                    \
     }
 #define NO_RECORD(code)                                                                                      \
     {                                                                                                        \
-        {UNKNOWN, code}, {UNKNOWN, UNKNOWN},                                                                 \
+        {UNKNOWN, code},                                                                                     \
         {                                                                                                    \
-            UNKNOWN, code                                                                                    \
+            UNKNOWN, UNKNOWN                                                                                 \
         }                                                                                                    \
     }
 
@@ -278,7 +278,7 @@ static const struct way {
     {"committed in several databases", s_committed_before_many, ALWAYS (OK), 0},
     {"committed in several databases", s_died_in_commit, ALWAYS (OK), 0},
     {"committed in one database", s_committed_alone, ONLY_RECORDED (OK), 0},
-    {"committed, but had written nothing", s_read_only, {{UNKNOWN, OK}, {OK, OK}, {OK, OK}}, 0},
+    {"committed, but had written nothing", s_read_only, {{UNKNOWN, OK}, {OK, OK}}, 0},
     {"committed, but had written nothing", s_empty_and_answer_lost, ONLY_RECORDED (OK), 0},
     {"committed, but had written nothing", s_empty_and_restarted, ONLY_RECORDED (OK), 0},
     {"rolled back by the application", s_rolled_back, NO_RECORD (BACK), 0},
