@@ -12,11 +12,10 @@ from shop import Gate, add_shop  # noqa: E402
 
 BEGAN = time.monotonic()
 
-NAMES = {"2pc": "two-phase commit", "3pc": "three-phase commit", "paxos": "Paxos Commit"}
+NAMES = {"2pc": "two-phase commit", "3pc": "three-phase commit"}
 # What has happened in each mode when the leader is about to log its decision.
 DECIDING = {"2pc": "when both databases have voted yes, before it logs the decision",
-            "3pc": "when both databases have pre-committed, before it logs the decision",
-            "paxos": "when a majority of the replicas has both votes, before it tells anybody"}
+            "3pc": "when both databases have pre-committed, before it logs the decision"}
 
 
 def say(text):

@@ -1,4 +1,4 @@
-"""The benchmarks of the ways to end a transaction: two-phase commit, three-phase commit, Paxos Commit."""
+"""The benchmarks of the ways to end a transaction: two-phase commit and three-phase commit."""
 import os
 import statistics
 import subprocess
@@ -7,7 +7,7 @@ from bench import Bench, agents, bench_tables, check_total, filesystem, header
 from cluster import Cluster, Failure
 from network import Loopback, SlowLoopback
 
-MODES = ("2pc", "3pc", "paxos")
+MODES = ("2pc", "3pc")
 REPLICAS, FAULTS = 3, 1
 NOT_SERVED = 3  # exit status of the programs
 
@@ -84,7 +84,7 @@ def latency(options):
 
 # --- modes -------------------------------------------------------------------------------------------------------------
 
-AIMS = {"3pc": 0.70, "paxos": 0.75}
+AIMS = {"3pc": 0.70}
 WRITTEN = {"": "threads", "/together": "together"}  # statement by statement, or both at once
 
 

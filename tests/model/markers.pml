@@ -24,7 +24,7 @@
  *   BY_HAND             an administrator commits or rolls back one prepared branch
  *   LATE                an order to sweep A arrives late, and the leader reads the cursor before the markers
  *   GUARDED             a Commit record can be applied as an Abort, because its guard fails
- *   LAST_RESOURCE, PAXOS, THREE_PHASE   this protocol decides instead of two-phase commit
+ *   LAST_RESOURCE, THREE_PHASE   this protocol decides instead of two-phase commit
  *
  * Each of these macros removes one rule.  The checker must then find an error:
  *
@@ -43,7 +43,6 @@
  *   ACCEPTS_UNSWEPT     a database accepts a leader before its cursor has this leader's epoch
  *   ONE_ACCEPTS         one database that has accepted the log is enough for a rollback
  *   RUNNING_EXPLAINS    a transaction that is running again explains a marker
- *   SOME_VOTES_EXPLAIN  one stored vote of Paxos Commit explains a marker
  *   MODE_EXPLAINS       every marker of a three-phase commit is explained
  *   UNCHECKED_VOTES     votes count before their database has accepted the log
  *   LOSS_PRESUMES       after a Loss, the leader still rolls back older transactions
@@ -76,8 +75,8 @@ typedef database_t {
 };
 
 /* CLOSED: the session was closed, or its mark has passed, without an outcome.  FORGOTTEN: the same, and the log can
- * have forgotten an outcome.  SOME_VOTES and ALL_VOTES belong to Paxos Commit. */
-mtype:state = { UNDECIDED, INTENT, SOME_VOTES, ALL_VOTES, COMMIT, ABORT, CLOSED, FORGOTTEN };
+ * have forgotten an outcome. */
+mtype:state = { UNDECIDED, INTENT, COMMIT, ABORT, CLOSED, FORGOTTEN };
 
 /* Only the records that change the history take a slot here: End, Heuristic and Age. */
 typedef log_t {
@@ -133,7 +132,7 @@ hidden byte i, j, start;
 #define IS_BEFORE_LOSS(t) (born[t] != 0 && born[t] < log.loss)
 #define HAS_OUTCOME(t) (STATE (t) == COMMIT || STATE (t) == ABORT)
 #define IS_OVER(t) (STATE (t) == CLOSED || STATE (t) == FORGOTTEN)
-#define IS_RUNNING(t) (born[t] != 0 && (STATE (t) == UNDECIDED || STATE (t) == SOME_VOTES))
+#define IS_RUNNING(t) (born[t] != 0 && STATE (t) == UNDECIDED)
 
 #define IS_IN_LOG(d) (db[d].epoch == log.epoch || db[d].slot < log.after[db[d].epoch])
 #ifdef CURSOR_IGNORED
@@ -183,8 +182,6 @@ hidden byte i, j, start;
 #define IS_EXCUSED(t) (STATE (t) == UNDECIDED)
 #elif defined (INTENT_EXPLAINS_ALL)
 #define IS_EXCUSED(t) (STATE (t) == INTENT)
-#elif defined (SOME_VOTES_EXPLAIN)
-#define IS_EXCUSED(t) (STATE (t) == SOME_VOTES)
 #else
 #define IS_EXCUSED(t) false
 #endif
@@ -194,7 +191,7 @@ hidden byte i, j, start;
 #define GAP_EXCUSES(t, d) IS_BEHIND_GAP (t, d)
 #endif
 #define IS_EXPLAINED(t, d) \
-    (HAS_OUTCOME (t) || (STATE (t) == INTENT && (d) == B) || STATE (t) == ALL_VOTES || born[t] == log.epoch || \
+    (HAS_OUTCOME (t) || (STATE (t) == INTENT && (d) == B) || born[t] == log.epoch || \
      IS_BEFORE_LOSS (t) || GAP_EXCUSES (t, d) || IS_EXCUSED (t))
 #define OBJECTS(t, d) (SHOWS (t, d) && !IS_EXPLAINED (t, d))
 #define ANY_OBJECTS(d) (OBJECTS (0, d) || OBJECTS (TRANSACTIONS - 1, d))
@@ -306,15 +303,6 @@ end:
 #endif
     :: d_step { STATE (t) == INTENT && SAYS_YES (t, B) -> log_commit (t) }
     :: d_step { STATE (t) == INTENT && NO_COUNTS (t) && LAST_SAYS_NO (t) -> log_abort (t) }
-
-#elif defined (PAXOS)
-    :: d_step { MAY_DECIDE (t) && STATE (t) == UNDECIDED && SAYS_YES (t, A) -> STATE (t) = SOME_VOTES }
-    /* The votes decide.  The Commit record follows. */
-    :: d_step { MAY_DECIDE (t) && STATE (t) == SOME_VOTES && SAYS_YES (t, B) ->
-        STATE (t) = ALL_VOTES;
-        say_committed (t)
-       }
-    :: d_step { STATE (t) == ALL_VOTES -> log_commit (t) }
 
 #elif defined (THREE_PHASE)
     :: d_step { open[t] -> open[t] = false; WORK (t, B) = PREPARED; member[AT (t, B)] = true }

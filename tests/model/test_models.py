@@ -82,30 +82,10 @@ none  threepc FINAL_GOES_ON
 error threepc TIMEOUT
 error threepc TIMEOUT CONNECTED
 ok    threepc TIMEOUT CONNECTED WHOLE_SENDS
-ok    paxoscommit
-ok    paxoscommit LEADERS=3 SMALL
-error paxoscommit VOTE_BELOW_PROMISE
-error paxoscommit VOTE_TOLD_EARLY
-error paxoscommit VOTES_NOT_PROMISED
-error paxoscommit ANY_BALLOT_COUNTS
-error paxoscommit ONE_HOLDER
-error paxoscommit READ_ONLY_NOT_HELD
-error paxoscommit ABORT_OVERRULED
-error paxoscommit ABORT_NOT_APPLIED
-error paxoscommit CLOSE_NOT_AWAITED
-error paxoscommit VOTES_FIRST
-error paxoscommit FOUND_VOTES_IGNORED
-error paxoscommit FOUND_VOTES_DECIDE LEADERS=3 SMALL
-error paxoscommit SNAPSHOT_DROPS_VOTES
-error paxoscommit CHANGES_ITS_VOTE
-error paxoscommit NOBODY_ASKS
-none  paxoscommit NO_IS_NOT_LOGGED
 ok    markers GUARDED COPY_A COPY_B COPY_LOG FORGETS
 ok    markers LAST_RESOURCE COPY_A COPY_B COPY_LOG FORGETS
-ok    markers PAXOS COPY_A COPY_B COPY_LOG FORGETS
 ok    markers THREE_PHASE COPY_A COPY_B COPY_LOG FORGETS
 ok    markers LAST_RESOURCE ELECTION BY_HAND COPY_B FORGETS
-ok    markers PAXOS ELECTION BY_HAND COPY_B FORGETS
 ok    markers THREE_PHASE ELECTION BY_HAND COPY_B FORGETS
 ok    markers ELECTION BY_HAND COPY_A COPY_LOG FORGETS
 ok    markers LATE COPY_A COPY_LOG FORGETS
@@ -113,7 +93,6 @@ ok    markers TRANSACTIONS=2 COPY_A COPY_B FORGETS
 ok    markers TRANSACTIONS=2 COPY_A COPY_LOG
 ok    markers TRANSACTIONS=2 COPY_A COPY_B COPY_LOG ONE_SNAPSHOT
 ok    markers TRANSACTIONS=2 LAST_RESOURCE COPY_A COPY_B
-ok    markers TRANSACTIONS=2 PAXOS COPY_A COPY_B
 ok    markers TRANSACTIONS=2 THREE_PHASE COPY_A COPY_B
 world markers
 world markers LATE
@@ -127,7 +106,6 @@ world markers LAST_RESOURCE
 world markers LAST_RESOURCE COPY_B
 world markers LAST_RESOURCE COPY_LOG
 world markers LAST_RESOURCE COPY_B COPY_LOG
-world markers PAXOS COPY_LOG
 world markers THREE_PHASE COPY_A
 world markers THREE_PHASE COPY_LOG
 error markers SWEEP_BEFORE_END
@@ -145,7 +123,6 @@ error markers MARKERS_IGNORED COPY_LOG
 error markers ACCEPTS_UNSWEPT LATE COPY_LOG
 error markers ONE_ACCEPTS COPY_LOG
 error markers RUNNING_EXPLAINS COPY_LOG
-error markers SOME_VOTES_EXPLAIN PAXOS COPY_LOG
 error markers MODE_EXPLAINS THREE_PHASE COPY_LOG
 error markers UNCHECKED_VOTES GUARDED COPY_LOG
 error markers LOSS_PRESUMES COPY_LOG

@@ -106,7 +106,6 @@
     X (AMNESIA_VOTES, "a member whose disk is a new one votes")                                                      \
     X (OLD_ORIGIN_VALID, "a value of an earlier leadership behind a barrier is valid")                               \
     X (SERVES_BEFORE_BARRIER, "a new leader serves before its barrier is applied")                                   \
-    X (CLOSE_NOT_AWAITED, "SessionClose is proposed while a last resource has not answered")                         \
     X (LAST_ATTEMPT_IGNORED, "an elected terminator pre-commits if any member is pre-committed, under whatever number") \
     X (ONE_ACK_DECIDES, "one member's pre-commit decides a three-phase commit")                                      \
     X (LOWER_NUMBER_GRANTED, "a member grants a terminator's number below one that it granted")                      \

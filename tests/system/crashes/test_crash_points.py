@@ -311,11 +311,9 @@ class Variant:
     how: str = "kill"  # "stop": the victim sleeps at its point for a while, and goes on
 
     def reaches(self, victim, point):
-        absent = [*UNREACHABLE]
+        absent = [*UNREACHABLE, "append.*.VOTE"]  # Only version 0.3 wrote votes.
         if self.mode != "3pc":
             absent += ONLY_3PC
-        if self.mode != "paxos":
-            absent += ["append.*.VOTE"]
         if self.load == "executed":
             absent += ["send.*.DECISION"]
         if not self.last_resource:
@@ -343,7 +341,6 @@ VARIANTS = {
     "2pc": Variant(("*",)),
     "3pc": Variant(("*-journal.after.MEMBER", "*-append.after.ELECTED", "*-send.before.TERMINATE",
                     "*-send.before.MEMBER_STATE", "*-send.before.*DECIDE*"), mode="3pc"),
-    "paxos": Variant(mode="paxos"),
     "last": Variant(("*.INTENT", "*-work.*.PREPARE"), last_resource=True),
     "mixed": Variant(("*-send.*.DECISION", "*-work.after.SWEEP"), load="mixed"),
     "mixed_last": Variant(load="mixed", last_resource=True),

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.snapshots
 
 PATIENCE = 240  # seconds
 BATCHES = ["batch"] * 4
-WRITERS = {"prepared": ["2pc", "3pc", "paxos", "2pc-logged", "3pc-logged", "paxos-logged", "enlisted", "oneshot", *BATCHES],
+WRITERS = {"prepared": ["2pc", "3pc", "2pc-logged", "3pc-logged", "enlisted", "oneshot", *BATCHES],
            "last_resource": ["2pc", "2pc-logged", "oneshot", *BATCHES]}
 VICTIMS = ("leader", "agent_pg", "agent_my")
 

@@ -181,8 +181,14 @@ def test_a_snapshot_needs_the_grant_for_each_database(shop):
     ok(request(shop.gate, "DELETE", url.removeprefix(shop.gate.url), **key))
 
 
+def test_the_removed_mode_is_refused(shop):
+    answer = request(shop.gate, "POST", "/v1/transactions", {"mode": "paxos"})
+    refused(answer, 400)
+    assert "2pc" in answer.body["detail"]
+
+
 def test_it_commits_and_rolls_back_in_each_mode(shop):
-    for mode in ("2pc", "3pc", "paxos"):
+    for mode in ("2pc", "3pc"):
         with moves(shop, 1, 5):
             tx = Tx(shop.gate, mode=mode, name="transfer", isolation="serializable").transfer(1)
             assert tx.state() == "active", "active"
@@ -277,7 +283,7 @@ def test_a_request_that_is_not_repeated_stops_the_commit(shop):
 def test_a_commit_without_writes_is_known_as_committed(shop):
     """The txgate that has committed them is gone, so the answers come from the coordinator's log."""
     gate, committed = Gate(shop, name="brief", keys=shop.gate).start(), []
-    for mode in ("2pc", "3pc", "paxos"):
+    for mode in ("2pc", "3pc"):
         for rms in ((), ("bank_pg",), ("bank_pg", "bank_my")):
             committed.append(Tx(gate, mode=mode))
             for rm in rms:
@@ -483,7 +489,7 @@ def state_of(gate, gtrid):
 
 
 def test_a_one_shot_commits_with_each_option(shop):
-    for options in ({}, {"ordered": True}, {"batch": True}, {"wait": False}, {"mode": "3pc"}, {"mode": "paxos"},
+    for options in ({}, {"ordered": True}, {"batch": True}, {"wait": False}, {"mode": "3pc"},
                     {"timeout": 90, "isolation": "serializable", "name": "transfer"}):
         with moves(shop, 1, 5):
             answer = ok(oneshot(shop.gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT 7", "rows": 1}, **options))

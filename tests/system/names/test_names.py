@@ -22,7 +22,7 @@ pytestmark = pytest.mark.asan
 ANY, NO_NODE, FOREVER = 2 ** 64 - 1, 0, 2 ** 32 - 1
 CACHED, EPHEMERAL, SHARED = 1, 2, 4
 HELD, UNCERTAIN, LOST = 0, 1, 2
-THREE_PHASE, PAXOS, DECISION_LOGGED = 1, 2, 1
+THREE_PHASE, DECISION_LOGGED = 1, 1
 PATIENCE = 60  # seconds for an answer
 LEASE, MARGIN = 4, 3  # seconds, where leases end
 BANKS = ("bank_pg", "bank_my")
@@ -505,7 +505,7 @@ def test_a_refused_item_dooms_the_transaction(cluster):
     for mode, code, *words in ([(0, "TXC_EINVAL", "tx_guard", name, sequencer) for name in BAD_NAMES] + [
             (0, "TXC_EINVAL", "tx_check", "bad", 1), (0, "TXC_EINVAL", "tx_delete", "bad", ANY),
             (0, "TXC_EINVAL", "tx_put", "/doom", "x", ANY, SHARED), (0, "TXC_ELIMIT", "tx_put", "/doom", "d" * 4097, ANY),
-            (THREE_PHASE, "TXC_EMODE", "tx_guard", "/doom", sequencer), (PAXOS, "TXC_EMODE", "tx_guard", "/doom", sequencer)]):
+            (THREE_PHASE, "TXC_EMODE", "tx_guard", "/doom", sequencer)]):
         one("tx_begin", mode)
         transfer(one, 1)
         one.fails(code, *words)

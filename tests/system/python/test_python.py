@@ -330,8 +330,8 @@ def test_outcomes_that_cannot_be(cluster, client):
         tx.rollback()
     with pytest.raises(ValueError, match="4pc"):
         client.begin(mode="4pc")
-    with client.begin(mode="paxos") as tx:
-        assert tx.gtrid.endswith("r"), f"by its name: {tx.gtrid}"
+    with client.begin(mode="3pc") as tx:
+        assert tx.gtrid.endswith("q"), f"by its name: {tx.gtrid}"
 
 
 # --- results and parameters

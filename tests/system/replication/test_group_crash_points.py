@@ -29,7 +29,7 @@ OF_A_GROUP = ("append.*.PROMISED", "append.*.LEARNED", "append.*.CHOSEN", "appen
 # have one chunk, so that no second one is asked for.
 ELSEWHERE = ("*.PAXOS_JOIN", "*.PAXOS_REJECT", "*.PAXOS_SNAPSHOT_FETCH", "*.NOOP")
 
-OF_MODE = {"2pc": (), "3pc": ("send.*.PRE_DECIDE",), "paxos": ("append.*.VOTE", "send.*.PAXOS_VOTED")}
+OF_MODE = {"2pc": (), "3pc": ("send.*.PRE_DECIDE",)}
 
 # Of a leader that sleeps meanwhile, and has to lead still when it wakes up: with longer elections.
 PATIENT = ("send.*.DECIDED",)
@@ -187,7 +187,6 @@ class Situation:
 
 # name: the mode, the load, and patterns of the cells that "contrib/check full" runs
 VARIANTS = {"2pc": ("2pc", "executed", ["*-send.*.PAXOS_[AG]*", "*-send.after.SWEEP"]),
-            "paxos": ("paxos", "executed", ["*[._]VOTE*"]),
             "3pc": ("3pc", "executed", ["*-append.before.ELECTED"]),
             "mixed": ("2pc", "mixed", [])}
 

@@ -17,9 +17,9 @@ from processes import Failure, Process, poll
 from soak_site import PATIENCE, RMS
 
 # name: threads.  The client "mortal" is killed until the end of the run, so that the daemons still see sessions end.
-THREADS = {"c-2pc": 2, "c-3pc": 2, "c-paxos": 2, "c-enlisted": 2, "x-open": 3, "python": 2, "batch": 4, "locks": 2, "http": 2,
+THREADS = {"c-2pc": 3, "c-3pc": 3, "c-enlisted": 2, "x-open": 3, "python": 2, "batch": 4, "locks": 2, "http": 2,
            "java": 2, "go": 2, "mortal": 2}
-WRITERS = ["2pc-logged", "3pc-logged", "paxos-logged", "enlisted", "oneshot", "batch", "batch", "batch"]  # of snapshot_load
+WRITERS = ["2pc-logged", "3pc-logged", "2pc-logged", "enlisted", "oneshot", "batch", "batch", "batch"]  # of snapshot_load
 GRANTS = ("--rm", RMS, "--names", "/bank/")
 COMMIT = re.compile(rb" ret commit \S+ 0$", re.M)
 
@@ -43,7 +43,7 @@ class Client:
     def command(self):
         site = self.site
         common = [self.history(), str(self.threads), str(ACCOUNTS), str(self.clients.random.randrange(1 << 30))]
-        if self.name in ("c-2pc", "c-3pc", "c-paxos"):
+        if self.name in ("c-2pc", "c-3pc"):
             return [self.program("tests/bank/bank_load"), site.endpoint, *common, self.name.removeprefix("c-")]
         if self.name in ("c-enlisted", "mortal"):
             return [self.program("tests/bank/bank_enlist"), site.endpoint, *common, self.clients.conninfo, site.my.socket, "app"]

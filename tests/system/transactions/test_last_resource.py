@@ -89,9 +89,8 @@ def test_a_deferred_constraint_says_no_at_the_very_end(cluster):
 
 
 def test_other_modes_are_refused(cluster):
-    for mode in ("paxos", "3pc"):
-        code, out, err = cluster.txsql(*transfer(mode))
-        assert code != 0 and "only in transactions of mode 2pc" in out + err, f"{mode} is refused: {out + err}"
+    code, out, err = cluster.txsql(*transfer("3pc"))
+    assert code != 0 and "only in transactions of mode 2pc" in out + err, f"3pc is refused: {out + err}"
     clean(cluster)
 
 

@@ -109,7 +109,7 @@ def cluster():
 
 # --- one transaction
 
-@pytest.mark.parametrize("mode", range(3), ids=["2pc", "3pc", "paxos"])
+@pytest.mark.parametrize("mode", range(2), ids=["2pc", "3pc"])
 def test_each_protocol_commits_and_rolls_back(cluster, mode):
     account = 10 + mode
     read = [[rm, f"SELECT bal FROM acct WHERE id = {account}", 1] for rm in ("bank_my", "bank_pg")]
@@ -161,7 +161,7 @@ def test_an_unknown_resource_manager(cluster):
 
 
 @pytest.mark.parametrize("ordered", [0, 1])
-@pytest.mark.parametrize("mode", range(3), ids=["2pc", "3pc", "paxos"])
+@pytest.mark.parametrize("mode", range(2), ids=["2pc", "3pc"])
 def test_without_results_the_commit_follows_only_after_all_statements(cluster, mode, ordered):
     """Without results, the thread that receives the last answer begins the commit."""
     account, options = 80 + 2 * mode + ordered, {"no_results": 1, "mode": mode, "ordered": ordered}

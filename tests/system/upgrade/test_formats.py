@@ -22,6 +22,8 @@ RMS = ("mem_a", "mem_b")
 LOGS = ("log", "journal_mem_a", "journal_mem_b")
 ARCHIVES = sorted(glob.glob(os.path.join(RELEASES, "*.tar.xz")))
 REFUSED = os.path.join(RELEASES, "refused", "0.2.tar.xz")  # its format has no commit markers
+# Version 0.3 wrote these logs.  It was killed while a Paxos Commit had one of its two votes.
+UNDECIDED = [os.path.join(RELEASES, "refused", f"0.3-vote-in-{place}.tar.xz") for place in ("entry", "checkpoint")]
 
 
 @contextlib.contextmanager
@@ -64,13 +66,37 @@ def is_part_of(old, new):
 
 
 def definitions(proto):
-    """What a peer relies on: the number and the type of each field, and the number of each value of an enum."""
+    """Returns the messages and the enums by their full names."""
     with tempfile.NamedTemporaryFile() as file:
         subprocess.run(["protoc", f"--descriptor_set_out={file.name}", f"-I{os.path.dirname(proto)}", proto], check=True)
         described = descriptor_pb2.FileDescriptorSet.FromString(file.read()).file[0]
-    return ({(message.name, field.name, field.number, field.type, field.type_name, field.label)
-             for message in described.message_type for field in message.field} |
-            {(enum.name, value.name, value.number) for enum in described.enum_type for value in enum.value})
+    return {f".{described.package}.{each.name}": each for each in (*described.message_type, *described.enum_type)}
+
+
+def changes(old, new):
+    """Lists the numbers that have changed their type, or are gone without being reserved.
+
+    Names do not travel, so types are paired by the fields that use them.  Only a type that no field uses is found by name.
+    """
+    used = {field.type_name for each in old.values() for field in getattr(each, "field", ())}
+    found = [name for name in old if name not in used and name not in new]
+    pairs = [(name, name) for name in old if name not in used and name in new]
+    for old_name, new_name in pairs:  # The loop appends further pairs.
+        before, after = old[old_name], new[new_name]
+        is_enum = isinstance(before, descriptor_pb2.EnumDescriptorProto)
+        present = {item.number: item for item in (after.value if is_enum else after.field)}
+        for item in before.value if is_enum else before.field:
+            now = present.get(item.number)
+            if now is None:  # The range of an enum includes its end.
+                if not any(each.start <= item.number < each.end + is_enum for each in after.reserved_range):
+                    found.append(f"{old_name}.{item.name}")
+            elif is_enum:
+                continue
+            elif (item.type, item.label) != (now.type, now.label):
+                found.append(f"{old_name}.{item.name}")
+            elif item.type_name and (item.type_name, now.type_name) not in pairs:
+                pairs.append((item.type_name, now.type_name))
+    return found
 
 
 def unpack(archive, cluster):
@@ -95,9 +121,21 @@ def test_there_are_files_of_a_release():
 
 
 def test_messages_keep_their_meaning(cluster, expected):
-    changed = definitions(cluster.path("txcoord.proto")) - definitions(PROTO)
+    changed = changes(definitions(cluster.path("txcoord.proto")), definitions(PROTO))
     assert not changed, f"no field and no value was changed or removed: {changed}"
     assert is_part_of(expected["codes"], codes()), "no code was changed or removed"
+
+
+@pytest.mark.parametrize("old, new, is_compatible", [
+    ("Inner", "Other", True), ("count", "total", True), ("ONE", "FIRST", True), ("uint32 count = 2", "reserved 2", True),
+    ("ONE = 1", "reserved 1", True), ("uint32", "fixed32", False), ("uint32", "repeated uint32", False),
+    ("count = 2", "count = 3", False), ("ONE = 1", "ONE = 2", False)])
+def test_only_numbers_and_types_are_compared(tmp_path, old, new, is_compatible):
+    text = """syntax = "proto3"; package p; enum Kind { ZERO = 0; ONE = 1; }
+        message Inner { Kind kind = 1; uint32 count = 2; } message Outer { Inner inner = 1; }"""
+    (tmp_path / "old.proto").write_text(text)
+    (tmp_path / "new.proto").write_text(text.replace(old, new))
+    assert (not changes(definitions(tmp_path / "old.proto"), definitions(tmp_path / "new.proto"))) == is_compatible
 
 
 def test_entries_are_read_as_they_were_written(cluster, expected):
@@ -137,3 +175,27 @@ def test_a_log_of_0_2_is_refused_with_the_procedure(cluster):
         assert all(part in ended.stderr for part in ("0.2", "txctl in-doubt", "--init")), \
             f"it gives the procedure: {ended.stderr}"
     assert before and segments() == before, "the log is unchanged"
+
+
+@pytest.mark.parametrize("archive", UNDECIDED, ids=os.path.basename)
+def test_an_undecided_vote_is_refused_with_the_procedure(archive):
+    with new_cluster() as cluster:
+        unpack(archive, cluster)
+        config = cluster.group.config(1, join=False)
+        ended = subprocess.run(["src/txcoord/txcoord", "--config", config], capture_output=True, text=True, timeout=10)
+    assert ended.returncode == os.EX_CONFIG, ended.stderr
+    assert all(part in ended.stderr for part in ("undecided transaction txc-", "0.3", "upgrade again")), ended.stderr
+
+
+def test_python_refuses_the_removed_mode():
+    with new_cluster() as cluster:
+        cluster.start_daemons()
+        with txcoord.Client(cluster.endpoint) as client, pytest.raises(ValueError, match="2pc"):
+            client.begin(mode="paxos")
+
+
+def test_txsql_refuses_the_removed_mode():
+    with new_cluster() as cluster:
+        cluster.start_daemons()
+        code, _, said = cluster.txsql(r"\begin paxos")
+    assert code != 0 and "[2pc|3pc]" in said, said

@@ -47,7 +47,7 @@ static void s_replay (replica_t *replica, entry_form_t form, uint64_t slot, cons
 static void s_insert_vote (buffer_t *checkpoint, const rec_t *vote)
 {
     uint8_t bytes[RECORD_MAX];
-    paxos_value_t value = {.ballot = vote->epoch, .kind = REC_VOTE, .bytes = bytes};
+    paxos_value_t value = {.slot = 1, .ballot = vote->epoch, .kind = REC_VOTE, .bytes = bytes};
     value.size = (uint32_t) record_codec.encode (vote, bytes);
     header_t header;
     size_t added = PAXOS_VALUE_HEADER + (size_t) value.size, rest = checkpoint->size - sizeof header;
