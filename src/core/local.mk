@@ -5,7 +5,7 @@ noinst_LTLIBRARIES += src/core/libcore.la
 noinst_LTLIBRARIES += src/core/common/libcommon.la
 common_sources = \
 	src/core/common/hlc.c src/core/common/hlc.h src/core/common/journal.h src/core/common/leader.c \
-	src/core/common/leader.h src/core/common/message.c src/core/common/message.h \
+	src/core/common/leader.h src/core/common/message.c src/core/common/message.h src/core/common/message_types.h \
 	src/core/common/markers.c src/core/common/markers.h src/core/common/name_items.c src/core/common/name_items.h \
 	src/core/common/numbers.c src/core/common/numbers.h src/core/common/quorum.c src/core/common/quorum.h \
 	src/core/common/record.c src/core/common/record.h src/core/common/transitions.c src/core/common/transitions.h \

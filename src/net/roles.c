@@ -9,15 +9,6 @@
 #include "base/mem.h"
 #include "core/common/name_items.h"
 
-enum {
-    REPLICA = 1 << ROLE_REPLICA,
-    AGENT = 1 << ROLE_AGENT,
-    CLIENT = 1 << ROLE_CLIENT,
-    OPERATOR = 1 << ROLE_OPERATOR,
-    MONITOR = 1 << ROLE_MONITOR,
-    ANYBODY = REPLICA | AGENT | CLIENT | OPERATOR | MONITOR
-};
-
 /* A condition that a message must meet in addition to the sender's role. */
 typedef enum rule {
     ALWAYS,
@@ -29,75 +20,18 @@ typedef enum rule {
     OWN_NUMBER   /* a replica */
 } rule_t;
 
-static const struct {
-    uint8_t roles;
-    uint8_t rule;
-} s_messages[MSG_TYPES] = {
-    [MSG_SESSION_OPEN] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_SESSION_OPENED] = {REPLICA, ALWAYS},
-    [MSG_SESSION_KEEPALIVE] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_SESSION_ALIVE] = {REPLICA, ALWAYS},
-    [MSG_SESSION_CLOSE] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_DIRECTORY] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_DIRECTORY_REPLY] = {REPLICA, ALWAYS},
-    [MSG_COMMIT] = {CLIENT | OPERATOR, GRANTED_ALL},
-    [MSG_ROLLBACK] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_ROLLBACK_NOTICE] = {CLIENT | OPERATOR, ALWAYS}, /* coord_activity_notice looks at the session */
-    [MSG_OUTCOME_QUERY] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_OUTCOME] = {REPLICA, ALWAYS},
-    [MSG_DECISION] = {REPLICA, ALWAYS},
-    [MSG_CUT_OPEN] = {CLIENT | OPERATOR, GRANTED_ALL},
-    [MSG_CUT_READY] = {REPLICA, ALWAYS},
-    [MSG_CUT_CLOSE] = {CLIENT | OPERATOR, GRANTED_ALL},
-    [MSG_CUT_CLOSED] = {REPLICA, ALWAYS},
-    [MSG_NAMES_CHANGE] = {CLIENT | OPERATOR, ALWAYS}, /* role_denies_names looks at the names */
-    [MSG_NAMES_READ] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_NAMES_REPLY] = {REPLICA, ALWAYS},
-    [MSG_NAMES_RENEW] = {CLIENT | OPERATOR, ALWAYS},
-    [MSG_NAMES_RENEWED] = {REPLICA, ALWAYS},
-    [MSG_EXEC] = {CLIENT | OPERATOR, GRANTED_RM},
-    [MSG_EXEC_REPLY] = {AGENT, OWN_RM},
-    [MSG_BRANCH_ROLLBACK] = {CLIENT | OPERATOR, GRANTED_RM},
-    [MSG_BRANCH_COMMIT] = {CLIENT | OPERATOR, GRANTED_RM},
-    [MSG_BRANCH_ENDED] = {REPLICA | AGENT, OWN_RM},
-    [MSG_OWNER_DONE] = {CLIENT | OPERATOR, GRANTED_RM},
-    [MSG_AGENT_HELLO] = {AGENT, OWN_NAME},
-    [MSG_AGENT_WELCOME] = {REPLICA, ALWAYS},
-    [MSG_SWEEP_REQUEST] = {AGENT, OWN_RM},
-    [MSG_SWEEP] = {REPLICA, ALWAYS},
-    [MSG_NOT_LEADER] = {REPLICA, ALWAYS},
-    [MSG_PREPARE] = {REPLICA, ALWAYS},
-    [MSG_VOTE] = {AGENT, OWN_RM},
-    [MSG_PHASE2_COMMIT] = {REPLICA, ALWAYS},
-    [MSG_PHASE2_ROLLBACK] = {REPLICA, ALWAYS},
-    [MSG_PHASE2_DONE] = {AGENT, OWN_RM},
-    [MSG_INQUIRY] = {AGENT, OWN_RM},
-    [MSG_INQUIRY_PENDING] = {REPLICA, ALWAYS},
-    [MSG_ENDED] = {REPLICA, ALWAYS},
-    [MSG_LOCK_WAITS] = {AGENT, OWN_RM},
-    [MSG_DEADLOCK] = {REPLICA, ALWAYS},
-    [MSG_TERMINATE] = {REPLICA | AGENT, ASKED_RM},
-    [MSG_MEMBER_STATE] = {REPLICA | AGENT, OWN_RM},
-    [MSG_PRE_DECIDE] = {REPLICA | AGENT, ASKED_RM},
-    [MSG_PRE_DECIDED] = {REPLICA | AGENT, OWN_RM},
-    [MSG_DECIDED] = {REPLICA | AGENT, ASKED_RM},
-    [MSG_ADMIN] = {ANYBODY, ALWAYS}, /* role_refuses_command looks at the command */
-    [MSG_ADMIN_REPLY] = {REPLICA | AGENT, ALWAYS},
-    [MSG_PAXOS_PREVOTE] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_PREVOTED] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_PREPARE] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_PROMISE] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_ACCEPT] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_ACCEPTED] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_REJECT] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_HEARTBEAT] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_GRANT] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_FETCH] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_CHOSEN] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_SNAPSHOT_FETCH] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_SNAPSHOT] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_TRANSFER] = {REPLICA, OWN_NUMBER},
-    [MSG_PAXOS_JOIN] = {REPLICA, OWN_NUMBER},
+/* Some messages are checked further: commands by role_refuses_command, nodes and locks by role_denies_names,
+ * and the session of a notice by coord_activity_notice. */
+#define RULE(name, value, senders, receivers, rule) [value] = (rule),
+static const uint8_t s_rules[MSG_TYPES] = {MESSAGE_MAP (RULE)};
+
+/* The processes as which each role may act. */
+static const uint8_t s_processes[] = {
+    [ROLE_REPLICA] = PROCESS_TOOL | PROCESS_REPLICA,
+    [ROLE_AGENT] = PROCESS_TOOL | PROCESS_AGENT,
+    [ROLE_CLIENT] = PROCESS_TOOL | PROCESS_CLIENT,
+    [ROLE_OPERATOR] = PROCESS_TOOL | PROCESS_CLIENT,
+    [ROLE_MONITOR] = PROCESS_TOOL,
 };
 
 /* Commands that change nothing. */
@@ -140,8 +74,8 @@ static const char *s_replica (const principal_t *sender, const msg_t *message)
 
 const char *role_refuses (const principal_t *sender, role_t to, const msg_t *message)
 {
-    rule_t rule = s_messages[message->type].rule;
-    if (!(s_messages[message->type].roles & 1 << sender->role))
+    rule_t rule = s_rules[message->type];
+    if (!(msg_senders (message->type) & s_processes[sender->role]))
         return message->type == MSG_SESSION_OPEN ? "only the keys of clients and operators may open a session"
                                                  : "its role does not allow this message";
     if (sender->role == ROLE_AGENT && (rule == OWN_RM || (rule == ASKED_RM && to == ROLE_REPLICA)))

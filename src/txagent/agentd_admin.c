@@ -50,6 +50,7 @@ static void s_reply (agentd_t *self, uint64_t route, json_t *answer)
     msg_t reply = {.type = MSG_ADMIN_REPLY};
     reply.body = text ? blob_new (text, strlen (text)) : NULL;
     free (text);
+    crash_send (msg_name (reply.type));
     if (reply.body)
         net_send (self->net, route, &reply);
     blob_destroy (&reply.body);

@@ -23,9 +23,7 @@ static const char *const s_entries[] = {JOURNAL_MAP (NAME) NULL};
 static const char *const s_work[] = {"EXEC",     "PREPARE", "COMMIT",      "COMMIT_ONE_PHASE",
                                      "ROLLBACK", "END",     "SETTLE",      "RECOVER",
                                      "SCAN",     "SWEEP",   "END_SESSION", NULL};
-static const char *const s_sent[] = {
-    "EXEC_REPLY",   "BRANCH_ENDED", "AGENT_HELLO", "VOTE",    "PHASE2_DONE",   "INQUIRY", "TERMINATE",
-    "MEMBER_STATE", "PRE_DECIDE",   "PRE_DECIDED", "DECIDED", "SWEEP_REQUEST", NULL};
+static const char *const s_sent[] = {MESSAGES_OF_AGENT, NULL};
 
 const crash_set_t agent_crash_points[] = {{"journal.before", s_entries},
                                           {"journal.after", s_entries},
@@ -195,16 +193,13 @@ void agentd_close_others (agentd_t *self)
 /* True for the messages that only a coordinator may send, on a connection that this agent has made. */
 static bool s_is_of_coordinator (msg_type_t type)
 {
-    return type == MSG_AGENT_WELCOME || type == MSG_PREPARE || type == MSG_PHASE2_COMMIT ||
-           type == MSG_PHASE2_ROLLBACK || type == MSG_INQUIRY_PENDING || type == MSG_ENDED ||
-           type == MSG_DEADLOCK || type == MSG_NOT_LEADER || type == MSG_SWEEP;
+    return (msg_receivers (type) & PROCESS_AGENT) && msg_senders (type) == PROCESS_REPLICA;
 }
 
 /* True for the messages between the members of a three-phase commit: the leader and the agents. */
 static bool s_is_of_member (msg_type_t type)
 {
-    return type == MSG_TERMINATE || type == MSG_MEMBER_STATE || type == MSG_PRE_DECIDE ||
-           type == MSG_PRE_DECIDED || type == MSG_DECIDED;
+    return (msg_receivers (type) & PROCESS_AGENT) && (msg_senders (type) & PROCESS_AGENT);
 }
 
 /* True if the sender may send this message.  Among members, only the leader has an epoch.  Another agent to

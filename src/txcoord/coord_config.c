@@ -292,41 +292,7 @@ int coord_config_keys (const config_t *config, const replica_config_t *replica, 
 /* Values of the log, and what else an acceptor keeps. */
 static const char *const s_entries[] = {RECORD_MAP (RECORD_NAME) "PROMISED", "LEARNED", "CHOSEN", NULL};
 
-static const char *const s_messages[] = {"SESSION_OPENED",
-                                         "SESSION_ALIVE",
-                                         "DIRECTORY_REPLY",
-                                         "OUTCOME",
-                                         "DECISION",
-                                         "AGENT_WELCOME",
-                                         "PREPARE",
-                                         "PHASE2_COMMIT",
-                                         "PHASE2_ROLLBACK",
-                                         "INQUIRY_PENDING",
-                                         "ENDED",
-                                         "SWEEP",
-                                         "ADMIN_REPLY",
-                                         "NOT_LEADER",
-                                         "PAXOS_PREVOTE",
-                                         "PAXOS_PREVOTED",
-                                         "PAXOS_PREPARE",
-                                         "PAXOS_PROMISE",
-                                         "PAXOS_ACCEPT",
-                                         "PAXOS_ACCEPTED",
-                                         "PAXOS_REJECT",
-                                         "PAXOS_HEARTBEAT",
-                                         "PAXOS_GRANT",
-                                         "PAXOS_FETCH",
-                                         "PAXOS_CHOSEN",
-                                         "PAXOS_SNAPSHOT_FETCH",
-                                         "PAXOS_SNAPSHOT",
-                                         "PAXOS_TRANSFER",
-                                         "PAXOS_JOIN",
-                                         "TERMINATE",
-                                         "MEMBER_STATE",
-                                         "PRE_DECIDE",
-                                         "PRE_DECIDED",
-                                         "DECIDED",
-                                         NULL};
+static const char *const s_messages[] = {MESSAGES_OF_REPLICA, NULL};
 
 static const char *const s_snapshot[] = {"SNAPSHOT", NULL};
 

@@ -1,25 +1,30 @@
 #include "core/common/message.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 
-#define MESSAGE_CASE(name, value)                                                                            \
-    case MSG_##name:                                                                                         \
-        return #name;
+#define TYPE(name, value, senders, receivers, rule) [value] = {#name, senders, receivers},
+
+static const struct {
+    const char *name;
+    uint8_t senders, receivers;
+} s_types[MSG_TYPES] = {MESSAGE_MAP (TYPE)};
 
 const char *msg_name (msg_type_t type)
 {
-    switch (type) {
-        MESSAGE_MAP (MESSAGE_CASE)
-    case MSG_NONE:
-    case MSG_TYPES:
-        break;
-    }
-    return "?";
+    return msg_senders (type) ? s_types[type].name : "?";
+}
+
+unsigned msg_senders (msg_type_t type)
+{
+    return (unsigned) type < MSG_TYPES ? s_types[type].senders : 0;
+}
+
+unsigned msg_receivers (msg_type_t type)
+{
+    return (unsigned) type < MSG_TYPES ? s_types[type].receivers : 0;
 }
 
 void branch_ref_learn_read_only (branch_ref_t *branch, const branch_ref_t *known, uint32_t n_known)
@@ -41,19 +46,6 @@ const char *heur_name (heur_t heur)
 {
     static const char *const names[] = {"none", "XA_HEURCOM", "XA_HEURRB", "XA_HEURMIX", "XA_HEURHAZ"};
     return (unsigned) heur < sizeof names / sizeof *names ? names[heur] : "?";
-}
-
-int error_set (errinfo_t *self, int code, const char *format, ...)
-{
-    if (!self)
-        return code;
-    memset (self, 0, sizeof *self);
-    self->code = code;
-    va_list args;
-    va_start (args, format);
-    vsnprintf (self->text, sizeof self->text, format, args);
-    va_end (args);
-    return code;
 }
 
 uint64_t msg_names_session (const msg_t *self)
@@ -79,43 +71,14 @@ typedef struct s_list {
     size_t item_size;
 } s_list_t;
 
-#define LIST(part, name)                                                                                     \
-    ((s_list_t){(const void **) &self->part.name, &self->part.n_##name, sizeof *self->part.name})
+#define LIST_CASE(type, part, name)                                                                          \
+    case MSG_##type:                                                                                         \
+        return (s_list_t){(const void **) &self->part.name, &self->part.n_##name, sizeof *self->part.name};
 
 static s_list_t s_list (msg_t *self)
 {
     switch (self->type) {
-    case MSG_SESSION_OPENED:
-        return LIST (session_opened, members);
-    case MSG_SESSION_ALIVE:
-        return LIST (session_alive, members);
-    case MSG_DIRECTORY_REPLY:
-        return LIST (directory_reply, entries);
-    case MSG_COMMIT:
-        return LIST (commit, branches);
-    case MSG_ROLLBACK:
-        return LIST (rollback, branches);
-    case MSG_AGENT_HELLO:
-        return LIST (agent_hello, entries);
-    case MSG_AGENT_WELCOME:
-        return LIST (agent_welcome, members);
-    case MSG_NOT_LEADER:
-        return LIST (not_leader, members);
-    case MSG_PREPARE:
-        return LIST (prepare, branches);
-    case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
-    case MSG_PRE_DECIDE:
-    case MSG_PRE_DECIDED:
-    case MSG_DECIDED:
-        return LIST (member, branches);
-    case MSG_CUT_OPEN:
-    case MSG_CUT_CLOSE:
-        return LIST (cut, branches);
-    case MSG_LOCK_WAITS:
-        return LIST (lock_waits, waits);
-    case MSG_PAXOS_JOIN:
-        return LIST (paxos.join, members);
+        MESSAGE_LISTS (LIST_CASE)
     default:
         return (s_list_t){.items = NULL};
     }

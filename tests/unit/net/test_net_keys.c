@@ -434,7 +434,7 @@ static bool s_may (role_t role, role_t to, const msg_t *message)
 static void test_every_message_has_a_role (void **state)
 {
     (void) state;
-#define TYPE(name, value) MSG_##name,
+#define TYPE(name, value, ...) MSG_##name,
     static const uint8_t types[] = {MESSAGE_MAP (TYPE)};
 #undef TYPE
     for (size_t i = 0; i < sizeof types; i++) {
