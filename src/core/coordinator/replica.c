@@ -166,6 +166,11 @@ static void s_lead (replica_t *self)
 {
     INVARIANT (epoch_compare (self->registry.barrier, self->epoch) == 0);
     self->leading = true;
+    self->lease_due_ms = NEVER_MS;
+    self->greedy = 0;
+    replica_session_reset_all (self);
+    hash_fini (&self->transactions);
+    hash_init (&self->transactions);
     s_age_later (self, self->aged_ms);
     self->lead_slot = self->registry.applied_slot;
     self->lead_ms = self->now_ms;

@@ -369,7 +369,8 @@ void replica_session_reset_all (replica_t *self)
         session->closing = session->close_waits = false;
         session->told_low = session->swept_low = session->low;
         session->proposed_low = 0;
-        session->route = 0;
+        session->route = session->peer = session->swept_left = 0;
+        session->client[0] = '\0';
     }
 }
 
