@@ -32,7 +32,7 @@ enum {
 /* A global transaction id.  All zero is "none". */
 typedef struct gtrid {
     uint64_t cluster; /* random, drawn when the group is formatted */
-    uint64_t session; /* the number of the session, never 0 (registry_number) */
+    uint64_t session; /* the number of the session, never 0 (state_number) */
     uint64_t n;       /* counted by the library within its session, from 1 */
     uint8_t mode;     /* commit_mode_t */
     bool recorded;    /* every commit goes through the log, so a missing record proves a rollback */
@@ -47,7 +47,7 @@ typedef struct epoch {
 #define EPOCH_NONE ((epoch_t){0})
 
 /* Rounds count up from 1, in steps of at most 70,000, so a correct replica never reaches this limit.  The
- * limit exists because a session's number contains a round (registry_number). */
+ * limit exists because a session's number contains a round (state_number). */
 #define ROUND_MAX (UINT64_C (1) << 36)
 
 bool gtrid_equal (const gtrid_t *a, const gtrid_t *b);

@@ -31,31 +31,58 @@ src_core_names_libnames_la_SOURCES = $(names_sources)
 # sessions, transactions, recovery
 noinst_LTLIBRARIES += src/core/coordinator/libcoordinator.la
 coordinator_sources = \
-	src/core/coordinator/agents.c src/core/coordinator/commit.c src/core/coordinator/deadlock.c \
-	src/core/coordinator/databases.c src/core/coordinator/directory.c src/core/coordinator/heuristic.c \
-	src/core/coordinator/history.c src/core/coordinator/history.h src/core/coordinator/inquiry.c \
-	src/core/coordinator/last.c src/core/coordinator/names.c src/core/coordinator/owner.c \
-	src/core/coordinator/registry_history.c src/core/coordinator/sweep.c src/core/coordinator/verdict.c \
-	src/core/coordinator/upgrade.c src/core/coordinator/upgrade.h src/core/coordinator/private.h \
-	src/core/coordinator/cut.c src/core/coordinator/cut.h src/core/coordinator/readers.c \
-	src/core/coordinator/read.c src/core/coordinator/registry.c src/core/coordinator/registry.h \
-	src/core/coordinator/registry_intent.c src/core/coordinator/registry_member.c \
-	src/core/coordinator/registry_snapshot.c src/core/coordinator/replica.c src/core/coordinator/replica.h \
-	src/core/coordinator/sessions.c src/core/coordinator/three_phase.c src/core/coordinator/transaction.c \
-	src/core/coordinator/transaction.h src/core/coordinator/two_phase.c src/core/coordinator/view.c
+	src/core/coordinator/context.c src/core/coordinator/context.h src/core/coordinator/dispatch.c \
+	src/core/coordinator/dispatch.h src/core/coordinator/leadership.c src/core/coordinator/leadership.h \
+	src/core/coordinator/replica.c src/core/coordinator/replica.h src/core/coordinator/settings.h \
+	src/core/coordinator/status.c src/core/coordinator/view.c src/core/coordinator/view.h \
+	src/core/coordinator/handlers/commit.c src/core/coordinator/handlers/commit.h \
+	src/core/coordinator/handlers/hello.c src/core/coordinator/handlers/hello.h \
+	src/core/coordinator/handlers/inquiry.c src/core/coordinator/handlers/inquiry.h \
+	src/core/coordinator/handlers/operator.c src/core/coordinator/handlers/operator.h \
+	src/core/coordinator/handlers/readers.c src/core/coordinator/handlers/readers.h \
+	src/core/coordinator/handlers/reports.c src/core/coordinator/handlers/reports.h \
+	src/core/coordinator/handlers/rollback.c src/core/coordinator/handlers/rollback.h \
+	src/core/coordinator/handlers/sweep.c src/core/coordinator/handlers/sweep.h \
+	src/core/coordinator/handlers/verdict.c src/core/coordinator/handlers/verdict.h \
+	src/core/coordinator/handlers/votes.c src/core/coordinator/handlers/votes.h \
+	src/core/coordinator/protocols/explain.c src/core/coordinator/protocols/explain.h \
+	src/core/coordinator/protocols/heuristic.c src/core/coordinator/protocols/heuristic.h \
+	src/core/coordinator/protocols/items.c src/core/coordinator/protocols/items.h \
+	src/core/coordinator/protocols/last.c src/core/coordinator/protocols/last.h \
+	src/core/coordinator/protocols/orders.c src/core/coordinator/protocols/orders.h \
+	src/core/coordinator/protocols/phase2.c src/core/coordinator/protocols/phase2.h \
+	src/core/coordinator/protocols/protocol.h src/core/coordinator/protocols/replies.c \
+	src/core/coordinator/protocols/replies.h src/core/coordinator/protocols/three_phase.c \
+	src/core/coordinator/protocols/three_phase.h src/core/coordinator/protocols/two_phase.c \
+	src/core/coordinator/protocols/two_phase.h src/core/coordinator/state/history.c \
+	src/core/coordinator/state/history.h src/core/coordinator/state/internal.h \
+	src/core/coordinator/state/state.c src/core/coordinator/state/state.h \
+	src/core/coordinator/state/state_checkpoint.c src/core/coordinator/state/state_history.c \
+	src/core/coordinator/state/state_intent.c src/core/coordinator/state/state_participant.c \
+	src/core/coordinator/state/upgrade.c src/core/coordinator/state/upgrade.h \
+	src/core/coordinator/tables/agents.c src/core/coordinator/tables/agents.h src/core/coordinator/tables/cut.c \
+	src/core/coordinator/tables/cut.h src/core/coordinator/tables/databases.c \
+	src/core/coordinator/tables/databases.h src/core/coordinator/tables/deadlock.c \
+	src/core/coordinator/tables/deadlock.h src/core/coordinator/tables/directory.c \
+	src/core/coordinator/tables/directory.h src/core/coordinator/tables/gtx_table.c \
+	src/core/coordinator/tables/gtx_table.h src/core/coordinator/tables/read_index.c \
+	src/core/coordinator/tables/read_index.h src/core/coordinator/tables/sessions.c \
+	src/core/coordinator/tables/sessions.h src/core/coordinator/tables/transaction.c \
+	src/core/coordinator/tables/transaction.h
 src_core_coordinator_libcoordinator_la_SOURCES = $(coordinator_sources)
 
 # the agent's six machines
 noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
-	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/settings.h src/core/agent/context.c \
-	src/core/agent/context.h src/core/agent/database.c src/core/agent/database.h src/core/agent/leader.c \
-	src/core/agent/leader.h src/core/agent/open.c src/core/agent/open.h src/core/agent/resolve.c \
-	src/core/agent/resolve.h src/core/agent/sessions.c src/core/agent/sessions.h src/core/agent/view.h \
-	src/core/agent/statements.c src/core/agent/statements.h \
+	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
+	src/core/agent/database.c src/core/agent/database.h src/core/agent/db_sessions.c \
+	src/core/agent/db_sessions.h src/core/agent/leader.c src/core/agent/leader.h src/core/agent/open.c \
+	src/core/agent/open.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
+	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
 	src/core/agent/three_phase/member.c src/core/agent/three_phase/member.h src/core/agent/three_phase/peers.c \
-	src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c src/core/agent/three_phase/terminate.h \
-	src/core/agent/three_phase/three_phase.c src/core/agent/three_phase/three_phase.h
+	src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c \
+	src/core/agent/three_phase/terminate.h src/core/agent/three_phase/three_phase.c \
+	src/core/agent/three_phase/three_phase.h
 src_core_agent_libagent_la_SOURCES = $(agent_sources)
 
 # the application's session and its transactions

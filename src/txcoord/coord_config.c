@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/coordinator/history.h"
+#include "core/coordinator/state/history.h"
 #include "listen/own_key.h"
 #include "daemon/report.h"
 #include "net/endpoint.h"

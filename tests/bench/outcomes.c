@@ -15,12 +15,12 @@
 #include <string.h>
 #include <time.h>
 
-#include "core/coordinator/registry.h"
+#include "core/coordinator/state/state.h"
 #include "wire/codec.h"
 
 enum { SESSIONS = 100, STEP = 256, QUESTIONS = 1000 };
 
-static registry_t s_registry;
+static state_t s_registry;
 
 /* Of the processor. */
 static double s_ms (void)
@@ -32,7 +32,7 @@ static double s_ms (void)
 
 static uint64_t s_apply (const rec_t *record)
 {
-    registry_apply (&s_registry, s_registry.applied_slot + 1, record, "", 0, NULL, NULL);
+    state_apply (&s_registry, s_registry.applied_slot + 1, record, "", 0, NULL, NULL);
     return s_registry.applied_slot;
 }
 
@@ -84,7 +84,7 @@ static void s_question (void)
     decision_t decision;
     double began = s_ms();
     for (int i = 0; i < QUESTIONS; i++, gtrid.session++)
-        registry_recall (&s_registry, &gtrid, &decision);
+        state_recall (&s_registry, &gtrid, &decision);
     printf ("question       %8.3f ms\n", (s_ms() - began) / QUESTIONS);
 }
 
@@ -94,7 +94,7 @@ int main (int argc, char **argv)
     bool single = argc > 2 && strcmp (argv[2], "single") == 0;
     rec_t commit = {.n_branches = 2,
                     .branches = {{.rm = "bank_pg", .marked = true}, {.rm = "bank_my", .marked = true}}};
-    registry_init (&s_registry, &record_codec);
+    state_init (&s_registry, &record_codec);
     s_apply (&(rec_t){.type = REC_FORMAT, .format.cluster = 7});
     s_apply (&(rec_t){.type = REC_AGENT, .rm = "bank_pg", .agent = {"agent", 1}});
     s_apply (&(rec_t){.type = REC_AGENT, .rm = "bank_my", .agent = {"agent", 2}});
@@ -111,18 +111,18 @@ int main (int argc, char **argv)
     began = s_ms();
     buffer_t snapshot = {0};
     parts_t parts = {0};
-    registry_snapshot (&s_registry, &snapshot, &parts);
+    state_checkpoint (&s_registry, &snapshot, &parts);
     printf ("snapshot       %8.1f ms, %.1f MB\n", s_ms() - began,
             (double) (snapshot.size + parts.size) / 1e6);
     parts_read (&parts, 0, buffer_extend (&snapshot, parts.size), parts.size);
     parts_clear (&parts);
     s_question();
-    registry_fini (&s_registry);
-    registry_init (&s_registry, &record_codec);
+    state_fini (&s_registry);
+    state_init (&s_registry, &record_codec);
     began = s_ms();
-    int rc = registry_restore (&s_registry, snapshot.bytes, snapshot.size);
+    int rc = state_restore (&s_registry, snapshot.bytes, snapshot.size);
     printf ("restored       %8.1f ms%s\n", s_ms() - began, rc ? ", FAILED" : "");
     free (snapshot.bytes);
-    registry_fini (&s_registry);
+    state_fini (&s_registry);
     return rc != 0;
 }

@@ -91,11 +91,11 @@ bool fenced[AGENTS]; /* the cursor has epoch 2, so the database has accepted the
 #define MARK    6
 #define VOID    7
 #define RECORDS 8
-typedef registry_t {
+typedef state_t {
     byte outcome; /* NONE, COMMIT, ABORT */
     bool ended, closed, marked
 };
-registry_t agreed; /* all that was chosen */
+state_t agreed; /* all that was chosen */
 bool barrier;      /* that of epoch 2 was chosen */
 bool decided;      /* a Commit was chosen and valid */
 
@@ -103,7 +103,7 @@ bool decided;      /* a Commit was chosen and valid */
 mtype:gtx = { ABSENT, VOTING, LOGGING, COMMITTING, ENDING, ABORTED };
 bool elected;              /* the second one; the first is from the start */
 bool serving[LEADERS];
-registry_t registry[LEADERS];
+state_t registry[LEADERS];
 mtype:gtx gtx[LEADERS] = ABSENT;
 bool closing[LEADERS], marking[LEADERS]; /* the leader has proposed this record */
 bool proposed[LEADERS * RECORDS];        /* and not chosen */

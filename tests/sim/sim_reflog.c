@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "core/common/quorum.h"
-#include "core/coordinator/registry.h"
+#include "core/coordinator/state/state.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
 #include "sim_names.h"

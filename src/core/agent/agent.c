@@ -15,7 +15,7 @@
 #include "core/agent/leader.h"
 #include "core/agent/open.h"
 #include "core/agent/resolve.h"
-#include "core/agent/sessions.h"
+#include "core/agent/db_sessions.h"
 #include "core/agent/three_phase/three_phase.h"
 #include "core/common/hlc.h"
 #include "core/common/numbers.h"
@@ -32,7 +32,7 @@ struct agent {
     resolve_t *resolve;
     three_phase_t *three_phase;
     database_t *databases[RMS_MAX];
-    sessions_t *sessions[RMS_MAX];
+    db_sessions_t *sessions[RMS_MAX];
 };
 
 static void s_default (uint32_t *setting, uint32_t value)
@@ -75,7 +75,7 @@ agent_t *agent_new (const agent_config_t *config)
     for (uint8_t rm = 0; rm < config->n_rms; rm++) {
         ASSERT (config->rms[rm].markers || !config->rms[rm].last_resource);
         self->databases[rm] = database_new (context, rm);
-        self->sessions[rm] = sessions_new (context, rm);
+        self->sessions[rm] = db_sessions_new (context, rm);
     }
     return self;
 }
@@ -89,7 +89,7 @@ void agent_destroy (agent_t **self_p)
     MAGIC_CLEAR (self, AGENT_MAGIC);
     for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
         database_destroy (&self->databases[rm]);
-        sessions_destroy (&self->sessions[rm]);
+        db_sessions_destroy (&self->sessions[rm]);
     }
     three_phase_destroy (&self->three_phase);
     resolve_destroy (&self->resolve);
@@ -174,7 +174,7 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
             break;
         }
         open_exec (self->open, id, request);
-        sessions_statement_began (self->sessions[id->rm]);
+        db_sessions_statement_began (self->sessions[id->rm]);
         if (request->exec.snapshot == SNAPSHOT_RESERVE)
             database_hurry (self->databases[id->rm]);
         break;
@@ -202,7 +202,7 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
         break;
     case MSG_DEADLOCK:
         if (!open_deadlock (self->open, id, request))
-            sessions_deadlock (self->sessions[id->rm], id, request);
+            db_sessions_deadlock (self->sessions[id->rm], id, request);
         break;
     default:
         three_phase_request (self->three_phase, id, request, resolve_is_in_doubt (self->resolve, id));
@@ -302,7 +302,7 @@ static void s_hello (agent_t *self)
     agent_each (self, s_note_obstacle, entries);
     for (uint32_t rm = 0; rm < n_rms; rm++) {
         database_describe (self->databases[rm], &entries[rm]);
-        sessions_list (self->sessions[rm], &sessions);
+        db_sessions_list (self->sessions[rm], &sessions);
     }
     open_list_sessions (self->open, &sessions);
     resolve_list_sessions (self->resolve, &sessions);
@@ -315,7 +315,7 @@ static void s_abandon (agent_t *self, uint8_t rm, bool is_same_cluster)
 {
     open_abandon (self->open, rm, is_same_cluster);
     resolve_abandon (self->resolve, rm);
-    sessions_scanned (self->sessions[rm], NULL);
+    db_sessions_scanned (self->sessions[rm], NULL);
 }
 
 static void s_sessions_closed (agent_t *self, const blob_t *body)
@@ -333,7 +333,7 @@ static void s_sessions_closed (agent_t *self, const blob_t *body)
     resolve_closed (self->resolve, &closed);
     three_phase_closed (self->three_phase, &closed);
     for (uint32_t rm = 0; rm < context->config.n_rms; rm++)
-        sessions_closed (self->sessions[rm], &closed);
+        db_sessions_closed (self->sessions[rm], &closed);
 }
 
 static void s_welcome (agent_t *self, const msg_t *message, const char *from)
@@ -480,7 +480,7 @@ static void s_scanned (agent_t *self, const work_done_t *done, bool is_first)
             three_phase_found (self->three_phase, &id);
     }
     resolve_scanned (self->resolve, rm, database_scan_began_ms (self->databases[rm]));
-    sessions_scanned (self->sessions[rm], &done->scan);
+    db_sessions_scanned (self->sessions[rm], &done->scan);
 }
 
 /* The members of a three-phase commit can commit before the log hears of it.  The leader must know which
@@ -516,7 +516,7 @@ static void s_database_done (agent_t *self, const work_done_t *result)
     if (news == DATABASE_TAKEN)
         s_abandon (self, rm, true);
     if (news == DATABASE_DETACHED)
-        sessions_scanned (self->sessions[rm], NULL);
+        db_sessions_scanned (self->sessions[rm], NULL);
     if (facts->attached != was_attached || facts->trouble.code != trouble)
         registration_hurry (self->registration);
 }
@@ -533,7 +533,8 @@ static void s_lock_waits_done (agent_t *self, const work_done_t *done)
         waits[i].waiter = open_lock_party (self->open, &pair.waiter);
         waits[i].blocker = open_lock_party (self->open, &pair.blocker);
     }
-    sessions_waits_seen (self->sessions[done->id.rm], (work_status_t) done->status, waits, (uint32_t) count);
+    db_sessions_waits_seen (self->sessions[done->id.rm], (work_status_t) done->status, waits,
+                            (uint32_t) count);
 }
 
 static void s_work_done (agent_t *self, work_done_t *done)
@@ -581,10 +582,10 @@ static void s_tick (agent_t *self)
         s_hello (self);
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
         database_tick (self->databases[rm]);
-        sessions_t *sessions = self->sessions[rm];
-        if (sessions_next_ms (sessions) <= context->now_ms)
-            sessions_tick (sessions,
-                           open_oldest_statement_ms (self->open, rm, sessions_covered_ms (sessions)));
+        db_sessions_t *sessions = self->sessions[rm];
+        if (db_sessions_next_ms (sessions) <= context->now_ms)
+            db_sessions_tick (sessions,
+                              open_oldest_statement_ms (self->open, rm, db_sessions_covered_ms (sessions)));
     }
 }
 
@@ -597,7 +598,7 @@ uint64_t agent_next_ms (const agent_t *self)
     next_ms = earlier_ms (next_ms, earlier_ms (open_next_ms (self->open), resolve_next_ms (self->resolve)));
     for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
         next_ms = earlier_ms (next_ms, database_next_ms (self->databases[rm]));
-        next_ms = earlier_ms (next_ms, sessions_next_ms (self->sessions[rm]));
+        next_ms = earlier_ms (next_ms, db_sessions_next_ms (self->sessions[rm]));
     }
     return next_ms;
 }
@@ -612,7 +613,7 @@ static int s_operator (agent_t *self, const branch_id_t *id, bool commit)
         return TXC_OK;
     if (resolve_operator (self->resolve, id, commit))
         return TXC_OK;
-    return !commit && sessions_end (self->sessions[id->rm], id) ? TXC_OK : TXC_ENOTA;
+    return !commit && db_sessions_end (self->sessions[id->rm], id) ? TXC_OK : TXC_ENOTA;
 }
 
 typedef struct search {
@@ -785,7 +786,7 @@ void agent_each (const agent_t *self, branch_visit_fn *visit, void *arg)
     bool goes_on =
         open_each (self->open, s_visit, &visitor) && resolve_each (self->resolve, s_visit, &visitor);
     for (uint32_t rm = 0; goes_on && rm < self->context.config.n_rms; rm++)
-        goes_on = sessions_each (self->sessions[rm], visit, arg);
+        goes_on = db_sessions_each (self->sessions[rm], visit, arg);
 }
 
 const char *agent_label (const agent_t *self, const gtrid_t *gtrid)

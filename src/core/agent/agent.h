@@ -13,7 +13,7 @@
  *   database.h     one for each resource manager: lock, scan, sweep
  *   open.h         open branches: statements, prepare, one-phase commit
  *   resolve.h      branches that may be prepared: carries out the decision
- *   sessions.h     database sessions: waits for locks, dead applications
+ *   db_sessions.h     database sessions: waits for locks, dead applications
  *   three_phase/   members of three-phase commits, and their journal
  *
  * agent.c routes the events, and passes the results of one machine to the next.

@@ -73,7 +73,8 @@ typedef enum names_read {
     READ_LOCK /* whether the request with this number has got its lock */
 } names_read_t;
 
-/* The steps by which a branch gets its snapshot for a cut (coordinator/cut.h).  Each step is a statement. */
+/* The steps by which a branch gets its snapshot for a cut (coordinator/tables/cut.h).  Each step is a
+ * statement. */
 typedef enum snapshot_step {
     SNAPSHOT_NONE,
     SNAPSHOT_RESERVE,      /* takes a connection and checks it, but fixes no snapshot */

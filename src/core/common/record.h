@@ -2,7 +2,7 @@
  * record.h - the values of the coordinator's log.
  *
  * The slot of a record is its position in the log.  The number of a session
- * contains the slot of its SessionOpen (registry_number).  A record is encoded
+ * contains the slot of its SessionOpen (state_number).  A record is encoded
  * once (codec_t).  Then its bytes are stored, replicated and digested without
  * being decoded.
  */
@@ -102,7 +102,7 @@ typedef struct rec {
          * voted yes, and the last resource. */
 
         /* VOTE (gtrid, rm, token, branches): a vote of Paxos Commit, which only version 0.3 wrote
-         * (coordinator/upgrade.h).  It was never a value of the log. */
+         * (coordinator/state/upgrade.h).  It was never a value of the log. */
 
         /* ELECTED (gtrid): the group, as a member of a three-phase commit, grants this number, also to
          * itself. PRE_DECIDED (gtrid, branches): the group accepts PreCommit or PreAbort under this number.
@@ -129,7 +129,7 @@ typedef struct rec {
         struct {
             char name[AGENT_NAME_MAX + 1]; /* "": an operator has removed the resource manager */
             uint64_t database;             /* as in rm_entry_t */
-            uint64_t slot;                 /* only in a snapshot: reg_rm_t.replaced_slot */
+            uint64_t slot;                 /* only in a snapshot: state_rm_t.replaced_slot */
         } agent;
 
         /* NAMES (session, items): a request about a node or a lock.  Session 0 stands for the leader. */

@@ -24,57 +24,12 @@
 
 #include "base/parts.h"
 #include "core/common/update.h"
-#include "core/coordinator/cut.h"
+#include "core/coordinator/settings.h"
+#include "core/coordinator/tables/cut.h"
+#include "core/coordinator/view.h"
 #include "core/names/server.h"
 
 typedef struct replica replica_t;
-
-typedef struct replica_config {
-    uint32_t id;   /* the number of this replica, from 1; 0: only reads the log of any replica */
-    uint64_t seed; /* of the random numbers */
-    /* a random number: an empty log becomes the log of a new group.  0: a replica with an empty log joins an
-     * existing group, and votes only after it has become a member */
-    uint64_t new_cluster;
-    uint64_t new_disk;               /* a random number, used if the log is empty */
-    char endpoint[ENDPOINT_MAX + 1]; /* at which all others reach this replica */
-    /* the members of a new group, the same list for each replica; 0: a group of one */
-    uint32_t n_members;
-    member_t members[REPLICAS_MAX];
-    const codec_t *codec;
-    /* Optional.  Called for each applied value, in the order of slots, also by restore and replay.  Void
-     * values are not reported. */
-    void (*applied) (void *arg, uint64_t slot, const rec_t *record);
-    void *applied_arg;
-    /* Optional.  The leader takes this lock, and perhaps others, from a session whose lease has ended. */
-    void (*lock_lost) (const char *lock, uint64_t session, const char *client);
-    /* the longest pause of commits for a cut (cut.h); 0: no pause, unless an operator asks for one */
-    uint32_t cut_pause_ms;
-    /* 0: the default value, which is in brackets */
-    uint32_t lease_ms; /* of a session [10,000] */
-    uint32_t retry_ms; /* when an unanswered message to an agent is repeated [100]; doubles up to retry_max_ms
-                          [5,000] */
-    uint32_t retry_max_ms;
-    uint32_t keep_ms; /* how long an outcome is kept after everybody knows it [3,600,000] */
-    /* the largest number of entries in the history, which has one for each branch of a commit and one for
-     * each rollback; the oldest are forgotten earlier [10,000,000] */
-    uint64_t max_history;
-    /* commits in a database are refused while so many of its entries are kept only for its sweep [100,000] */
-    uint32_t max_unswept;
-    uint32_t timeout_ms;       /* of transactions without their own time-out [60,000] */
-    uint32_t max_transactions; /* running at the same time [20,000] */
-    uint32_t max_sessions;     /* open at the same time [10,000] */
-    uint32_t max_outcomes;     /* outcomes that somebody has not confirmed yet [1,000,000] */
-    uint32_t max_names;        /* nodes, and acquisitions of locks [20,000] */
-    /* for the replicated log */
-    uint32_t heartbeat_ms; /* [50] */
-    uint32_t
-        election_ms; /* a leader that is silent for this time, or up to twice this time, is replaced [300] */
-    uint32_t clock_skew; /* how many permille a clock can be fast or slow [50]; 1000: unknown, so there is no
-                            lease */
-    uint64_t keep_bytes; /* memory for applied values that other replicas may still need [64 MiB] */
-    uint32_t snapshot_chunk; /* the part of a snapshot that one message carries, in bytes [262,144] */
-    bool learn_direct;       /* an acceptor reports accepted values to all replicas, not only to the leader */
-} replica_config_t;
 
 typedef enum event_type {
     EVENT_START,   /* the log is replayed; the replica starts */
@@ -149,6 +104,17 @@ uint64_t replica_next_ms (const replica_t *self);
  * far, durable or not, so the log can drop them.  *slot is the last applied slot. */
 parts_t replica_snapshot (const replica_t *self, uint64_t *slot);
 
+/* The parts of a replica, through which status.c and tests read it.  They are valid until the next step. */
+typedef struct replica_parts {
+    const struct replica_context *context;
+    const struct agents *agents;
+    const cut_t *cut;
+    const struct leadership *leadership; /* NULL unless the replica leads */
+} replica_parts_t;
+replica_parts_t replica_parts (const replica_t *self);
+
+/* --- The functions from here on only read, and are in status.c. */
+
 /* The state, for operators and tests. */
 typedef struct replica_status {
     uint32_t id;
@@ -174,18 +140,7 @@ typedef struct replica_status {
 } replica_status_t;
 void replica_status (const replica_t *self, replica_status_t *status);
 
-/* How long commits took since they were requested, as a histogram. */
-typedef enum phase {
-    PHASE_DECIDED, /* until the transaction was committed or rolled back */
-    PHASE_ENDED,   /* until all branches of a committed one had ended */
-    PHASES
-} phase_t;
-enum { LATENCIES = 12 };
-typedef struct latency {
-    uint64_t counts[LATENCIES + 1]; /* up to each bound, and above the last */
-    uint64_t sum_ms;
-} latency_t;
-extern const uint32_t latency_bounds_ms[LATENCIES];
+/* Returns the histogram of this leadership, which is empty on a follower. */
 const latency_t *replica_latency (const replica_t *self, phase_t phase);
 
 /* Returns the applied slot, and the digest of all values up to it. */
@@ -197,38 +152,6 @@ bool replica_serves (const replica_t *self, uint64_t now_ms, epoch_t *epoch);
 /* For tests: reads the acceptor's value for entry->slot.  Sets epoch, kind, size and bytes (borrowed). */
 bool replica_accepted (const replica_t *self, entry_t *entry);
 
-/* A branch, as operators see it.  Texts are valid until the next step. */
-typedef struct gtx_branch_view {
-    char rm[RM_NAME_MAX + 1];
-    uint64_t token;
-    const char *state; /* "preparing", "prepared", "committing", "done", ... */
-    const char *waits; /* the reason why the branch waits, or "" */
-    uint8_t heur;
-    bool reachable;               /* its agent was heard recently */
-    const char *agent, *endpoint; /* that serves it; "": none has registered */
-    uint64_t silent_ms;           /* for how long this agent has been unreachable; 0: it is heard */
-    /* The agent's error that keeps branches from ending ("": none), and how long the error has lasted. */
-    const char *trouble;
-    uint64_t trouble_ms;
-} gtx_branch_view_t;
-
-/* Writes a text that says why the branch waits, and names the agent.  Writes "" if the branch does not
- * wait. */
-void gtx_branch_explain (const gtx_branch_view_t *view, char *text, size_t size);
-
-/* A transaction, as operators see it. */
-typedef struct gtx_view {
-    gtrid_t gtrid;
-    const char *state;    /* static */
-    const char *decision; /* static: "commit", "rollback"; "": none yet */
-    const char *label;    /* the application's name for the transaction, or ""; valid until the next step */
-    uint64_t age_ms;
-    int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
-    uint32_t n_branches;
-    gtx_branch_view_t branches[BRANCHES_MAX];
-    uint32_t majority; /* 3pc: how many of its members (the branches and the group) are needed to end it; 0:
-                          another mode, or decided */
-} gtx_view_t;
 typedef bool (replica_visit_fn) (void *arg, const gtx_view_t *view);
 /* Calls visit for every transaction that has been running for age_ms at least, until visit returns false. */
 void replica_each_running (const replica_t *self, uint64_t age_ms, replica_visit_fn *visit, void *arg);
@@ -240,12 +163,6 @@ bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view
  * or NULL.  As long as there is one, "no record" proves nothing about transactions from before this
  * leadership. */
 const char *replica_awaited (const replica_t *self, uint32_t *i);
-/* A running agent that the leader has refused, with the reason. */
-typedef struct refusal {
-    char agent[AGENT_NAME_MAX + 1];
-    char text[TEXT_MAX + 1];
-    uint64_t heard_ms;
-} refusal_t;
 /* Returns the next one, from *i on, that this leader has refused lately, or NULL. */
 const refusal_t *replica_refusal (const replica_t *self, uint32_t *i);
 /* True if a resource manager is on record, and all of them have accepted this leader's log. */
@@ -254,14 +171,6 @@ bool replica_is_accepted (const replica_t *self);
  * The endpoint is empty if the chosen agent was not heard since this replica started. */
 uint32_t replica_directory (const replica_t *self, rm_entry_t *entries, uint32_t max);
 
-/* The leader's view of the database of a resource manager. */
-typedef struct rm_view {
-    uint8_t standing;    /* standing_t of the chosen agent; STANDBY: no agent serves the database now */
-    const char *why;     /* why the database has rejected the log, or ""; valid until the next step */
-    bool gap;            /* the log has forgotten commits that were never checked in this database */
-    uint64_t swept_slot; /* of the latest cursor that the leader knows */
-    uint64_t unswept;    /* entries that are older than the history, and are kept only for the sweep */
-} rm_view_t;
 void replica_rm (const replica_t *self, const char *rm, rm_view_t *view);
 
 /* Lists the agents that offer this resource manager and are not chosen for it, at most max.  Returns their

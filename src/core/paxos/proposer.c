@@ -80,7 +80,7 @@ void paxos_campaign (paxos_t *self, uint64_t round)
         round = self->max_round;
     /* The step is random, because a group that was restored from an old copy must not use an epoch again that
      * its agents already know.  It is large, because the numbers of sessions begin with the round
-     * (registry_number). */
+     * (state_number). */
     round += ROUND_STEP + (random_next (&self->random) & 0xffff);
     self->ballot = (epoch_t){round, self->config.id};
     INVARIANT (epoch_compare (self->ballot, self->promised) > 0);

@@ -5,7 +5,7 @@
 #include "../../test.h"
 
 #include "base/mem.h"
-#include "core/coordinator/registry.h"
+#include "core/coordinator/state/state.h"
 #include "../core_world.h"
 #include "wire/codec.h"
 
@@ -322,7 +322,7 @@ static void two_of_them_are_refused (void **state)
 /* --- the record ------------------------------------------------------------------------- */
 
 typedef struct book {
-    registry_t registry;
+    state_t registry;
     uint64_t slot;
 } book_t;
 
@@ -330,13 +330,13 @@ static bool s_apply (book_t *book, rec_t record)
 {
     uint8_t bytes[RECORD_MAX];
     size_t size = record_codec.encode (&record, bytes);
-    return registry_apply (&book->registry, ++book->slot, &record, bytes, size, NULL, NULL);
+    return state_apply (&book->registry, ++book->slot, &record, bytes, size, NULL, NULL);
 }
 
 static void s_book_open (book_t *book)
 {
     *book = (book_t){.slot = 0};
-    registry_init (&book->registry, &record_codec);
+    state_init (&book->registry, &record_codec);
     assert_true (s_apply (book, (rec_t){.type = REC_FORMAT, .format.cluster = 7}));
     assert_true (s_apply (book, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 9}));
 }
@@ -358,25 +358,25 @@ static void an_intent_survives_a_snapshot (void **state)
 {
     (void) state;
     book_t book;
-    registry_t other;
+    state_t other;
     buffer_t snapshot = {0};
     parts_t parts = {0};
     s_book_open (&book);
     assert_true (s_apply (&book, s_intent (&book, 3)));
     assert_false (s_apply (&book, s_intent (&book, 3)));
-    registry_snapshot (&book.registry, &snapshot, &parts);
+    state_checkpoint (&book.registry, &snapshot, &parts);
     assert_int_equal (parts.n, 0);
-    registry_init (&other, &record_codec);
-    assert_int_equal (registry_restore (&other, snapshot.bytes, snapshot.size), TXC_OK);
+    state_init (&other, &record_codec);
+    assert_int_equal (state_restore (&other, snapshot.bytes, snapshot.size), TXC_OK);
     gtrid_t gtrid = {7, 2, 3, MODE_2PC, false};
-    const intent_t *intent = registry_intent (&other, &gtrid);
+    const intent_t *intent = state_intent (&other, &gtrid);
     assert_non_null (intent);
     assert_int_equal (intent->n_branches, 2);
     assert_int_equal (intent->token, 5);
     assert_string_equal (intent->rm, "bank_pg");
     free (snapshot.bytes);
-    registry_fini (&other);
-    registry_fini (&book.registry);
+    state_fini (&other);
+    state_fini (&book.registry);
 }
 
 static void its_outcome_is_never_void (void **state)
@@ -387,14 +387,14 @@ static void its_outcome_is_never_void (void **state)
     assert_true (s_apply (&book, s_intent (&book, 3)));
     rec_t mark = {.type = REC_MARK, .session = 2, .mark.low = 100};
     assert_true (s_apply (&book, mark));
-    assert_int_equal (registry_session (&book.registry, 2)->low, 3); /* no further */
+    assert_int_equal (state_session (&book.registry, 2)->low, 3); /* no further */
     assert_true (s_apply (&book, (rec_t){.type = REC_SESSION_CLOSE, .session = 2}));
     rec_t commit = s_intent (&book, 3);
     commit.type = REC_COMMIT;
     commit.rm[0] = '\0';
     assert_true (s_apply (&book, commit));
-    assert_null (registry_intent (&book.registry, &commit.gtrid));
-    registry_fini (&book.registry);
+    assert_null (state_intent (&book.registry, &commit.gtrid));
+    state_fini (&book.registry);
 }
 
 static void a_late_intent_is_void (void **state)
@@ -406,7 +406,7 @@ static void a_late_intent_is_void (void **state)
     assert_false (s_apply (&book, s_intent (&book, 3)));
     assert_true (s_apply (&book, (rec_t){.type = REC_SESSION_CLOSE, .session = 2}));
     assert_false (s_apply (&book, s_intent (&book, 8)));
-    registry_fini (&book.registry);
+    state_fini (&book.registry);
 }
 
 int main (void)

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "core/common/quorum.h"
-#include "core/coordinator/registry.h"
+#include "core/coordinator/state/state.h"
 #include "../core_world.h"
 #include "wire/codec.h"
 
@@ -588,12 +588,12 @@ static void s_who_is_told_the_outcome_again_is_final (void **state)
     assert_int_equal (world->last[MSG_MEMBER_STATE].member.vote, VOTE_YES);
 }
 
-static bool s_apply (registry_t *registry, rec_t record)
+static bool s_apply (state_t *registry, rec_t record)
 {
-    return registry_apply (registry, registry->applied_slot + 1, &record, "", 0, NULL, NULL);
+    return state_apply (registry, registry->applied_slot + 1, &record, "", 0, NULL, NULL);
 }
 
-static void s_pass (registry_t *registry, unsigned steps)
+static void s_pass (state_t *registry, unsigned steps)
 {
     for (unsigned i = 0; i < steps; i++)
         assert_true (s_apply (registry, (rec_t){.type = REC_AGE}));
@@ -604,16 +604,16 @@ static void s_pass (registry_t *registry, unsigned steps)
 static void s_a_filled_gap_does_not_count_for_the_earlier_leader (void **state)
 {
     (void) state;
-    registry_t registry;
-    registry_init (&registry, &record_codec);
+    state_t registry;
+    state_init (&registry, &record_codec);
     epoch_t first = {1, 1}, second = {2, 1};
     s_apply (&registry, (rec_t){.type = REC_BARRIER, .epoch = first});
     s_apply (&registry, (rec_t){.type = REC_NOOP, .epoch = first});
     s_apply (&registry, (rec_t){.type = REC_NOOP, .epoch = second});
     s_apply (&registry, (rec_t){.type = REC_BARRIER, .epoch = second});
-    assert_int_equal (registry_followed (&registry, first), 3);
-    assert_int_equal (registry_followed (&registry, second), UINT64_MAX);
-    registry_fini (&registry);
+    assert_int_equal (state_followed (&registry, first), 3);
+    assert_int_equal (state_followed (&registry, second), UINT64_MAX);
+    state_fini (&registry);
 }
 
 /* The group learns the members' decision when the transaction is already older than the horizon. The outcome
@@ -622,11 +622,11 @@ static void s_a_filled_gap_does_not_count_for_the_earlier_leader (void **state)
 static void s_what_is_learned_behind_the_horizon_stays_as_long (void **state)
 {
     (void) state;
-    registry_t registry;
+    state_t registry;
     gtrid_t gtrid = {.cluster = 7, .session = 2, .n = 1, .mode = MODE_3PC};
     rec_t elected = {.type = REC_ELECTED, .gtrid = gtrid, .member.number = SOME_NUMBER};
     decision_t decision;
-    registry_init (&registry, &record_codec);
+    state_init (&registry, &record_codec);
     assert_true (s_apply (&registry, (rec_t){.type = REC_FORMAT, .format.cluster = 7}));
     assert_true (s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 1}));
     assert_true (s_apply (&registry, elected));
@@ -636,11 +636,11 @@ static void s_what_is_learned_behind_the_horizon_stays_as_long (void **state)
     s_pass (&registry, AGES - 1);
     elected.member.number += 100;
     assert_false (s_apply (&registry, elected));
-    assert_true (registry_recall (&registry, &gtrid, &decision));
+    assert_true (state_recall (&registry, &gtrid, &decision));
     s_pass (&registry, 2);
-    assert_false (registry_recall (&registry, &gtrid, &decision));
-    assert_true (registry_is_forgotten (&registry, &gtrid));
-    registry_fini (&registry);
+    assert_false (state_recall (&registry, &gtrid, &decision));
+    assert_true (state_is_forgotten (&registry, &gtrid));
+    state_fini (&registry);
 }
 
 /* The group's grants are dropped together with their session. A replica that restores a snapshot does not
@@ -649,9 +649,9 @@ static void s_what_was_granted_goes_with_its_session (void **state)
 {
     enum { MANY = 16384 };
     (void) state;
-    registry_t registry;
+    state_t registry;
     gtrid_t gtrid = {.cluster = 7, .session = 2, .n = 1, .mode = MODE_3PC};
-    registry_init (&registry, &record_codec);
+    state_init (&registry, &record_codec);
     s_apply (&registry, (rec_t){.type = REC_FORMAT, .format.cluster = 7});
     s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 1});
     s_apply (&registry, (rec_t){.type = REC_ELECTED, .gtrid = gtrid, .member.number = SOME_NUMBER});
@@ -660,22 +660,22 @@ static void s_what_was_granted_goes_with_its_session (void **state)
         s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = nonce});
         s_apply (&registry, (rec_t){.type = REC_SESSION_CLOSE, .session = registry.applied_slot});
     }
-    assert_true (registry_is_member (&registry, &gtrid));
+    assert_true (state_is_member (&registry, &gtrid));
     s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = MANY + 1});
     s_apply (&registry, (rec_t){.type = REC_SESSION_CLOSE, .session = registry.applied_slot});
-    assert_null (registry_session (&registry, 2));
-    assert_false (registry_is_member (&registry, &gtrid));
-    registry_fini (&registry);
+    assert_null (state_session (&registry, 2));
+    assert_false (state_is_member (&registry, &gtrid));
+    state_fini (&registry);
 }
 
 static void s_a_snapshot_keeps_which_branches_only_read (void **state)
 {
     (void) state;
-    registry_t registry, restored;
+    state_t registry, restored;
     buffer_t snapshot = {0};
     parts_t parts = {0};
     gtrid_t gtrid = {.cluster = 7, .session = 2, .n = 1, .mode = MODE_3PC};
-    registry_init (&registry, &record_codec);
+    state_init (&registry, &record_codec);
     s_apply (&registry, (rec_t){.type = REC_FORMAT, .format.cluster = 7});
     s_apply (&registry, (rec_t){.type = REC_SESSION_OPEN, .session_open.nonce = 1});
     assert_true (
@@ -685,16 +685,16 @@ static void s_a_snapshot_keeps_which_branches_only_read (void **state)
                                     .n_branches = 1,
                                     .branches = {{.rm = "bank_pg", .token = 5, .read_only = true}}}));
     s_apply (&registry, (rec_t){.type = REC_ELECTED, .gtrid = gtrid, .member.number = SOME_NUMBER});
-    registry_snapshot (&registry, &snapshot, &parts);
-    registry_init (&restored, &record_codec);
-    assert_int_equal (registry_restore (&restored, snapshot.bytes, snapshot.size), TXC_OK);
-    reg_member_t own = registry_member (&restored, &gtrid);
+    state_checkpoint (&registry, &snapshot, &parts);
+    state_init (&restored, &record_codec);
+    assert_int_equal (state_restore (&restored, snapshot.bytes, snapshot.size), TXC_OK);
+    state_member_t own = state_member (&restored, &gtrid);
     assert_int_equal (own.n_read_only, 1);
     assert_int_equal (own.read_only[0].token, 5);
     assert_true (own.read_only[0].read_only);
     free (snapshot.bytes);
-    registry_fini (&restored);
-    registry_fini (&registry);
+    state_fini (&restored);
+    state_fini (&registry);
 }
 
 /* Its attempt gets nowhere: a member that has nothing to attempt answers nothing, but refuses when it is

@@ -1,5 +1,5 @@
 /* The history: how it finds ended transactions, lists due markers, and forgets both. */
-#include "core/coordinator/history.h"
+#include "core/coordinator/state/history.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "../core_world.h"
-#include "core/coordinator/private.h"
+#include "core/coordinator/context.h"
 #include "core/paxos/values.h"
 #include "wire/codec.h"
 
@@ -73,7 +73,7 @@ static void s_assert_check (const world_t *world, const rec_t *vote, const rec_t
         parts_clear (&parts);
         if (in_checkpoint)
             s_insert_vote (&checkpoint, vote);
-        replica_t *replica = replica_new (&world->replica->config);
+        replica_t *replica = replica_new (&replica_parts (world->replica).context->config);
         assert_int_equal (replica_restore (replica, checkpoint.bytes, checkpoint.size), TXC_OK);
         free (checkpoint.bytes);
         if (!in_checkpoint)

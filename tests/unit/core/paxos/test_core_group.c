@@ -10,7 +10,9 @@
 
 #include "base/mem.h"
 #include "core/paxos/private.h"
-#include "core/coordinator/private.h"
+#include "core/common/hlc.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/replica.h"
 #include "wire/codec.h"
 
 enum { REPLICAS = 5, MAIL = 4096, CLIENT = 1 };
@@ -193,7 +195,7 @@ static void s_start (uint32_t id, uint32_t members)
 /* Restarts a replica from its complete log. This does not work if the replica has installed a snapshot. */
 static void s_restart (uint32_t id, uint32_t members)
 {
-    assert_int_equal (s_world.replicas[id]->paxos->installed, 0);
+    assert_int_equal (replica_parts (s_world.replicas[id]).context->paxos->installed, 0);
     replica_destroy (&s_world.replicas[id]);
     s_world.replicas[id] = s_new (id, members);
     for (unsigned i = 0; i < s_world.logged[id]; i++)
@@ -339,7 +341,7 @@ static void leadership_is_handed_to_the_replica_that_has_learned_most (void **st
 {
     (void) state;
     uint32_t old = s_three();
-    const paxos_t *paxos = s_world.replicas[old]->paxos;
+    const paxos_t *paxos = replica_parts (s_world.replicas[old]).context->paxos;
     /* The lagging replica is the first in the leader's list, and still answers heartbeats. */
     uint32_t behind = paxos->peers[1].id, ahead = paxos->peers[2].id;
     s_world.lost[behind] = MSG_PAXOS_ACCEPT;
@@ -391,7 +393,7 @@ static void a_snapshot_that_was_sent_is_not_kept_for_ever (void **state)
     s_leave_behind (leader, other);
     s_world.cut[other] = false;
     s_pass (3000);
-    const paxos_t *paxos = s_world.replicas[leader]->paxos;
+    const paxos_t *paxos = replica_parts (s_world.replicas[leader]).context->paxos;
     assert_true (paxos->outgoing.parts.n > 0);
 
     s_pass (10000);
@@ -406,7 +408,7 @@ static void an_old_snapshot_is_kept_only_while_it_is_fetched (void **state)
 {
     (void) state;
     uint32_t leader = s_three(), other = leader % 3 + 1;
-    paxos_t *paxos = s_world.replicas[leader]->paxos;
+    paxos_t *paxos = replica_parts (s_world.replicas[leader]).context->paxos;
     paxos->config.snapshot_chunk = 16;
     s_leave_behind (leader, other);
     msg_t fetch = {.type = MSG_PAXOS_FETCH, .paxos = {.replica = other, .fetch.from = 1}};
@@ -437,7 +439,7 @@ static void strangers_beyond_number_do_no_harm (void **state)
 {
     (void) state;
     uint32_t follower = s_three() % 3 + 1;
-    paxos_t *paxos = s_world.replicas[follower]->paxos;
+    paxos_t *paxos = replica_parts (s_world.replicas[follower]).context->paxos;
     paxos_slot_set (paxos, paxos->chosen + 3 * PAXOS_BLOCK, REC_NOOP, (const uint8_t *) "x", 1);
     for (uint32_t id = 100; id < 100 + 2 * PAXOS_PEERS_MAX; id++)
         s_step (follower, (event_t){.type = EVENT_MESSAGE,
@@ -475,14 +477,16 @@ static void candidate_that_is_behind_learns_from_whom_it_asks (void **state)
     (void) state;
     uint32_t leader = s_three(), behind = leader % 3 + 1, other = behind % 3 + 1;
     uint64_t known = s_status (behind).applied_slot;
-    s_step (behind, (event_t){.type = EVENT_MESSAGE,
-                              .message = &(msg_t){.type = MSG_PAXOS_PREVOTED,
-                                                  .paxos = {.replica = other,
-                                                            .disk = s_world.replicas[other]->paxos->disk,
-                                                            .prevoted.code = TXC_ENOTREADY,
-                                                            .chosen_slot = known + 5}}});
-    assert_int_equal (s_world.replicas[behind]->paxos->behind, known + 5);
-    assert_int_equal (s_world.replicas[behind]->paxos->fetch_from, other);
+    s_step (behind,
+            (event_t){.type = EVENT_MESSAGE,
+                      .message = &(msg_t){
+                          .type = MSG_PAXOS_PREVOTED,
+                          .paxos = {.replica = other,
+                                    .disk = replica_parts (s_world.replicas[other]).context->paxos->disk,
+                                    .prevoted.code = TXC_ENOTREADY,
+                                    .chosen_slot = known + 5}}});
+    assert_int_equal (replica_parts (s_world.replicas[behind]).context->paxos->behind, known + 5);
+    assert_int_equal (replica_parts (s_world.replicas[behind]).context->paxos->fetch_from, other);
 }
 
 /* Or, restarted, it would listen to another group that has members of the same numbers. */
@@ -508,19 +512,21 @@ static void candidate_whose_snapshot_tells_of_its_removal_does_not_go_on (void *
 {
     (void) state;
     uint32_t leader = s_three(), gone = leader % 3 + 1, other = gone % 3 + 1;
-    const paxos_t *paxos = s_world.replicas[gone]->paxos;
+    const paxos_t *paxos = replica_parts (s_world.replicas[gone]).context->paxos;
     s_world.cut[gone] = true;
     assert_int_equal (s_step (leader, (event_t){.type = EVENT_MEMBER_REMOVE, .replica = gone}), TXC_OK);
     s_deliver();
     for (int i = 0; i < 40; i++)
         assert_true (s_open (leader) != 0);
     assert_int_equal (paxos->role, PAXOS_PREVOTING);
-    s_step (gone, (event_t){.type = EVENT_MESSAGE,
-                            .message = &(msg_t){.type = MSG_PAXOS_PREVOTED,
-                                                .paxos = {.replica = other,
-                                                          .disk = s_world.replicas[other]->paxos->disk,
-                                                          .prevoted.code = TXC_OK,
-                                                          .chosen_slot = s_status (leader).applied_slot}}});
+    s_step (gone,
+            (event_t){.type = EVENT_MESSAGE,
+                      .message = &(msg_t){
+                          .type = MSG_PAXOS_PREVOTED,
+                          .paxos = {.replica = other,
+                                    .disk = replica_parts (s_world.replicas[other]).context->paxos->disk,
+                                    .prevoted.code = TXC_OK,
+                                    .chosen_slot = s_status (leader).applied_slot}}});
     assert_int_equal (paxos->role, PAXOS_PREPARING);
     s_world.cut[gone] = false;
     s_pass (1000);
@@ -538,8 +544,9 @@ static void replica_without_a_vote_forgets_a_leader_that_no_longer_leads (void *
     s_pass (3000);
     assert_int_equal (s_status (4).leader, leader);
     s_world.cut[4] = true;
-    msg_t prevote = {.type = MSG_PAXOS_PREVOTE,
-                     .paxos = {.replica = leader, .disk = s_world.replicas[leader]->paxos->disk}};
+    msg_t prevote = {
+        .type = MSG_PAXOS_PREVOTE,
+        .paxos = {.replica = leader, .disk = replica_parts (s_world.replicas[leader]).context->paxos->disk}};
     for (int i = 0; i < 50; i++) {
         s_step (4, (event_t){.type = EVENT_MESSAGE, .message = &prevote});
         s_pass (100);
@@ -668,7 +675,7 @@ static void replica_fetches_more_at_once_only_if_the_answer_brought_progress (vo
 {
     (void) state;
     uint32_t leader = s_three(), behind = leader % 3 + 1;
-    const paxos_t *paxos = s_world.replicas[leader]->paxos;
+    const paxos_t *paxos = replica_parts (s_world.replicas[leader]).context->paxos;
     uint64_t known = s_status (behind).applied_slot, high;
     s_world.cut[behind] = true;
     for (int i = 0; i < 2; i++)
@@ -702,7 +709,7 @@ static void replica_does_not_fetch_from_a_candidate_that_knows_nothing_new (void
     s_forge_prevote (behind, ahead, known + 5);
     s_forge_prevote (behind, other, known);
     assert_int_equal (s_status (behind).lag, 5);
-    assert_int_equal (s_world.replicas[behind]->paxos->fetch_from, ahead);
+    assert_int_equal (replica_parts (s_world.replicas[behind]).context->paxos->fetch_from, ahead);
 }
 
 static void leader_does_not_catch_up_with_a_candidate (void **state)
@@ -764,7 +771,7 @@ static void snapshot_of_another_slot_is_refused (void **state)
     uint32_t leader = s_three(), other = leader % 3 + 1;
     buffer_t state_bytes = {0};
     parts_t parts = {0};
-    paxos_state_save (s_world.replicas[leader]->paxos, &state_bytes, &parts);
+    paxos_state_save (replica_parts (s_world.replicas[leader]).context->paxos, &state_bytes, &parts);
     assert_int_equal (parts.n, 0);
     size_t size = state_bytes.size;
     void *bytes = state_bytes.bytes;
@@ -834,7 +841,8 @@ static void outcome_of_an_earlier_leadership_tells_nobody_anything (void **state
     /* Replace the proposed Commit by an Abort from an earlier leader, which is then chosen in this slot. */
     rec_t abort = {.type = REC_ABORT, .epoch = {1, 1}, .abort.several = true};
     abort.gtrid = (gtrid_t){.cluster = s_status (1).cluster, .session = session, .n = 1, .mode = MODE_2PC};
-    paxos_slot_set (replica->paxos, slot, REC_ABORT, bytes, (uint32_t) record_codec.encode (&abort, bytes));
+    paxos_slot_set (replica_parts (replica).context->paxos, slot, REC_ABORT, bytes,
+                    (uint32_t) record_codec.encode (&abort, bytes));
     s_step (1, (event_t){.type = EVENT_DURABLE, .number = s_world.number});
     assert_int_equal (s_status (1).applied_slot, slot);
     assert_int_equal (s_status (1).voids, 1);
@@ -1064,7 +1072,7 @@ static void lease_that_was_granted_before_a_restart_is_not_granted_to_an_earlier
     s_restart (grantor, 3);
     s_forge (grantor, late);
     /* Let the old leader stand for election at once. */
-    s_world.replicas[old]->paxos->election_due_ms = s_world.now_ms;
+    replica_parts (s_world.replicas[old]).context->paxos->election_due_ms = s_world.now_ms;
     s_expect_no_other_before (leader);
 }
 
@@ -1073,7 +1081,7 @@ static void lease_is_not_granted_before_the_promise_is_durable (void **state)
 {
     (void) state;
     uint32_t old = s_three(), grantor = old % 3 + 1, other = grantor % 3 + 1;
-    const paxos_t *paxos = s_world.replicas[grantor]->paxos;
+    const paxos_t *paxos = replica_parts (s_world.replicas[grantor]).context->paxos;
     msg_t message = {.type = MSG_PAXOS_PREPARE, .paxos = {.replica = other, .prepare.from = 1}};
     message.paxos.disk = s_status (other).disk;
     message.epoch = (epoch_t){s_status (old).epoch.round + 1, other};

@@ -1,0 +1,246 @@
+#include "core/agent/db_sessions.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/heap.h"
+#include "base/mem.h"
+
+enum {
+    PATIENCE_MS = 20,    /* a statement that takes longer may be waiting for a lock */
+    PAUSE_LEAST_MS = 25, /* between two questions */
+    POLL_MS = 250,       /* between two questions while nobody waits */
+    /* The pause is a multiple of the time that the last question took, so that a busy database is asked less
+     * often.  It is shorter while somebody waits. */
+    PAUSE_FACTOR = 50,
+    PAUSE_MOST_MS = 1000,
+    WAITING_PAUSE_FACTOR = 20,
+    WAITING_PAUSE_MOST_MS = 200,
+    REFUSED_PAUSE_MS = 60000 /* the agent's account may not see the waits */
+};
+
+/* An enlisted branch that is open. */
+typedef struct enlisted_branch {
+    branch_id_t id;
+    uint64_t seen_ms; /* when a scan first listed it */
+} enlisted_branch_t;
+
+struct db_sessions {
+    context_t *context;
+    uint8_t rm;
+
+    bool asking;         /* LOCK_WAITS is running */
+    bool anybody_waits;  /* the last report to the leader was not empty */
+    uint64_t asked_ms;   /* when the last question was asked */
+    uint64_t allowed_ms; /* no question is asked before this time */
+    uint64_t poll_ms;    /* at this time a question is asked in any case */
+    uint64_t due_ms;     /* when the machine next checks whether to ask; at most poll_ms */
+
+    enlisted_branch_t *open; /* ordered by token */
+    uint32_t n_open;
+    uint64_t inquire_ms; /* when the leader is next asked about them */
+};
+
+db_sessions_t *db_sessions_new (context_t *context, uint8_t rm)
+{
+    db_sessions_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->rm = rm;
+    return self;
+}
+
+void db_sessions_destroy (db_sessions_t **self_p)
+{
+    free ((*self_p)->open);
+    free (*self_p);
+    *self_p = NULL;
+}
+
+/* --- waits for locks ----------------------------------------------------------------------------- */
+
+static bool s_can_ask (const db_sessions_t *self)
+{
+    const context_t *context = self->context;
+    return context->config.rms[self->rm].sessions && context_serves (context, self->rm) && !self->asking;
+}
+
+/* A database that shows new waits only after a pause is asked a little later than the others.  By then the
+ * second wait of a deadlock has usually begun, so that one question is enough. */
+static uint64_t s_patience_ms (const db_sessions_t *self)
+{
+    return PATIENCE_MS + (self->context->config.rms[self->rm].waits_ms ? PAUSE_LEAST_MS : 0);
+}
+
+uint64_t db_sessions_next_ms (const db_sessions_t *self)
+{
+    return s_can_ask (self) ? self->due_ms : NEVER_MS;
+}
+
+uint64_t db_sessions_covered_ms (const db_sessions_t *self)
+{
+    return self->asked_ms - earlier_ms (self->asked_ms, s_patience_ms (self));
+}
+
+void db_sessions_statement_began (db_sessions_t *self)
+{
+    uint64_t slow_ms = self->context->now_ms + s_patience_ms (self);
+    self->due_ms = earlier_ms (self->due_ms, later_ms (slow_ms, self->allowed_ms));
+}
+
+void db_sessions_tick (db_sessions_t *self, uint64_t oldest_ms)
+{
+    context_t *context = self->context;
+    ASSERT (db_sessions_next_ms (self) <= context->now_ms);
+    self->due_ms = self->poll_ms;
+    if (oldest_ms != NEVER_MS)
+        self->due_ms =
+            earlier_ms (self->poll_ms, later_ms (oldest_ms + s_patience_ms (self), self->allowed_ms));
+    if (self->due_ms > context->now_ms)
+        return;
+
+    self->asking = true;
+    self->asked_ms = context->now_ms;
+    branch_id_t id = context_rm_id (context, self->rm);
+    context_work (context, WORK_LOCK_WAITS, &id, 0);
+}
+
+static uint64_t s_pause_ms (const db_sessions_t *self, work_status_t status)
+{
+    const context_t *context = self->context;
+    if (status != WORK_OK)
+        return status == WORK_UNKNOWN ? REFUSED_PAUSE_MS : PAUSE_MOST_MS;
+    uint64_t took_ms = context->now_ms - self->asked_ms;
+    uint64_t pause_ms = self->anybody_waits
+                            ? earlier_ms (took_ms * WAITING_PAUSE_FACTOR, WAITING_PAUSE_MOST_MS)
+                            : earlier_ms (took_ms * PAUSE_FACTOR, PAUSE_MOST_MS);
+    return later_ms (pause_ms, context->config.rms[self->rm].waits_ms + PAUSE_LEAST_MS);
+}
+
+void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lock_wait_t *waits,
+                             uint32_t n_waits)
+{
+    context_t *context = self->context;
+    ASSERT (self->asking);
+    if (n_waits > 0 || self->anybody_waits) { /* An empty report withdraws the one before. */
+        msg_t *report =
+            context_message (context, MSG_LOCK_WAITS, ROUTE_LEADER, &(branch_id_t){.rm = self->rm});
+        report->lock_waits.n_waits = n_waits;
+        report->lock_waits.waits = waits;
+    }
+    self->asking = false;
+    self->anybody_waits = n_waits > 0;
+    self->allowed_ms = context->now_ms + s_pause_ms (self, status);
+    self->poll_ms =
+        self->anybody_waits ? self->allowed_ms : later_ms (self->allowed_ms, context->now_ms + POLL_MS);
+    self->due_ms = self->allowed_ms;
+}
+
+void db_sessions_deadlock (db_sessions_t *self, const branch_id_t *id, const msg_t *message)
+{
+    ASSERT (message->type == MSG_DEADLOCK);
+    context_t *context = self->context;
+    if (!context->config.rms[self->rm].sessions || !context_serves (context, self->rm)) {
+        context_drop (context, message, "the agent cannot end sessions in this database");
+        return;
+    }
+
+    /* The application is blocked in this branch, and only the end of its database session stops the wait.
+     * The application then rolls back its other branches. */
+    if (message->deadlock.waits)
+        context_work (context, WORK_END_SESSION, id, 0);
+}
+
+/* --- enlisted branches --------------------------------------------------------------------------- */
+
+static int s_compare (const void *left, const void *right)
+{
+    uint64_t a = ((const enlisted_branch_t *) left)->id.token,
+             b = ((const enlisted_branch_t *) right)->id.token;
+    return (a > b) - (a < b);
+}
+
+/* The transaction of an old branch may have been aborted while this agent was away, although the session of
+ * its application is still open.  If so, the leader's answer makes resolve.c end the database session. */
+static void s_inquire_about_old_branches (db_sessions_t *self)
+{
+    context_t *context = self->context;
+    if (context->now_ms < self->inquire_ms)
+        return;
+    self->inquire_ms = context->now_ms + OPEN_INQUIRY_MS;
+    for (uint32_t i = 0; i < self->n_open; i++)
+        if (self->open[i].seen_ms < context->now_ms)
+            context_inquire (context, &self->open[i].id)->inquiry.swept_slot =
+                context->rms[self->rm].swept_slot;
+}
+
+void db_sessions_scanned (db_sessions_t *self, const scan_t *scan)
+{
+    const context_t *context = self->context;
+    uint32_t n_open = scan ? scan->n_open : 0;
+    enlisted_branch_t *open = mem_calloc (n_open + 1, sizeof *open);
+    for (uint32_t i = 0; i < n_open; i++) {
+        open[i].id = (branch_id_t){.gtrid = marker_gtrid (&scan->open[i], context->cluster),
+                                   .token = scan->open[i].token,
+                                   .rm = self->rm};
+        const enlisted_branch_t *known =
+            self->n_open ? bsearch (&open[i], self->open, self->n_open, sizeof *open, s_compare) : NULL;
+        open[i].seen_ms = known ? known->seen_ms : context->now_ms;
+    }
+    qsort (open, n_open, sizeof *open, s_compare);
+    free (self->open);
+    self->open = open;
+    self->n_open = n_open;
+    s_inquire_about_old_branches (self);
+}
+
+bool db_sessions_end (db_sessions_t *self, const branch_id_t *id)
+{
+    for (uint32_t i = 0; i < self->n_open; i++)
+        if (branch_id_equal (&self->open[i].id, id)) {
+            context_work (self->context, WORK_END_SESSION, id, 0);
+            return true;
+        }
+    return false;
+}
+
+void db_sessions_list (const db_sessions_t *self, buffer_t *numbers)
+{
+    for (uint32_t i = 0; i < self->n_open; i++)
+        context_name_session (self->context, numbers, &self->open[i].id.gtrid);
+}
+
+/* END_SESSION spares a branch that was prepared meanwhile.  If it fails, the next scan lists the branch
+ * again. */
+void db_sessions_closed (db_sessions_t *self, const closed_sessions_t *closed)
+{
+    if (!context_serves (self->context, self->rm))
+        return;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < self->n_open; i++) {
+        if (closed_sessions_have (closed, &self->open[i].id.gtrid))
+            context_work (self->context, WORK_END_SESSION, &self->open[i].id, 0);
+        else
+            self->open[kept++] = self->open[i];
+    }
+    self->n_open = kept;
+}
+
+bool db_sessions_each (const db_sessions_t *self, branch_visit_fn *visit, void *arg)
+{
+    const context_t *context = self->context;
+    for (uint32_t i = 0; i < self->n_open; i++) {
+        uint64_t age_ms = context->now_ms - self->open[i].seen_ms;
+        branch_view_t view = {.id = self->open[i].id,
+                              .age_ms = age_ms,
+                              .waits_ms = age_ms,
+                              .rm = context->config.rms[self->rm].name,
+                              .state = "active",
+                              .waits = "the application",
+                              .label = "",
+                              .obstacle = "",
+                              .phase = BRANCH_ACTIVE};
+        if (!visit (arg, &view))
+            return false;
+    }
+    return true;
+}

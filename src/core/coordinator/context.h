@@ -1,0 +1,50 @@
+/*
+ * context.h - the time, the settings, the applied state and the log, which every part of a replica may use.
+ *
+ * replica.c writes the fields.  The other parts only read them, and count their refusals.
+ */
+#ifndef CORE_COORDINATOR_CONTEXT_H
+#define CORE_COORDINATOR_CONTEXT_H
+
+#include "core/coordinator/settings.h"
+#include "core/coordinator/state/state.h"
+#include "core/paxos/paxos.h"
+
+typedef struct replica_context {
+    replica_config_t config;
+    const state_t *state;
+    paxos_t *paxos;
+    update_t *update; /* of the current step; NULL between steps, and during the replay */
+    uint64_t now_ms, wall_ms;
+    bool draining, space_low;
+    epoch_t epoch;      /* of the latest election that this replica has won */
+    uint64_t lead_slot; /* of the barrier of its latest leadership */
+    uint64_t lead_ms;   /* when this barrier was applied */
+    uint64_t dropped;   /* counts the messages that were refused without an answer */
+    uint64_t refused;   /* counts the requests that were answered with a refusal */
+    rec_t scratch;      /* the record that is being built */
+} replica_context_t;
+
+/* Returns a record of this type to fill in, before context_propose.  All other fields are 0. */
+rec_t *context_record (replica_context_t *self, rec_type_t type);
+
+/* Proposes the record, and returns the slot.  The record takes effect only when it is applied. */
+uint64_t context_propose (replica_context_t *self, const rec_t *record, bool forced);
+
+/* Drops a message without an answer, and reports why. */
+void context_reject (replica_context_t *self, const msg_t *message, const char *why);
+
+/* Answers an application with a code.  Returns the message, to which more can be added, or NULL if nobody
+ * waits (no route). */
+msg_t *context_answer (replica_context_t *self, uint64_t route, const gtrid_t *gtrid, int code,
+                       const errinfo_t *error);
+
+/* Copies the members of the group for an answer, so that the receiver finds the other replicas if this one
+ * fails.  Returns their number: 0 in a group of one, whose endpoint the receiver already knows. */
+uint32_t context_members (replica_context_t *self, const member_t **copy_p);
+
+/* The message shows an epoch that this log does not have, so the replica must lead with a higher one.  This
+ * destroys the leadership, so its functions must return at once. */
+void context_campaign_above (replica_context_t *self, const msg_t *message, epoch_t epoch);
+
+#endif

@@ -1,0 +1,234 @@
+#include "core/coordinator/dispatch.h"
+
+#include "base/check.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/handlers/commit.h"
+#include "core/coordinator/handlers/inquiry.h"
+#include "core/coordinator/handlers/readers.h"
+#include "core/coordinator/handlers/hello.h"
+#include "core/coordinator/handlers/reports.h"
+#include "core/coordinator/handlers/rollback.h"
+#include "core/coordinator/handlers/sweep.h"
+#include "core/coordinator/handlers/votes.h"
+#include "core/coordinator/protocols/items.h"
+#include "core/coordinator/protocols/last.h"
+#include "core/coordinator/protocols/phase2.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/protocols/three_phase.h"
+#include "core/coordinator/protocols/two_phase.h"
+#include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/deadlock.h"
+#include "core/coordinator/tables/directory.h"
+#include "core/coordinator/tables/sessions.h"
+
+const leadership_hooks_t dispatch_hooks = {
+    .two_phase = &protocol_2pc, .three_phase = &protocol_3pc, .propose_items = items_propose};
+
+void dispatch_start (leadership_t *self)
+{
+    hello_welcome_all (self);
+    phase2_resume_all (self);
+    last_resume_all (self);
+    sessions_close_lapsed (self->sessions);
+}
+
+/* --- messages -------------------------------------------------------------------- */
+
+static void s_send_directory (leadership_t *self, uint64_t route)
+{
+    uint32_t count;
+    const rm_entry_t *entries = directory_entries (self->directory, &count);
+    directory_send (self->directory, route, entries, count);
+}
+
+static void s_names_request (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_NAMES_CHANGE || message->type == MSG_NAMES_READ ||
+            message->type == MSG_NAMES_RENEW);
+    const state_session_t *session = state_session (self->state, msg_names_session (message));
+    names_session_t state = NAMES_SESSION_OPEN;
+    if (!session || msg_names_cluster (message) != self->state->cluster)
+        state = NAMES_SESSION_UNKNOWN;
+    else if (session->closed || names_standing (self->state->names, session->number).lapsed)
+        state = NAMES_SESSION_CLOSED;
+    else if (sessions_lease_state (self->sessions, session) != LEASE_RUNNING)
+        state = NAMES_SESSION_ENDING;
+    else
+        sessions_renew (self->sessions, session);
+    names_server_message (self->names_server, message, state,
+                          self->context->space_low ? TXC_ENOSPACE : TXC_OK);
+}
+
+/* How much the sender's journal has said for members of three-phase commits.  0: the message does not say. */
+static uint64_t s_journal_of (const msg_t *message)
+{
+    switch (message->type) {
+    case MSG_VOTE:
+        return message->vote.journal;
+    case MSG_TERMINATE:
+    case MSG_MEMBER_STATE:
+    case MSG_PRE_DECIDE:
+    case MSG_PRE_DECIDED:
+    case MSG_DECIDED:
+        return message->member.journal;
+    default:
+        return 0;
+    }
+}
+
+int dispatch_message (leadership_t *self, const msg_t *message)
+{
+    if (sessions_is_foreign (self->sessions, message)) {
+        context_reject (self->context, message, "the session belongs to another client");
+        return TXC_EPERM;
+    }
+    uint64_t journal = s_journal_of (message);
+    if (protocol_of (self, &message->gtrid)->members_decide && journal)
+        agents_note_journal (self->agents, message, journal);
+    switch (message->type) {
+    case MSG_SESSION_OPEN:
+        sessions_open (self->sessions, message);
+        return TXC_OK;
+    case MSG_SESSION_KEEPALIVE:
+        sessions_keepalive (self->sessions, message);
+        return TXC_OK;
+    case MSG_SESSION_CLOSE:
+        sessions_close (self->sessions, message);
+        return TXC_OK;
+    case MSG_DIRECTORY:
+        s_send_directory (self, message->route);
+        return TXC_OK;
+    case MSG_COMMIT:
+        commit_request (self, message);
+        return TXC_OK;
+    case MSG_ROLLBACK:
+        rollback_request (self, message);
+        return TXC_OK;
+    case MSG_OUTCOME_QUERY:
+        inquiry_from_client (self, message);
+        return TXC_OK;
+    case MSG_NAMES_CHANGE:
+    case MSG_NAMES_READ:
+    case MSG_NAMES_RENEW:
+        s_names_request (self, message);
+        return TXC_OK;
+    case MSG_CUT_OPEN:
+    case MSG_CUT_CLOSE:
+        readers_request (self, message);
+        return TXC_OK;
+    case MSG_AGENT_HELLO:
+        hello_receive (self, message);
+        return TXC_OK;
+    case MSG_VOTE:
+        votes_receive (self, message);
+        return TXC_OK;
+    case MSG_PHASE2_DONE:
+        reports_from_agent (self, message);
+        return TXC_OK;
+    case MSG_OWNER_DONE:
+        reports_from_library (self, message);
+        return TXC_OK;
+    case MSG_SWEEP_REQUEST:
+        sweep_request (self, message);
+        return TXC_OK;
+    case MSG_INQUIRY:
+        inquiry_from_agent (self, message);
+        return TXC_OK;
+    case MSG_LOCK_WAITS:
+        deadlock_report (self->deadlock, message);
+        return TXC_OK;
+    case MSG_TERMINATE:
+    case MSG_MEMBER_STATE:
+    case MSG_PRE_DECIDE:
+    case MSG_PRE_DECIDED:
+    case MSG_DECIDED:
+        three_phase_receive (self, message);
+        return TXC_OK;
+    default:
+        context_reject (self->context, message, "coordinators do not take it");
+        return TXC_EPROTO;
+    }
+}
+
+/* --- records --------------------------------------------------------------------- */
+
+/* A Loss record has closed the sessions of earlier leaderships. */
+static void s_loss_applied (leadership_t *self)
+{
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
+         node = hash_step (&self->state->sessions, &cursor)) {
+        const state_session_t *session = CONTAINER (node, state_session_t, node);
+        if (!session->closed)
+            continue;
+        names_server_forget (self->names_server, session->number);
+        votes_session_lost (self, session);
+        sessions_tell_closed (self->sessions, session);
+    }
+    databases_loss_applied (self->databases);
+    sessions_announce_directory (self->sessions);
+}
+
+static void s_applied (leadership_t *self, uint64_t slot, const rec_t *record, bool valid,
+                       const state_session_t *session, const outcome_t *outcome)
+{
+    /* A record of an older epoch is void and proves nothing, not even that its session is closed.  This
+     * leader decides its running transactions by its own records. */
+    if (epoch_compare (record->epoch, self->state->barrier) < 0)
+        return;
+    switch (record->type) {
+    case REC_SESSION_OPEN:
+        if (valid)
+            sessions_open_applied (self->sessions, session, slot);
+        break;
+    case REC_SESSION_CLOSE:
+        if (valid) {
+            votes_session_closed (self, session);
+            sessions_tell_closed (self->sessions, session);
+        }
+        break;
+    case REC_LOSS:
+        if (valid)
+            s_loss_applied (self);
+        break;
+    case REC_AGENT:
+        if (valid) {
+            databases_agent_applied (self->databases, record);
+            sessions_announce_directory (self->sessions);
+        }
+        break;
+    case REC_COMMIT:
+    case REC_ABORT:
+        phase2_outcome_applied (self, record, outcome);
+        if (session)
+            sessions_resume_close (self->sessions, session);
+        break;
+    case REC_INTENT:
+        last_intent_applied (self, record, valid);
+        if (session)
+            sessions_resume_close (self->sessions, session);
+        break;
+    case REC_END:
+        phase2_end_applied (self, &record->gtrid);
+        break;
+    case REC_ELECTED:
+    case REC_PRE_DECIDED:
+        three_phase_record_applied (self, record, valid);
+        break;
+    case REC_HEURISTIC:
+        phase2_heuristic_applied (self, record);
+        break;
+    default:
+        break;
+    }
+}
+
+void dispatch_record (leadership_t *self, uint64_t slot, const rec_t *record, bool valid,
+                      const state_session_t *session, const outcome_t *outcome)
+{
+    s_applied (self, slot, record, valid, session, outcome);
+    if (valid && (record->type == REC_SESSION_CLOSE || record->type == REC_LAPSE))
+        names_server_forget (self->names_server, record->session);
+    names_server_applied (self->names_server, slot); /* watches are answered after the messages of a commit */
+}

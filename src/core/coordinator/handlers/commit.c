@@ -1,0 +1,259 @@
+#include "core/coordinator/handlers/commit.h"
+
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/handlers/votes.h"
+#include "core/coordinator/protocols/explain.h"
+#include "core/coordinator/protocols/items.h"
+#include "core/coordinator/protocols/phase2.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/protocols/replies.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/gtx_table.h"
+#include "core/coordinator/tables/sessions.h"
+
+/* The transaction is rolled back, but this leader does not know how its branches ended, so it asks them.
+ * False: the client does not need to know. */
+static bool s_roll_back_again (leadership_t *self, const msg_t *message)
+{
+    if ((message->commit.decision_logged || message->commit.n_branches == 0) && !message->body)
+        return false;
+    gtx_t *gtx = phase2_begin_again (self, message, message->commit.branches, message->commit.n_branches);
+    if (!gtx)
+        return false;
+    gtx->decision_logged = message->commit.decision_logged;
+    if (message->body && !message->denied) /* the reason would tell of nodes that it may not read */
+        items_set_reason (self, gtx, message->body, false);
+    phase2_rolled_back (self, gtx);
+    return true;
+}
+
+/* The caller of commit still waits: its library learns for what, to say so if it gives up.  Not if another
+ * leader may have told more than "pending": this one has no lease, or has found the Abort. */
+static void s_tell_why (leadership_t *self, const gtx_t *gtx)
+{
+    errinfo_t error;
+    bool commits = gtx->state == GTX_COMMITTING;
+    if (gtx->answer != TXC_PENDING || !gtx->route || gtx->recovered ||
+        !paxos_has_lease_at (self->context->paxos, self->context->now_ms) ||
+        !explain_delay (self, gtx, &error))
+        return;
+    msg_t *message = replies_answer (self, gtx->route, &gtx->gtrid, commits ? TXC_OK : TXC_PENDING, &error);
+    if (commits)
+        message->type = MSG_DECISION;
+}
+
+/* Answers a repeated request from the recorded or kept outcome.  True if it was answered. */
+static bool s_repeated (leadership_t *self, const msg_t *message)
+{
+    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    if (gtx) {
+        gtx->decision_logged |= message->commit.decision_logged;
+        if (gtx->state == GTX_COMMITTING) /* a repeated request: the client may have missed BRANCH_ENDED */
+            gtx->tell_client = false;
+        bool logged = gtx->state == GTX_COMMITTING && gtx->decision_logged;
+        if (gtx->answer != TXC_PENDING || logged)
+            replies_answer (self, message->route, &gtx->gtrid,
+                            gtx->answer != TXC_PENDING ? gtx->answer : TXC_OK, gtx->error);
+        else {
+            gtx->route = message->route;
+            s_tell_why (self, gtx);
+        }
+        phase2_take_enlisted (gtx, message->commit.branches, message->commit.n_branches);
+        if (gtx_is_owned (gtx))
+            replies_tell_decision (self, gtx);
+        for (uint32_t i = 0; i < gtx->n_branches; i++)
+            replies_tell_branch_ended (self, gtx, &gtx->branches[i]);
+        if (gtx->state == GTX_PREPARING) {
+            votes_take_from_request (self, gtx, message);
+            votes_go_on (self, gtx);
+        } else if (gtx->state == GTX_COMMITTING || gtx->state == GTX_ABORTING)
+            phase2_go_on (self, gtx);
+        return true;
+    }
+    decision_t decision;
+    bool decided = state_recall (self->state, &message->gtrid, &decision);
+    if (decided && (decision.commit || !s_roll_back_again (self, message)))
+        replies_answer (self, message->route, &message->gtrid, decision.code, NULL);
+    return decided;
+}
+
+/* True if the branches of this commit request can decide without the group. */
+static bool s_has_members (const leadership_t *self, const msg_t *message)
+{
+    return protocol_of (self, &message->gtrid)->members_decide && message->commit.n_branches > 0;
+}
+
+/* True if there is no reason to send this commit request: it has no branch, no item, and needs no record. */
+static bool s_is_pointless (const msg_t *message)
+{
+    return message->commit.n_branches == 0 && !message->body && !message->gtrid.recorded;
+}
+
+/* The group may learn a three-phase commit from any agent before the request arrives.  A real member knows
+ * the token of a branch that the request lists; an agent that lies cannot guess one. */
+static bool s_is_invented (const leadership_t *self, const msg_t *message)
+{
+    if (!s_has_members (self, message))
+        return false;
+    const gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    decision_t decision;
+    bool commits =
+        gtx && (gtx->state == GTX_COMMIT_LOGGING || gtx->state == GTX_COMMITTING || gtx->state == GTX_ENDING);
+    if (gtx ? !commits : !state_recall (self->state, &message->gtrid, &decision) || decision.code != TXC_OK)
+        return false;
+    for (uint32_t i = 0; i < message->commit.n_branches; i++) {
+        const branch_ref_t *ref = &message->commit.branches[i];
+        if (gtx ? gtx_find (gtx, ref->rm, ref->token) >= 0
+                : decision_commits (&decision, ref->rm, ref->token))
+            return false;
+    }
+    return true;
+}
+
+static void s_refuse (leadership_t *self, const msg_t *message, int code, const char *why)
+{
+    errinfo_t error;
+    self->context->refused++;
+    error_set (&error, code, "%s", why);
+    replies_answer (self, message->route, &message->gtrid, code, &error);
+}
+
+/* Checks whether the transaction can start to commit.  If not, answers the client and returns NULL. */
+static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
+{
+    const gtrid_t *gtrid = &message->gtrid;
+    const state_session_t *session = state_session (self->state, gtrid->session);
+    bool closed = (!session || session->closed) && !s_has_members (self, message);
+    if (gtrid->cluster != self->state->cluster ||
+        state_of_session (self->state, gtrid->session) == SESSION_NEVER)
+        s_refuse (self, message, TXC_EFOREIGN, "this group never opened that session");
+    else if (state_is_lost (self->state, gtrid))
+        s_refuse (self, message, TXC_UNKNOWN, "the coordinator's log was restored from an older copy");
+    else if (closed && !databases_may_presume (self->databases, gtrid))
+        context_reject (self->context, message,
+                        "not every database has accepted the log yet: the application asks again");
+    else if (closed && !state_is_forgotten (self->state, gtrid))
+        s_refuse (self, message,
+                  message->commit.n_branches >= 2 || gtrid->recorded || message->body ? TXC_ROLLED_BACK
+                                                                                      : TXC_UNKNOWN,
+                  "the session was closed before the transaction was decided");
+    else if (closed || state_is_over (self->state, session, gtrid->n))
+        s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
+    else if (gtrid->n < sessions_low_water (self->sessions, session))
+        s_refuse (self, message, TXC_FORGOTTEN, "the client's low-water mark has passed this transaction");
+    else if (state_is_beyond (session, gtrid->n))
+        s_refuse (self, message, TXC_EOVERLOAD, "too many transactions beyond the low-water mark");
+    else if (gtrid->mode == MODE_REMOVED)
+        s_refuse (self, message, TXC_EINVAL, MODE_REMOVED_TEXT);
+    else if (s_is_pointless (message) || message->commit.n_branches > BRANCHES_MAX)
+        s_refuse (self, message, TXC_EINVAL, "a commit names 1 to 32 branches");
+    else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > NAME_ITEMS_MAX ||
+                               !name_items_fit_commit (name_items_of (message->body))))
+        s_refuse (self, message, TXC_EINVAL,
+                  "only a two-phase commit carries items, and only guards and nodes");
+    else if (self->context->space_low)
+        s_refuse (self, message, TXC_ENOSPACE, "the coordinator's log is full: free space on its disk");
+    else if (self->context->draining)
+        s_refuse (self, message, TXC_EOVERLOAD, "the coordinator is stopping");
+    else if (!gtx_table_has_room_for (self->table, gtrid->session) ||
+             self->state->outcomes.count >= self->context->config.max_outcomes)
+        s_refuse (self, message, TXC_EOVERLOAD, "the coordinator holds as many transactions as it may");
+    else
+        return session;
+    return NULL;
+}
+
+static bool s_has_twins (const msg_t *message)
+{
+    for (uint32_t i = 0; i < message->commit.n_branches; i++)
+        for (uint32_t k = 0; k < i; k++)
+            if (strcmp (message->commit.branches[i].rm, message->commit.branches[k].rm) == 0)
+                return true;
+    return false;
+}
+
+/* Refuses the commit if one of its databases has not swept its markers for too long.  Every further commit
+ * there would add an entry that the history cannot forget. */
+static bool s_refuse_overdue (leadership_t *self, const msg_t *message)
+{
+    for (uint32_t i = 0; i < message->commit.n_branches; i++) {
+        const char *rm = message->commit.branches[i].rm;
+        if (!databases_is_overdue (self->databases, rm))
+            continue;
+        errinfo_t error;
+        error_set (
+            &error, TXC_EOVERLOAD,
+            "the markers of %s have not been swept for too long: see txctl status for its agent's error", rm);
+        copy_text (error.rm, sizeof error.rm, rm);
+        self->context->refused++;
+        replies_answer (self, message->route, &message->gtrid, error.code, &error);
+        return true;
+    }
+    return false;
+}
+
+/* Takes the items of a commit request.  False: its sender may not use them, and it is being aborted. */
+static bool s_admit_items (leadership_t *self, gtx_t *gtx, const msg_t *message)
+{
+    ASSERT (gtx->state == GTX_PREPARING && gtx->gtrid.mode == MODE_2PC);
+    errinfo_t error;
+    gtx->items = blob_ref (message->body);
+    gtx->quota = message->grant.quota;
+    gtx->tell_client = false; /* the transaction may have no branch, so the leader answers */
+    if (!message->denied)
+        return true;
+    error_set (&error, TXC_EPERM, "the keyring does not grant one of its nodes or locks (names=, read=)");
+    gtx_set_reason (gtx, &error);
+    phase2_propose_abort (self, gtx);
+    return false;
+}
+
+void commit_request (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_COMMIT);
+    if (s_is_invented (self, message)) {
+        s_refuse (self, message, TXC_UNKNOWN,
+                  "an agent has reported a commit of this transaction with other branches: tell an operator");
+        return;
+    }
+    if (s_repeated (self, message))
+        return;
+    const state_session_t *session = s_admit (self, message);
+    if (!session)
+        return;
+    if (s_has_twins (message)) {
+        s_refuse (self, message, TXC_EINVAL, "a commit names each resource manager once");
+        return;
+    }
+    if (s_refuse_overdue (self, message))
+        return;
+    sessions_extend (self->sessions, session);
+    uint64_t low = message->commit.low, n = message->gtrid.n;
+    sessions_take_low_water (self->sessions, session, low < n ? low : n,
+                             false); /* no mark passes what is committed now */
+    gtx_t *gtx = gtx_new (&message->gtrid, message->commit.n_branches, message->commit.branches,
+                          self->context->now_ms);
+    if (message->commit.label[0])
+        gtx->label = mem_strdup (message->commit.label);
+    gtx_table_add (self->table, gtx);
+    gtx->several = true; /* even with one branch: it can no longer commit in one phase */
+    gtx->route = message->route;
+    gtx->decision_logged = message->commit.decision_logged;
+    gtx->tell_client = message->commit.tell_client;
+    gtx->deadline_ms =
+        self->context->now_ms +
+        (message->commit.timeout_ms ? message->commit.timeout_ms : self->context->config.timeout_ms);
+    if (session->closed) { /* 3pc: an earlier leader may have sent PreCommit */
+        protocol_of (self, &gtx->gtrid)->terminate (self, gtx);
+        return;
+    }
+    gtx_move (gtx, GTX_PREPARING);
+    if (message->body && !s_admit_items (self, gtx, message))
+        return;
+    votes_take_from_request (self, gtx, message);
+    votes_go_on (self, gtx);
+}

@@ -1,0 +1,82 @@
+#include "core/coordinator/handlers/reports.h"
+
+#include "base/check.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/protocols/heuristic.h"
+#include "core/coordinator/protocols/phase2.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/gtx_table.h"
+
+/* True if the transaction still takes this report of a branch. */
+static bool s_awaits_report (const gtx_t *gtx, const msg_t *message)
+{
+    switch (gtx->state) {
+    case GTX_COMMITTING:
+        return message->phase2_done.outcome == VOTE_YES;
+    case GTX_ABORTING:
+        return message->phase2_done.outcome == VOTE_NO;
+    case GTX_TOLD: /* nobody waits any more, but a heuristic end of a rollback must be recorded */
+        return gtx->answer != TXC_OK && message->phase2_done.outcome == VOTE_NO && message->phase2_done.heur;
+    default:
+        return false;
+    }
+}
+
+/* The agent (PHASE2_DONE) or the library (OWNER_DONE) reports how the branch has ended. */
+static void s_acknowledged (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, const msg_t *message)
+{
+    ASSERT (message->type == MSG_PHASE2_DONE || message->type == MSG_OWNER_DONE);
+    if (branch->done || branch->heur || !s_awaits_report (gtx, message))
+        return;
+    branch->client_told = message->phase2_done.client_told;
+    if (message->phase2_done.heur != HEUR_NONE && branch->vote != VOTE_READ_ONLY)
+        heuristic_reported (self, gtx, branch, message);
+    else
+        phase2_branch_done (self, gtx, branch);
+}
+
+void reports_from_agent (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_PHASE2_DONE);
+    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
+    if (epoch_compare (message->epoch, self->context->epoch) != 0)
+        return;
+    bool is_read_only = place >= 0 && gtx->branches[place].vote == VOTE_READ_ONLY;
+    if (!is_read_only && !databases_lock_counts (self->databases, message->rm, message->phase2_done.lock)) {
+        context_reject (self->context, message, "the report is not from the database's accepted agent");
+        return;
+    }
+    heuristic_seen (self, message);
+    if (place < 0)
+        return; /* after End a sweep may have deleted the marker, so a missing marker means nothing */
+    gtx_branch_t *branch = &gtx->branches[place];
+    branch->ref.marked |= message->phase2_done.marked;
+
+    /* A member can report before this leader knows the decision.  Its marker shows that it had voted yes, so
+     * the answer to the application must wait until it reports again. */
+    if (protocol_of (self, &gtx->gtrid)->members_decide && message->phase2_done.marked)
+        branch->ref.vote = VOTE_YES;
+    s_acknowledged (self, gtx, branch, message);
+}
+
+void reports_from_library (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_OWNER_DONE);
+    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
+    if (place < 0)
+        return; /* the agent was faster, or nobody waits for this branch */
+    if (gtx->gtrid.mode != MODE_2PC) {
+        context_reject (self->context, message, "only a two-phase commit has enlisted branches");
+        return;
+    }
+    if (message->phase2_done.outcome != VOTE_NONE) {
+        s_acknowledged (self, gtx, &gtx->branches[place], message);
+        return;
+    }
+    phase2_leave_to_agent (&gtx->branches[place]);
+    if (gtx->state == GTX_COMMITTING || gtx->state == GTX_ABORTING)
+        phase2_go_on (self, gtx);
+}

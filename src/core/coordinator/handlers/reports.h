@@ -1,0 +1,15 @@
+/*
+ * reports.h - the reports that a branch has ended in phase 2.
+ */
+#ifndef CORE_COORDINATOR_HANDLERS_REPORTS_H
+#define CORE_COORDINATOR_HANDLERS_REPORTS_H
+
+#include "core/coordinator/leadership.h"
+
+/* Handles PHASE2_DONE. */
+void reports_from_agent (leadership_t *self, const msg_t *message);
+
+/* Handles OWNER_DONE: the library has ended an enlisted branch, or leaves it to the agent. */
+void reports_from_library (leadership_t *self, const msg_t *message);
+
+#endif

@@ -1,0 +1,72 @@
+#include "core/coordinator/handlers/rollback.h"
+
+#include "base/check.h"
+#include "core/coordinator/protocols/phase2.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/protocols/replies.h"
+#include "core/coordinator/tables/gtx_table.h"
+
+/* Asks the branches that were prepared how they have ended, although an Abort is recorded already: somebody
+ * may have committed one by hand.  False: there is no such branch. */
+static bool s_roll_back_again (leadership_t *self, const msg_t *message)
+{
+    bool has_prepared = false;
+    for (uint32_t i = 0; i < message->rollback.n_branches; i++)
+        has_prepared |= message->rollback.branches[i].vote == VOTE_YES;
+    if (!has_prepared)
+        return false;
+    gtx_t *gtx = phase2_begin_again (self, message, message->rollback.branches, message->rollback.n_branches);
+    if (gtx)
+        phase2_rolled_back (self, gtx);
+    return gtx != NULL;
+}
+
+/* A prepare can be answered after the first ROLLBACK was sent.  The answer to the application must then wait
+ * for that branch, too, because somebody may have committed it by hand. */
+static void s_note_prepared (gtx_t *gtx, const msg_t *message)
+{
+    for (uint32_t i = 0; i < message->rollback.n_branches; i++) {
+        const branch_ref_t *ref = &message->rollback.branches[i];
+        int place = gtx_find (gtx, ref->rm, ref->token);
+        if (place >= 0 && ref->vote == VOTE_YES)
+            gtx->branches[place].ref.vote = VOTE_YES;
+    }
+}
+
+void rollback_request (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_ROLLBACK);
+    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    decision_t decision;
+    const state_session_t *session = state_session (self->state, message->gtrid.session);
+    if (gtx) {
+        if (gtx->answer != TXC_PENDING)
+            replies_answer (self, message->route, &gtx->gtrid, gtx->answer, gtx->error);
+        else
+            gtx->route = message->route;
+        if (gtx->state == GTX_ABORT_LOGGING || gtx->state == GTX_ABORTING)
+            s_note_prepared (gtx, message);
+        phase2_take_enlisted (gtx, message->rollback.branches, message->rollback.n_branches);
+        if (gtx_is_owned (gtx))
+            replies_tell_decision (self, gtx);
+        if (gtx->state == GTX_PREPARING)
+            protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
+        else if (gtx->state == GTX_ABORTING)
+            phase2_go_on (self, gtx);
+        return;
+    }
+    bool decided = state_recall (self->state, &message->gtrid, &decision);
+    if (decided && !decision.commit && s_roll_back_again (self, message))
+        return;
+    if (decided)
+        replies_answer (self, message->route, &message->gtrid, decision.code, NULL);
+    else if (message->gtrid.cluster != self->state->cluster || !session)
+        replies_answer (self, message->route, &message->gtrid, TXC_EFOREIGN, NULL);
+    else if (session->closed || message->gtrid.n < session->low)
+        replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
+    else if (gtx_table_is_full (self->table) || state_is_beyond (session, message->gtrid.n))
+        replies_answer (self, message->route, &message->gtrid, TXC_EOVERLOAD, NULL);
+    else
+        phase2_begin_abort (self, session, &message->gtrid, message->rollback.n_branches,
+                            message->rollback.branches, message->route);
+}

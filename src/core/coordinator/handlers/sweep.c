@@ -1,0 +1,369 @@
+#include "core/coordinator/handlers/sweep.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/common/markers.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/handlers/verdict.h"
+#include "core/coordinator/handlers/votes.h"
+#include "core/coordinator/protocols/heuristic.h"
+#include "core/coordinator/protocols/orders.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/sessions.h"
+
+enum {
+    HEURISTICS_MAX = 64 /* Heuristic records for one request; the next request reports the other markers */
+};
+
+/* One request of the chosen agent, while it is answered. */
+typedef struct s_sweep {
+    leadership_t *leadership;
+    const msg_t *request;
+    const state_rm_t *rm;
+    database_check_t *database;
+    buffer_t answer; /* the markers for the body of SWEEP */
+    cursor_t to;
+    bool more;
+} s_sweep_t;
+
+static void s_add (s_sweep_t *sweep, marker_t marker, marker_kind_t kind)
+{
+    marker.kind = (uint8_t) kind;
+    buffer_add (&sweep->answer, &marker, sizeof marker);
+}
+
+static marker_t s_marker_of (const past_t *past)
+{
+    return (marker_t){.session = past->session,
+                      .n = past->n,
+                      .token = past->token,
+                      .letter = (char) (MODE_2PC + past->letter)};
+}
+
+/* --- the cursor ---------------------------------------------------------------------- */
+
+/* Compares the request's cursor with the log, and notes where it is in this log. */
+static void s_check_cursor (s_sweep_t *sweep)
+{
+    const state_t *log = sweep->leadership->state;
+    const cursor_t *cursor = &sweep->request->sweep_request.cursor;
+    database_check_t *database = sweep->database;
+    bool is_new = cursor->epoch.round == 0;
+    database->swept_slot = is_new ? 0 : state_common_slot (log, cursor->epoch, cursor->slot);
+    database->gap = cursor->gap || state_has_forgotten_after (log, sweep->rm->rm, database->swept_slot);
+
+    bool is_in_log = is_new || cursor->slot < state_followed (log, cursor->epoch);
+    if (!is_in_log && epoch_compare (cursor->epoch, log->lost_epoch) >= 0) {
+        database->check = CHECK_FAILED_CURSOR;
+        error_set (&database->error, TXC_ELOGLOSS,
+                   "the coordinator's log is an older copy: it lacks slot %" PRIu64 " of epoch %" PRIu64
+                   ".%" PRIu32 ", which %s has seen. Bring back the newer log, or else run txctl accept-log",
+                   cursor->slot, cursor->epoch.round, cursor->epoch.replica, sweep->rm->rm);
+        return;
+    }
+
+    /* A marker is judged anew only after a sweep of this leader, which a restored database must repeat. */
+    bool has_gone_back = epoch_compare (cursor->epoch, sweep->leadership->context->epoch) != 0;
+    if (database->check == CHECK_FAILED_CURSOR || (database->check == CHECK_FAILED_MARKER && has_gone_back))
+        database->check = CHECK_RUNNING;
+}
+
+/* --- markers that are due --------------------------------------------------------------- */
+
+static void s_collect (void *arg, const past_t *past)
+{
+    buffer_add (arg, past, sizeof *past);
+}
+
+static int s_order (uint64_t a, uint64_t b)
+{
+    return a < b ? -1 : a > b;
+}
+
+static marker_kind_t s_kind_of (const state_t *log, const state_rm_t *rm, const past_t *past)
+{
+    if (past->due == DUE_HEURISTIC)
+        return MARKER_HEURISTIC;
+    if (past->due == DUE_UNSURE)
+        return MARKER_UNSURE;
+    /* A new identity may only mean new tables of txcoord, beside data that still has this commit. */
+    if (past->slot < rm->replaced_slot)
+        return MARKER_UNSURE;
+    /* A sweep that the lost part of the log has ordered may have deleted the marker already. */
+    return past->session < log->lost ? MARKER_UNSURE : MARKER_COMMITTED;
+}
+
+/* Lists the entries after the cursor.  The list ends with a whole slot, because the cursor has only a slot.
+ */
+static void s_list_due (s_sweep_t *sweep)
+{
+    const state_t *log = sweep->leadership->state;
+    buffer_t found = {0};
+    history_each_due (&log->history, sweep->rm->number, sweep->database->swept_slot, SWEEP_MAX, s_collect,
+                      &found);
+    past_t *due = (past_t *) (void *) found.bytes;
+    size_t count = found.size / sizeof *due;
+    if (count > 0)
+        qsort (due, count, sizeof *due, past_by_slot);
+    sweep->more = count > SWEEP_MAX;
+    if (sweep->more) {
+        count = SWEEP_MAX;
+        while (due[count - 1].slot == due[SWEEP_MAX].slot)
+            count--; /* a slot has at most BRANCHES_MAX due entries */
+        sweep->to.slot = due[count - 1].slot;
+    }
+    for (size_t i = 0; i < count; i++)
+        s_add (sweep, s_marker_of (&due[i]), s_kind_of (log, sweep->rm, &due[i]));
+    free (found.bytes);
+}
+
+/* --- markers that the database has ------------------------------------------------------- */
+
+typedef struct s_row {
+    marker_t marker;
+    uint8_t verdict; /* marker_verdict_t */
+    bool is_due;
+} s_row_t;
+
+typedef struct s_rows {
+    s_row_t *rows; /* sorted */
+    size_t count;
+} s_rows_t;
+
+static int s_by_key (const void *left, const void *right)
+{
+    const marker_t *a = &((const s_row_t *) left)->marker, *b = &((const s_row_t *) right)->marker;
+    if (a->session != b->session)
+        return s_order (a->session, b->session);
+    return a->n != b->n ? s_order (a->n, b->n) : s_order (a->token, b->token);
+}
+
+static void s_note_due (void *arg, const past_t *past)
+{
+    const s_rows_t *rows = arg;
+    s_row_t key = {.marker = s_marker_of (past)};
+    s_row_t *row = bsearch (&key, rows->rows, rows->count, sizeof key, s_by_key);
+    if (row)
+        row->is_due = true;
+}
+
+static gtrid_t s_gtrid_of (const s_sweep_t *sweep, const s_row_t *row)
+{
+    return marker_gtrid (&row->marker, sweep->leadership->state->cluster);
+}
+
+/* Returns the request's markers of commits, each with its verdict.  The caller frees the rows. */
+static s_rows_t s_judge (const s_sweep_t *sweep)
+{
+    const blob_t *body = sweep->request->body;
+    s_rows_t rows = {.rows = mem_calloc (markers_count (body) + 1, sizeof *rows.rows)};
+    for (size_t i = 0; i < markers_count (body); i++) {
+        marker_t marker = markers_at (body, i);
+        if (marker.kind == MARKER_COMMITTED || marker.kind == MARKER_MEMBER)
+            rows.rows[rows.count++].marker = marker;
+    }
+    if (rows.count == 0)
+        return rows;
+    qsort (rows.rows, rows.count, sizeof *rows.rows, s_by_key);
+    history_each_due (&sweep->leadership->state->history, sweep->rm->number, sweep->database->swept_slot,
+                      SIZE_MAX, s_note_due, &rows);
+    for (size_t i = 0; i < rows.count; i++) {
+        s_row_t *row = &rows.rows[i];
+        gtrid_t gtrid = s_gtrid_of (sweep, row);
+        row->verdict = row->is_due ? VERDICT_WAIT
+                                   : (uint8_t) verdict_of_marker (sweep->leadership, &gtrid, sweep->rm->rm,
+                                                                  row->marker.token, sweep->database->gap);
+        if (row->verdict == VERDICT_UNEXPLAINED && row->marker.kind == MARKER_MEMBER)
+            row->verdict = (uint8_t) verdict_of_member (sweep->leadership, &gtrid);
+    }
+    return rows;
+}
+
+static void s_reject_for (s_sweep_t *sweep, const s_row_t *row)
+{
+    char text[GTRID_MAX + 1];
+    database_check_t *database = sweep->database;
+    database->check = CHECK_FAILED_MARKER;
+    database->unexplained = s_gtrid_of (sweep, row);
+    database->token = row->marker.token;
+
+    /* A member whose machine has crashed can have lost its final state, and must learn it again. */
+    const char *advice =
+        database->unexplained.mode == MODE_3PC
+            ? "Wait a minute for its members' report. If none comes"
+            : "If that was done by hand, roll the rest back with txctl resolve. If the log is an older copy";
+    error_set (&database->error, TXC_ELOGLOSS,
+               "%s has committed %s, which the log lacks. %s, run txctl accept-log", sweep->rm->rm,
+               gtrid_format (&database->unexplained, text), advice);
+}
+
+static void s_accept_or_reject (s_sweep_t *sweep, const s_rows_t *rows)
+{
+    bool must_learn = false;
+    for (size_t i = 0; i < rows->count; i++) {
+        if (rows->rows[i].verdict == VERDICT_UNEXPLAINED) {
+            s_reject_for (sweep, &rows->rows[i]);
+            return;
+        }
+        must_learn |= rows->rows[i].verdict == VERDICT_UNLEARNED;
+    }
+    sweep->database->check = must_learn ? CHECK_RUNNING : CHECK_PASSED;
+}
+
+/* Handles the markers that no sweep would delete.  A commit by hand gets a Heuristic record, which makes its
+ * marker due.  A marker without an outcome is listed for operators. */
+static void s_report (s_sweep_t *sweep, const s_rows_t *rows)
+{
+    bool is_accepted = sweep->database->check == CHECK_PASSED;
+    uint32_t heuristics = 0;
+    for (size_t i = 0; i < rows->count; i++) {
+        const s_row_t *row = &rows->rows[i];
+        gtrid_t gtrid = s_gtrid_of (sweep, row);
+        marker_verdict_t verdict = row->verdict;
+        if (verdict == VERDICT_UNEXPLAINED && is_accepted) /* the branch has committed after the check */
+            verdict = verdict_presumed (sweep->leadership, &gtrid);
+        /* An operator may delete a listed marker, and the phase 2 after a member's report would miss it. */
+        bool is_reported = row->marker.kind == MARKER_MEMBER &&
+                           sweep->leadership->three_phase->may_learn (sweep->leadership, &gtrid);
+        if (verdict == VERDICT_UNEXPLAINED || (verdict == VERDICT_UNLOGGED && !is_reported))
+            s_add (sweep, row->marker, MARKER_UNLOGGED);
+        else if (verdict == VERDICT_HEURISTIC && is_accepted && heuristics++ < HEURISTICS_MAX)
+            heuristic_propose (sweep->leadership, &gtrid, sweep->rm->rm, row->marker.token, HEUR_COMMITTED,
+                               "the database has its marker", WITNESS_MARKER);
+    }
+}
+
+/* The marker of a one-phase commit answers the library after a lost reply.  So it stays until the session's
+ * low-water mark has passed it, or until the session is closed. */
+static void s_list_one_phase (s_sweep_t *sweep)
+{
+    const blob_t *body = sweep->request->body;
+    for (size_t i = 0; i < markers_count (body); i++) {
+        marker_t marker = markers_at (body, i);
+        if (marker.kind != MARKER_ONE_PHASE)
+            continue;
+        const state_session_t *session = state_session (sweep->leadership->state, marker.session);
+        marker.n = session && !session->closed ? session->low : UINT64_MAX;
+        s_add (sweep, marker, MARKER_ONE_PHASE);
+    }
+}
+
+static void s_take_markers (s_sweep_t *sweep)
+{
+    s_rows_t rows = s_judge (sweep);
+    bool is_current =
+        epoch_compare (sweep->request->sweep_request.cursor.epoch, sweep->leadership->context->epoch) == 0;
+    if (is_current && sweep->database->check != CHECK_PASSED)
+        s_accept_or_reject (sweep, &rows);
+    s_report (sweep, &rows);
+    free (rows.rows);
+}
+
+/* --- the request --------------------------------------------------------------------------- */
+
+static msg_t *s_reply (leadership_t *self, const msg_t *request, standing_t standing, const errinfo_t *error)
+{
+    msg_t *reply = update_message (self->context->update, MSG_SWEEP, request->route);
+    reply->epoch = self->context->epoch;
+    memcpy (reply->rm, request->rm, sizeof reply->rm);
+    reply->sweep.lock = request->sweep_request.lock;
+    reply->sweep.standing = (uint8_t) standing;
+    reply->sweep.era = cut_era (self->cut);
+    reply->sweep.from = reply->sweep.to = request->sweep_request.cursor;
+    if (error) {
+        errinfo_t *copy = update_alloc (self->context->update, sizeof *copy);
+        *copy = *error;
+        reply->error = copy;
+    }
+    return reply;
+}
+
+/* has_table: the database has a table of markers.  has_markers: this request lists the table's rows. */
+static void s_answer (s_sweep_t *sweep, bool has_table)
+{
+    leadership_t *self = sweep->leadership;
+    database_check_t *database = sweep->database;
+    bool has_markers = sweep->request->sweep_request.has_markers;
+    s_check_cursor (sweep);
+    if (has_table && has_markers)
+        s_take_markers (sweep);
+    if (!has_table && database->check != CHECK_FAILED_CURSOR) {
+        database->check = CHECK_PASSED;
+        database->gap = false;
+    }
+    bool is_rejected = database_is_rejected (database);
+    sweep->to =
+        (cursor_t){.epoch = self->context->epoch, .slot = self->state->applied_slot, .gap = database->gap};
+    if (has_table && !is_rejected)
+        s_list_due (sweep);
+    if (has_markers && database->check == CHECK_PASSED && !sweep->more)
+        s_list_one_phase (sweep);
+    msg_t *reply = s_reply (self, sweep->request, databases_standing (self->databases, sweep->rm->rm),
+                            is_rejected ? &database->error : NULL);
+    if (!is_rejected)
+        reply->sweep.to = sweep->to;
+    reply->sweep.more = sweep->more;
+    reply->sweep.has_markers = has_markers;
+    reply->body = markers_pack ((const marker_t *) (void *) sweep->answer.bytes,
+                                sweep->answer.size / sizeof (marker_t));
+}
+
+/* True if the cursor shows a leadership that is not below this one, and that this log does not have. */
+static bool s_is_ahead (const leadership_t *self, const cursor_t *cursor)
+{
+    int order = epoch_compare (cursor->epoch, self->context->epoch);
+    return order > 0 || (order == 0 && cursor->slot > self->state->applied_slot);
+}
+
+void sweep_request (leadership_t *self, const msg_t *request)
+{
+    ASSERT (request->type == MSG_SWEEP_REQUEST);
+    if (!request->sweep_request.lock || !markers_are_valid (request->body)) {
+        context_reject (self->context, request, "the request has no lock, or its markers are not valid");
+        return;
+    }
+    const known_agent_t *agent = agents_holder (self->agents, request->rm, request->sweep_request.lock);
+    if (!agent) {
+        s_reply (self, request, STANDING_STANDBY, NULL);
+        return;
+    }
+    agents_heard (self->agents, agent->name);
+    const rm_entry_t *offer = agents_offer (agent, request->rm);
+    const state_rm_t *rm = state_rm (self->state, request->rm);
+    if (!rm || strcmp (rm->agent, agent->name) != 0 || rm->database != offer->database) {
+        errinfo_t error;
+        databases_consider (self->databases, agent);
+        s_reply (self, request, STANDING_STANDBY,
+                 agents_is_namesake (self->agents, agent, offer, &error) ? &error : NULL);
+        return;
+    }
+    if (s_is_ahead (self, &request->sweep_request.cursor)) {
+        context_campaign_above (self->context, request, request->sweep_request.cursor.epoch);
+        return;
+    }
+    standing_t before = databases_standing (self->databases, rm->rm);
+    s_sweep_t sweep = {.leadership = self,
+                       .request = request,
+                       .rm = rm,
+                       .database = databases_for_sweep (self->databases, rm)};
+    sweep.database->lock = offer->lock;
+    sweep.database->identity = offer->database;
+    s_answer (&sweep, offer->markers);
+    free (sweep.answer.bytes);
+    standing_t after = databases_standing (self->databases, rm->rm);
+    bool was_up = before == STANDING_CHECKING || before == STANDING_ACCEPTED;
+    if (after != before && !(was_up && after == STANDING_ACCEPTED))
+        sessions_announce_directory (self->sessions);
+    if (after != STANDING_ACCEPTED)
+        return;
+    if (after != before)
+        votes_wake (self, rm->rm);
+    if (after != before || request->sweep_request.has_markers)
+        orders_ask_unseen (self, rm->rm);
+}

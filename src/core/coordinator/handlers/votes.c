@@ -1,0 +1,212 @@
+#include "core/coordinator/handlers/votes.h"
+
+#include <string.h>
+
+#include "base/check.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/protocols/last.h"
+#include "core/coordinator/protocols/orders.h"
+#include "core/coordinator/protocols/phase2.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/protocols/replies.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/gtx_table.h"
+
+enum { EXTENSIONS = 6 /* of the deadline, while a database that must accept the log is away */ };
+
+void votes_go_on (leadership_t *self, gtx_t *gtx)
+{
+    /* Without a branch there are no members and no votes, so the record alone decides in every mode. */
+    const protocol_t *protocol = gtx->n_branches > 0 ? protocol_of (self, &gtx->gtrid) : self->two_phase;
+    if (gtx_is_agreed (gtx))
+        protocol->agreed (self, gtx);
+    else if (!last_try (self, gtx))
+        orders_send_due (self, gtx);
+}
+
+/* True if a vote that the library has passed on counts.  An enlisted branch has run no statement at the
+ * agent. */
+static bool s_counts (const leadership_t *self, const branch_ref_t *ref)
+{
+    bool is_enlisted = ref->count == 0;
+    bool is_current = epoch_compare (ref->vote_epoch, self->context->epoch) == 0;
+    if (ref->vote == VOTE_READ_ONLY)
+        return is_enlisted || (is_current && databases_server_of (self->databases, ref->rm));
+    return ref->vote == VOTE_YES && is_current && databases_lock_counts (self->databases, ref->rm, ref->lock);
+}
+
+void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *message)
+{
+    ASSERT (message->type == MSG_COMMIT && gtx->state == GTX_PREPARING);
+    if (!protocol_of (self, &gtx->gtrid)->votes_travel)
+        return;
+    for (uint32_t i = 0; i < message->commit.n_branches; i++) {
+        const branch_ref_t *ref = &message->commit.branches[i];
+        int place = gtx_find (gtx, ref->rm, ref->token);
+        if (place < 0 || gtx->branches[place].vote != VOTE_NONE)
+            continue;
+        /* No branch can have begun at a resource manager that was never up, so a rollback must not wait for
+         * it. */
+        if (!state_rm (self->state, ref->rm))
+            gtx->branches[place].ref.vote = VOTE_NONE;
+        if (ref->token == 0)
+            continue; /* no agent would acknowledge the commit of such a branch */
+        if (!s_counts (self, ref))
+            continue;
+        gtx->branches[place].vote = ref->vote;
+        gtx->branches[place].ref.marked = ref->marked;
+    }
+}
+
+/* A yes, or "the branch is not here", is true only of the server on which the agent holds this lock.  An open
+ * branch votes read-only or a final no without asking the database, unless it is a last resource. */
+static bool s_vote_counts (const leadership_t *self, const gtx_t *gtx, const msg_t *message)
+{
+    bool is_own_word = message->vote.vote == VOTE_READ_ONLY || message->vote.vote == VOTE_NO;
+    if (is_own_word && gtx->state != GTX_LAST_ASKED)
+        return databases_server_of (self->databases, message->rm) != NULL;
+    return databases_lock_counts (self->databases, message->rm, message->vote.lock);
+}
+
+void votes_receive (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_VOTE);
+    gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
+    bool mine = epoch_compare (message->epoch, self->context->epoch) == 0;
+    if (place >= 0 && !s_vote_counts (self, gtx, message)) {
+        context_reject (self->context, message,
+                        "the vote is not from the database's accepted agent: it is requested again");
+        return;
+    }
+    if (place >= 0 && mine && gtx->state == GTX_LAST_ASKED && place == gtx->last) {
+        last_vote (self, gtx, message);
+        return;
+    }
+    if (place < 0 || !mine || gtx->state != GTX_PREPARING) {
+        context_reject (self->context, message, "nobody waits for this vote");
+        return;
+    }
+    gtx_branch_t *branch = &gtx->branches[place];
+    const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
+    if (protocol->members_decide && message->vote.vote == VOTE_YES &&
+        epoch_compare (message->vote.cast, self->context->epoch) != 0) {
+        /* The branch is prepared, but it has voted for an earlier leader, which may have sent PreCommit. */
+        branch->ref.vote = VOTE_YES;
+        protocol->terminate (self, gtx);
+        return;
+    }
+    branch->vote = message->vote.vote;
+    switch (message->vote.vote) {
+    case VOTE_YES:
+    case VOTE_READ_ONLY:
+        branch->ref.marked = message->vote.marked;
+        branch->ref.read_only = message->vote.read_only;
+        if (gtx_is_agreed (gtx))
+            protocol->agreed (self, gtx);
+        else
+            last_try (self, gtx);
+        break;
+    case VOTE_NO: /* a final no: the branch can never be prepared */
+        gtx_set_reason (gtx, message->error);
+        protocol->refused (self, gtx);
+        break;
+    case VOTE_NO_NOT_FINAL: /* the branch may still be prepared, so an Abort must be recorded first */
+        if (!databases_may_abort (self->databases, gtx)) {
+            /* An abort is not safe yet: the branch may have committed, and a sweep may have deleted the
+             * marker. */
+            branch->vote = VOTE_NONE;
+            break;
+        }
+        gtx_set_reason (gtx, message->error);
+        protocol->give_up (self, gtx);
+        break;
+    default:
+        branch->vote = VOTE_NONE;
+        context_reject (self->context, message, "no vote");
+    }
+}
+
+static void s_wake (leadership_t *self, gtx_t *gtx, const char *rm)
+{
+    if (last_try (self, gtx))
+        return;
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        gtx_branch_t *branch = &gtx->branches[i];
+        /* A branch without any try is not due yet: its library has some time left. */
+        if (strcmp (branch->ref.rm, rm) != 0 || branch->tries == 0 ||
+            orders_needed_by (self, gtx, branch) == MSG_NONE)
+            continue;
+        branch->due_ms = 0;
+        branch->tries = 0;
+        orders_send_due (self, gtx);
+    }
+}
+
+void votes_wake (leadership_t *self, const char *rm)
+{
+    hash_cursor_t cursor;
+    for (gtx_t *gtx = gtx_table_begin (self->table, &cursor); gtx;
+         gtx = gtx_table_step (self->table, &cursor))
+        s_wake (self, gtx, rm);
+}
+
+void votes_timer (leadership_t *self, gtx_t *gtx)
+{
+    if (gtx->state != GTX_PREPARING && gtx_is_open (gtx)) {
+        protocol_of (self, &gtx->gtrid)->timer (self, gtx);
+        return;
+    }
+    bool waits = gtx->state == GTX_PREPARING;
+    if (waits && gtx->deadline_ms <= self->context->now_ms && !databases_may_abort (self->databases, gtx)) {
+        gtx->deadline_ms = self->context->now_ms + self->context->config.retry_max_ms;
+        /* The client is told "unknown", so that its mark can pass the transaction.  The branches ask later,
+         * and wait until the missing database has accepted the log. */
+        if (gtx->extended++ == EXTENSIONS && protocol_of (self, &gtx->gtrid)->may_be_unknown) {
+            phase2_unknown (self, gtx);
+            return;
+        }
+    }
+    if (waits && gtx->deadline_ms <= self->context->now_ms) {
+        errinfo_t error;
+        error_set (&error, TXC_ETIMEDOUT, "the time-out passed before every branch had voted");
+        gtx_set_reason (gtx, &error);
+        protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
+        return;
+    }
+    replies_tell_decision (self, gtx);
+    phase2_go_on (self, gtx);
+}
+
+void votes_session_closed (leadership_t *self, const state_session_t *session)
+{
+    INVARIANT (session->closed);
+    GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
+        if (protocol_of (self, &gtx->gtrid)->members_decide) {
+            if (gtx->state == GTX_PREPARING)
+                protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
+        } else if (gtx->state == GTX_PREPARING && !databases_may_abort (self->databases, gtx)) {
+            phase2_unknown (self, gtx);
+        } else if (gtx->state == GTX_PREPARING) {
+            errinfo_t error;
+            error_set (&error, TXC_ESESSION, "the session was closed before the transaction was decided");
+            gtx_set_reason (gtx, &error);
+            phase2_rolled_back (self, gtx);
+        } else if (gtx->state == GTX_TOLD) {
+            gtx_table_remove (self->table, gtx);
+        }
+    }
+}
+
+void votes_session_lost (leadership_t *self, const state_session_t *session)
+{
+    GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
+        if (gtx->state != GTX_PREPARING)
+            continue;
+        /* Members end the transaction by themselves, and its client's next request is told "unknown". */
+        if (protocol_of (self, &gtx->gtrid)->members_decide)
+            gtx_table_forget (self->table, gtx);
+        else
+            phase2_unknown (self, gtx);
+    }
+}

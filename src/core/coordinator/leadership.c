@@ -1,0 +1,55 @@
+#include "core/coordinator/leadership.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/deadlock.h"
+#include "core/coordinator/tables/directory.h"
+#include "core/coordinator/tables/gtx_table.h"
+#include "core/coordinator/tables/read_index.h"
+#include "core/coordinator/tables/sessions.h"
+
+leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct cut *cut,
+                              const leadership_hooks_t *hooks)
+{
+    leadership_t *self = mem_alloc (sizeof *self);
+    *self = (leadership_t){.context = context,
+                           .state = context->state,
+                           .agents = agents,
+                           .cut = cut,
+                           .two_phase = hooks->two_phase,
+                           .three_phase = hooks->three_phase};
+    names_server_config_t config = {.epoch = context->epoch,
+                                    .lease_ms = context->config.lease_ms,
+                                    .clock_skew = context->config.clock_skew,
+                                    .arg = self,
+                                    .propose = hooks->propose_items};
+    cut_reset (cut, context->epoch, context->now_ms);
+    self->databases = databases_new (context, agents, cut);
+    self->table = gtx_table_new (context, cut);
+    self->directory = directory_new (context, agents, self->databases);
+    self->names_server = names_server_new (self->state->names, &config, context->update, context->now_ms);
+    self->sessions =
+        sessions_new (context, self->databases, self->table, self->directory, self->names_server);
+    self->deadlock = deadlock_new (context, agents);
+    self->read_index = read_index_new (context);
+    return self;
+}
+
+void leadership_destroy (leadership_t **self_p)
+{
+    leadership_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    read_index_destroy (&self->read_index);
+    deadlock_destroy (&self->deadlock);
+    sessions_destroy (&self->sessions);
+    names_server_destroy (&self->names_server);
+    directory_destroy (&self->directory);
+    gtx_table_destroy (&self->table);
+    databases_destroy (&self->databases);
+    cut_reset (self->cut, EPOCH_NONE, self->context->now_ms);
+    free (self);
+}

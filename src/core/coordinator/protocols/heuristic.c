@@ -1,0 +1,72 @@
+#include "core/coordinator/protocols/heuristic.h"
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/coordinator/context.h"
+
+void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur,
+                        const char *text, witness_t witness)
+{
+    ASSERT (heur != HEUR_NONE);
+    rec_t *record = context_record (self->context, REC_HEURISTIC);
+    record->gtrid = *gtrid;
+    record->token = token;
+    copy_text (record->rm, sizeof record->rm, rm);
+    record->heuristic.heur = (uint8_t) heur;
+    record->heuristic.unseen = witness == WITNESS_OPERATOR;
+    record->heuristic.marked = witness == WITNESS_MARKER;
+    copy_text (record->heuristic.text, sizeof record->heuristic.text, text);
+    context_propose (self->context, record, true);
+}
+
+/* Returns the heuristic end that a report of phase 2 means.  After a Loss, a missing marker of an older
+ * session proves no rollback: a sweep that the lost part of the log has ordered may have deleted it. */
+static heur_t s_reported (const leadership_t *self, const msg_t *message)
+{
+    bool is_missing =
+        message->phase2_done.outcome == VOTE_YES && message->phase2_done.heur == HEUR_ROLLED_BACK;
+    return is_missing && message->gtrid.session < self->state->lost ? HEUR_HAZARD
+                                                                    : (heur_t) message->phase2_done.heur;
+}
+
+void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message)
+{
+    decision_t decision;
+    ASSERT (!branch->done && branch->heur == HEUR_NONE);
+    branch->heur = (uint8_t) s_reported (self, message);
+    if (gtx->state != GTX_COMMITTING && !state_recall (self->state, &gtx->gtrid, &decision)) {
+        rec_t *record = context_record (self->context, REC_ABORT);
+        record->gtrid = gtx->gtrid;
+        record->abort.several = gtx->several;
+        context_propose (self->context, record, true);
+    }
+    heuristic_propose (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur,
+                       message->error ? message->error->text : "", WITNESS_AGENT);
+}
+
+bool heuristic_is_news (const msg_t *question, const decision_t *decision)
+{
+    const outcome_t *outcome = decision ? decision->outcome : NULL;
+    int place = outcome ? outcome_find (outcome, question->rm, question->token) : -1;
+    bool commit = decision && decision_commits (decision, question->rm, question->token);
+    if (question->inquiry.heur == (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
+        return false;
+    if (decision && !outcome) /* the history knows only that the transaction did not end in one way */
+        return decision->code != TXC_MIXED && decision->code != TXC_HAZARD;
+    return place < 0 || outcome->heur[place] != question->inquiry.heur;
+}
+
+void heuristic_seen (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_PHASE2_DONE);
+    const outcome_t *outcome = state_outcome (self->state, &message->gtrid);
+    int place = outcome ? outcome_find (outcome, message->rm, message->token) : -1;
+    if (place < 0 || !outcome_is_unseen (outcome, (uint32_t) place))
+        return;
+    heur_t heur = message->phase2_done.heur                  ? s_reported (self, message)
+                  : message->phase2_done.outcome == VOTE_YES ? HEUR_COMMITTED
+                                                             : HEUR_ROLLED_BACK;
+    heuristic_propose (self, &message->gtrid, message->rm, message->token, heur,
+                       "told by its agent, behind the operator",
+                       message->phase2_done.marked ? WITNESS_MARKER : WITNESS_AGENT);
+}

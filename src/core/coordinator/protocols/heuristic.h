@@ -1,0 +1,39 @@
+/*
+ * heuristic.h - records heuristic ends: branches that an operator or the resource manager ended
+ * differently from their transaction.
+ *
+ * In a database with markers, the marker is the lasting trace of such an end.
+ * Otherwise the agent or the resource manager remembers it until the coordinator
+ * has recorded it, as in X/Open's specification.  The end is recorded even if
+ * the outcome of the transaction is no longer kept, so that operators see it.
+ */
+#ifndef CORE_COORDINATOR_PROTOCOLS_HEURISTIC_H
+#define CORE_COORDINATOR_PROTOCOLS_HEURISTIC_H
+
+#include "core/coordinator/leadership.h"
+#include "core/coordinator/tables/transaction.h"
+
+/* The source of a report that a branch has ended heuristically. */
+typedef enum witness {
+    WITNESS_OPERATOR, /* answers for the branch until its agent reports */
+    WITNESS_AGENT,
+    WITNESS_MARKER /* the agent, which also knows that the branch has a marker */
+} witness_t;
+
+/* Records a heuristic end. */
+void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur,
+                        const char *text, witness_t witness);
+
+/* A branch reports that it did not end as decided.
+ * The heuristic counts as the branch's acknowledgement once it is recorded.  It needs a recorded outcome, so
+ * a presumed abort is recorded first. */
+void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message);
+
+/* The branch ended differently from its transaction, and this is not recorded yet. */
+bool heuristic_is_news (const msg_t *question, const decision_t *decision);
+
+/* An agent acknowledges a branch for which an operator had answered.
+ * The agent's own report replaces what an operator had said about the branch. */
+void heuristic_seen (leadership_t *self, const msg_t *message);
+
+#endif

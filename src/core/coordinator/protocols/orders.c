@@ -1,0 +1,160 @@
+#include "core/coordinator/protocols/orders.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/gtx_table.h"
+#include "core/coordinator/tables/sessions.h"
+
+bool orders_is_last_resource (const leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch)
+{
+    const known_agent_t *agent =
+        protocol_of (self, &gtx->gtrid)->takes_last ? agents_of_rm (self->agents, branch->ref.rm) : NULL;
+    return agent && agents_offer (agent, branch->ref.rm)->last_resource;
+}
+
+static msg_t *s_order (leadership_t *self, msg_type_t type, uint64_t route, const gtrid_t *gtrid,
+                       const char *rm, uint64_t token)
+{
+    msg_t *message = update_message (self->context->update, type, route);
+    message->gtrid = *gtrid;
+    message->epoch = self->context->epoch;
+    copy_text (message->rm, sizeof message->rm, rm);
+    message->token = token;
+    return message;
+}
+
+msg_t *orders_end (leadership_t *self, uint64_t route, const gtrid_t *gtrid, const char *rm, uint64_t token,
+                   bool commit)
+{
+    const state_session_t *session = state_session (self->state, gtrid->session);
+    msg_t *message =
+        s_order (self, commit ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK, route, gtrid, rm, token);
+    message->phase2.session_closed =
+        !session || session->closed || sessions_lease_state (self->sessions, session) != LEASE_RUNNING;
+    message->phase2.hurry = cut_hurries (self->cut, self->context->now_ms);
+    return message;
+}
+
+/* A member of a three-phase commit lives in the journal of the agent that has run its branch, and this agent
+ * may be a standby by now.  So every agent of the resource manager is asked.  All but that one abstain. */
+static void s_ask_member (leadership_t *self, gtx_t *gtx, const branch_ref_t *ref, msg_type_t type)
+{
+    AGENTS_EACH (self->agents, agent) {
+        if (agent->route && agents_offer (agent, ref->rm) && agents_is_ours (self->agents, agent))
+            protocol_of (self, &gtx->gtrid)
+                ->fill (self, gtx, s_order (self, type, agent->route, &gtx->gtrid, ref->rm, ref->token));
+    }
+}
+
+static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_type_t type)
+{
+    const branch_ref_t *ref = &branch->ref;
+    const known_agent_t *agent = databases_server_of (self->databases, ref->rm);
+    uint64_t wait = (uint64_t) self->context->config.retry_ms << (branch->tries < 16 ? branch->tries : 16);
+    branch->due_ms = self->context->now_ms +
+                     (wait < self->context->config.retry_max_ms ? wait : self->context->config.retry_max_ms);
+    branch->tries++;
+    if (!agent || !agent->route)
+        return;
+    if (type == MSG_PHASE2_COMMIT || type == MSG_PHASE2_ROLLBACK) {
+        bool commit = type == MSG_PHASE2_COMMIT;
+        msg_t *message = orders_end (self, agent->route, &gtx->gtrid, ref->rm, ref->token, commit);
+        message->phase2.read_only = branch->vote == VOTE_READ_ONLY || ref->read_only;
+        message->phase2.marked = ref->marked;
+        message->phase2.tell_client = commit && gtx->tell_client && gtx->route;
+        return;
+    }
+    if (type != MSG_PREPARE) {
+        s_ask_member (self, gtx, ref, type);
+        return;
+    }
+    const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
+    if (protocol->is_ready && !protocol->is_ready (self, gtx))
+        return;
+    msg_t *message = s_order (self, type, agent->route, &gtx->gtrid, ref->rm, ref->token);
+    message->prepare.count = ref->count;
+    message->prepare.last_resource = gtx->state == GTX_LAST_ASKED;
+    if (protocol->fill)
+        protocol->fill (self, gtx, message);
+}
+
+msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch)
+{
+    const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
+    switch (gtx->state) {
+    case GTX_PREPARING:
+        return branch->vote == VOTE_NONE && !orders_is_last_resource (self, gtx, branch) ? MSG_PREPARE
+                                                                                         : MSG_NONE;
+    case GTX_LAST_ASKED:
+        return branch - gtx->branches == gtx->last ? MSG_PREPARE : MSG_NONE;
+    case GTX_COMMITTING:
+        return branch->done || branch->heur ? MSG_NONE : MSG_PHASE2_COMMIT;
+    case GTX_ABORTING:
+        return branch->done || branch->heur || branch->vote == VOTE_NO ? MSG_NONE : MSG_PHASE2_ROLLBACK;
+    case GTX_TOLD: /* all branches were read-only and have voted, so they can end */
+        return branch->tries == 0 && gtx->answer == TXC_OK && !branch->ref.owned ? MSG_PHASE2_COMMIT
+                                                                                 : MSG_NONE;
+    default:
+        return protocol->message_for ? protocol->message_for (gtx, (uint32_t) (branch - gtx->branches))
+                                     : MSG_NONE;
+    }
+}
+
+void orders_send_due (leadership_t *self, gtx_t *gtx)
+{
+    uint64_t next = gtx->state == GTX_PREPARING ? gtx->deadline_ms : gtx->elect_ms;
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        gtx_branch_t *branch = &gtx->branches[i];
+        msg_type_t type = orders_needed_by (self, gtx, branch);
+        if (type == MSG_NONE)
+            continue;
+        if (branch->due_ms <= self->context->now_ms)
+            s_send (self, gtx, branch, type);
+        if (branch->due_ms < next && gtx->state != GTX_TOLD)
+            next = branch->due_ms;
+    }
+    gtx_table_set_timer (self->table, gtx, next);
+}
+
+void orders_tell_ended (leadership_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur)
+{
+    const known_agent_t *agent = agents_of_rm (self->agents, rm);
+    /* An operator has answered for this member.  It may come back and ask the others, so it needs the
+     * outcome. */
+    const outcome_t *outcome = state_outcome (self->state, gtrid);
+    bool awaited = protocol_of (self, gtrid)->members_decide && outcome && outcome->unseen;
+    if (!agent || !agent->route || awaited)
+        return;
+    msg_t *message = update_message (self->context->update, MSG_ENDED, agent->route);
+    message->may_wait = true;
+    message->gtrid = *gtrid;
+    message->epoch = self->context->epoch;
+    message->token = token;
+    message->ended.heur = (uint8_t) heur;
+    copy_text (message->rm, sizeof message->rm, rm);
+}
+
+void orders_ask_unseen (leadership_t *self, const char *rm)
+{
+    const known_agent_t *agent = databases_server_of (self->databases, rm);
+    if (!agent || !agent->route || self->state->heuristics == 0)
+        return;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->outcomes, &cursor); node;
+         node = hash_step (&self->state->outcomes, &cursor)) {
+        const outcome_t *outcome = CONTAINER (node, outcome_t, node);
+        for (uint32_t i = 0; outcome->unseen && i < outcome->n_branches; i++) {
+            const branch_ref_t *branch = &outcome->branches[i];
+            if (!outcome_is_unseen (outcome, i) || strcmp (branch->rm, rm) != 0)
+                continue;
+            bool commit = outcome->heur[i] == HEUR_COMMITTED;
+            msg_t *order = orders_end (self, agent->route, &outcome->gtrid, rm, branch->token, commit);
+            order->phase2.marked = branch->marked;
+            order->phase2.read_only = branch->read_only;
+        }
+    }
+}

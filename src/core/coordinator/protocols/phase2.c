@@ -1,0 +1,334 @@
+#include "core/coordinator/protocols/phase2.h"
+
+#include "base/check.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/protocols/items.h"
+#include "core/coordinator/protocols/orders.h"
+#include "core/coordinator/protocols/protocol.h"
+#include "core/coordinator/protocols/replies.h"
+#include "core/coordinator/tables/gtx_table.h"
+
+enum {
+    ROLLBACK_TRIES = 5, /* then the branches learn the outcome by asking (presumed abort) */
+    OWNED_MS = 500      /* after this time the agent is asked to do what the library has not reported */
+};
+
+/* Gives the library some time to end its branches, before their agents are asked. */
+static void s_leave_to_library (const leadership_t *self, gtx_t *gtx)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (gtx->branches[i].ref.owned)
+            gtx->branches[i].due_ms = self->context->now_ms + OWNED_MS;
+}
+
+void phase2_leave_to_agent (gtx_branch_t *branch)
+{
+    if (branch->ref.owned)
+        branch->due_ms = 0;
+    branch->ref.owned = false;
+}
+
+void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        int place = gtx_find (gtx, refs[i].rm, refs[i].token);
+        if (place < 0)
+            continue;
+        gtx_branch_t *branch = &gtx->branches[place];
+        if (refs[i].owned)
+            branch->ref.owned = true;
+        else
+            phase2_leave_to_agent (branch);
+    }
+}
+
+/* "Rolled back" is true only when every branch that had voted yes has reported its rollback.  The answer does
+ * not wait for that if the session is closed, or if the client wants only the decision. */
+static bool s_waits (const leadership_t *self, const gtx_t *gtx)
+{
+    return gtx->answer == TXC_PENDING && gtx_is_awaited (gtx) && !gtx->decision_logged &&
+           state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN;
+}
+
+static void s_aborting_done (leadership_t *self, gtx_t *gtx)
+{
+    ASSERT (gtx->state == GTX_ABORTING && gtx->timer.place == 0);
+    decision_t decision;
+    if (gtx->answer == TXC_PENDING)
+        replies_answer_waiting (self, gtx,
+                                gtx_is_awaited (gtx) ? TXC_UNKNOWN : replies_result (self, gtx, false));
+    if (state_recall (self->state, &gtx->gtrid, &decision) ||
+        state_of_session (self->state, gtx->gtrid.session) != SESSION_OPEN)
+        gtx_table_remove (self->table, gtx);
+    else
+        gtx_move (gtx, GTX_TOLD);
+}
+
+static bool s_aborting_is_over (const leadership_t *self, const gtx_t *gtx)
+{
+    if (s_waits (self, gtx))
+        return false;
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (orders_needed_by (self, gtx, &gtx->branches[i]) != MSG_NONE &&
+            gtx->branches[i].tries < ROLLBACK_TRIES)
+            return false;
+    return true;
+}
+
+void phase2_go_on (leadership_t *self, gtx_t *gtx)
+{
+    orders_send_due (self, gtx);
+    if (gtx->state != GTX_ABORTING || !s_aborting_is_over (self, gtx))
+        return;
+    gtx_table_set_timer (self->table, gtx, NEVER_MS);
+    s_aborting_done (self, gtx);
+}
+
+void phase2_rolled_back (leadership_t *self, gtx_t *gtx)
+{
+    gtx_move (gtx, GTX_ABORTING);
+    gtx_stop_running (gtx);
+    gtx_table_measure (self->table, gtx, PHASE_DECIDED);
+    if (state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN)
+        s_leave_to_library (self, gtx);
+    if (!s_waits (self, gtx))
+        replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
+    else if (gtx_is_owned (gtx))
+        replies_tell_decision (self, gtx);
+    phase2_go_on (self, gtx);
+}
+
+void phase2_forgotten (leadership_t *self, gtx_t *gtx)
+{
+    errinfo_t error;
+    error_set (&error, TXC_FORGOTTEN,
+               "its session was closed too long ago: the log accepts no more records for it");
+    gtx_set_reason (gtx, &error);
+    replies_answer_waiting (self, gtx, TXC_FORGOTTEN);
+    gtx_table_remove (self->table, gtx);
+}
+
+void phase2_unknown (leadership_t *self, gtx_t *gtx)
+{
+    errinfo_t error;
+    error_set (
+        &error, TXC_UNKNOWN,
+        "a database that may show the outcome is unreachable, or the coordinator's log is an older copy");
+    gtx_set_reason (gtx, &error);
+    replies_answer_waiting (self, gtx, TXC_UNKNOWN);
+    gtx_table_remove (self->table, gtx);
+}
+
+void phase2_propose_abort (leadership_t *self, gtx_t *gtx)
+{
+    gtx_move (gtx, GTX_ABORT_LOGGING);
+    gtx_table_set_timer (self->table, gtx, NEVER_MS);
+    rec_t *record = context_record (self->context, REC_ABORT);
+    record->gtrid = gtx->gtrid;
+    record->abort.several = gtx->several;
+    context_propose (self->context, record, true);
+}
+
+void phase2_begin_abort (leadership_t *self, const state_session_t *session, const gtrid_t *gtrid,
+                         uint32_t n_branches, const branch_ref_t *branches, uint64_t route)
+{
+    INVARIANT (!session->closed && gtrid->n >= session->low); /* or its Abort would be void */
+    gtx_t *gtx = gtx_new (gtrid, n_branches, branches, self->context->now_ms);
+    gtx_table_add (self->table, gtx);
+    for (uint32_t i = 0; i < n_branches; i++) /* the library knows which are prepared, and which have ended */
+        if (branches[i].vote == VOTE_YES || branches[i].vote == VOTE_NO)
+            gtx->branches[i].vote = branches[i].vote;
+    gtx->several = true;
+    gtx->route = route;
+    phase2_propose_abort (self, gtx);
+}
+
+gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branch_ref_t *branches,
+                           uint32_t n_branches)
+{
+    const state_session_t *session = state_session (self->state, request->gtrid.session);
+    bool is_open = session && !session->closed; /* the history can outlive the session */
+    if (!is_open || n_branches > BRANCHES_MAX || gtx_table_is_full (self->table))
+        return NULL;
+    gtx_t *gtx = gtx_new (&request->gtrid, n_branches, branches, self->context->now_ms);
+    gtx_table_add (self->table, gtx);
+    gtx->route = request->route;
+    gtx->recovered = true;
+    for (uint32_t i = 0; i < n_branches; i++)
+        gtx->branches[i].vote = branches[i].vote == VOTE_NO ? VOTE_NO : VOTE_YES;
+    return gtx;
+}
+
+void phase2_propose_commit (leadership_t *self, gtx_t *gtx)
+{
+    gtx_table_pass (self->table, gtx);
+    gtx_move (gtx, GTX_COMMIT_LOGGING);
+    gtx_table_set_timer (self->table, gtx, NEVER_MS);
+    if (gtx->items)
+        items_submit (self, gtx);
+    else
+        context_propose (self->context, gtx_fill_commit (gtx, context_record (self->context, REC_COMMIT)),
+                         true);
+}
+
+/* The client knows of each branch that it is committed, and does not wait for an answer. */
+static bool s_is_told (const gtx_t *gtx)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (!gtx->branches[i].client_told)
+            return false;
+    return true;
+}
+
+/* Returns the branches of the Commit that have markers.  A Commit that was learned from members does not
+ * list them. */
+static uint32_t s_marked (const leadership_t *self, const gtx_t *gtx)
+{
+    const outcome_t *outcome = state_outcome (self->state, &gtx->gtrid);
+    uint32_t marked = 0;
+    for (uint32_t i = 0; outcome && i < gtx->n_branches; i++) {
+        const branch_ref_t *ref = &gtx->branches[i].ref;
+        int place = outcome_find (outcome, ref->rm, ref->token);
+        if (place >= 0 && ref->marked)
+            marked |= UINT32_C (1) << place;
+    }
+    return marked;
+}
+
+/* Every branch has ended.  The End record must follow the record that it completes. */
+static void s_propose_end (leadership_t *self, gtx_t *gtx)
+{
+    INVARIANT (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx));
+    gtx_stop_running (gtx); /* a last resource that has voted read-only sends no report */
+    if (gtx->tell_client && s_is_told (gtx))
+        gtx->route = 0;
+    if (gtx->answer == TXC_PENDING)
+        replies_answer_waiting (self, gtx, replies_result (self, gtx, true));
+    gtx_move (gtx, GTX_ENDING);
+    gtx_table_measure (self->table, gtx, PHASE_ENDED);
+    gtx_table_set_timer (self->table, gtx, NEVER_MS);
+    rec_t *record = context_record (self->context, REC_END);
+    record->gtrid = gtx->gtrid;
+    record->end.marked = s_marked (self, gtx);
+    context_propose (self->context, record,
+                     names_is_fenced (self->state->names, &gtx->gtrid)); /* a lock waits for it */
+}
+
+static void s_committed (leadership_t *self, gtx_t *gtx)
+{
+    gtx_table_pass (self->table, gtx);
+    gtx_move (gtx, GTX_COMMITTING);
+    gtx_table_measure (self->table, gtx, PHASE_DECIDED);
+    s_leave_to_library (self, gtx);
+    if (gtx->decision_logged)
+        replies_answer_waiting (self, gtx, TXC_OK);
+    else if (gtx_has_enlisted (gtx))
+        replies_tell_decision (self, gtx);
+    orders_send_due (self, gtx);
+    if (gtx_is_acknowledged (gtx))
+        s_propose_end (self, gtx);
+}
+
+void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outcome_t *outcome)
+{
+    gtx_t *gtx = gtx_table_find (self->table, &record->gtrid);
+    if (!gtx || (gtx->state != GTX_COMMIT_LOGGING && gtx->state != GTX_ABORT_LOGGING))
+        return;
+    if (outcome && outcome->commit) {
+        s_committed (self, gtx);
+        return;
+    }
+    if (!outcome && record->type == REC_COMMIT && protocol_of (self, &gtx->gtrid)->members_decide) {
+        phase2_forgotten (self, gtx);
+        return;
+    }
+    if (!outcome && gtx->items && gtx->state == GTX_COMMIT_LOGGING &&
+        state_is_lost (self->state, &gtx->gtrid)) { /* while it waited for caches */
+        phase2_unknown (self, gtx);
+        return;
+    }
+    if (outcome && gtx->items)
+        items_set_reason (self, gtx, gtx->items, record->n_items > 0);
+    if (!outcome) {
+        errinfo_t error;
+        error_set (&error, TXC_ESESSION, "the session was closed before the transaction was decided");
+        gtx_set_reason (gtx, &error);
+    }
+    phase2_rolled_back (self, gtx);
+}
+
+/* A Commit is recorded, and the transaction is not running here: continues its phase 2. */
+static void s_resume (leadership_t *self, const outcome_t *outcome)
+{
+    INVARIANT (outcome->commit && !outcome->ended);
+    uint64_t age_ms =
+        self->context->wall_ms > outcome->time_ms ? self->context->wall_ms - outcome->time_ms : 0;
+    /* The clock may have begun later: only differences count. */
+    gtx_t *gtx =
+        gtx_new (&outcome->gtrid, outcome->n_branches, outcome->branches, self->context->now_ms - age_ms);
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        gtx->branches[i].vote = VOTE_YES;
+        gtx->branches[i].ref.read_only = outcome->branches[i].read_only;
+        gtx->branches[i].heur = outcome->heur[i];
+        gtx->branches[i].done = outcome->heur[i] != HEUR_NONE;
+    }
+    gtx_table_add (self->table, gtx);
+    s_committed (self, gtx);
+}
+
+void phase2_resume_all (leadership_t *self)
+{
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->outcomes, &cursor); node;
+         node = hash_step (&self->state->outcomes, &cursor)) {
+        const outcome_t *outcome = CONTAINER (node, outcome_t, node);
+        if (outcome->commit && !outcome->ended)
+            s_resume (self, outcome);
+    }
+}
+
+void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch)
+{
+    branch->done = true;
+    cut_ended (&branch->mark);
+    if (gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING && !gtx_is_awaited (gtx))
+        replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
+    if (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx)) {
+        s_propose_end (self, gtx);
+        return;
+    }
+    /* The agent of an enlisted branch has run no statement, and so has no route to the client. */
+    if (gtx_branch_is_enlisted (branch))
+        replies_tell_branch_ended (self, gtx, branch);
+    phase2_go_on (self, gtx);
+}
+
+void phase2_heuristic_applied (leadership_t *self, const rec_t *record)
+{
+    ASSERT (record->type == REC_HEURISTIC);
+    if (record->heuristic.unseen) /* an operator has answered for a branch that may still be prepared */
+        cut_new_era (self->cut);
+    gtx_t *gtx = gtx_table_find (self->table, &record->gtrid);
+    int place = gtx ? gtx_find (gtx, record->rm, record->token) : -1;
+    if (!gtx || gtx->state == GTX_ABORTING ||
+        gtx->state == GTX_TOLD) /* otherwise the End record will answer the agent */
+        orders_tell_ended (self, &record->gtrid, record->rm, record->token, (heur_t) record->heuristic.heur);
+    if (place < 0)
+        return;
+    gtx->branches[place].heur = record->heuristic.heur;
+    phase2_branch_done (self, gtx, &gtx->branches[place]);
+}
+
+void phase2_end_applied (leadership_t *self, const gtrid_t *gtrid)
+{
+    gtx_t *gtx = gtx_table_find (self->table, gtrid);
+    if (!gtx || gtx->state != GTX_ENDING)
+        return;
+    /* An agent remembers only the members of three-phase commits, and heuristic ends. */
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        const gtx_branch_t *branch = &gtx->branches[i];
+        if (branch->vote == VOTE_YES && (protocol_of (self, gtrid)->members_decide || branch->heur))
+            orders_tell_ended (self, gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur);
+    }
+    gtx_table_remove (self->table, gtx);
+}

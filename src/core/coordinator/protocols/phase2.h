@@ -1,0 +1,68 @@
+/*
+ * phase2.h - proposes the decision, and carries it out when it is applied.
+ *
+ *     commit     COMMIT_LOGGING -> COMMITTING -> ENDING -> GONE
+ *     rollback   [ABORT_LOGGING ->] ABORTING -> [TOLD ->] GONE
+ *
+ * The library ends the enlisted branches on its own connections.  Their agents are asked only if the library
+ * could not end a branch, or stays silent.
+ *
+ * A function that can bring a transaction to GONE frees it.  Only the two phase2_propose functions never do.
+ */
+#ifndef CORE_COORDINATOR_PROTOCOLS_PHASE2_H
+#define CORE_COORDINATOR_PROTOCOLS_PHASE2_H
+
+#include "core/coordinator/leadership.h"
+#include "core/coordinator/tables/transaction.h"
+
+/* The library no longer has this enlisted branch, so the order for its agent is due at once. */
+void phase2_leave_to_agent (gtx_branch_t *branch);
+
+/* A repeated request says which branches the library still has. */
+void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count);
+
+/* Sends what is due in phase 2.  gtx is freed if a rollback has no branch left to tell. */
+void phase2_go_on (leadership_t *self, gtx_t *gtx);
+
+/* The transaction can never commit: answers the client, and tells the branches. */
+void phase2_rolled_back (leadership_t *self, gtx_t *gtx);
+
+/* The members of the transaction decide, and the log no longer accepts a record of it.  Answers this to the
+ * client, and leaves the branches to the members. */
+void phase2_forgotten (leadership_t *self, gtx_t *gtx);
+
+/* The log may have lost the outcome.  Answers "unknown" to the client, and sends nothing to the branches. */
+void phase2_unknown (leadership_t *self, gtx_t *gtx);
+
+/* Proposes an Abort record.  The client is answered when it is applied. */
+void phase2_propose_abort (leadership_t *self, gtx_t *gtx);
+
+/* Proposes an Abort record for a transaction that is not running here.  route: of the waiting client, or 0.
+ */
+void phase2_begin_abort (leadership_t *self, const state_session_t *session, const gtrid_t *gtrid,
+                         uint32_t n_branches, const branch_ref_t *branches, uint64_t route);
+
+/* An Abort is recorded, but this leader does not know how these branches have ended.  Returns a new
+ * transaction for phase2_rolled_back, or NULL if the session is closed or there is no room. */
+gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branch_ref_t *branches,
+                           uint32_t n_branches);
+
+/* Proposes a Commit record, which decides. */
+void phase2_propose_commit (leadership_t *self, gtx_t *gtx);
+
+/* An outcome record was applied.  The first recorded outcome counts, so it may differ from this record. */
+void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outcome_t *outcome);
+
+/* Continues phase 2 of every transaction with a Commit record but no End record. */
+void phase2_resume_all (leadership_t *self);
+
+/* The branch has acknowledged phase 2, or its heuristic end was recorded. */
+void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch);
+
+/* A Heuristic record was applied, which counts as the acknowledgement of its branch. */
+void phase2_heuristic_applied (leadership_t *self, const rec_t *record);
+
+/* An End record was applied. */
+void phase2_end_applied (leadership_t *self, const gtrid_t *gtrid);
+
+#endif

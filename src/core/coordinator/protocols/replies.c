@@ -1,0 +1,76 @@
+#include "core/coordinator/protocols/replies.h"
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/coordinator/context.h"
+
+msg_t *replies_answer (leadership_t *self, uint64_t route, const gtrid_t *gtrid, int code,
+                       const errinfo_t *error)
+{
+    msg_t *reply = context_answer (self->context, route, gtrid, code, error);
+    if (reply)
+        reply->outcome.hurry = cut_hurries (self->cut, self->context->now_ms);
+    return reply;
+}
+
+/* True if this answer is final in the transaction's state. */
+static bool s_is_true (const gtx_t *gtx, int code)
+{
+    switch (code) {
+    case TXC_OK:
+        return gtx->state != GTX_ABORTING && (gtx_is_committed (gtx) || gtx_is_agreed (gtx));
+    case TXC_ROLLED_BACK:
+        return gtx->state == GTX_ABORTING;
+    case TXC_UNKNOWN:
+    case TXC_FORGOTTEN:
+        return !gtx_is_committed (gtx);
+    default:
+        return code == TXC_MIXED || code == TXC_HAZARD;
+    }
+}
+
+void replies_answer_waiting (leadership_t *self, gtx_t *gtx, int code)
+{
+    INVARIANT (gtx->answer == TXC_PENDING && s_is_true (gtx, code));
+    gtx->answer = code;
+    replies_answer (self, gtx->route, &gtx->gtrid, code, code == TXC_OK ? NULL : gtx->error);
+    gtx->route = 0;
+}
+
+void replies_tell_decision (leadership_t *self, const gtx_t *gtx)
+{
+    if (!gtx->route || !gtx_is_decided (gtx))
+        return;
+    int code = gtx->state == GTX_ABORTING ? TXC_ROLLED_BACK : TXC_OK;
+    msg_t *message = replies_answer (self, gtx->route, &gtx->gtrid, code, NULL);
+    message->type = MSG_DECISION;
+}
+
+void replies_tell_branch_ended (leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch)
+{
+    if (!gtx->route || gtx->state != GTX_COMMITTING || branch->ref.owned)
+        return;
+    if (!branch->done || branch->heur != HEUR_NONE)
+        return;
+    msg_t *message = update_message (self->context->update, MSG_BRANCH_ENDED, gtx->route);
+    message->gtrid = gtx->gtrid;
+    message->epoch = self->context->epoch;
+    message->token = branch->ref.token;
+    copy_text (message->rm, sizeof message->rm, branch->ref.rm);
+    message->branch_ended.code = TXC_OK;
+}
+
+int replies_result (const leadership_t *self, const gtx_t *gtx, bool commit)
+{
+    decision_t decision;
+    if (state_recall (self->state, &gtx->gtrid, &decision) && decision.commit == commit)
+        return decision.code; /* (the history does not know the mode) */
+    int code = commit ? TXC_OK : TXC_ROLLED_BACK;
+    for (uint32_t i = 0; i < gtx->n_branches && code != TXC_HAZARD; i++) /* the outcome is not in the table */
+        if (gtx->branches[i].heur == HEUR_HAZARD)
+            code = TXC_HAZARD;
+        else if (gtx->branches[i].heur != HEUR_NONE &&
+                 gtx->branches[i].heur != (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
+            code = TXC_MIXED;
+    return code;
+}

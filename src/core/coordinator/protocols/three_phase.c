@@ -1,0 +1,549 @@
+#include "core/coordinator/protocols/three_phase.h"
+
+#include <string.h>
+
+#include "base/check.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/protocols/orders.h"
+#include "core/coordinator/protocols/phase2.h"
+#include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/gtx_table.h"
+
+enum {
+    ELECTIONS_MAX = 6, /* without a majority; then the members have to end it without this leader */
+};
+
+/* --- records --------------------------------------------------------------------------- */
+
+static rec_t *s_record (leadership_t *self, const gtrid_t *gtrid, rec_type_t type, uint64_t number,
+                        uint8_t kind)
+{
+    rec_t *record = context_record (self->context, type);
+    record->gtrid = *gtrid;
+    record->member.number = number;
+    record->member.vote = kind;
+    return record;
+}
+
+static void s_propose_grant (leadership_t *self, const gtrid_t *gtrid, uint64_t number)
+{
+    context_propose (self->context, s_record (self, gtrid, REC_ELECTED, number, VOTE_NONE), true);
+}
+
+/* The group may become the only member that knows which branches have only read.  So its record lists them.
+ * Otherwise an agent would look for their markers in vain, and report a hazard. */
+static void s_list_if_read_only (rec_t *record, const branch_ref_t *branch)
+{
+    if (!branch->read_only)
+        return;
+    branch_ref_t *listed = &record->branches[record->n_branches++];
+    *listed = (branch_ref_t){.token = branch->token, .read_only = true};
+    memcpy (listed->rm, branch->rm, sizeof listed->rm);
+}
+
+/* The group accepts the PreCommit or PreAbort that this leader sends to the branches. */
+static void s_propose_own_attempt (leadership_t *self, const gtx_t *gtx)
+{
+    rec_t *record = s_record (self, &gtx->gtrid, REC_PRE_DECIDED, gtx->quorum.number, gtx->quorum.kind);
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        s_list_if_read_only (record, &gtx->branches[i].ref);
+    context_propose (self->context, record, true);
+}
+
+/* The group accepts the PreCommit or PreAbort of a branch that acts as the terminator. */
+static void s_propose_attempt_of (leadership_t *self, const msg_t *message)
+{
+    rec_t *record =
+        s_record (self, &message->gtrid, REC_PRE_DECIDED, message->member.number, message->member.vote);
+    for (uint32_t i = 0; i < message->member.n_branches; i++)
+        s_list_if_read_only (record, &message->member.branches[i]);
+    context_propose (self->context, record, true);
+}
+
+/* Notes which branches have only read, as far as the list `known` tells it. */
+static void s_learn_branches (gtx_t *gtx, const branch_ref_t *known, uint32_t n_known)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        branch_ref_learn_read_only (&gtx->branches[i].ref, known, n_known);
+}
+
+/* The members have decided: records the outcome. */
+static void s_learn (leadership_t *self, gtx_t *gtx, uint8_t kind)
+{
+    INVARIANT (gtx->gtrid.mode == MODE_3PC && (gtx->state == GTX_NEW || gtx_is_open (gtx)));
+    gtx->elect_ms = NEVER_MS;
+    if (kind == VOTE_NO) {
+        errinfo_t error;
+        error_set (&error, TXC_ETIMEDOUT, "the transaction's members ended it before it was pre-committed");
+        gtx_set_reason (gtx, &error);
+        phase2_propose_abort (self, gtx);
+        return;
+    }
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        gtx->branches[i].vote = VOTE_YES;
+    phase2_propose_commit (self, gtx);
+}
+
+/* --- what is sent ---------------------------------------------------------------------------- */
+
+/* The message that a branch needs in this state, or NONE. */
+static msg_type_t s_message_for (const gtx_t *gtx, uint32_t place)
+{
+    uint64_t bit = UINT64_C (1) << (place + 1);
+    ASSERT (gtx->state != GTX_ELECTING || gtx->quorum.phase == QUORUM_ELECTING);
+    ASSERT (gtx->state != GTX_TERMINATING || gtx->quorum.phase == QUORUM_ATTEMPTING);
+    switch (gtx->state) {
+    case GTX_PRECOMMITTING:
+    case GTX_TERMINATING:
+        return gtx->quorum.acked & bit ? MSG_NONE : MSG_PRE_DECIDE;
+    case GTX_ELECTING: /* the number may be sent only after it is recorded */
+        return gtx->quorum.heard & bit || !(gtx->quorum.heard & 1) ? MSG_NONE : MSG_TERMINATE;
+    default:
+        return MSG_NONE;
+    }
+}
+
+/* True if this replica knows the endpoint of every member.  Without them, the members could not end the
+ * transaction without this leader. */
+static bool s_knows_members (const leadership_t *self, const gtx_t *gtx)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (!agents_of_rm (self->agents, gtx->branches[i].ref.rm))
+            return false;
+    return true;
+}
+
+/* Adds the fields that the members need of each other. */
+static void s_fill (leadership_t *self, gtx_t *gtx, msg_t *message)
+{
+    if (message->type == MSG_PRE_DECIDE || message->type == MSG_TERMINATE) {
+        message->member.number = gtx->quorum.number;
+        message->member.vote = gtx->quorum.kind;
+    }
+    branch_ref_t *members = update_alloc (self->context->update, gtx->n_branches * sizeof *members);
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        const known_agent_t *agent = agents_of_rm (self->agents, gtx->branches[i].ref.rm);
+        memcpy (members[i].rm, gtx->branches[i].ref.rm, sizeof members[i].rm);
+        members[i].token = gtx->branches[i].ref.token;
+        members[i].read_only = gtx->branches[i].ref.read_only;
+        if (agent)
+            memcpy (members[i].endpoint, agents_offer (agent, members[i].rm)->endpoint,
+                    sizeof members[i].endpoint);
+    }
+    if (message->type == MSG_PREPARE) {
+        message->prepare.branches = members;
+        message->prepare.n_branches = gtx->n_branches;
+    } else {
+        message->member.branches = members;
+        message->member.n_branches = gtx->n_branches;
+    }
+}
+
+/* --- the first terminator -------------------------------------------------------------------- */
+
+static void s_acked (leadership_t *self, gtx_t *gtx, uint32_t member)
+{
+    quorum_acked (&gtx->quorum, member);
+    if (quorum_is_decided (&gtx->quorum))
+        s_learn (self, gtx, gtx->quorum.kind);
+}
+
+static void s_precommit (leadership_t *self, gtx_t *gtx)
+{
+    if (gtx_table_hold (self->table, gtx))
+        return;
+    gtx_table_pass (self->table, gtx);
+    quorum_attempt (&gtx->quorum, NUMBER_FIRST, VOTE_YES, gtx->n_branches);
+    gtx_move (gtx, GTX_PRECOMMITTING);
+    if (gtx->n_branches == 1) /* with one branch, the group belongs to every majority */
+        s_propose_own_attempt (self, gtx);
+    orders_send_due (self, gtx);
+}
+
+/* For a transaction that is preparing: true if nobody can have sent PreCommit, so the leader may abort alone.
+ */
+static bool s_is_first_terminator (const leadership_t *self, const gtx_t *gtx)
+{
+    /* This leader may have sent PreCommit, and forgotten the transaction.  The log has a grant then. */
+    if (state_is_member (self->state, &gtx->gtrid))
+        return false;
+
+    /* No other leader can have all votes if the session was opened under this one.  The same holds if a
+     * branch has voted for this leader, because a branch votes only once. */
+    const state_session_t *session = state_session (self->state, gtx->gtrid.session);
+    if ((session && session->slot > self->context->lead_slot))
+        return true;
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (gtx->branches[i].vote == VOTE_YES)
+            return true;
+    return false;
+}
+
+/* --- the group as a terminator ------------------------------------------------------------------ */
+
+static void s_again (const leadership_t *self, gtx_t *gtx)
+{
+    uint64_t wait = (uint64_t) self->context->config.retry_ms
+                    << (2 + (gtx->elections < 6 ? gtx->elections : 6));
+    gtx->elect_ms = self->context->now_ms + (wait < 4 * (uint64_t) self->context->config.retry_max_ms
+                                                 ? wait
+                                                 : 4 * (uint64_t) self->context->config.retry_max_ms);
+}
+
+/* Members that do not answer, or that never were, must not keep the others from being served.  (What the
+ * group has granted stays recorded, so it goes on as a member.) */
+static bool s_is_in_vain (leadership_t *self, gtx_t *gtx)
+{
+    const state_session_t *session = state_session (self->state, gtx->gtrid.session);
+    if (gtx->terminates || !session)
+        return gtx->elections >= ELECTIONS_MAX;
+    return !gtx_table_admit_termination (self->table, gtx);
+}
+
+/* Ends a transaction of which only the branches are known.  If no majority of them answers, or the session
+ * has too many of them, it is forgotten (gtx is freed then). */
+static void s_terminate (leadership_t *self, gtx_t *gtx)
+{
+    /* A PreCommit is not forgotten before the log has a grant, or a repeated request could abort alone. */
+    bool is_hopeless =
+        databases_log_may_lack_answers (self->databases, &gtx->gtrid) || s_is_in_vain (self, gtx);
+    if (is_hopeless && gtx->state != GTX_PRECOMMITTING) {
+        gtx_table_forget (self->table, gtx);
+        return;
+    }
+    uint64_t elected = state_member (self->state, &gtx->gtrid).elected;
+    gtx->highest = number_above (gtx->highest > elected ? gtx->highest : elected, 0);
+    INVARIANT (gtx->highest > elected && gtx->highest > gtx->quorum.number);
+    gtx_move (gtx, GTX_ELECTING);
+    quorum_elect (&gtx->quorum, gtx->highest, gtx->n_branches);
+    gtx->elections++;
+    s_again (self, gtx);
+    s_propose_grant (self, &gtx->gtrid, gtx->highest);
+    orders_send_due (self, gtx);
+}
+
+/* Aborts alone if nobody can have sent PreCommit.  Otherwise the group becomes a terminator. */
+static void s_give_up (leadership_t *self, gtx_t *gtx)
+{
+    ASSERT (gtx->state == GTX_PREPARING);
+    if (s_is_first_terminator (self, gtx))
+        phase2_propose_abort (self, gtx);
+    else
+        s_terminate (self, gtx);
+}
+
+static void s_attempt (leadership_t *self, gtx_t *gtx)
+{
+    uint64_t number = gtx->quorum.number;
+    uint8_t kind = quorum_choice (&gtx->quorum);
+    gtx_move (gtx, GTX_TERMINATING);
+    quorum_attempt (&gtx->quorum, number, kind, gtx->n_branches);
+    s_again (self, gtx);
+    s_propose_own_attempt (self, gtx);
+    orders_send_due (self, gtx);
+}
+
+void three_phase_record_applied (leadership_t *self, const rec_t *record, bool valid)
+{
+    ASSERT (record->type == REC_ELECTED || record->type == REC_PRE_DECIDED);
+    gtx_t *gtx = gtx_table_find (self->table, &record->gtrid);
+    if (!gtx || !gtx_is_open (gtx))
+        return;
+    if (!valid) {
+        if (!state_session (self->state, record->gtrid.session))
+            phase2_forgotten (self, gtx);
+        return;
+    }
+    if (record->member.number > gtx->highest)
+        gtx->highest = record->member.number;
+    if (record->member.number != gtx->quorum.number)
+        return;
+    if (record->type == REC_PRE_DECIDED && gtx->quorum.phase == QUORUM_ATTEMPTING &&
+        record->member.vote == gtx->quorum.kind)
+        s_acked (self, gtx, 0);
+    else if (record->type == REC_ELECTED && gtx->state == GTX_ELECTING) {
+        state_member_t own = state_member (self->state, &gtx->gtrid);
+        s_learn_branches (gtx, own.read_only, own.n_read_only);
+        quorum_heard (&gtx->quorum, 0, own.attempt, own.kind);
+        orders_send_due (self, gtx);
+    }
+}
+
+static void s_timer (leadership_t *self, gtx_t *gtx)
+{
+    if (gtx->elect_ms <= self->context->now_ms) {
+        s_terminate (self, gtx);
+        return;
+    }
+    bool late = false;
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        late |= gtx->branches[i].tries >= 2;
+    /* An acknowledgement of a branch is missing, so the group's own is needed for a majority. */
+    if (gtx->state == GTX_PRECOMMITTING && late && !(gtx->quorum.acked & 1) &&
+        state_member (self->state, &gtx->gtrid).elected == NUMBER_FIRST)
+        s_propose_own_attempt (self, gtx);
+    orders_send_due (self, gtx);
+}
+
+/* --- messages from members ------------------------------------------------------------------------ */
+
+static msg_t *s_reply (leadership_t *self, const msg_t *message, msg_type_t type)
+{
+    msg_t *reply = update_message (self->context->update, type, message->route);
+    reply->gtrid = message->gtrid;
+    reply->epoch = self->context->epoch;
+    if (type != MSG_ENDED)
+        reply->member.number = message->member.number;
+    return reply;
+}
+
+/* Sends the recorded outcome to the branch that the message names. */
+static void s_say_outcome (leadership_t *self, const msg_t *message, bool commit)
+{
+    msg_t *reply = s_reply (self, message, MSG_DECIDED);
+    reply->token = message->token;
+    memcpy (reply->rm, message->rm, sizeof reply->rm);
+    reply->member.vote = commit ? VOTE_YES : VOTE_NO;
+}
+
+/* True if the log may have forgotten an outcome or a grant of this transaction: it is below its session's
+ * mark, or behind the horizon.  Then the group must not answer like a member that has seen nothing.  (A
+ * branch below the mark learns the outcome by its inquiry.) */
+static bool s_abstains (const leadership_t *self, const gtrid_t *gtrid)
+{
+    const state_session_t *session = state_session (self->state, gtrid->session);
+    return state_is_over (self->state, session, gtrid->n) && !state_is_member (self->state, gtrid);
+}
+
+/* True if a member's report can still give the log the outcome of this three-phase commit. */
+static bool s_may_learn (const leadership_t *self, const gtrid_t *gtrid)
+{
+    if (gtx_table_find (self->table, gtrid))
+        return true;
+    if (!state_session (self->state, gtrid->session))
+        return false;
+    return !s_abstains (self, gtrid) || !state_is_forgotten (self->state, gtrid);
+}
+
+/* A terminator knows one agent for each branch: the one that was chosen when it voted.  If that was a
+ * standby, it abstains, and only the agent that has run the branch can refuse.  So the other agents get the
+ * question, too. A refusal reaches the terminator through the log. */
+static void s_pass_on (leadership_t *self, const msg_t *question, const branch_ref_t *branch)
+{
+    size_t size = question->member.n_branches * sizeof *branch;
+    AGENTS_EACH (self->agents, agent) {
+        const rm_entry_t *offer = agents_offer (agent, branch->rm);
+        if (!offer || !agent->route || !agents_is_ours (self->agents, agent) ||
+            strcmp (offer->endpoint, branch->endpoint) == 0)
+            continue;
+        msg_t *copy = update_message (self->context->update, MSG_TERMINATE, agent->route);
+        copy->gtrid = question->gtrid;
+        copy->epoch = self->context->epoch;
+        copy->token = branch->token;
+        memcpy (copy->rm, branch->rm, sizeof copy->rm);
+        copy->member.number = question->member.number;
+        copy->member.vote = question->member.vote;
+        copy->member.n_branches = question->member.n_branches;
+        copy->member.branches =
+            memcpy (update_alloc (self->context->update, size), question->member.branches, size);
+    }
+}
+
+/* A branch acts as the terminator.  The log must grant its number first.  The answer follows when the branch
+ * repeats its question. */
+static void s_asked (leadership_t *self, const msg_t *message)
+{
+    state_member_t own = state_member (self->state, &message->gtrid);
+    if (message->member.number <= NUMBER_FIRST || message->member.number > NUMBER_MAX)
+        return;
+    if (message->member.number > own.elected) {
+        if (!number_is_near (message->member.number, own.elected))
+            return;
+        s_propose_grant (self, &message->gtrid, message->member.number);
+        return;
+    }
+    msg_t *reply = s_reply (self, message, MSG_MEMBER_STATE);
+    reply->member.elected = own.elected;
+    reply->member.attempt = own.attempt;
+    reply->member.vote = own.kind;
+    if (own.n_read_only > 0) {
+        size_t size = own.n_read_only * sizeof *own.read_only;
+        reply->member.branches = memcpy (update_alloc (self->context->update, size), own.read_only, size);
+        reply->member.n_branches = own.n_read_only;
+    }
+    for (uint32_t i = 0; i < message->member.n_branches; i++)
+        if (message->member.branches[i].token != message->token)
+            s_pass_on (self, message, &message->member.branches[i]);
+}
+
+static void s_pre_decide (leadership_t *self, const msg_t *message)
+{
+    state_member_t own = state_member (self->state, &message->gtrid);
+    bool done = own.attempt == message->member.number && own.kind == message->member.vote;
+    if (message->member.number <= NUMBER_FIRST || message->member.number > NUMBER_MAX)
+        return;
+    if (message->member.number == own.elected && !done) {
+        s_propose_attempt_of (self, message);
+        return;
+    }
+    msg_t *reply = s_reply (self, message, MSG_PRE_DECIDED);
+    reply->member.elected = own.elected;
+    reply->member.vote = message->member.vote;
+}
+
+/* True if the leader may record a member's final state.  A member that has ended a commit refuses like one
+ * that has never voted.  So an abort counts only in a log that cannot lack this commit, as in two-phase
+ * commit. */
+static bool s_believes (leadership_t *self, const gtx_t *gtx, const msg_t *message)
+{
+    if (message->member.vote == VOTE_YES || databases_may_abort (self->databases, gtx))
+        return true;
+    context_reject (self->context, message, "the transaction's databases have not all accepted the log yet");
+    return false;
+}
+
+static void s_answered (leadership_t *self, gtx_t *gtx, const msg_t *message)
+{
+    int place = gtx_find (gtx, message->rm, message->token);
+    if (place < 0)
+        return;
+    if (message->member.final && message->type == MSG_MEMBER_STATE) {
+        /* A final abort is no vote: the branch may be prepared, and must still say how it has ended. */
+        if (s_believes (self, gtx, message))
+            s_learn (self, gtx, message->member.vote);
+        return;
+    }
+    if (message->member.number != gtx->quorum.number)
+        return;
+    uint32_t member = (uint32_t) place + 1;
+    if (message->member.elected >
+        message->member.number) { /* another terminator has a higher number, and goes first */
+        gtx->highest =
+            message->member.elected > gtx->highest && number_is_near (message->member.elected, gtx->highest)
+                ? message->member.elected
+                : gtx->highest;
+        if (gtx->elect_ms == NEVER_MS) {
+            s_again (self, gtx);
+            orders_send_due (self, gtx);
+        }
+    } else if (message->member.elected != message->member.number)
+        return;
+    else if (message->type == MSG_PRE_DECIDED && gtx->quorum.phase == QUORUM_ATTEMPTING &&
+             message->member.vote == gtx->quorum.kind)
+        s_acked (self, gtx, member);
+    else if (message->type == MSG_MEMBER_STATE && gtx->state == GTX_ELECTING) {
+        quorum_heard (&gtx->quorum, member, message->member.attempt, message->member.vote);
+        if (quorum_is_elected (&gtx->quorum))
+            s_attempt (self, gtx);
+    }
+}
+
+/* A branch reports the final state, and repeats this until End is recorded. */
+static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, const decision_t *decision)
+{
+    const state_session_t *session = state_session (self->state, message->gtrid.session);
+    /* The application knew the outcome before the mark passed, so every branch had one. */
+    bool passed = !decision && state_is_passed (session, message->gtrid.n);
+    /* After the horizon nobody learns the outcome here.  A member that reports ABORT can forget it: without
+     * an entry it would answer the same.  A member that reports COMMIT may be the last one that knows it, and
+     * must keep it.  (A record also removes what the group has granted.) */
+    bool granted = message->member.n_branches > 0 && state_is_member (self->state, &message->gtrid);
+    bool forgotten = !decision && !gtx && message->member.vote == VOTE_NO && !granted &&
+                     state_is_over (self->state, session, message->gtrid.n);
+
+    /* In a restored log, the report can be the refusal of a member that had committed and forgotten that. */
+    if (!decision && !passed && message->member.vote == VOTE_NO &&
+        databases_log_may_lack_answers (self->databases, &message->gtrid)) {
+        if (!state_is_lost (self->state, &message->gtrid))
+            return;
+        forgotten = true;
+    }
+    if (decision || passed || forgotten) {
+        if (decision && (!decision->ended || (decision->outcome && decision->outcome->unseen)))
+            return;
+        msg_t *reply = s_reply (self, message, MSG_ENDED);
+        reply->token = message->token;
+        memcpy (reply->rm, message->rm, sizeof reply->rm);
+    } else if (gtx) {
+        if (gtx_is_open (gtx) && gtx_find (gtx, message->rm, message->token) < 0)
+            context_reject (self->context, message, "its sender is no member of the transaction");
+        else if (gtx_is_open (gtx) && s_believes (self, gtx, message))
+            s_learn (self, gtx, message->member.vote);
+    } else if (!s_may_learn (self, &message->gtrid)) {
+        /* The commit may have ended long ago.  A second phase 2 would miss the swept markers, and report
+         * them. */
+        context_reject (self->context, message,
+                        "the log may have forgotten this commit, so the member keeps it");
+    } else if (message->member.n_branches > 0 && !gtx_table_is_full (self->table)) {
+        gtx = gtx_new (&message->gtrid, message->member.n_branches, message->member.branches,
+                       self->context->now_ms);
+        if (!s_believes (self, gtx, message)) {
+            gtx_destroy (&gtx);
+            return;
+        }
+        gtx_table_add (self->table, gtx);
+        s_learn_branches (gtx, message->member.branches, message->member.n_branches);
+        s_learn (self, gtx, message->member.vote);
+    }
+}
+
+void three_phase_receive (leadership_t *self, const msg_t *message)
+{
+    const gtrid_t *gtrid = &message->gtrid;
+    bool has_kind = message->member.vote == VOTE_YES || message->member.vote == VOTE_NO;
+    if (gtrid->mode != MODE_3PC || gtrid->cluster != self->state->cluster ||
+        state_of_session (self->state, gtrid->session) == SESSION_NEVER ||
+        (!has_kind &&
+         (message->type == MSG_PRE_DECIDE || message->type == MSG_DECIDED || message->member.final))) {
+        context_reject (self->context, message, "not of a three-phase commit of this group");
+        return;
+    }
+    const state_session_t *session = state_session (self->state, gtrid->session);
+    if (session && state_is_beyond (session, gtrid->n)) {
+        context_reject (self->context, message, "no client can have begun this transaction yet");
+        return;
+    }
+    gtx_t *gtx = gtx_table_find (self->table, gtrid);
+    if (gtx)
+        s_learn_branches (gtx, message->member.branches, message->member.n_branches);
+    decision_t decision;
+    bool decided = state_recall (self->state, gtrid, &decision);
+    switch (message->type) {
+    case MSG_TERMINATE:
+    case MSG_PRE_DECIDE:
+        if (decided)
+            s_say_outcome (self, message, decision.commit);
+        else if (s_abstains (self, gtrid) || databases_log_may_lack_answers (self->databases, gtrid))
+            break;
+        else if (message->type == MSG_TERMINATE)
+            s_asked (self, message);
+        else
+            s_pre_decide (self, message);
+        break;
+    case MSG_DECIDED:
+        s_reported (self, message, gtx, decided ? &decision : NULL);
+        break;
+    default:
+        /* Members that have ended a commit refuse like those that never voted, and this log cannot tell. */
+        if (gtx && gtx_is_open (gtx) && gtx->terminates &&
+            databases_log_may_lack_answers (self->databases, gtrid))
+            gtx_table_forget (self->table, gtx);
+        else if (gtx && gtx_is_open (gtx))
+            s_answered (self, gtx, message);
+    }
+}
+
+const protocol_t protocol_3pc = {
+    .members_decide = true,
+    .is_ready = s_knows_members,
+    .fill = s_fill,
+    .agreed = s_precommit,
+    .refused = phase2_propose_abort, /* recorded, because other members may ask */
+    .give_up = s_give_up,
+    .message_for = s_message_for,
+    .timer = s_timer,
+    .may_abort_alone = s_is_first_terminator,
+    .terminate = s_terminate,
+    .may_learn = s_may_learn,
+};

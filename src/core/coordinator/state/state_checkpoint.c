@@ -1,0 +1,233 @@
+/*
+ * state_checkpoint.c - converts the applied state to bytes, and back.
+ *
+ * A snapshot is a list of records, each with its slot and size.  If they are
+ * applied in this order, the result is the same state: a session, its mark, its
+ * outcomes, its close.  The header has what records cannot express.  The
+ * names and the history follow in forms of their own.
+ */
+#include "core/coordinator/state/internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+typedef struct snapshot_header {
+    uint64_t magic, size, history_size, cluster, applied_slot, digest, clock, newest, forgotten, lost,
+        lost_round, n_ages;
+    uint64_t commits[MODE_LETTERS], aborts[MODE_LETTERS], ends, heuristics, voids;
+    uint64_t ages[AGES];
+    uint32_t lost_replica, names_size;
+} snapshot_header_t;
+
+#define SNAPSHOT_MAGIC 0x3330706e73637874u /* "txcsnp03" */
+
+typedef struct snapshot {
+    const codec_t *codec;
+    buffer_t *buffer;
+} snapshot_t;
+
+static void s_save (const snapshot_t *self, uint64_t slot, const rec_t *record)
+{
+    uint8_t bytes[RECORD_MAX];
+    uint32_t size = (uint32_t) self->codec->encode (record, bytes);
+    buffer_add (self->buffer, &slot, sizeof slot);
+    buffer_add (self->buffer, &size, sizeof size);
+    buffer_add (self->buffer, bytes, size);
+}
+
+static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_t *record)
+{
+    memset (record, 0, offsetof (rec_t, branches));
+    record->type = outcome->commit ? REC_COMMIT : REC_ABORT;
+    record->gtrid = outcome->gtrid;
+    record->time_ms = outcome->time_ms;
+    record->abort.several = !outcome->commit && outcome->several;
+    record->n_branches = outcome->n_branches;
+    memcpy (record->branches, outcome->branches, outcome->n_branches * sizeof *outcome->branches);
+    s_save (to, 0, record);
+    for (uint32_t i = 0; i < outcome->n_branches; i++) {
+        if (outcome->heur[i] == HEUR_NONE)
+            continue;
+        memset (record, 0, offsetof (rec_t, branches));
+        record->type = REC_HEURISTIC;
+        record->gtrid = outcome->gtrid;
+        record->heuristic.heur = outcome->heur[i];
+        record->heuristic.unseen = outcome_is_unseen (outcome, i);
+        record->token = outcome->branches[i].token;
+        copy_text (record->rm, sizeof record->rm, outcome->branches[i].rm);
+        s_save (to, 0, record);
+    }
+    if (outcome->commit && outcome->ended) { /* (an Abort always has this) */
+        memset (record, 0, offsetof (rec_t, branches));
+        record->type = REC_END;
+        record->end.slot = outcome->end_slot;
+        record->gtrid = outcome->gtrid;
+        s_save (to, 0, record);
+    }
+}
+
+static void s_save_session (const snapshot_t *to, const state_session_t *session, rec_t *record)
+{
+    memset (record, 0, offsetof (rec_t, branches));
+    record->type = REC_SESSION_OPEN;
+    record->session_open.nonce = session->nonce;
+    record->session_open.owner = session->owner;
+    record->session = session->number;
+    s_save (to, session->slot, record);
+    for (const list_t *link = session->intents.next; link != &session->intents; link = link->next) {
+        state_intent_record (CONTAINER (link, const intent_t, link), record);
+        s_save (to, 0, record);
+    }
+    memset (record, 0, offsetof (rec_t, branches));
+    record->type = REC_MARK;
+    record->session = session->number;
+    record->mark.low = session->sure;
+    record->mark.known = session->known;
+    s_save (to, 0, record);
+    record->mark.low = session->low;
+    record->mark.unsure = true;
+    s_save (to, 0, record);
+    /* These outcomes come after the mark, because the mark would remove them: they have ended below it. */
+    for (const list_t *link = session->outcomes.next; link != &session->outcomes; link = link->next)
+        s_save_outcome (to, CONTAINER (link, const outcome_t, link), record);
+}
+
+static void s_save_closed (const snapshot_t *to, const state_session_t *session, rec_t *record)
+{
+    memset (record, 0, offsetof (rec_t, branches));
+    record->type = REC_SESSION_CLOSE;
+    record->session = session->number;
+    record->session_close.slot = session->closed_slot;
+    s_save (to, 0, record);
+}
+
+void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
+{
+    const snapshot_t to = {.codec = self->codec, .buffer = buffer};
+    size_t start = buffer->size, before = parts->size;
+    snapshot_header_t header = {
+        .magic = SNAPSHOT_MAGIC,
+        .cluster = self->cluster,
+        .applied_slot = self->applied_slot,
+        .digest = self->digest,
+        .clock = self->clock,
+        .newest = self->newest,
+        .forgotten = self->history.forgotten,
+        .lost = self->lost,
+        .lost_round = self->lost_epoch.round,
+        .lost_replica = self->lost_epoch.replica,
+        .n_ages = self->n_ages,
+        .ends = self->ends,
+        .heuristics = self->heuristics,
+        .voids = self->voids,
+    };
+    memcpy (header.commits, self->commits, sizeof header.commits);
+    memcpy (header.aborts, self->aborts, sizeof header.aborts);
+    memcpy (header.ages, self->ages, sizeof header.ages);
+    buffer_extend (buffer, sizeof header);
+    rec_t *record = mem_alloc (sizeof *record);
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
+         node = hash_step (&self->sessions, &cursor))
+        s_save_session (&to, CONTAINER (node, state_session_t, node), record);
+    for (const list_t *link = self->closed.next; link != &self->closed; link = link->next)
+        s_save_closed (&to, CONTAINER (link, const state_session_t, link), record);
+    for (uint32_t i = 0; i < self->n_rms; i++) {
+        memset (record, 0, offsetof (rec_t, branches));
+        record->type = REC_AGENT;
+        record->agent.database = self->rms[i].database;
+        record->agent.slot = self->rms[i].replaced_slot;
+        memcpy (record->agent.name, self->rms[i].agent, sizeof record->agent.name);
+        memcpy (record->rm, self->rms[i].rm, sizeof record->rm);
+        s_save (&to, 0, record);
+    }
+    for (uint32_t i = 0; i < self->n_barriers; i++) {
+        memset (record, 0, offsetof (rec_t, branches));
+        record->type = REC_BARRIER;
+        record->epoch = self->barriers[i].epoch;
+        s_save (&to, self->barriers[i].slot, record);
+        record->type = REC_NOOP;
+        if (self->barriers[i].break_slot)
+            s_save (&to, self->barriers[i].break_slot, record);
+    }
+    for (hash_node_t *node = hash_begin (&self->members, &cursor); node;
+         node = hash_step (&self->members, &cursor))
+        for (int i = 0; i < 3; i++)
+            if (state_member_record (CONTAINER (node, state_member_t, node), i, record))
+                s_save (&to, 0, record);
+    free (record);
+    size_t names = buffer->size;
+    names_save (self->names, buffer);
+    size_t history = buffer->size;
+    header.names_size = (uint32_t) (history - names);
+    history_save (&self->history, buffer, parts);
+    header.history_size = buffer->size - history + parts->size - before;
+    header.size = buffer->size - start + parts->size - before;
+    memcpy (buffer->bytes + start, &header, sizeof header);
+}
+
+/* The effects of the other records are saved in the header, the names or the history. */
+static bool s_is_of_snapshot (const rec_t *record)
+{
+    return record->n_items == 0 && record->type != REC_LOSS && record->type != REC_SWEPT &&
+           record->type != REC_AGE;
+}
+
+int state_restore (state_t *self, const void *data, size_t size)
+{
+    const uint8_t *bytes = data;
+    snapshot_header_t header;
+    if (size < sizeof header)
+        return TXC_ECORRUPT;
+    memcpy (&header, bytes, sizeof header);
+    if (header.magic != SNAPSHOT_MAGIC || header.size != size || header.history_size > size - sizeof header ||
+        header.names_size > size - sizeof header - header.history_size || header.n_ages > AGES)
+        return TXC_ECORRUPT;
+    size -= header.history_size + header.names_size;
+    rec_t *record = mem_alloc (sizeof *record);
+    state_session_t *session;
+    outcome_t *outcome;
+    int rc = TXC_OK;
+    for (size_t at = sizeof header; at < size && rc == TXC_OK;) {
+        uint64_t slot;
+        uint32_t length;
+        if (size - at < sizeof slot + sizeof length) {
+            rc = TXC_ECORRUPT;
+            break;
+        }
+        memcpy (&slot, bytes + at, sizeof slot);
+        memcpy (&length, bytes + at + sizeof slot, sizeof length);
+        at += sizeof slot + sizeof length;
+        if (length > size - at || !self->codec->decode (bytes + at, length, record) ||
+            !s_is_of_snapshot (record))
+            rc = TXC_ECORRUPT;
+        else if (record->type == REC_NOOP)
+            state_note_break (self, slot);
+        else
+            state_take (self, slot, record, &session, &outcome);
+        at += length;
+    }
+    free (record);
+    if (rc == TXC_OK &&
+        (!names_load (self->names, bytes + size, header.names_size) ||
+         !history_load (&self->history, bytes + size + header.names_size, header.history_size)))
+        rc = TXC_ECORRUPT;
+    self->cluster = header.cluster;
+    self->applied_slot = header.applied_slot;
+    self->digest = header.digest;
+    self->clock = header.clock;
+    self->newest = header.newest;
+    self->history.forgotten = header.forgotten;
+    self->lost = header.lost;
+    self->lost_epoch = (epoch_t){header.lost_round, header.lost_replica};
+    self->n_ages = (uint32_t) header.n_ages;
+    memcpy (self->ages, header.ages, sizeof self->ages);
+    memcpy (self->commits, header.commits, sizeof self->commits);
+    memcpy (self->aborts, header.aborts, sizeof self->aborts);
+    self->ends = header.ends;
+    self->heuristics = header.heuristics;
+    self->voids = header.voids;
+    return rc;
+}

@@ -1,0 +1,380 @@
+#include "core/coordinator/tables/agents.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/common/quorum.h"
+
+enum { REFUSALS = 8 }; /* how many refused agents are remembered for operators */
+
+struct agents {
+    const replica_context_t *context;
+    const state_t *state;
+
+    list_t registrations;
+    refusal_t refusals[REFUSALS];
+};
+
+static void s_remove (known_agent_t *agent)
+{
+    list_remove (&agent->link);
+    free (agent);
+}
+
+agents_t *agents_new (const replica_context_t *context)
+{
+    agents_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->state = context->state;
+    list_init (&self->registrations);
+    return self;
+}
+
+void agents_destroy (agents_t **self_p)
+{
+    agents_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    LIST_EACH (&self->registrations, link)
+        s_remove (CONTAINER (link, known_agent_t, link));
+    free (self);
+}
+
+const known_agent_t *agents_next (const agents_t *self, const known_agent_t *agent)
+{
+    list_t *link = agent ? agent->link.next : self->registrations.next;
+    return link == &self->registrations ? NULL : CONTAINER (link, known_agent_t, link);
+}
+
+uint32_t agents_count (const agents_t *self)
+{
+    uint32_t count = 0;
+    AGENTS_EACH (self, agent)
+        count++;
+    return count;
+}
+
+static known_agent_t *s_find (const agents_t *self, const char *name)
+{
+    LIST_EACH ((list_t *) &self->registrations, link) {
+        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
+        if (strcmp (agent->name, name) == 0)
+            return agent;
+    }
+    return NULL;
+}
+
+const known_agent_t *agents_find (const agents_t *self, const char *name)
+{
+    return s_find (self, name);
+}
+
+const rm_entry_t *agents_offer (const known_agent_t *agent, const char *rm)
+{
+    for (uint32_t i = 0; i < agent->n_rms; i++)
+        if (strcmp (agent->rms[i].rm, rm) == 0)
+            return &agent->rms[i];
+    return NULL;
+}
+
+bool agents_is_ours (const agents_t *self, const known_agent_t *agent)
+{
+    return agent->cluster == 0 || agent->cluster == self->state->cluster;
+}
+
+uint64_t agents_silent_ms (const agents_t *self, const known_agent_t *agent)
+{
+    uint64_t silent_ms = self->context->now_ms - agent->heard_ms;
+    return silent_ms < AGENT_SILENT_MS ? 0 : silent_ms;
+}
+
+const known_agent_t *agents_of_rm (const agents_t *self, const char *name)
+{
+    const state_rm_t *rm = state_rm (self->state, name);
+    if (rm && rm->agent[0]) {
+        const known_agent_t *chosen = agents_find (self, rm->agent);
+        return chosen && agents_offer (chosen, name) ? chosen : NULL;
+    }
+    const known_agent_t *first = NULL;
+    AGENTS_EACH (self, agent) {
+        if (agents_offer (agent, name) && (!first || strcmp (agent->name, first->name) < 0))
+            first = agent;
+    }
+    return first;
+}
+
+bool agents_is_namesake (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
+                         errinfo_t *error)
+{
+    const state_rm_t *rm = state_rm (self->state, offer->rm);
+    if (!rm || !rm->agent[0] || strcmp (rm->agent, agent->name) == 0)
+        return false;
+    if (!offer->database || offer->database == rm->database)
+        return false;
+    error_set (error, TXC_ECONFIG,
+               "%s is the name of another database, which agent %s serves: choose another name below rm. "
+               "If this database replaces that one, stop that agent, then: txctl agent forget %s",
+               offer->rm, rm->agent, rm->agent);
+    return true;
+}
+
+const known_agent_t *agents_holder (const agents_t *self, const char *rm, uint64_t lock)
+{
+    LIST_EACH ((list_t *) &self->registrations, link) {
+        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
+        const rm_entry_t *offer = agents_offer (agent, rm);
+        if (offer && offer->lock == lock && agents_is_ours (self, agent))
+            return agent;
+    }
+    return NULL;
+}
+
+/* Another agent of this name is alive: a machine was cloned, or a configuration copied.  One that has moved
+ * is heard at one place only. */
+static const known_agent_t *s_twin (const agents_t *self, const msg_t *message)
+{
+    const known_agent_t *twin = s_find (self, message->agent_hello.agent);
+    bool is_twin = twin && twin->n_rms > 0 && message->agent_hello.n_entries > 0 &&
+                   twin->incarnation != message->agent_hello.incarnation && !agents_silent_ms (self, twin) &&
+                   strcmp (twin->rms[0].endpoint, message->agent_hello.entries[0].endpoint) != 0;
+    return is_twin ? twin : NULL;
+}
+
+/* Returns a resource manager for which an agent of this name is chosen, but with another database; or NULL.
+ */
+static const char *s_replaced (const agents_t *self, const char *agent, const rm_entry_t *offers, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        const state_rm_t *rm = state_rm (self->state, offers[i].rm);
+        if (rm && strcmp (rm->agent, agent) == 0 && offers[i].database && offers[i].database != rm->database)
+            return rm->rm;
+    }
+    return NULL;
+}
+
+/* True if the agent may be a clone of another one with the same name.  *error says why. */
+static bool s_is_refused (const agents_t *self, const msg_t *message, errinfo_t *error)
+{
+    const char *name = message->agent_hello.agent;
+    const known_agent_t *twin = s_twin (self, message);
+    if (twin) {
+        error_set (error, TXC_ELOCKED,
+                   "another agent is named %s, too, and runs at %s: give each agent its own agent/name", name,
+                   twin->rms[0].endpoint);
+        return true;
+    }
+    /* A new leader may hear the clone first. */
+    bool is_early = !s_find (self, name) && self->context->now_ms < self->context->lead_ms + AGENT_SILENT_MS;
+    const char *rm = s_replaced (self, name, message->agent_hello.entries, message->agent_hello.n_entries);
+    if (!rm || !is_early)
+        return false;
+    error_set (error, TXC_ELOCKED,
+               "%s has been replaced by another database: the new leader first waits five seconds for "
+               "an agent that serves the one before",
+               rm);
+    return true;
+}
+
+/* For operators: why the agent is refused; text "": it no longer is.  The oldest refusal makes room for
+ * another. */
+static void s_note_refusal (agents_t *self, const char *agent, const char *text)
+{
+    refusal_t *place = &self->refusals[0];
+    for (uint32_t i = 0; i < REFUSALS; i++) {
+        refusal_t *refusal = &self->refusals[i];
+        if (refusal->heard_ms < place->heard_ms)
+            place = refusal;
+        if (strcmp (refusal->agent, agent) == 0) {
+            place = refusal;
+            break;
+        }
+    }
+    if (!*text && strcmp (place->agent, agent) != 0)
+        return;
+    copy_text (place->agent, sizeof place->agent, agent);
+    copy_text (place->text, sizeof place->text, text);
+    place->heard_ms = *text ? self->context->now_ms : 0;
+}
+
+const refusal_t *agents_refusal (const agents_t *self, uint32_t *i)
+{
+    while (*i < REFUSALS) {
+        const refusal_t *refusal = &self->refusals[(*i)++];
+        if (refusal->text[0] && self->context->now_ms - refusal->heard_ms < AGENT_SILENT_MS)
+            return refusal;
+    }
+    return NULL;
+}
+
+uint64_t agents_journal_of (const agents_t *self, const char *name)
+{
+    const known_agent_t *agent = s_find (self, name);
+    return agent ? agent->said : 0;
+}
+
+static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_t *message)
+{
+    known_agent_t *agent =
+        mem_calloc (1, sizeof *agent + message->agent_hello.n_entries * sizeof agent->rms[0]);
+    if (old) {
+        agent->said = old->said;
+        s_remove (old);
+    }
+    copy_text (agent->name, sizeof agent->name, message->agent_hello.agent);
+    agent->n_rms = message->agent_hello.n_entries;
+    if (agent->n_rms > 0)
+        memcpy (agent->rms, message->agent_hello.entries, agent->n_rms * sizeof agent->rms[0]);
+    list_append (&self->registrations, &agent->link);
+    return agent;
+}
+
+/* Notes how many entries the agent's journal has had.  A number near the maximum cannot be genuine. */
+static void s_said (known_agent_t *agent, uint64_t journal)
+{
+    if (journal > agent->said && journal < NUMBER_MAX)
+        agent->said = journal;
+}
+
+static void s_take (agents_t *self, known_agent_t *agent, const msg_t *message)
+{
+    agent->incarnation = message->agent_hello.incarnation;
+    agent->route = message->route;
+    agent->heard_ms = self->context->now_ms;
+    agent->cluster = message->agent_hello.cluster;
+    s_said (agent, message->agent_hello.journal);
+}
+
+bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)
+{
+    bool is_refused = s_is_refused (self, hello, error);
+    s_note_refusal (self, hello->agent_hello.agent, is_refused ? error->text : "");
+    return !is_refused;
+}
+
+const known_agent_t *agents_register (agents_t *self, const msg_t *hello)
+{
+    known_agent_t *agent = s_register (self, s_find (self, hello->agent_hello.agent), hello);
+    s_take (self, agent, hello);
+    return agent;
+}
+
+void agents_heard (agents_t *self, const char *name)
+{
+    s_find (self, name)->heard_ms = self->context->now_ms;
+}
+
+void agents_remove (agents_t *self, const char *name)
+{
+    s_remove (s_find (self, name));
+}
+
+void agents_remove_replaced (agents_t *self)
+{
+    LIST_EACH (&self->registrations, link) {
+        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
+        if (s_replaced (self, agent->name, agent->rms, agent->n_rms))
+            s_remove (agent);
+    }
+}
+
+void agents_note (agents_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_AGENT_HELLO);
+    const char *name = message->agent_hello.agent;
+    uint32_t n = message->agent_hello.n_entries;
+    known_agent_t *agent = s_find (self, name);
+    if (name[0] && n <= RMS_MAX && (agent || agents_count (self) < AGENTS_MAX) &&
+        !s_replaced (self, name, message->agent_hello.entries, n))
+        agents_register (self, message);
+}
+
+void agents_note_journal (agents_t *self, const msg_t *message, uint64_t journal)
+{
+    LIST_EACH (&self->registrations, link) {
+        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
+        if (agent->route == message->route && agents_offer (agent, message->rm))
+            s_said (agent, journal);
+    }
+}
+
+/* True if a library can tell the two entries apart. */
+static bool s_differ (const rm_entry_t *a, const rm_entry_t *b)
+{
+    if (strcmp (a->rm, b->rm) != 0 || strcmp (a->endpoint, b->endpoint) != 0)
+        return true;
+    if (a->up != b->up || a->code != b->code || a->database != b->database ||
+        a->no_snapshots != b->no_snapshots)
+        return true;
+    return a->up && (a->lock != b->lock || a->ends_sessions != b->ends_sessions);
+}
+
+bool agents_is_news (const agents_t *self, const known_agent_t *agent, const msg_t *hello)
+{
+    if (!agent || agent->incarnation != hello->agent_hello.incarnation ||
+        agent->n_rms != hello->agent_hello.n_entries)
+        return true;
+    for (uint32_t i = 0; i < agent->n_rms; i++)
+        if (s_differ (&agent->rms[i], &hello->agent_hello.entries[i]) &&
+            agents_of_rm (self, agent->rms[i].rm) == agent)
+            return true;
+    return false;
+}
+
+static bool s_is_listed (const rm_entry_t *entries, uint32_t count, const char *name)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (strcmp (entries[i].agent, name) == 0)
+            return true;
+    return false;
+}
+
+uint32_t agents_list (const agents_t *self, rm_entry_t *entries, uint32_t max)
+{
+    uint32_t count = 0;
+    memset (entries, 0, max * sizeof *entries);
+    AGENTS_EACH (self, agent) {
+        if (count == max)
+            break;
+        if (agent->n_rms > 0)
+            memcpy (entries[count].endpoint, agent->rms[0].endpoint, sizeof entries[count].endpoint);
+        entries[count].silent_ms = agents_silent_ms (self, agent);
+        copy_text (entries[count++].agent, sizeof entries->agent, agent->name);
+    }
+    for (uint32_t i = 0; i < self->state->n_rms && count < max; i++) {
+        const char *name = self->state->rms[i].agent;
+        if (name[0] && !s_is_listed (entries, count, name))
+            copy_text (entries[count++].agent, sizeof entries->agent, name);
+    }
+    return count;
+}
+
+rm_entry_t agents_entry (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer)
+{
+    rm_entry_t entry = *offer;
+    entry.incarnation = agent->incarnation;
+    entry.silent_ms = agents_silent_ms (self, agent);
+    copy_text (entry.agent, sizeof entry.agent, agent->name);
+    return entry;
+}
+
+uint32_t agents_standbys (const agents_t *self, const char *rm, rm_entry_t *entries, uint32_t max)
+{
+    const known_agent_t *chosen = agents_of_rm (self, rm);
+    uint32_t count = 0;
+    AGENTS_EACH (self, agent) {
+        const rm_entry_t *offer = agents_offer (agent, rm);
+        errinfo_t error;
+        if (!offer || agent == chosen || count == max)
+            continue;
+        rm_entry_t *entry = &entries[count++];
+        *entry = agents_entry (self, agent, offer);
+        if (agents_is_namesake (self, agent, offer, &error)) {
+            entry->code = error.code;
+            copy_text (entry->trouble, sizeof entry->trouble, error.text);
+        }
+    }
+    return count;
+}

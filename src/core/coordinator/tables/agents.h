@@ -1,0 +1,103 @@
+/*
+ * agents.h - the agents that have registered, and those that were refused.
+ *
+ * A registration is not in the log, so each agent repeats it as its heartbeat.  Followers keep this table,
+ * too. A pointer to a registration is valid until the table changes.
+ */
+#ifndef CORE_COORDINATOR_TABLES_AGENTS_H
+#define CORE_COORDINATOR_TABLES_AGENTS_H
+
+#include "core/coordinator/context.h"
+#include "core/coordinator/view.h"
+
+typedef struct agents agents_t;
+
+enum { AGENT_SILENT_MS = 5000 /* an agent that is silent for this long is unreachable */ };
+
+/* The latest registration of one agent. */
+typedef struct known_agent {
+    list_t link;
+    char name[AGENT_NAME_MAX + 1];
+    uint64_t incarnation, route, heard_ms;
+    uint64_t cluster; /* that the agent follows; 0: none yet */
+    uint64_t said;    /* how many answers of its members this replica has received (msg_t.journal) */
+    uint32_t n_rms;
+    rm_entry_t rms[];
+} known_agent_t;
+
+#define AGENTS_EACH(agents, agent)                                                                           \
+    for (const known_agent_t *agent = agents_next (agents, NULL); agent; agent = agents_next (agents, agent))
+
+agents_t *agents_new (const replica_context_t *context);
+void agents_destroy (agents_t **self_p);
+
+/* Returns the agent after this one, the first one for NULL, and NULL after the last one. */
+const known_agent_t *agents_next (const agents_t *self, const known_agent_t *agent);
+
+uint32_t agents_count (const agents_t *self);
+
+/* Returns the registered agent with this name, or NULL. */
+const known_agent_t *agents_find (const agents_t *self, const char *name);
+
+/* Returns the entry of the agent's registration for this resource manager, or NULL. */
+const rm_entry_t *agents_offer (const known_agent_t *agent, const char *rm);
+
+/* False if the agent still follows another cluster, whose cursors and markers it reads. */
+bool agents_is_ours (const agents_t *self, const known_agent_t *agent);
+
+/* For how long the agent has been unreachable; 0: it was heard recently. */
+uint64_t agents_silent_ms (const agents_t *self, const known_agent_t *agent);
+
+/* Returns the agent that the directory names: the chosen one, or one that offers the resource manager while
+ * none is chosen.  NULL: that agent has not registered it. */
+const known_agent_t *agents_of_rm (const agents_t *self, const char *name);
+
+/* True if another agent is chosen for another database with this name.  Even if that agent is dead, this one
+ * does not take its place: the orders for one database would go to the other.  *error says so. */
+bool agents_is_namesake (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
+                         errinfo_t *error);
+
+/* Returns the agent that has registered this lock, or NULL. */
+const known_agent_t *agents_holder (const agents_t *self, const char *rm, uint64_t lock);
+
+/* See replica_refusal. */
+const refusal_t *agents_refusal (const agents_t *self, uint32_t *i);
+
+/* Returns the highest counter of this agent's journal that the replica has received. */
+uint64_t agents_journal_of (const agents_t *self, const char *name);
+
+/* Judges a hello, and notes a refusal for operators.  False, with *error: the agent may be a clone. */
+bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error);
+
+/* Adds the agent of this hello, or replaces its registration. */
+const known_agent_t *agents_register (agents_t *self, const msg_t *hello);
+
+/* Notes that this registered agent is alive. */
+void agents_heard (agents_t *self, const char *name);
+
+/* Removes this registered agent. */
+void agents_remove (agents_t *self, const char *name);
+
+/* Removes the agents that were noted before the log named another database for them.  The next hello of such
+ * an agent is judged as a new one. */
+void agents_remove_replaced (agents_t *self);
+
+/* A follower remembers the agent, to be able to serve the agent at once after winning an election. */
+void agents_note (agents_t *self, const msg_t *message);
+
+/* Notes the journal's counter from a member's message. */
+void agents_note_journal (agents_t *self, const msg_t *message, uint64_t journal);
+
+/* True if the hello changes an entry of the directory.  agent: its previous registration, or NULL. */
+bool agents_is_news (const agents_t *self, const known_agent_t *agent, const msg_t *hello);
+
+/* See replica_agents. */
+uint32_t agents_list (const agents_t *self, rm_entry_t *entries, uint32_t max);
+
+/* Returns the agent's own entry, completed with what the replica knows about the agent. */
+rm_entry_t agents_entry (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer);
+
+/* See replica_standbys. */
+uint32_t agents_standbys (const agents_t *self, const char *rm, rm_entry_t *entries, uint32_t max);
+
+#endif

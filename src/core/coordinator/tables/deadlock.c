@@ -1,0 +1,304 @@
+#include "core/coordinator/tables/deadlock.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/tables/agents.h"
+
+enum {
+    LATE_MS = 20,   /* a report that comes so soon after another one may have been made before it */
+    STALE_MS = 1000 /* agents report oftener than that while there are waits */
+};
+
+typedef struct reported {
+    lock_wait_t wait;
+    uint64_t since_ms; /* when it was first reported, without a pause since */
+} reported_t;
+
+/* All waits in one resource manager. */
+typedef struct rm_waits {
+    list_t link;
+    char rm[RM_NAME_MAX + 1];
+    uint64_t told_ms;
+    uint32_t n;
+    reported_t waits[];
+} rm_waits_t;
+
+/* --- reports ------------------------------------------------------------------------ */
+
+static void s_forget (rm_waits_t *self)
+{
+    list_remove (&self->link);
+    free (self);
+}
+
+struct deadlock {
+    replica_context_t *context;
+    const agents_t *agents;
+
+    list_t waits; /* an rm_waits_t for each resource manager with waits */
+};
+
+deadlock_t *deadlock_new (replica_context_t *context, const agents_t *agents)
+{
+    deadlock_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->agents = agents;
+    list_init (&self->waits);
+    return self;
+}
+
+void deadlock_destroy (deadlock_t **self_p)
+{
+    deadlock_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    LIST_EACH (&self->waits, link)
+        s_forget (CONTAINER (link, rm_waits_t, link));
+    free (self);
+}
+
+static bool s_is_party (const lock_party_t *one, const lock_party_t *other)
+{
+    return one->token == other->token && one->statement == other->statement &&
+           gtrid_equal (&one->gtrid, &other->gtrid);
+}
+
+static uint64_t s_since (const rm_waits_t *before, const lock_wait_t *wait, uint64_t now_ms)
+{
+    for (uint32_t i = 0; before && i < before->n; i++)
+        if (s_is_party (&before->waits[i].wait.waiter, &wait->waiter) &&
+            s_is_party (&before->waits[i].wait.blocker, &wait->blocker))
+            return before->waits[i].since_ms;
+    return now_ms;
+}
+
+/* The report takes the place of the one before. */
+static void s_take (deadlock_t *self, const msg_t *message)
+{
+    rm_waits_t *before = NULL;
+    LIST_EACH (&self->waits, link) {
+        rm_waits_t *waits = CONTAINER (link, rm_waits_t, link);
+        if (strcmp (waits->rm, message->rm) == 0)
+            before = waits;
+        else if (waits->told_ms + STALE_MS < self->context->now_ms)
+            s_forget (waits);
+    }
+    uint32_t n = message->lock_waits.n_waits;
+    if (n > 0) {
+        rm_waits_t *waits = mem_calloc (1, sizeof *waits + n * sizeof waits->waits[0]);
+        memcpy (waits->rm, message->rm, sizeof waits->rm);
+        waits->told_ms = self->context->now_ms;
+        waits->n = n;
+        for (uint32_t i = 0; i < n; i++) {
+            waits->waits[i].wait = message->lock_waits.waits[i];
+            waits->waits[i].since_ms = s_since (before, &waits->waits[i].wait, self->context->now_ms);
+        }
+        list_append (&self->waits, &waits->link);
+    }
+    if (before)
+        s_forget (before);
+}
+
+/* --- cycles -------------------------------------------------------------------------- */
+
+enum { NONE = UINT32_MAX };
+
+/* A wait, as an edge from the transaction that waits to the one that it waits for. */
+typedef struct edge {
+    const rm_waits_t *rm;
+    reported_t *reported;
+    uint32_t to; /* the node of the other transaction; NONE: that one goes on */
+} edge_t;
+
+/* A transaction that waits, with its edges. */
+typedef struct node {
+    uint32_t next, end; /* edges that the search has not followed yet */
+    uint32_t place;     /* on the path, from 1; 0: the search was not here */
+    bool left;          /* the search is through with it */
+} node_t;
+
+typedef struct graph {
+    uint32_t n_edges, n_nodes;
+    edge_t *edges; /* by the transaction that waits */
+    node_t *nodes, **path;
+    edge_t **followed; /* the edge behind each node of the path */
+} graph_t;
+
+static int s_compare (const gtrid_t *one, const gtrid_t *other)
+{
+    if (one->session != other->session)
+        return one->session < other->session ? -1 : 1;
+    return one->n < other->n ? -1 : one->n > other->n;
+}
+
+static const gtrid_t *s_waiter (const edge_t *edge)
+{
+    return &edge->reported->wait.waiter.gtrid;
+}
+
+static int s_compare_edges (const void *one, const void *other)
+{
+    return s_compare (s_waiter (one), s_waiter (other));
+}
+
+/* The node of this transaction, or NONE. */
+static uint32_t s_find (const graph_t *self, const gtrid_t *gtrid, const uint32_t *node_of)
+{
+    uint32_t low = 0, high = self->n_edges;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (s_compare (s_waiter (&self->edges[middle]), gtrid) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < self->n_edges && s_compare (s_waiter (&self->edges[low]), gtrid) == 0 ? node_of[low] : NONE;
+}
+
+static void s_connect (graph_t *self)
+{
+    uint32_t *node_of = mem_calloc (self->n_edges, sizeof *node_of);
+    for (uint32_t i = 0; i < self->n_edges; i++) {
+        if (i == 0 || s_compare_edges (&self->edges[i - 1], &self->edges[i]) != 0)
+            self->nodes[self->n_nodes++].next = i;
+        node_of[i] = self->n_nodes - 1;
+        self->nodes[node_of[i]].end = i + 1;
+    }
+    for (uint32_t i = 0; i < self->n_edges; i++)
+        self->edges[i].to = s_find (self, &self->edges[i].reported->wait.blocker.gtrid, node_of);
+    free (node_of);
+}
+
+/* Tells the agent to roll back a branch of the victim.  waits: the branch waits for `other`; false: other
+ * branches wait for it. */
+static void s_roll_back (deadlock_t *self, const char *rm, const lock_party_t *party, bool waits,
+                         const gtrid_t *other)
+{
+    const known_agent_t *agent = agents_of_rm (self->agents, rm);
+    if (!agent || !agent->route)
+        return;
+    msg_t *message = update_message (self->context->update, MSG_DEADLOCK, agent->route);
+    message->epoch = self->context->epoch;
+    message->gtrid = party->gtrid;
+    message->token = party->token;
+    memcpy (message->rm, rm, sizeof message->rm);
+    message->deadlock.statement = party->statement;
+    message->deadlock.waits = waits;
+    message->deadlock.other = *other;
+}
+
+/* Rolls back the branch that waits, and those that others wait for: its application is told a moment later.
+ */
+static void s_end (deadlock_t *self, const graph_t *graph, const edge_t *victim)
+{
+    const lock_wait_t *wait = &victim->reported->wait;
+    victim->reported->since_ms =
+        self->context->now_ms; /* if a message is lost, the cycle is found once more */
+    s_roll_back (self, victim->rm->rm, &wait->waiter, true, &wait->blocker.gtrid);
+    for (uint32_t i = 0; i < graph->n_edges; i++) {
+        const lock_party_t *blocker = &graph->edges[i].reported->wait.blocker;
+        if (gtrid_equal (&blocker->gtrid, &wait->waiter.gtrid) && blocker->token != wait->waiter.token)
+            s_roll_back (self, graph->edges[i].rm->rm, blocker, false, &wait->blocker.gtrid);
+    }
+}
+
+/* Was there a moment at which all of them waited?  The newest wait has to be reported once, and the others
+ * before and after it; if several are as new, all once more. */
+static bool s_is_true (edge_t *const *cycle, uint32_t n, const edge_t *newest)
+{
+    uint64_t complete_ms = newest->reported->since_ms;
+    bool several = false;
+    for (uint32_t i = 0; i < n; i++)
+        several |= cycle[i] != newest && cycle[i]->reported->since_ms + LATE_MS > complete_ms;
+    for (uint32_t i = 0; i < n; i++)
+        if ((several || cycle[i] != newest) && cycle[i]->rm->told_ms < complete_ms + LATE_MS)
+            return false;
+    return true;
+}
+
+static void s_break (deadlock_t *self, const graph_t *graph, edge_t *const *cycle, uint32_t n)
+{
+    const edge_t *victim = cycle[0], *newest = cycle[0];
+    bool across = false; /* a single resource manager sees its own deadlocks, and need not end a session */
+    for (uint32_t i = 1; i < n; i++) {
+        across |= cycle[i]->rm != cycle[0]->rm;
+        if (cycle[i]->reported->since_ms > newest->reported->since_ms)
+            newest = cycle[i];
+        if (gtrid_hash (s_waiter (cycle[i])) < gtrid_hash (s_waiter (victim)))
+            victim = cycle[i];
+    }
+    if (across && s_is_true (cycle, n, newest))
+        s_end (self, graph, victim);
+}
+
+/* Depth first from this node: an edge back to the path closes a cycle. */
+static void s_search (deadlock_t *self, graph_t *graph, node_t *start)
+{
+    uint32_t length = 0;
+    for (node_t *node = start; node;) {
+        if (node->place == 0) {
+            graph->path[length++] = node;
+            node->place = length;
+        }
+        if (node->next == node->end) {
+            node->left = true;
+            length--;
+            node = length ? graph->path[length - 1] : NULL;
+            continue;
+        }
+        edge_t *edge = &graph->edges[node->next++];
+        node_t *next = edge->to == NONE ? NULL : &graph->nodes[edge->to];
+        if (!next || next->left)
+            continue;
+        graph->followed[length - 1] = edge;
+        if (next->place == 0)
+            node = next;
+        else
+            s_break (self, graph, &graph->followed[next->place - 1], length - next->place + 1);
+    }
+}
+
+static void s_find_cycles (deadlock_t *self)
+{
+    graph_t graph = {0};
+    LIST_EACH (&self->waits, link)
+        graph.n_edges += CONTAINER (link, rm_waits_t, link)->n;
+    if (graph.n_edges == 0)
+        return;
+    graph.edges = mem_calloc (graph.n_edges, sizeof *graph.edges);
+    graph.nodes = mem_calloc (graph.n_edges, sizeof *graph.nodes);
+    graph.path = mem_calloc (graph.n_edges, sizeof *graph.path);
+    graph.followed = mem_calloc (graph.n_edges, sizeof *graph.followed);
+    uint32_t n = 0;
+    LIST_EACH (&self->waits, link) {
+        rm_waits_t *rm = CONTAINER (link, rm_waits_t, link);
+        for (uint32_t i = 0; i < rm->n; i++)
+            graph.edges[n++] = (edge_t){.rm = rm, .reported = &rm->waits[i]};
+    }
+    qsort (graph.edges, n, sizeof *graph.edges, s_compare_edges);
+    s_connect (&graph);
+    for (uint32_t i = 0; i < graph.n_nodes; i++)
+        if (graph.nodes[i].place == 0)
+            s_search (self, &graph, &graph.nodes[i]);
+    free (graph.edges);
+    free (graph.nodes);
+    free (graph.path);
+    free (graph.followed);
+}
+
+void deadlock_report (deadlock_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_LOCK_WAITS);
+    const known_agent_t *agent = agents_of_rm (self->agents, message->rm);
+    if (!agent || agent->route != message->route) {
+        context_reject (self->context, message, "its sender does not serve the resource manager");
+        return;
+    }
+    s_take (self, message);
+    s_find_cycles (self);
+}

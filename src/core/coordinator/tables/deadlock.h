@@ -1,0 +1,29 @@
+/*
+ * deadlock.h - deadlocks that no single resource manager sees.
+ *
+ * While statements wait for locks, the agents tell the leader which transaction
+ * waits for which other one, several times a second.  If transactions wait for
+ * each other in a cycle, one is rolled back, and its application can run it again.
+ * The victim is the transaction whose id has the lowest hash.  If the youngest always lost, a transaction
+ * that is run again would lose against every one that has begun meanwhile.
+ *
+ * Reports come late, so the waits of a cycle may never have existed at the same
+ * time.  Therefore a cycle counts only if its waits were reported before and after
+ * the newest one; if several are as new, all of them once more.
+ *
+ * Nothing of this is in the log: a wrong victim is only run again.
+ */
+#ifndef CORE_COORDINATOR_TABLES_DEADLOCK_H
+#define CORE_COORDINATOR_TABLES_DEADLOCK_H
+
+#include "core/coordinator/tables/agents.h"
+
+typedef struct deadlock deadlock_t;
+
+deadlock_t *deadlock_new (replica_context_t *context, const agents_t *agents);
+void deadlock_destroy (deadlock_t **self_p);
+
+/* Takes an agent's report of the waits for locks in one database. */
+void deadlock_report (deadlock_t *self, const msg_t *message);
+
+#endif

@@ -1,0 +1,121 @@
+#include "core/coordinator/tables/directory.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "core/coordinator/tables/agents.h"
+#include "core/coordinator/tables/databases.h"
+
+struct directory {
+    const replica_context_t *context;
+    const state_t *state;
+    const agents_t *agents;
+    const databases_t *databases;
+
+    uint64_t version;
+};
+
+directory_t *directory_new (const replica_context_t *context, const agents_t *agents,
+                            const databases_t *databases)
+{
+    directory_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->state = context->state;
+    self->agents = agents;
+    self->databases = databases;
+    directory_new_version (self);
+    return self;
+}
+
+void directory_destroy (directory_t **self_p)
+{
+    directory_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    free (self);
+}
+
+uint64_t directory_version (const directory_t *self)
+{
+    return self->version;
+}
+
+void directory_new_version (directory_t *self)
+{
+    self->version = ++self->context->update->clock;
+}
+
+/* Sets `up` and `code` by the standing.  Only the leader knows it, so a follower repeats what the agent said.
+ */
+static void s_set_standing (const databases_t *databases, rm_entry_t *entry)
+{
+    rm_view_t view = {.standing = STANDING_STANDBY};
+    if (databases)
+        databases_view (databases, entry->rm, &view);
+    if (databases && view.standing != STANDING_CHECKING && view.standing != STANDING_ACCEPTED)
+        entry->up = false;
+    if (view.standing == STANDING_REJECTED) {
+        entry->code = TXC_ELOGLOSS;
+        copy_text (entry->trouble, sizeof entry->trouble, view.why);
+    } else if (entry->up)
+        entry->code = TXC_OK;
+    else if (entry->code != TXC_ECONFIG)
+        entry->code = TXC_ENOTREADY;
+}
+
+uint32_t directory_list (const state_t *state, const agents_t *agents, const databases_t *databases,
+                         rm_entry_t *entries, uint32_t max)
+{
+    uint32_t count = 0;
+    AGENTS_EACH (agents, agent) {
+        for (uint32_t i = 0; i < agent->n_rms && count < max; i++) {
+            if (agents_of_rm (agents, agent->rms[i].rm) != agent)
+                continue;
+            entries[count] = agents_entry (agents, agent, &agent->rms[i]);
+            s_set_standing (databases, &entries[count++]);
+        }
+    }
+    for (uint32_t i = 0; i < state->n_rms && count < max; i++) {
+        const state_rm_t *rm = &state->rms[i];
+        if (!rm->agent[0] || agents_of_rm (agents, rm->rm))
+            continue;
+        rm_entry_t *entry = &entries[count++];
+        *entry = (rm_entry_t){.database = rm->database, .code = TXC_ENOTREADY};
+        memcpy (entry->rm, rm->rm, sizeof entry->rm);
+        memcpy (entry->agent, rm->agent, sizeof entry->agent);
+        snprintf (entry->trouble, sizeof entry->trouble, "agent %s has not registered this resource manager",
+                  rm->agent);
+    }
+    return count;
+}
+
+const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
+{
+    uint32_t max = self->state->n_rms;
+    AGENTS_EACH (self->agents, agent)
+        max += agent->n_rms;
+    if (max > AGENTS_MAX * RMS_MAX)
+        max = AGENTS_MAX * RMS_MAX;
+    rm_entry_t *entries = update_alloc (self->context->update, (max + 1) * sizeof *entries);
+    *count = directory_list (self->state, self->agents, self->databases, entries, max);
+    for (uint32_t i = 0; i < *count; i++) {
+        /* A library keeps the directory for long, so it gets only the trouble that lasts until an operator
+         * acts. */
+        if (entries[i].code != TXC_ECONFIG && entries[i].code != TXC_ELOGLOSS)
+            entries[i].trouble[0] = '\0';
+        entries[i].trouble_ms = 0;
+    }
+    return entries;
+}
+
+void directory_send (directory_t *self, uint64_t route, const rm_entry_t *entries, uint32_t count)
+{
+    msg_t *message = update_message (self->context->update, MSG_DIRECTORY_REPLY, route);
+    message->epoch = self->context->epoch;
+    message->directory_reply.version = self->version;
+    message->directory_reply.n_entries = count;
+    message->directory_reply.entries = entries;
+}

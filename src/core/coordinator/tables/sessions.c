@@ -1,0 +1,560 @@
+#include "core/coordinator/tables/sessions.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/coordinator/context.h"
+#include "core/coordinator/tables/databases.h"
+#include "core/coordinator/tables/directory.h"
+#include "core/coordinator/tables/gtx_table.h"
+
+enum {
+    MARK_STEP = 1024, /* a Mark record is written after this number of transactions, or at a keepalive */
+    GREEDY_MS = 1000,
+    SWEEP_PART = 8 /* ended transactions are searched when the mark has passed this part of the session's
+                      transactions */
+};
+
+/* A session that was proposed, but is not open yet. */
+typedef struct opening {
+    list_t link;
+    uint64_t slot;
+    uint64_t route, peer; /* the client that waits for it */
+    uint64_t nonce;
+} opening_t;
+
+/* Each session of the applied state has a lease, also after its close. */
+typedef struct lease {
+    hash_node_t node;
+    uint64_t session;
+    lease_state_t state;
+    uint64_t until_ms;
+    uint64_t told_low;                /* the latest low-water mark that the client has sent */
+    uint64_t swept_low;               /* told_low at the last search for ended transactions */
+    uint64_t swept_left;              /* how many transactions remained after that search */
+    uint64_t proposed_low;            /* of the last proposed Mark record */
+    uint64_t route, peer;             /* of the client (msg_t) */
+    char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
+} lease_t;
+
+struct sessions {
+    replica_context_t *context;
+    const state_t *state;
+    const databases_t *databases;
+    gtx_table_t *table;
+    directory_t *directory;
+    const names_server_t *names_server;
+
+    hash_t leases; /* by the number of the session */
+    list_t openings;
+    uint64_t lease_due_ms;    /* when leases are checked next */
+    uint64_t greedy;          /* the last peer that was found to have used up its share of sessions */
+    uint64_t greedy_until_ms; /* until this time, `greedy` is refused without counting its sessions again */
+};
+
+/* mix64 is a bijection, so equal hashes mean equal numbers. */
+static lease_t *s_find (const sessions_t *self, uint64_t session)
+{
+    hash_node_t *node = hash_first (&self->leases, mix64 (session));
+    return node ? CONTAINER (node, lease_t, node) : NULL;
+}
+
+static lease_t *s_lease (const sessions_t *self, const state_session_t *session)
+{
+    lease_t *lease = s_find (self, session->number);
+    ASSERT (lease != NULL);
+    return lease;
+}
+
+static lease_t *s_add_lease (sessions_t *self, const state_session_t *session)
+{
+    lease_t *lease = mem_calloc (1, sizeof *lease);
+    lease->session = session->number;
+    lease->told_low = lease->swept_low = session->low;
+    hash_add (&self->leases, &lease->node, mix64 (session->number));
+    return lease;
+}
+
+/* Frees the leases of the sessions that the state has forgotten.  This visits all leases, so it waits until
+ * half of them can go. */
+static void s_free_forgotten (sessions_t *self)
+{
+    if (self->leases.count < 2 * self->state->sessions.count)
+        return;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->leases, &cursor); node;
+         node = hash_step (&self->leases, &cursor)) {
+        lease_t *lease = CONTAINER (node, lease_t, node);
+        if (state_session (self->state, lease->session))
+            continue;
+        hash_remove (&self->leases, node);
+        free (lease);
+    }
+}
+
+sessions_t *sessions_new (replica_context_t *context, const databases_t *databases, gtx_table_t *table,
+                          directory_t *directory, const names_server_t *names_server)
+{
+    sessions_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->state = context->state;
+    self->databases = databases;
+    self->table = table;
+    self->directory = directory;
+    self->names_server = names_server;
+    hash_init (&self->leases);
+    list_init (&self->openings);
+    self->lease_due_ms = NEVER_MS;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
+         node = hash_step (&self->state->sessions, &cursor)) {
+        const state_session_t *session = CONTAINER (node, state_session_t, node);
+        lease_t *lease = s_add_lease (self, session);
+        if (session->closed)
+            continue;
+        /* Its library may count on a longer lease of an earlier leader. */
+        lease->until_ms =
+            self->context->now_ms + names_standing (self->state->names, session->number).lease_ms;
+        sessions_renew (self, session);
+    }
+    return self;
+}
+
+void sessions_destroy (sessions_t **self_p)
+{
+    sessions_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->leases, &cursor); node;
+         node = hash_step (&self->leases, &cursor))
+        free (CONTAINER (node, lease_t, node));
+    hash_fini (&self->leases);
+    LIST_EACH (&self->openings, link)
+        free (CONTAINER (link, opening_t, link));
+    free (self);
+}
+
+lease_state_t sessions_lease_state (const sessions_t *self, const state_session_t *session)
+{
+    return s_lease (self, session)->state;
+}
+
+uint64_t sessions_low_water (const sessions_t *self, const state_session_t *session)
+{
+    return s_lease (self, session)->told_low;
+}
+
+uint64_t sessions_next_ms (const sessions_t *self)
+{
+    return self->lease_due_ms;
+}
+
+static void s_say_opened (sessions_t *self, const state_session_t *session, uint64_t route)
+{
+    msg_t *reply = update_message (self->context->update, MSG_SESSION_OPENED, route);
+    reply->session_opened.nonce = session->nonce;
+    reply->session_opened.session = session->number;
+    reply->session_opened.cluster = self->state->cluster;
+    reply->session_opened.lease_ms = self->context->config.lease_ms;
+    reply->epoch = self->context->epoch;
+    reply->session_opened.code = session->closed ? TXC_ESESSION : TXC_OK;
+    reply->session_opened.n_members = context_members (self->context, &reply->session_opened.members);
+}
+
+static void s_refuse (sessions_t *self, const msg_t *message, int code)
+{
+    self->context->refused++;
+    msg_t *reply = update_message (self->context->update, MSG_SESSION_OPENED, message->route);
+    reply->session_opened.nonce = message->session_open.nonce;
+    reply->session_opened.code = code;
+}
+
+/* Returns the message, or NULL if the client has no route. */
+static msg_t *s_say_alive (sessions_t *self, const state_session_t *session, uint64_t number, uint64_t route)
+{
+    if (!route)
+        return NULL;
+    msg_t *reply = update_message (self->context->update, MSG_SESSION_ALIVE, route);
+    reply->epoch = self->context->epoch;
+    reply->session_alive.session = number;
+    reply->session_alive.cluster = self->state->cluster;
+    reply->session_alive.lease_ms = self->context->config.lease_ms;
+    reply->session_alive.code = session && !session->closed ? TXC_OK : TXC_ESESSION;
+    reply->session_alive.low = session ? session->low : 0;
+    reply->session_alive.directory = directory_version (self->directory);
+    reply->session_alive.n_members = context_members (self->context, &reply->session_alive.members);
+    return reply;
+}
+
+/* Checks the invariants of a session, after the mark has moved or the close has progressed. */
+static void s_check (const state_session_t *session, const lease_t *lease)
+{
+    INVARIANT (session->sure <= session->low && session->low <= lease->told_low);
+    ASSERT (lease->swept_low <= lease->told_low && lease->proposed_low <= lease->told_low);
+}
+
+void sessions_extend (sessions_t *self, const state_session_t *session)
+{
+    lease_t *lease = s_lease (self, session);
+    uint64_t until_ms = self->context->now_ms + self->context->config.lease_ms;
+    if (lease->until_ms < until_ms)
+        lease->until_ms = until_ms;
+}
+
+void sessions_renew (sessions_t *self, const state_session_t *session)
+{
+    lease_t *lease = s_lease (self, session);
+    INVARIANT (!session->closed && lease->state == LEASE_RUNNING); /* its lease is over, for good */
+    sessions_extend (self, session);
+    if (lease->until_ms < self->lease_due_ms)
+        self->lease_due_ms = lease->until_ms;
+}
+
+/* Returns the peer that a session counts against: the owner of the key, or without a key the sender's process
+ * or address. */
+static uint64_t s_peer (const msg_t *message)
+{
+    return message->sender ? message->sender : message->peer;
+}
+
+static uint32_t s_count_of (const sessions_t *self, uint64_t peer)
+{
+    uint32_t count = 0;
+    LIST_EACH ((list_t *) &self->openings, link)
+        count += CONTAINER (link, opening_t, link)->peer == peer;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
+         node = hash_step (&self->state->sessions, &cursor)) {
+        const state_session_t *session = CONTAINER (node, state_session_t, node);
+        count += !session->closed && s_lease (self, session)->peer == peer;
+    }
+    return count;
+}
+
+/* A peer may have as many sessions as it leaves free for others.  They are counted only if that matters, and
+ * not for each request of a peer that has its share. */
+static bool s_has_room (sessions_t *self, uint64_t peer, uint32_t pending)
+{
+    uint32_t used = self->state->n_open + pending;
+    uint32_t left = used < self->context->config.max_sessions ? self->context->config.max_sessions - used : 0;
+    if (!peer || left == 0 || used < left)
+        return left > 0;
+    if (peer == self->greedy && self->context->now_ms < self->greedy_until_ms)
+        return false;
+    if (s_count_of (self, peer) < left)
+        return true;
+    self->greedy = peer;
+    self->greedy_until_ms = self->context->now_ms + GREEDY_MS;
+    return false;
+}
+
+bool sessions_is_foreign (const sessions_t *self, const msg_t *message)
+{
+    uint64_t number;
+    bool also_closed = false; /* results and three-phase commits outlast their session */
+    switch (message->type) {
+    case MSG_SESSION_KEEPALIVE:
+        number = message->session_keepalive.session;
+        break;
+    case MSG_SESSION_CLOSE:
+        number = message->session_close.session;
+        break;
+    case MSG_NAMES_CHANGE:
+    case MSG_NAMES_READ:
+    case MSG_NAMES_RENEW:
+        number = msg_names_session (message);
+        also_closed = true;
+        break;
+    case MSG_COMMIT:
+    case MSG_ROLLBACK:
+    case MSG_OWNER_DONE:
+    case MSG_CUT_OPEN:
+    case MSG_CUT_CLOSE:
+        number = message->gtrid.session;
+        also_closed = true;
+        break;
+    default:
+        return false;
+    }
+    const state_session_t *session = state_session (self->state, number);
+    return message->sender && session && (also_closed || !session->closed) &&
+           session->owner != message->sender;
+}
+
+void sessions_open (sessions_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_SESSION_OPEN);
+    const state_session_t *session = state_nonce (self->state, message->session_open.nonce);
+    if (!message->session_open.nonce) {
+        s_refuse (self, message, TXC_EINVAL);
+        return;
+    }
+    if (session) {
+        s_lease (self, session)->route = message->route;
+        s_say_opened (self, session, message->route);
+        return;
+    }
+    uint32_t pending = 0;
+    LIST_EACH (&self->openings, link) {
+        opening_t *opening = CONTAINER (link, opening_t, link);
+        pending++;
+        if (opening->nonce == message->session_open.nonce) {
+            opening->route = message->route;
+            return;
+        }
+    }
+    if (self->context->space_low || self->context->draining ||
+        !s_has_room (self, s_peer (message), pending)) {
+        s_refuse (self, message, self->context->space_low ? TXC_ENOSPACE : TXC_EOVERLOAD);
+        return;
+    }
+    rec_t *record = context_record (self->context, REC_SESSION_OPEN);
+    record->session_open.nonce = message->session_open.nonce;
+    record->session_open.owner = message->sender;
+    opening_t *opening = mem_calloc (1, sizeof *opening);
+    opening->slot = context_propose (self->context, record, true);
+    opening->peer = s_peer (message);
+    opening->nonce = message->session_open.nonce;
+    opening->route = message->route;
+    list_append (&self->openings, &opening->link);
+}
+
+static opening_t s_take_opening (sessions_t *self, uint64_t slot)
+{
+    opening_t found = {0};
+    while (!list_is_empty (&self->openings)) {
+        opening_t *opening = CONTAINER (self->openings.next, opening_t, link);
+        if (opening->slot > slot)
+            break;
+        if (opening->slot == slot)
+            found = *opening;
+        list_remove (&opening->link);
+        free (opening);
+    }
+    return found;
+}
+
+void sessions_open_applied (sessions_t *self, const state_session_t *session, uint64_t slot)
+{
+    opening_t opening = s_take_opening (self, slot);
+    s_free_forgotten (self);
+    lease_t *lease = s_add_lease (self, session);
+    lease->route = opening.route;
+    lease->peer = opening.peer;
+    sessions_renew (self, session);
+    if (opening.route)
+        s_say_opened (self, session, opening.route);
+}
+
+void sessions_keepalive (sessions_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_SESSION_KEEPALIVE);
+    const state_session_t *session = state_session (self->state, message->session_keepalive.session);
+    if (message->session_keepalive.cluster != self->state->cluster)
+        session = NULL;
+    if (session && !session->closed) {
+        lease_t *lease = s_lease (self, session);
+        lease->route = message->route;
+        lease->peer = s_peer (message);
+        copy_text (lease->client, sizeof lease->client, message->session_keepalive.client);
+        if (lease->state == LEASE_RUNNING)
+            sessions_renew (self, session);
+        sessions_take_low_water (self, session, message->session_keepalive.low, true);
+    }
+    msg_t *reply = s_say_alive (self, session, message->session_keepalive.session, message->route);
+    if (reply)
+        reply->session_alive.probe = message->session_keepalive.probe;
+}
+
+const char *sessions_client (const sessions_t *self, uint64_t session)
+{
+    const lease_t *found = s_find (self, session);
+    return found ? found->client : "";
+}
+
+/* True while a last resource of this session may have committed without a recorded outcome.  The session
+ * cannot be closed before. */
+static bool s_awaits_last (const sessions_t *self, const state_session_t *session)
+{
+    GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
+        if (gtx->state == GTX_INTENT_LOGGING || gtx->state == GTX_LAST_ASKED)
+            return true;
+    }
+    return false;
+}
+
+/* The session's close must wait: releases its locks now. */
+static void s_release_locks (sessions_t *self, const state_session_t *session)
+{
+    if (!names_server_knows (self->names_server, session->number))
+        return;
+    rec_t *record = context_record (self->context, REC_LAPSE);
+    record->session = session->number;
+    context_propose (self->context, record, true);
+}
+
+static void s_close (sessions_t *self, const state_session_t *session)
+{
+    lease_t *lease = s_lease (self, session);
+    lease_state_t before = lease->state;
+    if (before == LEASE_CLOSE_PROPOSED)
+        return;
+    s_check (session, lease);
+    if (s_awaits_last (self, session)) {
+        lease->state = LEASE_AWAITS_LAST;
+        if (before == LEASE_RUNNING)
+            s_release_locks (self, session);
+        return;
+    }
+    lease->state = LEASE_CLOSE_PROPOSED;
+    rec_t *record = context_record (self->context, REC_SESSION_CLOSE);
+    record->session = session->number;
+    context_propose (self->context, record, true);
+}
+
+void sessions_resume_close (sessions_t *self, const state_session_t *session)
+{
+    if (s_lease (self, session)->state == LEASE_AWAITS_LAST)
+        s_close (self, session);
+}
+
+void sessions_close (sessions_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_SESSION_CLOSE);
+    const state_session_t *session = state_session (self->state, message->session_close.session);
+    if (!session || session->closed || message->session_close.cluster != self->state->cluster) {
+        s_say_alive (self, NULL, message->session_close.session, message->route);
+        return;
+    }
+    s_lease (self, session)->route = message->route;
+    s_close (self, session);
+}
+
+void sessions_tell_closed (sessions_t *self, const state_session_t *session)
+{
+    INVARIANT (session->closed);
+    s_say_alive (self, session, session->number, s_lease (self, session)->route);
+}
+
+static void s_expire (sessions_t *self, const state_session_t *session)
+{
+    const char *lock = names_lock_of (self->state->names, session->number);
+    if (lock && self->context->config.lock_lost)
+        self->context->config.lock_lost (lock, session->number, s_lease (self, session)->client);
+    s_close (self, session);
+}
+
+void sessions_tick (sessions_t *self)
+{
+    uint64_t next = NEVER_MS;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
+         node = hash_step (&self->state->sessions, &cursor)) {
+        const state_session_t *session = CONTAINER (node, state_session_t, node);
+        const lease_t *lease = s_lease (self, session);
+        if (session->closed || lease->state != LEASE_RUNNING)
+            continue;
+        if (lease->until_ms <= self->context->now_ms)
+            s_expire (self, session);
+        else if (lease->until_ms < next)
+            next = lease->until_ms;
+    }
+    self->lease_due_ms = next;
+}
+
+void sessions_close_lapsed (sessions_t *self)
+{
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
+         node = hash_step (&self->state->sessions, &cursor)) {
+        const state_session_t *session = CONTAINER (node, state_session_t, node);
+        if (!session->closed && names_standing (self->state->names, session->number).lapsed)
+            s_close (self, session);
+    }
+}
+
+void sessions_announce_members (sessions_t *self)
+{
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
+         node = hash_step (&self->state->sessions, &cursor)) {
+        const state_session_t *session = CONTAINER (node, state_session_t, node);
+        const lease_t *lease = s_lease (self, session);
+        if (session->closed || lease->state != LEASE_RUNNING || !lease->route)
+            continue;
+        sessions_renew (self, session);
+        s_say_alive (self, session, session->number, lease->route);
+    }
+}
+
+void sessions_announce_directory (sessions_t *self)
+{
+    uint32_t count;
+    const rm_entry_t *entries = directory_entries (self->directory, &count);
+    directory_new_version (self->directory);
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
+         node = hash_step (&self->state->sessions, &cursor)) {
+        const state_session_t *session = CONTAINER (node, state_session_t, node);
+        const lease_t *lease = s_lease (self, session);
+        if (!session->closed && lease->route)
+            directory_send (self->directory, lease->route, entries, count);
+    }
+}
+
+/* True if only this leader's memory has the outcome.  The client was answered, but others may still ask
+ * before the Abort record or the mark is applied. */
+static bool s_is_only_here (const sessions_t *self, const state_session_t *session, const gtx_t *gtx)
+{
+    decision_t decision;
+    return gtx->answer != TXC_OK && gtx->gtrid.n >= session->low &&
+           !state_recall (self->state, &gtx->gtrid, &decision);
+}
+
+/* Forgets the transactions below the mark whose outcome the client knows.  This looks at all transactions of
+ * the session, so it does not happen at every commit. */
+static void s_sweep (sessions_t *self, const state_session_t *session)
+{
+    lease_t *lease = s_lease (self, session);
+    lease->swept_low = lease->told_low;
+    lease->swept_left = 0;
+    GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
+        if (gtx->state == GTX_TOLD && gtx->gtrid.n < lease->told_low && !s_is_only_here (self, session, gtx))
+            gtx_table_remove (self->table, gtx);
+        else
+            lease->swept_left++;
+    }
+}
+
+void sessions_take_low_water (sessions_t *self, const state_session_t *session, uint64_t low, bool eager)
+{
+    lease_t *lease = s_lease (self, session);
+    if (low > session->low + 2 * (uint64_t) WINDOW)
+        return; /* no valid client can send such a mark */
+    if (low > lease->told_low)
+        lease->told_low = low;
+    uint64_t passed = lease->told_low - lease->swept_low;
+    if (!eager && (passed == 0 || passed < lease->swept_left / SWEEP_PART))
+        return;
+    s_sweep (self, session);
+    if (lease->told_low < session->low + (eager ? 1 : MARK_STEP))
+        return;
+    low = state_clamp_low (session, lease->told_low);
+    GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
+        if (!gtx_is_decided (gtx) && gtx->gtrid.n < low)
+            low = gtx->gtrid.n;
+    }
+    if (low <= session->low || low <= lease->proposed_low)
+        return;
+    lease->proposed_low = low;
+    s_check (session, lease);
+    rec_t *record = context_record (self->context, REC_MARK);
+    record->session = session->number;
+    record->mark.low = low;
+    record->mark.unsure =
+        session->slot < self->context->lead_slot && !databases_have_accepted (self->databases);
+    context_propose (self->context, record, false);
+}

@@ -1,0 +1,83 @@
+/*
+ * sessions.h - the sessions of clients: their opening, leases, low-water marks and close.
+ *
+ * The log records the opening, the low-water marks and the close (state_session_t).  This table has the facts
+ * that only the leader knows.  A new leader gives every open session a new lease.
+ */
+#ifndef CORE_COORDINATOR_TABLES_SESSIONS_H
+#define CORE_COORDINATOR_TABLES_SESSIONS_H
+
+#include "core/coordinator/tables/directory.h"
+#include "core/coordinator/tables/gtx_table.h"
+#include "core/names/server.h"
+
+typedef struct sessions sessions_t;
+
+/* The states of a lease, in the order in which it takes them.  Whether the close is applied is in the log's
+ * state. */
+typedef enum lease_state {
+    LEASE_RUNNING,       /* this leader has not begun to close the session */
+    LEASE_AWAITS_LAST,   /* the lease is over, but the close waits for the answer of a last resource */
+    LEASE_CLOSE_PROPOSED /* SessionClose is proposed */
+} lease_state_t;
+
+sessions_t *sessions_new (replica_context_t *context, const databases_t *databases, gtx_table_t *table,
+                          directory_t *directory, const names_server_t *names_server);
+void sessions_destroy (sessions_t **self_p);
+
+lease_state_t sessions_lease_state (const sessions_t *self, const state_session_t *session);
+
+/* Returns the latest low-water mark that the client has sent, which may not be recorded yet. */
+uint64_t sessions_low_water (const sessions_t *self, const state_session_t *session);
+
+/* Returns when sessions_tick is due, or NEVER_MS. */
+uint64_t sessions_next_ms (const sessions_t *self);
+
+/* Like sessions_renew, but harmless for a session whose lease is over.  A lease is never shortened, because
+ * locks are held under it. */
+void sessions_extend (sessions_t *self, const state_session_t *session);
+
+/* Gives an open session a whole lease from now on. */
+void sessions_renew (sessions_t *self, const state_session_t *session);
+
+/* True if the message is about an open session of another client. */
+bool sessions_is_foreign (const sessions_t *self, const msg_t *message);
+
+/* Handles SESSION_OPEN. */
+void sessions_open (sessions_t *self, const msg_t *message);
+
+/* A SessionOpen record was applied in this slot: answers the client that waits for it. */
+void sessions_open_applied (sessions_t *self, const state_session_t *session, uint64_t slot);
+
+/* Handles SESSION_KEEPALIVE. */
+void sessions_keepalive (sessions_t *self, const msg_t *message);
+
+/* See replica_client. */
+const char *sessions_client (const sessions_t *self, uint64_t session);
+
+/* Closes the session if nothing delays this any more. */
+void sessions_resume_close (sessions_t *self, const state_session_t *session);
+
+/* Handles SESSION_CLOSE. */
+void sessions_close (sessions_t *self, const msg_t *message);
+
+/* Tells the client that the log has closed its session. */
+void sessions_tell_closed (sessions_t *self, const state_session_t *session);
+
+/* Closes the sessions whose lease has ended. */
+void sessions_tick (sessions_t *self);
+
+/* A new leader closes the sessions whose locks an earlier one has released. */
+void sessions_close_lapsed (sessions_t *self);
+
+/* Tells all known clients the new members, and renews their leases from now on. */
+void sessions_announce_members (sessions_t *self);
+
+/* Gives the directory a new version, and sends it to all sessions. */
+void sessions_announce_directory (sessions_t *self);
+
+/* Takes the client's new mark.  Forgets kept answers below it.  Proposes a Mark record if enough transactions
+ * are below it, or always if eager. */
+void sessions_take_low_water (sessions_t *self, const state_session_t *session, uint64_t low, bool eager);
+
+#endif

@@ -1,0 +1,72 @@
+/*
+ * view.h - a replica's state as plain values, for operators and tests.  The functions of replica.h return
+ * them.
+ */
+#ifndef CORE_COORDINATOR_VIEW_H
+#define CORE_COORDINATOR_VIEW_H
+
+#include "core/common/message.h"
+
+/* How long commits took since they were requested, as a histogram. */
+typedef enum phase {
+    PHASE_DECIDED, /* until the transaction was committed or rolled back */
+    PHASE_ENDED,   /* until all branches of a committed one had ended */
+    PHASES
+} phase_t;
+enum { LATENCIES = 12 };
+typedef struct latency {
+    uint64_t counts[LATENCIES + 1]; /* up to each bound, and above the last */
+    uint64_t sum_ms;
+} latency_t;
+extern const uint32_t latency_bounds_ms[LATENCIES];
+
+/* A branch, as operators see it.  Texts are valid until the next step. */
+typedef struct gtx_branch_view {
+    char rm[RM_NAME_MAX + 1];
+    uint64_t token;
+    const char *state; /* "preparing", "prepared", "committing", "done", ... */
+    const char *waits; /* the reason why the branch waits, or "" */
+    uint8_t heur;
+    bool reachable;               /* its agent was heard recently */
+    const char *agent, *endpoint; /* that serves it; "": none has registered */
+    uint64_t silent_ms;           /* for how long this agent has been unreachable; 0: it is heard */
+    /* The agent's error that keeps branches from ending ("": none), and how long the error has lasted. */
+    const char *trouble;
+    uint64_t trouble_ms;
+} gtx_branch_view_t;
+
+/* Writes a text that says why the branch waits, and names the agent.  Writes "" if the branch does not
+ * wait. */
+void gtx_branch_explain (const gtx_branch_view_t *view, char *text, size_t size);
+
+/* A transaction, as operators see it. */
+typedef struct gtx_view {
+    gtrid_t gtrid;
+    const char *state;    /* static */
+    const char *decision; /* static: "commit", "rollback"; "": none yet */
+    const char *label;    /* the application's name for the transaction, or ""; valid until the next step */
+    uint64_t age_ms;
+    int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
+    uint32_t n_branches;
+    gtx_branch_view_t branches[BRANCHES_MAX];
+    uint32_t majority; /* 3pc: how many of its members (the branches and the group) are needed to end it; 0:
+                          another mode, or decided */
+} gtx_view_t;
+
+/* A running agent that the leader has refused, with the reason. */
+typedef struct refusal {
+    char agent[AGENT_NAME_MAX + 1];
+    char text[TEXT_MAX + 1];
+    uint64_t heard_ms;
+} refusal_t;
+
+/* The leader's view of the database of a resource manager. */
+typedef struct rm_view {
+    uint8_t standing;    /* standing_t of the chosen agent; STANDBY: no agent serves the database now */
+    const char *why;     /* why the database has rejected the log, or ""; valid until the next step */
+    bool gap;            /* the log has forgotten commits that were never checked in this database */
+    uint64_t swept_slot; /* of the latest cursor that the leader knows */
+    uint64_t unswept;    /* entries that are older than the history, and are kept only for the sweep */
+} rm_view_t;
+
+#endif
