@@ -189,6 +189,7 @@ static void s_close_completed (session_t *self)
 {
     self->open = self->closing = false;
     self->wanted = false;
+    self->tries = 0;
     self->request_ms = NEVER_MS;
     session_complete (self, self->closing_op.operation, TXC_OK, NULL);
     self->closing_op.operation = 0;
