@@ -5,11 +5,12 @@ noinst_LTLIBRARIES += src/core/libcore.la
 noinst_LTLIBRARIES += src/core/common/libcommon.la
 common_sources = \
 	src/core/common/hlc.c src/core/common/hlc.h src/core/common/journal.h src/core/common/leader.c \
-	src/core/common/leader.h src/core/common/message.c src/core/common/message.h src/core/common/message_types.h \
-	src/core/common/markers.c src/core/common/markers.h src/core/common/name_items.c src/core/common/name_items.h \
-	src/core/common/numbers.c src/core/common/numbers.h src/core/common/quorum.c src/core/common/quorum.h \
-	src/core/common/record.c src/core/common/record.h src/core/common/transitions.c src/core/common/transitions.h \
-	src/core/common/update.c src/core/common/update.h src/core/common/work.h
+	src/core/common/leader.h src/core/common/markers.c src/core/common/markers.h src/core/common/message.c \
+	src/core/common/message.h src/core/common/message_types.h src/core/common/name_items.c \
+	src/core/common/name_items.h src/core/common/numbers.c src/core/common/numbers.h src/core/common/quorum.c \
+	src/core/common/quorum.h src/core/common/record.c src/core/common/record.h src/core/common/retry.h \
+	src/core/common/transitions.c src/core/common/transitions.h src/core/common/update.c \
+	src/core/common/update.h src/core/common/work.h
 src_core_common_libcommon_la_SOURCES = $(common_sources)
 
 # the replicated log
@@ -88,10 +89,18 @@ src_core_agent_libagent_la_SOURCES = $(agent_sources)
 # the application's session and its transactions
 noinst_LTLIBRARIES += src/core/client/libclient.la
 client_sources = \
-	src/core/client/cache.c src/core/client/names.c src/core/client/names.h \
-	src/core/client/commit.c src/core/client/join.c src/core/client/owner.c src/core/client/owner.h \
-	src/core/client/private.h src/core/client/query.c src/core/client/snapshot.c \
-	src/core/client/session.c src/core/client/session.h src/core/client/transaction.c
+	src/core/client/context.c src/core/client/context.h src/core/client/events.h src/core/client/parts.h \
+	src/core/client/session.c src/core/client/session.h src/core/client/handlers/answers.c \
+	src/core/client/handlers/answers.h src/core/client/handlers/join.c src/core/client/handlers/join.h \
+	src/core/client/handlers/operations.c src/core/client/handlers/operations.h \
+	src/core/client/protocols/commit.c src/core/client/protocols/commit.h src/core/client/protocols/enlisted.c \
+	src/core/client/protocols/enlisted.h src/core/client/protocols/exec.c src/core/client/protocols/exec.h \
+	src/core/client/protocols/names.c src/core/client/protocols/names.h src/core/client/protocols/queries.c \
+	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
+	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
+	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
+	src/core/client/tables/lease.c src/core/client/tables/lease.h src/core/client/tables/transaction.c \
+	src/core/client/tables/transaction.h src/core/client/tables/tx_table.c src/core/client/tables/tx_table.h
 src_core_client_libclient_la_SOURCES = $(client_sources)
 
 # all of them, for daemons and tests

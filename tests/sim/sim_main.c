@@ -156,7 +156,7 @@ static unsigned s_summary (const sim_stats_t *stats)
     s_print_transitions (open_transitions());
     s_print_transitions (resolve_transitions());
     s_print_transitions (client_tx_transitions());
-    s_print_transitions (owner_transitions());
+    s_print_transitions (enlisted_transitions());
     if (sim_readers)
         s_print_transitions (client_snapshot_transitions());
     return missing;

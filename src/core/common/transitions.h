@@ -24,7 +24,7 @@ const transitions_t *gtx_transitions (void);             /* global transaction, 
 const transitions_t *open_transitions (void);            /* open branch, agent's side */
 const transitions_t *resolve_transitions (void);         /* branch that may be prepared, agent's side */
 const transitions_t *client_tx_transitions (void);       /* transaction, application's side */
-const transitions_t *owner_transitions (void);           /* enlisted branch, application's side */
+const transitions_t *enlisted_transitions (void);        /* enlisted branch, application's side */
 const transitions_t *client_snapshot_transitions (void); /* snapshot, application's side */
 
 /* Asserts that the change is allowed, and counts it. */

@@ -134,11 +134,11 @@ static void s_wake (leadership_t *self, gtx_t *gtx, const char *rm)
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx_branch_t *branch = &gtx->branches[i];
         /* A branch without any try is not due yet: its library has some time left. */
-        if (strcmp (branch->ref.rm, rm) != 0 || branch->tries == 0 ||
+        if (strcmp (branch->ref.rm, rm) != 0 || branch->retry.tries == 0 ||
             orders_needed_by (self, gtx, branch) == MSG_NONE)
             continue;
-        branch->due_ms = 0;
-        branch->tries = 0;
+        branch->retry.due_ms = 0;
+        branch->retry.tries = 0;
         orders_send_due (self, gtx);
     }
 }

@@ -54,10 +54,9 @@ static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_ty
 {
     const branch_ref_t *ref = &branch->ref;
     const known_agent_t *agent = databases_server_of (self->databases, ref->rm);
-    uint64_t wait = (uint64_t) self->context->config.retry_ms << (branch->tries < 16 ? branch->tries : 16);
-    branch->due_ms = self->context->now_ms +
-                     (wait < self->context->config.retry_max_ms ? wait : self->context->config.retry_max_ms);
-    branch->tries++;
+    const replica_config_t *config = &self->context->config;
+    branch->retry.due_ms = self->context->now_ms +
+                           retry_backoff_ms (branch->retry.tries++, config->retry_ms, config->retry_max_ms);
     if (!agent || !agent->route)
         return;
     if (type == MSG_PHASE2_COMMIT || type == MSG_PHASE2_ROLLBACK) {
@@ -96,8 +95,8 @@ msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const g
     case GTX_ABORTING:
         return branch->done || branch->heur || branch->vote == VOTE_NO ? MSG_NONE : MSG_PHASE2_ROLLBACK;
     case GTX_TOLD: /* all branches were read-only and have voted, so they can end */
-        return branch->tries == 0 && gtx->answer == TXC_OK && !branch->ref.owned ? MSG_PHASE2_COMMIT
-                                                                                 : MSG_NONE;
+        return branch->retry.tries == 0 && gtx->answer == TXC_OK && !branch->ref.owned ? MSG_PHASE2_COMMIT
+                                                                                       : MSG_NONE;
     default:
         return protocol->message_for ? protocol->message_for (gtx, (uint32_t) (branch - gtx->branches))
                                      : MSG_NONE;
@@ -112,10 +111,10 @@ void orders_send_due (leadership_t *self, gtx_t *gtx)
         msg_type_t type = orders_needed_by (self, gtx, branch);
         if (type == MSG_NONE)
             continue;
-        if (branch->due_ms <= self->context->now_ms)
+        if (branch->retry.due_ms <= self->context->now_ms)
             s_send (self, gtx, branch, type);
-        if (branch->due_ms < next && gtx->state != GTX_TOLD)
-            next = branch->due_ms;
+        if (branch->retry.due_ms < next && gtx->state != GTX_TOLD)
+            next = branch->retry.due_ms;
     }
     gtx_table_set_timer (self->table, gtx, next);
 }

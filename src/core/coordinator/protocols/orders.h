@@ -1,7 +1,7 @@
 /*
  * orders.h - the messages of a transaction to its agents, and their repetition.
  *
- * The state of the transaction says which message each branch needs.  This file keeps `tries` and `due_ms` of
+ * The state of the transaction says which message each branch needs.  This file keeps `retry` of
  * the branches, and decides nothing.
  */
 #ifndef CORE_COORDINATOR_PROTOCOLS_ORDERS_H

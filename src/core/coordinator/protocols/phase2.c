@@ -18,13 +18,13 @@ static void s_leave_to_library (const leadership_t *self, gtx_t *gtx)
 {
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (gtx->branches[i].ref.owned)
-            gtx->branches[i].due_ms = self->context->now_ms + OWNED_MS;
+            gtx->branches[i].retry.due_ms = self->context->now_ms + OWNED_MS;
 }
 
 void phase2_leave_to_agent (gtx_branch_t *branch)
 {
     if (branch->ref.owned)
-        branch->due_ms = 0;
+        branch->retry.due_ms = 0;
     branch->ref.owned = false;
 }
 
@@ -70,7 +70,7 @@ static bool s_aborting_is_over (const leadership_t *self, const gtx_t *gtx)
         return false;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (orders_needed_by (self, gtx, &gtx->branches[i]) != MSG_NONE &&
-            gtx->branches[i].tries < ROLLBACK_TRIES)
+            gtx->branches[i].retry.tries < ROLLBACK_TRIES)
             return false;
     return true;
 }

@@ -278,7 +278,7 @@ static void s_timer (leadership_t *self, gtx_t *gtx)
     }
     bool late = false;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
-        late |= gtx->branches[i].tries >= 2;
+        late |= gtx->branches[i].retry.tries >= 2;
     /* An acknowledgement of a branch is missing, so the group's own is needed for a majority. */
     if (gtx->state == GTX_PRECOMMITTING && late && !(gtx->quorum.acked & 1) &&
         state_member (self->state, &gtx->gtrid).elected == NUMBER_FIRST)

@@ -188,10 +188,8 @@ void gtx_move (gtx_t *self, gtx_state_t to)
     MAGIC_CHECK (self, GTX_MAGIC);
     transitions_check (gtx_transitions(), self->state, to);
     self->state = (uint8_t) to;
-    for (uint32_t i = 0; i < self->n_branches; i++) {
-        self->branches[i].tries = 0;
-        self->branches[i].due_ms = 0;
-    }
+    for (uint32_t i = 0; i < self->n_branches; i++)
+        self->branches[i].retry = (retry_t){0};
     s_check (self);
 }
 

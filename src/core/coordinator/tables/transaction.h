@@ -14,6 +14,7 @@
 #include "core/common/message.h"
 #include "core/common/quorum.h"
 #include "core/common/record.h"
+#include "core/common/retry.h"
 #include "core/coordinator/tables/cut.h"
 
 /* clang-format off */
@@ -45,8 +46,7 @@ typedef struct gtx_branch {
     uint8_t heur;
     bool done;        /* has acknowledged phase 2 */
     bool client_told; /* and the client knows that it is committed */
-    uint32_t tries;   /* of the message that was sent last */
-    uint64_t due_ms;  /* when this message is repeated */
+    retry_t retry;    /* of the message that the branch needs now */
     cut_mark_t mark;
 } gtx_branch_t;
 

@@ -1,13 +1,5 @@
-/*
- * One transaction in several processes.
- *
- * A ticket is a line of text:
- *   txc-ticket-1 GTRID MS FLAGS N { RM INCARNATION TOKEN COUNT LAST ENDPOINT }*N
- * It carries everything that another process needs to take part.  A second
- * ticket brings back what that process did.  Its statements must be counted,
- * because a branch can be prepared only if the number of its statements is
- * right.
- */
+#include "core/client/handlers/join.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,22 +7,26 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/client/private.h"
+#include "core/client/context.h"
+#include "core/client/tables/directory.h"
+#include "core/client/tables/lease.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
 
 enum { TICKET_MAX = 8192, TICKET_ROLLBACK_ONLY = 1 };
 
 static const char s_magic[] = "txc-ticket-1";
 
-static blob_t *s_write (const session_t *self, const client_tx_t *tx, bool counts)
+static blob_t *s_write (const client_parts_t *self, const client_tx_t *tx, bool counts)
 {
     char text[TICKET_MAX], gtrid[GTRID_MAX + 1];
-    uint64_t left = tx->deadline_ms > self->now_ms ? tx->deadline_ms - self->now_ms : 0;
+    uint64_t left = tx->deadline_ms > self->context->now_ms ? tx->deadline_ms - self->context->now_ms : 0;
     int at =
         snprintf (text, sizeof text, "%s %s %" PRIu64 " %d %u", s_magic, gtrid_format (&tx->gtrid, gtrid),
                   left, tx->rollback_only ? TICKET_ROLLBACK_ONLY : 0, tx->n_branches);
     for (uint32_t i = 0; i < tx->n_branches && at > 0 && at < TICKET_MAX; i++) {
         const client_branch_t *branch = &tx->branches[i];
-        const char *endpoint = session_endpoint (self, branch->route);
+        const char *endpoint = client_directory_endpoint (self->directory, branch->route);
         at += snprintf (text + at, (size_t) (TICKET_MAX - at), " %s %" PRIx64 " %" PRIx64 " %u %d %s",
                         branch->ref.rm, branch->incarnation, branch->ref.token,
                         counts ? branch->ref.count : 0, branch->last, endpoint ? endpoint : "-");
@@ -109,23 +105,23 @@ static ticket_t *s_read (const blob_t *body)
     return NULL;
 }
 
-static void s_refuse (session_t *self, const session_event_t *event, int code, const char *text)
+static void s_refuse (client_parts_t *self, const session_event_t *event, int code, const char *text)
 {
     errinfo_t error;
     error_set (&error, code, "%s", text);
-    session_complete (self, event->operation, code, &error);
+    context_complete (self->context, event->operation, code, &error);
 }
 
-static void s_give (session_t *self, const session_event_t *event, blob_t *ticket)
+static void s_give (client_parts_t *self, const session_event_t *event, blob_t *ticket)
 {
-    completion_t *completion = update_complete (self->update, event->operation, TXC_OK);
+    completion_t *completion = update_complete (self->context->update, event->operation, TXC_OK);
     completion->body = ticket;
 }
 
-void client_tx_export (session_t *self, const session_event_t *event)
+void join_export (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_EXPORT);
-    client_tx_t *tx = client_tx_by_handle (self, event->tx);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     if (!tx || tx->state != CLIENT_TX_ACTIVE || tx->rollback_only || tx->joined) {
         s_refuse (self, event, TXC_EPROTO, "only the owner of an open transaction exports it");
         return;
@@ -148,14 +144,14 @@ void client_tx_export (session_t *self, const session_event_t *event)
     s_give (self, event, ticket);
 }
 
-static void s_join_branch (session_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
+static void s_join_branch (client_parts_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
 {
     client_branch_t *branch = client_tx_branch_add (tx, ticket->branches[i].rm);
     branch->ref.token = ticket->branches[i].token;
     branch->incarnation = ticket->branches[i].incarnation;
     branch->last = ticket->branches[i].last != 0;
     if (strcmp (ticket->branches[i].endpoint, "-") != 0)
-        branch->route = session_route (self, ticket->branches[i].endpoint);
+        branch->route = client_directory_route (self->directory, ticket->branches[i].endpoint);
 }
 
 static bool s_has_twins (const ticket_t *ticket)
@@ -167,36 +163,36 @@ static bool s_has_twins (const ticket_t *ticket)
     return false;
 }
 
-uint64_t client_tx_join (session_t *self, const session_event_t *event)
+uint64_t join_attach (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_JOIN);
     ticket_t *ticket = s_read (event->body);
     uint64_t handle = 0;
-    if (!self->open)
+    if (!lease_has_session (self->lease))
         s_refuse (self, event, TXC_ESESSION, "no session is open");
     else if (!ticket || s_has_twins (ticket))
         s_refuse (self, event, TXC_EINVAL, "this is not a ticket");
-    else if (ticket->gtrid.cluster != self->cluster)
+    else if (ticket->gtrid.cluster != lease_cluster (self->lease))
         s_refuse (self, event, TXC_EFOREIGN, "the ticket belongs to another cluster");
-    else if (client_tx_by_gtrid (self, &ticket->gtrid))
+    else if (tx_table_by_gtrid (self->table, &ticket->gtrid))
         s_refuse (self, event, TXC_EPROTO, "this process takes part in the transaction already");
     else {
-        client_tx_t *tx = client_tx_add (self, &ticket->gtrid);
+        client_tx_t *tx = tx_table_add (self->table, &ticket->gtrid);
         tx->joined = true;
-        tx->deadline_ms = self->now_ms + ticket->left_ms;
+        tx->deadline_ms = self->context->now_ms + ticket->left_ms;
         for (uint32_t i = 0; i < ticket->n_branches; i++)
             s_join_branch (self, tx, ticket, i);
         handle = tx->handle;
-        session_complete (self, event->operation, TXC_OK, NULL);
+        context_complete (self->context, event->operation, TXC_OK, NULL);
     }
     free (ticket);
     return handle;
 }
 
-void client_tx_detach (session_t *self, const session_event_t *event)
+void join_detach (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_DETACH);
-    client_tx_t *tx = client_tx_by_handle (self, event->tx);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     if (!tx || !tx->joined || tx->state != CLIENT_TX_ACTIVE) {
         s_refuse (self, event, TXC_EPROTO, "only a joined transaction is detached");
         return;
@@ -211,17 +207,17 @@ void client_tx_detach (session_t *self, const session_event_t *event)
         return;
     }
     client_tx_move (tx, CLIENT_TX_DETACHED);
-    heap_set (&self->timers, &tx->timer, NEVER_MS);
+    tx_table_set_timer (self->table, tx, NEVER_MS);
     s_give (self, event, ticket);
 }
 
 /* Adds what the other process did in a branch to the owner's list. */
-static void s_merge (session_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
+static void s_merge (client_parts_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
 {
     client_branch_t *branch = client_tx_branch (tx, ticket->branches[i].rm);
     if (!branch) {
         if (tx->n_branches == BRANCHES_MAX) {
-            client_tx_blame (tx, TXC_ELIMIT, NULL, "too many branches came back with the ticket");
+            client_tx_set_reason (tx, TXC_ELIMIT, NULL, "too many branches came back with the ticket");
             return;
         }
         s_join_branch (self, tx, ticket, i);
@@ -231,16 +227,16 @@ static void s_merge (session_t *self, client_tx_t *tx, const ticket_t *ticket, u
         branch->incarnation = ticket->branches[i].incarnation;
     }
     if (branch->ref.token != ticket->branches[i].token)
-        client_tx_blame (tx, TXC_EBRANCH, NULL,
-                         "two processes worked in different branches of one resource manager");
+        client_tx_set_reason (tx, TXC_EBRANCH, NULL,
+                              "two processes worked in different branches of one resource manager");
     branch->ref.count += (uint32_t) ticket->branches[i].count;
     branch->last = branch->last || ticket->branches[i].last;
 }
 
-void client_tx_reattach (session_t *self, const session_event_t *event)
+void join_reattach (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_REATTACH);
-    client_tx_t *tx = client_tx_by_handle (self, event->tx);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     ticket_t *ticket = s_read (event->body);
     if (!tx || tx->joined || tx->state != CLIENT_TX_ACTIVE || tx->attached == 0)
         s_refuse (self, event, TXC_EPROTO, "no ticket of this transaction is out");
@@ -249,10 +245,10 @@ void client_tx_reattach (session_t *self, const session_event_t *event)
     else {
         tx->attached--;
         if (ticket->flags & TICKET_ROLLBACK_ONLY)
-            client_tx_blame (tx, TXC_EBRANCH, NULL, "a statement failed in another process");
+            client_tx_set_reason (tx, TXC_EBRANCH, NULL, "a statement failed in another process");
         for (uint32_t i = 0; i < ticket->n_branches; i++)
             s_merge (self, tx, ticket, i);
-        session_complete (self, event->operation, TXC_OK, NULL);
+        context_complete (self->context, event->operation, TXC_OK, NULL);
     }
     free (ticket);
 }

@@ -1,9 +1,13 @@
-/* Enlisted branches.  owner.h lists their states. */
+#include "core/client/protocols/enlisted.h"
+
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/client/private.h"
+#include "core/client/context.h"
+#include "core/client/tables/directory.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
 
 /* An agent that loses its lock tells the leader within a scan, and the leader notices a dead agent after 2 s.
  * If the directory still lists a lock after this time, the agent holds it on another server than the one that
@@ -14,67 +18,59 @@ static _Thread_local uint64_t s_reached[STATES_MAX][STATES_MAX];
 
 #define STATE_NAME(name, text) text,
 
-const transitions_t *owner_transitions (void)
+const transitions_t *enlisted_transitions (void)
 {
     static _Thread_local transitions_t table = {
         .machine = "enlisted branch",
-        .n_states = OWNER_STATES,
-        .names = {OWNER_MAP (STATE_NAME)},
+        .n_states = ENLISTED_STATES,
+        .names = {ENLISTED_MAP (STATE_NAME)},
         .allowed =
             {
-                [OWNER_NONE] = {[OWNER_WAITING] = true},
-                [OWNER_WAITING] = {[OWNER_OPEN] = true, [OWNER_ROLLED_BACK] = true},
-                [OWNER_OPEN] = {[OWNER_WAITING] = true,
-                                [OWNER_READ_ONLY] = true,
-                                [OWNER_PREPARED] = true,
-                                [OWNER_COMMITTED] = true,
-                                [OWNER_ROLLED_BACK] = true,
-                                [OWNER_HEURISTIC] = true,
-                                [OWNER_DISCONNECTED] = true,
-                                [OWNER_IN_DOUBT] = true},
-                [OWNER_READ_ONLY] =
-                    {[OWNER_COMMITTED] = true, [OWNER_ROLLED_BACK] = true, [OWNER_DISCONNECTED] = true},
-                [OWNER_PREPARED] = {[OWNER_COMMITTED] = true,
-                                    [OWNER_ROLLED_BACK] = true,
-                                    [OWNER_IN_DOUBT] = true,
-                                    [OWNER_MISSING] = true},
+                [ENLISTED_NONE] = {[ENLISTED_WAITING] = true},
+                [ENLISTED_WAITING] = {[ENLISTED_OPEN] = true, [ENLISTED_ROLLED_BACK] = true},
+                [ENLISTED_OPEN] = {[ENLISTED_WAITING] = true,
+                                   [ENLISTED_READ_ONLY] = true,
+                                   [ENLISTED_PREPARED] = true,
+                                   [ENLISTED_COMMITTED] = true,
+                                   [ENLISTED_ROLLED_BACK] = true,
+                                   [ENLISTED_HEURISTIC] = true,
+                                   [ENLISTED_DISCONNECTED] = true,
+                                   [ENLISTED_IN_DOUBT] = true},
+                [ENLISTED_READ_ONLY] = {[ENLISTED_COMMITTED] = true,
+                                        [ENLISTED_ROLLED_BACK] = true,
+                                        [ENLISTED_DISCONNECTED] = true},
+                [ENLISTED_PREPARED] = {[ENLISTED_COMMITTED] = true,
+                                       [ENLISTED_ROLLED_BACK] = true,
+                                       [ENLISTED_IN_DOUBT] = true,
+                                       [ENLISTED_MISSING] = true},
             },
     };
     table.reached = &s_reached;
     return &table;
 }
 
-static void s_move (client_branch_t *branch, owner_state_t to)
+static void s_move (client_branch_t *branch, enlisted_state_t to)
 {
-    transitions_check (owner_transitions(), branch->owner.state, to);
-    branch->owner.state = (uint8_t) to;
-    branch->tries = 0;
-    branch->due_ms = 0;
+    transitions_check (enlisted_transitions(), branch->enlisted.state, to);
+    branch->enlisted.state = (uint8_t) to;
+    branch->retry = (retry_t){0};
 }
 
 /* --- questions ------------------------------------------------------------------------ */
 
 static bool s_is_held (const client_branch_t *branch)
 {
-    uint8_t state = branch->owner.state;
-    return state == OWNER_OPEN || state == OWNER_READ_ONLY || state == OWNER_PREPARED;
+    uint8_t state = branch->enlisted.state;
+    return state == ENLISTED_OPEN || state == ENLISTED_READ_ONLY || state == ENLISTED_PREPARED;
 }
 
 static bool s_is_left (const client_branch_t *branch)
 {
-    uint8_t state = branch->owner.state;
-    return state == OWNER_DISCONNECTED || state == OWNER_IN_DOUBT || state == OWNER_MISSING;
+    uint8_t state = branch->enlisted.state;
+    return state == ENLISTED_DISCONNECTED || state == ENLISTED_IN_DOUBT || state == ENLISTED_MISSING;
 }
 
-bool owner_has (const client_tx_t *tx, owner_state_t state)
-{
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (tx->branches[i].owner.state == state)
-            return true;
-    return false;
-}
-
-bool owner_holds (const client_tx_t *tx)
+bool enlisted_holds (const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (s_is_held (&tx->branches[i]))
@@ -82,28 +78,28 @@ bool owner_holds (const client_tx_t *tx)
     return false;
 }
 
-bool owner_needs_leader (const client_tx_t *tx)
+bool enlisted_needs_leader (const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (s_is_left (&tx->branches[i]))
             return true;
-    return owner_has (tx, OWNER_HEURISTIC);
+    return client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
 }
 
-void owner_describe (const client_branch_t *branch, branch_ref_t *ref)
+void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref)
 {
-    ASSERT (branch->owner.state != OWNER_NONE);
+    ASSERT (branch->enlisted.state != ENLISTED_NONE);
     /* A request has no field for a heuristic end.  For an owned branch the leader sends its decision at once,
      * and the owner's answer reports that end. */
-    ref->owned = s_is_held (branch) || branch->owner.state == OWNER_HEURISTIC;
-    ref->vote = branch->owner.state == OWNER_ROLLED_BACK ? VOTE_NO : branch->ref.vote;
+    ref->owned = s_is_held (branch) || branch->enlisted.state == ENLISTED_HEURISTIC;
+    ref->vote = branch->enlisted.state == ENLISTED_ROLLED_BACK ? VOTE_NO : branch->ref.vote;
 }
 
 /* True if a branch that has voted yes is now in this state. */
-static bool s_has_voter (const client_tx_t *tx, owner_state_t state)
+static bool s_has_voter (const client_tx_t *tx, enlisted_state_t state)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (tx->branches[i].owner.state == state && tx->branches[i].ref.vote == VOTE_YES)
+        if (tx->branches[i].enlisted.state == state && tx->branches[i].ref.vote == VOTE_YES)
             return true;
     return false;
 }
@@ -111,7 +107,7 @@ static bool s_has_voter (const client_tx_t *tx, owner_state_t state)
 static bool s_has_heur (const client_tx_t *tx, heur_t heur)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (tx->branches[i].owner.heur == heur)
+        if (tx->branches[i].enlisted.heur == heur)
             return true;
     return false;
 }
@@ -121,7 +117,7 @@ static bool s_is_undone (const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
-        if (branch->owner.heur != HEUR_ROLLED_BACK && branch->ref.vote != VOTE_READ_ONLY)
+        if (branch->enlisted.heur != HEUR_ROLLED_BACK && branch->ref.vote != VOTE_READ_ONLY)
             return false;
     }
     return s_has_heur (tx, HEUR_ROLLED_BACK);
@@ -134,7 +130,7 @@ static int s_contradicted (errinfo_t *error, const char *text)
     return TXC_MIXED;
 }
 
-int owner_outcome (const client_tx_t *tx, int code, errinfo_t *error)
+int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error)
 {
     /* The leader sees heuristic ends, but for the application this is an ordinary rollback. */
     if ((code == TXC_OK || code == TXC_MIXED) && s_is_undone (tx))
@@ -143,67 +139,68 @@ int owner_outcome (const client_tx_t *tx, int code, errinfo_t *error)
     if (code == TXC_OK && s_has_heur (tx, HEUR_ROLLED_BACK))
         return s_contradicted (error, "the outcome is commit, but a resource manager has rolled back");
     /* A leader with a restored log can contradict the decision that the owner has carried out. */
-    if (code == TXC_OK && s_has_voter (tx, OWNER_ROLLED_BACK))
+    if (code == TXC_OK && s_has_voter (tx, ENLISTED_ROLLED_BACK))
         return s_contradicted (error, "the outcome is commit, but an enlisted branch was rolled back before");
     if (code != TXC_ROLLED_BACK)
         return code;
-    if (s_has_voter (tx, OWNER_COMMITTED))
+    if (s_has_voter (tx, ENLISTED_COMMITTED))
         return s_contradicted (error, "the outcome is rollback, but an enlisted branch was committed before");
     if (s_has_heur (tx, HEUR_MIXED))
         return TXC_MIXED;
-    return owner_has (tx, OWNER_HEURISTIC) ? TXC_HAZARD : code;
+    return client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) ? TXC_HAZARD : code;
 }
 
 /* --- enlisting ------------------------------------------------------------------------ */
 
 /* Lets a waiting branch begin, if the directory offers its resource manager with a lock that may be held. */
-static bool s_try_open (session_t *self, client_branch_t *branch)
+static bool s_try_open (client_parts_t *self, client_branch_t *branch)
 {
-    const rm_entry_t *entry = session_entry (self, branch->ref.rm);
+    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     if (!entry || !entry->up)
         return false;
     if (entry->last_resource || !entry->ends_sessions)
         return false;
-    if (branch->owner.lock && entry->lock == branch->owner.lock)
+    if (branch->enlisted.lock && entry->lock == branch->enlisted.lock)
         return false;
-    branch->owner.lock = entry->lock;
-    branch->owner.database = entry->database;
-    branch->owner.markers = entry->markers;
-    branch->route = session_route (self, entry->endpoint);
-    s_move (branch, OWNER_OPEN);
-    session_complete (self, branch->owner.operation, TXC_OK, NULL);
+    branch->enlisted.lock = entry->lock;
+    branch->enlisted.database = entry->database;
+    branch->enlisted.markers = entry->markers;
+    branch->route = client_directory_route (self->directory, entry->endpoint);
+    s_move (branch, ENLISTED_OPEN);
+    context_complete (self->context, branch->enlisted.operation, TXC_OK, NULL);
     return true;
 }
 
-void owner_enlist (session_t *self, client_tx_t *tx, client_branch_t *branch, const session_event_t *event)
+void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
+                     const session_event_t *event)
 {
     ASSERT (event->op == OP_ENLIST && tx->state == CLIENT_TX_ACTIVE);
-    if (branch->owner.state == OWNER_NONE)
-        branch->ref.token = random_next (&self->random) | 1;
-    s_move (branch, OWNER_WAITING);
-    branch->owner.operation = event->operation;
-    branch->owner.since_ms = self->now_ms;
+    if (branch->enlisted.state == ENLISTED_NONE)
+        branch->ref.token = random_next (&self->context->random) | 1;
+    s_move (branch, ENLISTED_WAITING);
+    branch->enlisted.operation = event->operation;
+    branch->enlisted.since_ms = self->context->now_ms;
     s_try_open (self, branch);
 }
 
-/* The leader sends a changed directory unasked, but that message can be lost. */
-uint64_t owner_pump (session_t *self, client_branch_t *branch)
+uint64_t enlisted_send_due (client_parts_t *self, client_branch_t *branch)
 {
-    ASSERT (branch->owner.state == OWNER_WAITING);
-    if (branch->due_ms <= self->now_ms) {
-        session_want_directory (self);
-        branch->due_ms = self->now_ms + session_backoff (self, branch->tries++ > 0);
+    ASSERT (branch->enlisted.state == ENLISTED_WAITING);
+    if (branch->retry.due_ms <= self->context->now_ms) {
+        client_directory_request (self->directory);
+        branch->retry.due_ms =
+            self->context->now_ms + context_backoff (self->context, branch->retry.tries++ > 0);
     }
-    return branch->due_ms;
+    return branch->retry.due_ms;
 }
 
 /* Returns TXC_OK if waiting can help.  Otherwise returns the reason why the branch cannot begin. */
-static int s_obstacle (const session_t *self, const client_branch_t *branch, errinfo_t *error)
+static int s_obstacle (const client_parts_t *self, const client_branch_t *branch, errinfo_t *error)
 {
     const char *rm = branch->ref.rm;
-    const rm_entry_t *entry = session_entry (self, rm);
+    const rm_entry_t *entry = client_directory_entry (self->directory, rm);
     if (!entry)
-        return session_unknown_rm (rm, error);
+        return client_directory_unknown_rm (rm, error);
     if (entry->last_resource)
         return error_set (error, TXC_EMODE,
                           "\"%s\" is a last resource, which only its agent can commit: run the statement "
@@ -224,7 +221,7 @@ static int s_obstacle (const session_t *self, const client_branch_t *branch, err
                           "the agent of \"%s\" could not end this session if the application stopped: run "
                           "txctl setup with --app, which grants CONNECTION ADMIN or names another way",
                           rm);
-    if (entry->up && self->now_ms >= branch->owner.since_ms + STALE_LOCK_MS)
+    if (entry->up && self->context->now_ms >= branch->enlisted.since_ms + STALE_LOCK_MS)
         return error_set (error, TXC_ERMFAIL,
                           "the connection leads to a copy of the database that the agent of \"%s\" does not "
                           "serve, such as a replica or an old primary: connect to the agent's server",
@@ -232,38 +229,21 @@ static int s_obstacle (const session_t *self, const client_branch_t *branch, err
     return TXC_OK;
 }
 
-void owner_directory (session_t *self, client_tx_t *tx, client_branch_t *branch)
+int enlisted_directory (client_parts_t *self, client_branch_t *branch, errinfo_t *error)
 {
-    ASSERT (branch->owner.state == OWNER_WAITING);
+    ASSERT (branch->enlisted.state == ENLISTED_WAITING);
     if (s_try_open (self, branch))
-        return;
-    errinfo_t error;
-    int code = s_obstacle (self, branch, &error);
-    if (code == TXC_OK)
-        return;
-    copy_text (error.rm, sizeof error.rm, branch->ref.rm);
-    client_tx_blame (tx, code, &error, NULL);
-    client_tx_statements_fail (self, tx, code, &error);
+        return TXC_OK;
+    int code = s_obstacle (self, branch, error);
+    copy_text (error->rm, sizeof error->rm, branch->ref.rm);
+    return code;
 }
 
-void owner_fail (session_t *self, client_branch_t *branch, int code, const errinfo_t *error)
+void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error)
 {
-    ASSERT (branch->owner.state == OWNER_WAITING);
-    s_move (branch, OWNER_ROLLED_BACK);
-    session_complete (self, branch->owner.operation, code, error);
-}
-
-session_enlistment_t session_enlistment (const session_t *self, uint64_t handle, const char *rm)
-{
-    client_tx_t *tx = client_tx_by_handle (self, handle);
-    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
-    if (!branch)
-        return (session_enlistment_t){0};
-    return (session_enlistment_t){.token = branch->ref.token,
-                                  .lock = branch->owner.lock,
-                                  .database = branch->owner.database,
-                                  .markers = branch->owner.markers,
-                                  .left_ms = client_tx_left_ms (self, tx)};
+    ASSERT (branch->enlisted.state == ENLISTED_WAITING);
+    s_move (branch, ENLISTED_ROLLED_BACK);
+    context_complete (self->context, branch->enlisted.operation, code, error);
 }
 
 /* --- reports to the leader -------------------------------------------------------------- */
@@ -273,21 +253,21 @@ session_enlistment_t session_enlistment (const session_t *self, uint64_t handle,
  * leader. */
 static bool s_is_end_awaited (const client_tx_t *tx)
 {
-    return tx->exported || tx->items.size > 0 || tx->hurry || owner_needs_leader (tx);
+    return tx->exported || tx->items.size > 0 || tx->hurry || enlisted_needs_leader (tx);
 }
 
 /* A report is not repeated by a timer.  If it is lost, the leader asks the agent. */
-static void s_report (session_t *self, const client_tx_t *tx, const client_branch_t *branch)
+static void s_report (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
 {
     ASSERT (!s_is_held (branch));
-    msg_t *message = update_message (self->update, MSG_OWNER_DONE, ROUTE_LEADER);
+    msg_t *message = update_message (self->context->update, MSG_OWNER_DONE, ROUTE_LEADER);
     message->gtrid = tx->gtrid;
-    message->epoch = self->epoch;
+    message->epoch = client_directory_epoch (self->directory);
     message->token = branch->ref.token;
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
-    if (branch->owner.state == OWNER_MISSING && branch->owner.heur == HEUR_ROLLED_BACK) {
+    if (branch->enlisted.state == ENLISTED_MISSING && branch->enlisted.heur == HEUR_ROLLED_BACK) {
         /* The resource manager may keep no trace of this, so the agent would count it as committed. */
-        errinfo_t *why = update_alloc (self->update, sizeof *why);
+        errinfo_t *why = update_alloc (self->context->update, sizeof *why);
         error_set (why, TXC_HAZARD,
                    "the resource manager has rolled the branch back instead of committing it");
         memcpy (why->rm, branch->ref.rm, sizeof why->rm);
@@ -298,51 +278,52 @@ static void s_report (session_t *self, const client_tx_t *tx, const client_branc
     }
     if (s_is_left (branch))
         return; /* the outcome is VOTE_NONE */
-    if (branch->owner.state == OWNER_COMMITTED) {
+    if (branch->enlisted.state == ENLISTED_COMMITTED) {
         message->phase2_done.outcome = VOTE_YES;
         message->phase2_done.client_told = true;
         message->may_wait = !s_is_end_awaited (tx);
         return;
     }
     message->phase2_done.outcome = VOTE_NO;
-    message->phase2_done.heur = branch->owner.heur;
-    if (branch->owner.state == OWNER_HEURISTIC) {
-        errinfo_t *why = update_alloc (self->update, sizeof *why);
+    message->phase2_done.heur = branch->enlisted.heur;
+    if (branch->enlisted.state == ENLISTED_HEURISTIC) {
+        errinfo_t *why = update_alloc (self->context->update, sizeof *why);
         *why = tx->error;
         message->error = why;
     }
 }
 
-void owner_report_all (session_t *self, const client_tx_t *tx)
+void enlisted_report_all (client_parts_t *self, const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (tx->branches[i].owner.state != OWNER_NONE && !s_is_held (&tx->branches[i]))
+        if (tx->branches[i].enlisted.state != ENLISTED_NONE && !s_is_held (&tx->branches[i]))
             s_report (self, tx, &tx->branches[i]);
 }
 
 /* Ends the owner's part in a branch.  Before the decision the leader needs no report: the next request
  * describes the branch, and the decision is answered with reports of all branches. */
-static void s_release (session_t *self, const client_tx_t *tx, client_branch_t *branch, owner_state_t to)
+static void s_release (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
+                       enlisted_state_t to)
 {
     s_move (branch, to);
     if (tx->decision != TXC_PENDING && tx->outcome == TXC_PENDING)
         s_report (self, tx, branch);
 }
 
-void owner_leave_prepared (session_t *self, client_tx_t *tx)
+void enlisted_leave_prepared (client_parts_t *self, client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (tx->branches[i].owner.state == OWNER_PREPARED)
-            s_release (self, tx, &tx->branches[i], OWNER_IN_DOUBT);
+        if (tx->branches[i].enlisted.state == ENLISTED_PREPARED)
+            s_release (self, tx, &tx->branches[i], ENLISTED_IN_DOUBT);
 }
 
-void owner_leave_all (session_t *self, client_tx_t *tx)
+void enlisted_leave_all (client_parts_t *self, client_tx_t *tx)
 {
-    owner_leave_prepared (self, tx);
+    enlisted_leave_prepared (self, tx);
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (s_is_held (&tx->branches[i]))
             s_release (self, tx, &tx->branches[i],
-                       tx->state == CLIENT_TX_ONE_PHASE ? OWNER_IN_DOUBT : OWNER_DISCONNECTED);
+                       tx->state == CLIENT_TX_ONE_PHASE ? ENLISTED_IN_DOUBT : ENLISTED_DISCONNECTED);
 }
 
 /* --- the caller's work ------------------------------------------------------------------- */
@@ -356,7 +337,7 @@ static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
     case CLIENT_TX_ONE_PHASE:
         return WORK_COMMIT_ONE_PHASE;
     case CLIENT_TX_PREPARING:
-        return branch->owner.state == OWNER_OPEN ? WORK_PREPARE : WORK_NONE;
+        return branch->enlisted.state == ENLISTED_OPEN ? WORK_PREPARE : WORK_NONE;
     case CLIENT_TX_ROLLING_BACK:
         return WORK_ROLLBACK;
     case CLIENT_TX_COMMITTING:
@@ -365,35 +346,35 @@ static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
         if (tx->outcome == TXC_PENDING)
             return WORK_NONE;
         /* The leader's last answer has no decision, so the prepared branches were left to their agents. */
-        ASSERT (branch->owner.state == OWNER_READ_ONLY);
+        ASSERT (branch->enlisted.state == ENLISTED_READ_ONLY);
         return WORK_ROLLBACK;
     default:
         return WORK_NONE;
     }
 }
 
-void owner_wake (session_t *self, client_tx_t *tx)
+void enlisted_wake (client_parts_t *self, client_tx_t *tx)
 {
     for (uint32_t i = 0; tx->operation && i < tx->n_branches; i++) {
         if (s_work (tx, &tx->branches[i]) == WORK_NONE)
             continue;
-        session_complete (self, tx->operation, SESSION_WORK, NULL);
+        context_complete (self->context, tx->operation, SESSION_WORK, NULL);
         tx->operation = 0;
     }
 }
 
-uint32_t session_work (const session_t *self, uint64_t handle, session_work_t *work)
+uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, session_work_t *work)
 {
-    const client_tx_t *tx = client_tx_by_handle (self, handle);
+    const client_tx_t *tx = tx_table_by_handle (self->table, handle);
     uint32_t n = 0;
     for (uint32_t i = 0; tx && i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
         work_op_t op = s_work (tx, branch);
         if (op == WORK_NONE)
             continue;
-        const rm_entry_t *entry = session_entry (self, branch->ref.rm);
+        const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
         work[n] = (session_work_t){.op = (uint8_t) op,
-                                   .prepared = branch->owner.state == OWNER_PREPARED,
+                                   .prepared = branch->enlisted.state == ENLISTED_PREPARED,
                                    .lock = entry ? entry->lock : 0};
         memcpy (work[n++].rm, branch->ref.rm, sizeof work->rm);
     }
@@ -401,45 +382,45 @@ uint32_t session_work (const session_t *self, uint64_t handle, session_work_t *w
 }
 
 /* Returns the state of an open branch after this result. */
-static owner_state_t s_after_open (const work_done_t *done)
+static enlisted_state_t s_after_open (const work_done_t *done)
 {
     if (done->status == WORK_ROLLED_BACK)
-        return OWNER_ROLLED_BACK;
+        return ENLISTED_ROLLED_BACK;
     if (done->status == WORK_HEURISTIC)
-        return OWNER_HEURISTIC;
+        return ENLISTED_HEURISTIC;
     switch (done->op) {
     case WORK_EXEC:
-        return done->status == WORK_LOST ? OWNER_DISCONNECTED : OWNER_ROLLED_BACK;
+        return done->status == WORK_LOST ? ENLISTED_DISCONNECTED : ENLISTED_ROLLED_BACK;
     case WORK_PREPARE:
         if (done->status == WORK_READ_ONLY)
-            return OWNER_READ_ONLY;
-        return done->status == WORK_OK ? OWNER_PREPARED : OWNER_IN_DOUBT;
+            return ENLISTED_READ_ONLY;
+        return done->status == WORK_OK ? ENLISTED_PREPARED : ENLISTED_IN_DOUBT;
     case WORK_COMMIT_ONE_PHASE:
         if (done->status == WORK_ERROR)
-            return OWNER_DISCONNECTED;
-        return done->status == WORK_OK ? OWNER_COMMITTED : OWNER_IN_DOUBT;
+            return ENLISTED_DISCONNECTED;
+        return done->status == WORK_OK ? ENLISTED_COMMITTED : ENLISTED_IN_DOUBT;
     default:
-        return done->status == WORK_OK ? OWNER_ROLLED_BACK : OWNER_DISCONNECTED;
+        return done->status == WORK_OK ? ENLISTED_ROLLED_BACK : ENLISTED_DISCONNECTED;
     }
 }
 
 /* Returns the state of a branch that has voted, after this result of its commit or rollback. */
-static owner_state_t s_after_vote (const client_branch_t *branch, const work_done_t *done)
+static enlisted_state_t s_after_vote (const client_branch_t *branch, const work_done_t *done)
 {
     bool commit = done->op == WORK_COMMIT;
     if (done->status == WORK_OK)
-        return commit ? OWNER_COMMITTED : OWNER_ROLLED_BACK;
+        return commit ? ENLISTED_COMMITTED : ENLISTED_ROLLED_BACK;
     if (done->status == WORK_ROLLED_BACK && !commit)
-        return OWNER_ROLLED_BACK;
-    if (branch->owner.state == OWNER_READ_ONLY)
-        return OWNER_DISCONNECTED;
-    return done->status == WORK_ABSENT || done->heur != HEUR_NONE ? OWNER_MISSING : OWNER_IN_DOUBT;
+        return ENLISTED_ROLLED_BACK;
+    if (branch->enlisted.state == ENLISTED_READ_ONLY)
+        return ENLISTED_DISCONNECTED;
+    return done->status == WORK_ABSENT || done->heur != HEUR_NONE ? ENLISTED_MISSING : ENLISTED_IN_DOUBT;
 }
 
 /* The transaction can be canceled, or can pass its time-out, while the caller begins or prepares a branch. */
 static bool s_is_requested (const client_tx_t *tx, const client_branch_t *branch, work_op_t op)
 {
-    bool is_open = branch->owner.state == OWNER_OPEN;
+    bool is_open = branch->enlisted.state == ENLISTED_OPEN;
     if (op == WORK_EXEC)
         return is_open && (tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_ROLLING_BACK);
     if (op == WORK_PREPARE && tx->state == CLIENT_TX_ROLLING_BACK)
@@ -448,36 +429,38 @@ static bool s_is_requested (const client_tx_t *tx, const client_branch_t *branch
 }
 
 /* Keeps the first reason why the transaction fails.  A heuristic end matters more than any earlier reason. */
-static void s_keep_reason (client_tx_t *tx, const work_done_t *done, owner_state_t to)
+static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_state_t to)
 {
     if (done->op == WORK_EXEC)
-        client_tx_blame (tx, TXC_EBRANCH, done->error.code != TXC_OK ? &done->error : NULL,
-                         "an enlisted branch could not begin");
+        client_tx_set_reason (tx, TXC_EBRANCH, done->error.code != TXC_OK ? &done->error : NULL,
+                              "an enlisted branch could not begin");
     if (done->error.code == TXC_OK)
         return;
     bool was_to_commit = done->op == WORK_PREPARE || done->op == WORK_COMMIT_ONE_PHASE;
-    if (to == OWNER_HEURISTIC || (was_to_commit && tx->error.code == TXC_OK))
+    if (to == ENLISTED_HEURISTIC || (was_to_commit && tx->error.code == TXC_OK))
         tx->error = done->error;
 }
 
-bool owner_take_result (session_t *self, client_tx_t *tx, client_branch_t *branch, const work_done_t *done)
+bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
+                           const work_done_t *done)
 {
     if (!s_is_requested (tx, branch, (work_op_t) done->op))
         return false;
-    owner_state_t to = branch->owner.state == OWNER_OPEN ? s_after_open (done) : s_after_vote (branch, done);
+    enlisted_state_t to =
+        branch->enlisted.state == ENLISTED_OPEN ? s_after_open (done) : s_after_vote (branch, done);
     s_keep_reason (tx, done, to);
-    if (to == OWNER_HEURISTIC)
-        branch->owner.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
-    else if (to == OWNER_MISSING)
-        branch->owner.heur = done->heur;
-    if (to != OWNER_PREPARED && to != OWNER_READ_ONLY) {
+    if (to == ENLISTED_HEURISTIC)
+        branch->enlisted.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
+    else if (to == ENLISTED_MISSING)
+        branch->enlisted.heur = done->heur;
+    if (to != ENLISTED_PREPARED && to != ENLISTED_READ_ONLY) {
         s_release (self, tx, branch, to);
         return true;
     }
     /* The vote names the lock that the database has tested, which may be older than the directory's. */
-    branch->ref.vote = to == OWNER_PREPARED ? VOTE_YES : VOTE_READ_ONLY;
+    branch->ref.vote = to == ENLISTED_PREPARED ? VOTE_YES : VOTE_READ_ONLY;
     branch->ref.lock = done->lock;
-    branch->ref.marked = to == OWNER_PREPARED && done->marked;
+    branch->ref.marked = to == ENLISTED_PREPARED && done->marked;
     s_move (branch, to);
     return true;
 }

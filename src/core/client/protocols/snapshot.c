@@ -1,34 +1,17 @@
-/*
- * A transaction that reads a cut (doc/protocols.md, "Cuts").
- *
- * The transaction stays CLIENT_TX_ACTIVE.  Its snapshot has these states:
- *
- *   LISTING      The resource managers are not chosen yet.  Only an agent knows
- *                whether its resource manager has snapshots, so a snapshot of
- *                all databases waits until the directory has heard each agent.
- *   RESERVING    An attempt begins.  Each agent prepares a connection, and names
- *                the epoch, the era and the lock that it works under.
- *   OPENING      CUT_OPEN is repeated until the leader says that no commit runs.
- *   TAKING       The agents fix their snapshots, and the caller fixes its own.
- *   CLOSING      CUT_CLOSE is repeated until the leader says whether a commit
- *                has passed since CUT_READY.
- *   BACKING_OFF  The attempt has failed, and the next one is not due yet.
- *   READING      The cut is whole.  Only now can the application run statements.
- *   FAILED       There is no cut, and the transaction can only be rolled back.
- *
- * Commits wait during TAKING.  So the step that receives CUT_READY sends each
- * take, and the step that receives the last answer sends CUT_CLOSE.
- *
- * Reserve and take are statements of the branches, so transaction.c orders and
- * repeats them.  Only the messages to and from the leader name the attempt.
- */
+#include "core/client/protocols/snapshot.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/mem.h"
-#include "core/client/private.h"
+#include "core/client/context.h"
+#include "core/client/protocols/exec.h"
+#include "core/client/protocols/queues.h"
+#include "core/client/tables/directory.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
 
 enum {
     WAIT_MS = 30000, /* how long the caller waits by default */
@@ -94,8 +77,7 @@ static void s_move (client_tx_t *tx, reader_state_t to)
     INVARIANT (to == FAILED ? tx->rollback_only : !client_tx_is_busy (tx));
     transitions_check (client_snapshot_transitions(), tx->snapshot->state, to);
     tx->snapshot->state = to;
-    tx->tries = 0;
-    tx->due_ms = 0;
+    tx->retry = (retry_t){0};
 }
 
 static bool s_is_trying (const client_tx_t *tx)
@@ -124,24 +106,24 @@ void client_snapshot_destroy (client_snapshot_t **self_p)
     free (self);
 }
 
-static void s_complete (session_t *self, client_tx_t *tx, int code, const errinfo_t *error)
+static void s_complete (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error)
 {
-    session_complete (self, tx->snapshot->operation, code, error);
+    context_complete (self->context, tx->snapshot->operation, code, error);
     tx->snapshot->operation = 0;
 }
 
 /* --- requests to the leader --------------------------------------------------------------- */
 
 /* number: of CUT_READY, or 0. */
-static void s_send (session_t *self, const client_tx_t *tx, msg_type_t type, uint64_t number)
+static void s_send (client_parts_t *self, const client_tx_t *tx, msg_type_t type, uint64_t number)
 {
     const client_snapshot_t *snapshot = tx->snapshot;
-    branch_ref_t *refs = update_alloc (self->update, tx->n_branches * sizeof *refs);
+    branch_ref_t *refs = update_alloc (self->context->update, tx->n_branches * sizeof *refs);
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         refs[i] = (branch_ref_t){.lock = snapshot->reservations[i].lock};
         memcpy (refs[i].rm, tx->branches[i].ref.rm, sizeof refs[i].rm);
     }
-    msg_t *message = update_message (self->update, type, ROUTE_LEADER);
+    msg_t *message = update_message (self->context->update, type, ROUTE_LEADER);
     message->gtrid = tx->gtrid;
     message->epoch = snapshot->reservations[0].epoch;
     message->cut.era = snapshot->reservations[0].era;
@@ -152,12 +134,12 @@ static void s_send (session_t *self, const client_tx_t *tx, msg_type_t type, uin
     message->cut.branches = refs;
 }
 
-static void s_ask_leader (session_t *self, client_tx_t *tx)
+static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
 {
     /* The leader need not answer the first CUT_OPEN at once, but it answers each repeated one. */
-    if (tx->tries++ > 1)
-        session_doubt (self);
-    tx->due_ms = self->now_ms + REPEAT_MS;
+    if (tx->retry.tries++ > 1)
+        context_doubt_leader (self->context);
+    tx->retry.due_ms = self->context->now_ms + REPEAT_MS;
     if (tx->snapshot->state == OPENING)
         s_send (self, tx, MSG_CUT_OPEN, 0);
     else
@@ -166,16 +148,23 @@ static void s_ask_leader (session_t *self, client_tx_t *tx)
 
 /* --- failures ------------------------------------------------------------------------------- */
 
-void client_snapshot_fail (session_t *self, client_tx_t *tx)
+void client_snapshot_fail (client_parts_t *self, client_tx_t *tx)
 {
     if (!s_is_trying (tx))
         return;
     /* Commits may be waiting for this reader.  If the message is lost, the pause ends at its limit. */
     if (client_snapshot_asks_leader (tx) || tx->snapshot->state == TAKING)
         s_send (self, tx, MSG_CUT_CLOSE, 0);
-    client_tx_blame (tx, TXC_EPROTO, NULL, "the transaction was ended before it had its snapshot");
+    client_tx_set_reason (tx, TXC_EPROTO, NULL, "the transaction was ended before it had its snapshot");
     s_move (tx, FAILED);
     s_complete (self, tx, tx->error.code, &tx->error);
+}
+
+static void s_fail (client_parts_t *self, client_tx_t *tx, const errinfo_t *error)
+{
+    client_tx_set_reason (tx, error->code, error, NULL);
+    queues_fail (self, tx, error->code, error);
+    client_snapshot_fail (self, tx);
 }
 
 /* Sets the error to the most probable reason why there is no snapshot yet.  A request that was sent only a
@@ -187,7 +176,7 @@ static void s_explain (const client_tx_t *tx, errinfo_t *why)
         const client_branch_t *branch = &tx->branches[i];
         if (list_is_empty (&branch->statements) || branch->not_ready)
             continue;
-        if (why->code == TXC_OK || !branch->route || branch->tries > 1) {
+        if (why->code == TXC_OK || !branch->route || branch->retry.tries > 1) {
             error_set (why, TXC_ETIMEDOUT, "the agent of \"%s\" has not answered: see \"txctl status\"",
                        branch->ref.rm);
             copy_text (why->rm, sizeof why->rm, branch->ref.rm);
@@ -196,13 +185,13 @@ static void s_explain (const client_tx_t *tx, errinfo_t *why)
     }
     if (!tx->snapshot->operation)
         error_set (why, TXC_ETIMEDOUT, "the program was still taking its own snapshots");
-    else if (why->code == TXC_OK || tx->tries > 2)
+    else if (why->code == TXC_OK || tx->retry.tries > 2)
         error_set (why, TXC_ETIMEDOUT, "the coordinator has not answered: see \"txctl status\"");
 }
 
-void client_snapshot_expire (session_t *self, client_tx_t *tx)
+void client_snapshot_expire (client_parts_t *self, client_tx_t *tx)
 {
-    if (!s_is_trying (tx) || tx->snapshot->wait_ms > self->now_ms)
+    if (!s_is_trying (tx) || tx->snapshot->wait_ms > self->context->now_ms)
         return;
     const client_snapshot_t *snapshot = tx->snapshot;
     char waited[DURATION_SIZE];
@@ -215,7 +204,7 @@ void client_snapshot_expire (session_t *self, client_tx_t *tx)
     else
         error_set (&error, TXC_ETIMEDOUT, "no snapshot within %s: %s", waited, why.text);
     copy_text (error.rm, sizeof error.rm, why.rm);
-    client_tx_fail (self, tx, &error);
+    s_fail (self, tx, &error);
 }
 
 /* --- attempts --------------------------------------------------------------------------------- */
@@ -234,17 +223,17 @@ static void s_reserve (client_tx_t *tx)
 }
 
 /* The second attempt follows at once. */
-static void s_back_off (session_t *self, client_tx_t *tx)
+static void s_back_off (client_parts_t *self, client_tx_t *tx)
 {
     s_move (tx, BACKING_OFF);
     uint64_t most_ms = (uint64_t) (tx->snapshot->attempt - 1) * BACKOFF_STEP_MS;
     if (most_ms > BACKOFF_MAX_MS)
         most_ms = BACKOFF_MAX_MS;
-    tx->due_ms = self->now_ms + random_next (&self->random) % (most_ms + 1);
+    tx->retry.due_ms = self->context->now_ms + random_next (&self->context->random) % (most_ms + 1);
 }
 
 /* CUT_OPEN names one epoch and one era, so all agents must have answered with the same ones. */
-static void s_reserved (session_t *self, client_tx_t *tx)
+static void s_reserved (client_parts_t *self, client_tx_t *tx)
 {
     const reservation_t *reservations = tx->snapshot->reservations;
     for (uint32_t i = 1; i < tx->n_branches; i++) {
@@ -260,7 +249,7 @@ static void s_reserved (session_t *self, client_tx_t *tx)
     s_move (tx, OPENING);
 }
 
-static void s_take (session_t *self, client_tx_t *tx, uint64_t number)
+static void s_take (client_parts_t *self, client_tx_t *tx, uint64_t number)
 {
     client_snapshot_t *snapshot = tx->snapshot;
     s_move (tx, TAKING);
@@ -283,15 +272,15 @@ void client_snapshot_answered (client_tx_t *tx, const client_branch_t *branch, c
         reservation->position = blob_ref (message->body);
 }
 
-void client_snapshot_reply (session_t *self, const msg_t *message)
+client_tx_t *client_snapshot_reply (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_CUT_READY || message->type == MSG_CUT_CLOSED);
-    client_tx_t *tx = client_tx_by_gtrid (self, &message->gtrid);
+    client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     reader_state_t asked_in = message->type == MSG_CUT_READY ? OPENING : CLOSING;
     if (!tx || !tx->snapshot || tx->snapshot->state != asked_in)
-        return;
+        return NULL;
     if (message->cut_reply.attempt != tx->snapshot->attempt)
-        return; /* a late "whole" of an earlier attempt says nothing about the snapshots of this one */
+        return NULL; /* a late "whole" of an earlier attempt says nothing about the snapshots of this one */
 
     int code = message->cut_reply.code;
     if (code != TXC_OK)
@@ -303,12 +292,12 @@ void client_snapshot_reply (session_t *self, const msg_t *message)
         tx->waits.code = TXC_OK;
         s_complete (self, tx, TXC_OK, NULL);
     } else if (code == TXC_PENDING)
-        tx->tries = 1; /* the leader lives */
+        tx->retry.tries = 1; /* the leader lives */
     else if (code == TXC_ESTALE || code == TXC_EOVERLOAD)
         s_back_off (self, tx);
     else
-        client_tx_fail (self, tx, &tx->waits);
-    client_tx_advance (self, tx);
+        s_fail (self, tx, &tx->waits);
+    return tx;
 }
 
 /* --- choosing the resource managers --------------------------------------------------------- */
@@ -340,19 +329,21 @@ static int s_add_named (client_tx_t *tx, const char *names, errinfo_t *error)
 
 /* Returns TXC_PENDING while the leader has not heard the agent of a registered resource manager.  A backup
  * without it could be incomplete. */
-static int s_add_all (const session_t *self, client_tx_t *tx, errinfo_t *error)
+static int s_add_all (const client_parts_t *self, client_tx_t *tx, errinfo_t *error)
 {
-    for (uint32_t i = 0; i < self->n_listed; i++) {
-        const char *rm = self->entries[i].rm;
-        if (self->entries[i].endpoint[0])
+    uint32_t count;
+    const rm_entry_t *entries = client_directory_listed (self->directory, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        const char *rm = entries[i].rm;
+        if (entries[i].endpoint[0])
             continue;
         error_set (error, TXC_PENDING,
                    "the agent of \"%s\" has not registered: start it, or name the snapshot's databases", rm);
         copy_text (error->rm, sizeof error->rm, rm);
         return TXC_PENDING;
     }
-    for (uint32_t i = 0; i < self->n_listed; i++)
-        if (!self->entries[i].no_snapshots && s_add_rm (tx, self->entries[i].rm, error) != TXC_OK)
+    for (uint32_t i = 0; i < count; i++)
+        if (!entries[i].no_snapshots && s_add_rm (tx, entries[i].rm, error) != TXC_OK)
             return error->code;
     if (tx->n_branches == 0)
         return error_set (error, TXC_ENORM,
@@ -360,7 +351,7 @@ static int s_add_all (const session_t *self, client_tx_t *tx, errinfo_t *error)
     return TXC_OK;
 }
 
-static void s_list (session_t *self, client_tx_t *tx)
+static void s_list (client_parts_t *self, client_tx_t *tx)
 {
     errinfo_t error;
     int code = tx->n_branches > 0 ? TXC_OK : s_add_all (self, tx, &error);
@@ -369,15 +360,15 @@ static void s_list (session_t *self, client_tx_t *tx)
         s_reserve (tx);
     } else if (code == TXC_PENDING) {
         tx->waits = error;
-        tx->due_ms = self->now_ms + REPEAT_MS;
-        session_doubt_agent (self);
+        tx->retry.due_ms = self->context->now_ms + REPEAT_MS;
+        client_directory_doubt_agent (self->directory);
     } else
-        client_tx_fail (self, tx, &error);
+        s_fail (self, tx, &error);
 }
 
 /* --- events ----------------------------------------------------------------------------------- */
 
-uint64_t client_snapshot_pump (session_t *self, client_tx_t *tx)
+uint64_t client_snapshot_send_due (client_parts_t *self, client_tx_t *tx)
 {
     client_snapshot_t *snapshot = tx->snapshot;
     if (!s_is_trying (tx))
@@ -386,19 +377,19 @@ uint64_t client_snapshot_pump (session_t *self, client_tx_t *tx)
         s_list (self, tx);
     if (snapshot->state == RESERVING && !client_tx_is_busy (tx))
         s_reserved (self, tx);
-    if (snapshot->state == BACKING_OFF && tx->due_ms <= self->now_ms)
+    if (snapshot->state == BACKING_OFF && tx->retry.due_ms <= self->context->now_ms)
         s_reserve (tx);
     if (snapshot->state == TAKING && !client_tx_is_busy (tx) && snapshot->operation)
         s_move (tx, CLOSING);
-    if (client_snapshot_asks_leader (tx) && tx->due_ms <= self->now_ms)
+    if (client_snapshot_asks_leader (tx) && tx->retry.due_ms <= self->context->now_ms)
         s_ask_leader (self, tx);
     if (snapshot->state == FAILED)
         return NEVER_MS;
-    return tx->due_ms && tx->due_ms < snapshot->wait_ms ? tx->due_ms : snapshot->wait_ms;
+    return tx->retry.due_ms && tx->retry.due_ms < snapshot->wait_ms ? tx->retry.due_ms : snapshot->wait_ms;
 }
 
 /* Checks that the transaction can become a snapshot, or waits for the end of the caller's own snapshots. */
-static int s_check_request (const session_t *self, const client_tx_t *tx, errinfo_t *error)
+static int s_check_request (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error)
 {
     if (tx->rollback_only && tx->error.code < 0) {
         *error = tx->error;
@@ -416,30 +407,30 @@ static int s_check_request (const session_t *self, const client_tx_t *tx, errinf
     if (tx->gtrid.mode != MODE_2PC || tx->gtrid.recorded)
         return error_set (error, TXC_EINVAL,
                           "a snapshot commits nothing: begin it without the options mode and recorded");
-    if (tx->deadline_ms <= self->now_ms)
+    if (tx->deadline_ms <= self->context->now_ms)
         return error_set (error, TXC_ETIMEDOUT, "the transaction's time-out passed");
     return TXC_OK;
 }
 
-static int s_begin (session_t *self, client_tx_t *tx, const session_event_t *event, errinfo_t *error)
+static int s_begin (client_parts_t *self, client_tx_t *tx, const session_event_t *event, errinfo_t *error)
 {
     client_snapshot_t *snapshot = tx->snapshot = mem_calloc (1, sizeof *snapshot);
     snapshot->flags = event->flags;
     snapshot->pause_ms = event->pause_ms;
-    snapshot->began_ms = self->now_ms;
-    snapshot->wait_ms = self->now_ms + (event->timeout_ms ? event->timeout_ms : WAIT_MS);
+    snapshot->began_ms = self->context->now_ms;
+    snapshot->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : WAIT_MS);
     if (snapshot->wait_ms > tx->deadline_ms)
         snapshot->wait_ms = tx->deadline_ms;
     return event->rm ? s_add_named (tx, event->rm, error) : TXC_OK;
 }
 
-void client_snapshot_request (session_t *self, const session_event_t *event)
+client_tx_t *client_snapshot_request (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_SNAPSHOT);
-    client_tx_t *tx = client_tx_by_handle (self, event->tx);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     if (!tx) {
-        session_complete (self, event->operation, TXC_EPROTO, NULL);
-        return;
+        context_complete (self->context, event->operation, TXC_EPROTO, NULL);
+        return NULL;
     }
     errinfo_t error;
     int code = s_check_request (self, tx, &error);
@@ -449,19 +440,13 @@ void client_snapshot_request (session_t *self, const session_event_t *event)
         tx->snapshot->operation = event->operation;
     else {
         if (tx->state == CLIENT_TX_ACTIVE) /* a caller that overlooks the error must not read without a cut */
-            client_tx_fail (self, tx, &error);
-        session_complete (self, event->operation, code, &error);
+            s_fail (self, tx, &error);
+        context_complete (self->context, event->operation, code, &error);
     }
-    client_tx_advance (self, tx);
+    return tx;
 }
 
 /* --- questions ---------------------------------------------------------------------------------- */
-
-const char *session_snapshot_rm (const session_t *self, uint64_t handle, uint32_t i)
-{
-    const client_tx_t *tx = client_tx_by_handle (self, handle);
-    return tx && tx->snapshot && i < tx->n_branches ? tx->branches[i].ref.rm : NULL;
-}
 
 static const reservation_t *s_reservation (client_tx_t *tx, const char *rm)
 {
@@ -469,15 +454,14 @@ static const reservation_t *s_reservation (client_tx_t *tx, const char *rm)
     return branch ? &tx->snapshot->reservations[branch - tx->branches] : NULL;
 }
 
-uint64_t session_snapshot_lock (const session_t *self, uint64_t handle, const char *rm)
+uint64_t client_snapshot_lock (client_tx_t *tx, const char *rm)
 {
-    const reservation_t *reservation = s_reservation (client_tx_by_handle (self, handle), rm);
+    const reservation_t *reservation = s_reservation (tx, rm);
     return reservation ? reservation->lock : 0;
 }
 
-blob_t *session_snapshot_position (const session_t *self, uint64_t handle, const char *rm)
+blob_t *client_snapshot_position (client_tx_t *tx, const char *rm)
 {
-    client_tx_t *tx = client_tx_by_handle (self, handle);
     const reservation_t *reservation = s_reservation (tx, rm);
     return reservation && client_snapshot_is_whole (tx) ? reservation->position : NULL;
 }

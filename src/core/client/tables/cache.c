@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/client/names.h"
+#include "core/client/tables/cache.h"
 
 typedef struct cached {
     hash_node_t node;

@@ -1,17 +1,13 @@
-/*
- * Nodes, locks and watches, on the application's side.
- *
- * Every request belongs to the session in which it was made.  A change is
- * repeated until its result is known, also when this session is lost: only the
- * leader can say whether it happened.  A lock is its request, which stays here
- * until the application releases it.
- */
+#include "core/client/protocols/names.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/client/private.h"
+#include "core/client/context.h"
+#include "core/client/tables/cache.h"
+#include "core/client/tables/lease.h"
 
 enum {
     REQUEST_WAIT_MS = 30000, /* a change may wait for an election, and then for a lease */
@@ -42,15 +38,33 @@ typedef struct request {
     bool overdue;    /* the time-out has passed, but the request still waits for the leader's first answer */
     int refusal;     /* why the leader does not take it yet */
     uint64_t number, session, cluster;
-    uint64_t operation;           /* the operation to complete; 0: no caller waits for the request */
-    uint64_t caller;              /* identifies the waiting thread; 0: the request cannot be interrupted */
-    uint64_t deadline_ms, due_ms; /* due_ms: when it is repeated */
-    uint64_t heard_ms;            /* when a leader has last said that it waits; 0: never */
-    uint32_t tries;
+    uint64_t operation; /* the operation to complete; 0: no caller waits for the request */
+    uint64_t caller;    /* identifies the waiting thread; 0: the request cannot be interrupted */
+    uint64_t deadline_ms;
+    uint64_t heard_ms; /* when a leader has last said that it waits; 0: never */
+    retry_t retry;
     uint64_t position; /* of a watch; the sequencer of a lock; the number of the lock that is awaited */
     blob_t *items;
     char name[NODE_NAME_MAX + 1];
 } request_t;
+
+struct client_names {
+    client_context_t *context;
+    lease_t *lease;
+
+    uint64_t numbers, reads; /* of the last change, and of the last read */
+    hash_t requests;
+    list_t all;
+    list_t unanswered; /* changes, in the order of their numbers */
+    list_t awaiting;   /* calls that wait for the state of a lock to change */
+    heap_t timers;
+    uint32_t n_locks;  /* of this session: held, or waited for */
+    uint64_t until_ms; /* the end of the lease under which they are held */
+    retry_t renewal;   /* of NAMES_RENEW */
+    uint64_t named;    /* the last session that has asked for a lock or a cache */
+    enum { CACHE_UNUSED, CACHE_ASKED, CACHE_ON } caching;
+    client_cache_t cache;
+};
 
 static bool s_is_lock (const request_t *request)
 {
@@ -71,10 +85,10 @@ static request_t *s_find (const client_names_t *self, uint64_t number)
 
 static void s_remove (client_names_t *self, request_t *request)
 {
-    if (s_is_watch (request) && request->due_ms != NEVER_MS && !list_is_empty (&request->list_link)) {
+    if (s_is_watch (request) && request->retry.due_ms != NEVER_MS && !list_is_empty (&request->list_link)) {
         /* The next watch in the ring now sends the question that they share. */
         request_t *next = CONTAINER (request->list_link.next, request_t, list_link);
-        next->due_ms = 0;
+        next->retry.due_ms = 0;
         heap_set (&self->timers, &next->timer, 0);
     }
     self->n_locks -= s_is_lock (request) && request->state != REQUEST_LOST;
@@ -86,133 +100,142 @@ static void s_remove (client_names_t *self, request_t *request)
     free (request);
 }
 
-void client_names_init (client_names_t *self)
+client_names_t *client_names_new (client_context_t *context, lease_t *lease)
 {
+    client_names_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->lease = lease;
     self->reads = FIRST_READ;
-    self->renew_ms = NEVER_MS;
+    self->renewal.due_ms = NEVER_MS;
     hash_init (&self->requests);
     heap_init (&self->timers);
     list_init (&self->all);
     list_init (&self->unanswered);
     list_init (&self->awaiting);
     client_cache_init (&self->cache);
+    return self;
 }
 
-void client_names_fini (client_names_t *self)
+void client_names_destroy (client_names_t **self_p)
 {
+    client_names_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
     LIST_EACH (&self->all, link)
         s_remove (self, CONTAINER (link, request_t, link));
     ASSERT (self->n_locks == 0);
     hash_fini (&self->requests);
     heap_fini (&self->timers);
     client_cache_fini (&self->cache);
+    free (self);
 }
 
 /* --- the lease --------------------------------------------------------------------------- */
 
-lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms)
+lock_state_t client_names_lock_state (const client_names_t *self, uint64_t lock, uint64_t now_ms)
 {
-    const request_t *request = s_find (&self->names, lock);
+    const request_t *request = s_find (self, lock);
     if (!request || request->state != REQUEST_GRANTED)
         return LOCK_LOST;
-    return now_ms < self->names.until_ms ? LOCK_HELD : LOCK_UNCERTAIN;
+    return now_ms < self->until_ms ? LOCK_HELD : LOCK_UNCERTAIN;
 }
 
-uint64_t session_sequencer (const session_t *self, uint64_t lock)
+uint64_t client_names_sequencer (const client_names_t *self, uint64_t lock)
 {
-    const request_t *request = s_find (&self->names, lock);
+    const request_t *request = s_find (self, lock);
     return request ? request->position : 0;
 }
 
-static void s_set_timer (session_t *self, request_t *request)
+static void s_set_timer (client_names_t *self, request_t *request)
 {
-    heap_set (&self->names.timers, &request->timer,
-              request->due_ms < request->deadline_ms ? request->due_ms : request->deadline_ms);
+    heap_set (&self->timers, &request->timer,
+              request->retry.due_ms < request->deadline_ms ? request->retry.due_ms : request->deadline_ms);
 }
 
 /* Completes the call if the state is no longer the one that its caller has seen. */
-static void s_look (session_t *self, request_t *request)
+static void s_look (client_names_t *self, request_t *request)
 {
-    lock_state_t state = session_lock_state (self, request->position, self->now_ms);
-    if (state == request->kind && request->deadline_ms > self->now_ms) {
-        request->due_ms = state == LOCK_HELD ? self->names.until_ms : NEVER_MS;
+    lock_state_t state = client_names_lock_state (self, request->position, self->context->now_ms);
+    if (state == request->kind && request->deadline_ms > self->context->now_ms) {
+        request->retry.due_ms = state == LOCK_HELD ? self->until_ms : NEVER_MS;
         s_set_timer (self, request);
         return;
     }
-    update_complete (self->update, request->operation, TXC_OK)->number = state;
-    s_remove (&self->names, request);
+    update_complete (self->context->update, request->operation, TXC_OK)->number = state;
+    s_remove (self, request);
 }
 
-static void s_look_all (session_t *self)
+static void s_look_all (client_names_t *self)
 {
-    LIST_EACH (&self->names.awaiting, link)
+    LIST_EACH (&self->awaiting, link)
         s_look (self, CONTAINER (link, request_t, list_link));
 }
 
 /* The leader has renewed the session, for a message that left at sent_ms. */
-static void s_leased (session_t *self, uint64_t sent_ms, uint32_t lease_ms)
+static void s_leased (client_names_t *self, uint64_t sent_ms, uint32_t lease_ms)
 {
-    if (!lease_ms || sent_ms > self->now_ms || sent_ms + lease_ms <= self->names.until_ms)
+    if (!lease_ms || sent_ms > self->context->now_ms || sent_ms + lease_ms <= self->until_ms)
         return;
-    self->names.until_ms = sent_ms + lease_ms;
+    self->until_ms = sent_ms + lease_ms;
     s_look_all (self);
 }
 
-static void s_renew (session_t *self)
+static void s_renew (client_names_t *self)
 {
-    client_names_t *names = &self->names;
-    names->renew_ms = NEVER_MS;
-    if (names->n_locks == 0 && names->caching != CACHE_ON)
+    self->renewal.due_ms = NEVER_MS;
+    if (self->n_locks == 0 && self->caching != CACHE_ON)
         return;
-    ASSERT (self->open && !self->closing);
-    if (names->tries > 0)
-        session_doubt (self);
-    msg_t *message = update_message (self->update, MSG_NAMES_RENEW, ROUTE_LEADER);
-    message->epoch = names->cache.epoch;
-    message->names_renew.session = self->number;
-    message->names_renew.cluster = self->cluster;
-    message->names_renew.sent_ms = self->now_ms;
-    message->names_renew.invalidated = names->cache.invalidated;
-    uint64_t wait = session_backoff (self, names->tries++);
-    names->renew_ms = self->now_ms + (wait < self->lease_ms / 10 ? wait : self->lease_ms / 10) + 1;
+    ASSERT (lease_is_open (self->lease));
+    if (self->renewal.tries > 0)
+        context_doubt_leader (self->context);
+    msg_t *message = update_message (self->context->update, MSG_NAMES_RENEW, ROUTE_LEADER);
+    message->epoch = self->cache.epoch;
+    message->names_renew.session = lease_session (self->lease);
+    message->names_renew.cluster = lease_cluster (self->lease);
+    message->names_renew.sent_ms = self->context->now_ms;
+    message->names_renew.invalidated = self->cache.invalidated;
+    uint64_t wait = context_backoff (self->context, self->renewal.tries++);
+    self->renewal.due_ms =
+        self->context->now_ms +
+        (wait < lease_duration_ms (self->lease) / 10 ? wait : lease_duration_ms (self->lease) / 10) + 1;
 }
 
 /* Returns true if it is the epoch of the cache.  A new leader waits until it hears that the cache is empty.
  */
-static bool s_epoch (session_t *self, epoch_t epoch, bool *is_new)
+static bool s_epoch (client_names_t *self, epoch_t epoch, bool *is_new)
 {
-    int order = epoch_compare (epoch, self->names.cache.epoch);
+    int order = epoch_compare (epoch, self->cache.epoch);
     if (order > 0)
-        client_cache_reset (&self->names.cache, epoch);
-    *is_new = order > 0 && self->names.caching != CACHE_UNUSED;
+        client_cache_reset (&self->cache, epoch);
+    *is_new = order > 0 && self->caching != CACHE_UNUSED;
     return order >= 0;
 }
 
-bool client_names_renewed (session_t *self, const msg_t *message)
+bool client_names_renewed (client_names_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_NAMES_RENEWED);
-    client_names_t *names = &self->names;
     uint64_t sent_ms = message->names_renewed.sent_ms;
-    if (!self->open || self->closing || message->names_renewed.session != self->number ||
-        sent_ms > self->now_ms)
+    if (!lease_is_open (self->lease) || message->names_renewed.session != lease_session (self->lease) ||
+        sent_ms > self->context->now_ms)
         return true;
     if (message->names_renewed.code != TXC_OK)
         return false;
     s_leased (self, sent_ms, message->names_renewed.lease_ms);
     bool is_new, is_current = s_epoch (self, message->epoch, &is_new);
-    bool acknowledges = is_current && client_cache_renewed (&names->cache, message);
+    bool acknowledges = is_current && client_cache_renewed (&self->cache, message);
     /* An acknowledgement that is lost is repeated, until the list of invalidations is empty. */
     if (sent_ms && !(is_current && message->body)) {
-        uint32_t lease_ms =
-            message->names_renewed.lease_ms ? message->names_renewed.lease_ms : self->lease_ms;
-        names->tries = 0;
+        uint32_t lease_ms = message->names_renewed.lease_ms ? message->names_renewed.lease_ms
+                                                            : lease_duration_ms (self->lease);
+        self->renewal.tries = 0;
         /* A new leader changes no node until each cache has found it. */
         uint64_t due_ms =
-            sent_ms + (names->caching == CACHE_ON && lease_ms / 3 > AGAIN_MS ? AGAIN_MS : lease_ms / 3);
-        names->renew_ms = due_ms > self->now_ms ? due_ms : self->now_ms + 1;
+            sent_ms + (self->caching == CACHE_ON && lease_ms / 3 > AGAIN_MS ? AGAIN_MS : lease_ms / 3);
+        self->renewal.due_ms = due_ms > self->context->now_ms ? due_ms : self->context->now_ms + 1;
     }
     if (is_new || acknowledges) {
-        names->tries = 0;
+        self->renewal.tries = 0;
         s_renew (self);
     }
     return true;
@@ -220,67 +243,67 @@ bool client_names_renewed (session_t *self, const msg_t *message)
 
 /* --- sending ------------------------------------------------------------------------------ */
 
-static void s_send_change (session_t *self, const request_t *request)
+static void s_send_change (client_names_t *self, const request_t *request)
 {
-    uint64_t low = CONTAINER (self->names.unanswered.next, request_t, list_link)->number;
+    uint64_t low = CONTAINER (self->unanswered.next, request_t, list_link)->number;
     if (request->number - low >= NAMES_WINDOW)
         return;
-    msg_t *message = update_message (self->update, MSG_NAMES_CHANGE, ROUTE_LEADER);
+    msg_t *message = update_message (self->context->update, MSG_NAMES_CHANGE, ROUTE_LEADER);
     message->names_change.session = request->session;
     message->names_change.cluster = request->cluster;
     message->names_change.number = request->number;
     message->names_change.low = low;
-    message->names_change.sent_ms = self->now_ms;
+    message->names_change.sent_ms = self->context->now_ms;
     message->body = blob_ref (request->items);
 }
 
-static void s_send_read (session_t *self, const request_t *request, bool again)
+static void s_send_read (client_names_t *self, const request_t *request, bool again)
 {
-    msg_t *message = update_message (self->update, MSG_NAMES_READ, ROUTE_LEADER);
+    msg_t *message = update_message (self->context->update, MSG_NAMES_READ, ROUTE_LEADER);
     message->names_read.session = request->session;
     message->names_read.cluster = request->cluster;
     message->names_read.number = request->number;
     message->names_read.what = request->state == REQUEST_QUEUED ? READ_LOCK : request->kind;
     message->names_read.after = s_is_watch (request) ? request->position : 0;
-    message->names_read.sent_ms = self->now_ms;
+    message->names_read.sent_ms = self->context->now_ms;
     message->names_read.keep = request->keep;
     message->names_read.again = again;
     memcpy (message->names_read.name, request->name, sizeof request->name);
 }
 
 /* quiet: a watch that is not answered until something changes, so that it costs one message. */
-static void s_send (session_t *self, request_t *request, bool quiet)
+static void s_send (client_names_t *self, request_t *request, bool quiet)
 {
-    if (request->tries > 0)
-        session_doubt (self);
+    if (request->retry.tries > 0)
+        context_doubt_leader (self->context);
     if (request->state == REQUEST_CHANGING)
         s_send_change (self, request);
     else
         s_send_read (self, request, !quiet);
-    uint64_t wait = quiet ? AGAIN_MS : session_backoff (self, request->tries++);
-    request->due_ms = self->now_ms + (wait < AGAIN_MS ? wait : AGAIN_MS);
+    uint64_t wait = quiet ? AGAIN_MS : context_backoff (self->context, request->retry.tries++);
+    request->retry.due_ms = self->context->now_ms + (wait < AGAIN_MS ? wait : AGAIN_MS);
     s_set_timer (self, request);
 }
 
-static request_t *s_add (session_t *self, request_state_t state, uint64_t operation, uint32_t wait_ms)
+static request_t *s_add (client_names_t *self, request_state_t state, uint64_t operation, uint32_t wait_ms)
 {
-    client_names_t *names = &self->names;
     request_t *request = mem_calloc (1, sizeof *request);
     request->state = (uint8_t) state;
-    request->number = state == REQUEST_CHANGING ? ++names->numbers : ++names->reads;
-    request->session = self->number;
-    request->cluster = self->cluster;
+    request->number = state == REQUEST_CHANGING ? ++self->numbers : ++self->reads;
+    request->session = lease_session (self->lease);
+    request->cluster = lease_cluster (self->lease);
     request->operation = operation;
-    request->deadline_ms = wait_ms == UINT32_MAX ? NEVER_MS : self->now_ms + wait_ms;
-    hash_add (&names->requests, &request->node, mix64 (request->number));
-    list_append (&names->all, &request->link);
+    request->deadline_ms = wait_ms == UINT32_MAX ? NEVER_MS : self->context->now_ms + wait_ms;
+    hash_add (&self->requests, &request->node, mix64 (request->number));
+    list_append (&self->all, &request->link);
     list_init (&request->list_link);
     if (state != REQUEST_READING)
-        list_append (state == REQUEST_CHANGING ? &names->unanswered : &names->awaiting, &request->list_link);
+        list_append (state == REQUEST_CHANGING ? &self->unanswered : &self->awaiting, &request->list_link);
     return request;
 }
 
-static request_t *s_change (session_t *self, const name_item_t *item, uint64_t operation, uint32_t wait_ms)
+static request_t *s_change (client_names_t *self, const name_item_t *item, uint64_t operation,
+                            uint32_t wait_ms)
 {
     request_t *request = s_add (self, REQUEST_CHANGING, operation, wait_ms);
     buffer_t items = {0};
@@ -293,42 +316,41 @@ static request_t *s_change (session_t *self, const name_item_t *item, uint64_t o
 }
 
 /* Gives up a lock, or the request for it.  The unlock is repeated until the leader knows. */
-static void s_unlock (session_t *self, request_t *lock, uint64_t operation, uint32_t wait_ms)
+static void s_unlock (client_names_t *self, request_t *lock, uint64_t operation, uint32_t wait_ms)
 {
     name_item_t item = {.kind = NAME_UNLOCK, .number = lock->number};
-    ASSERT (s_is_lock (lock) && lock->state != REQUEST_LOST && lock->session == self->number);
+    ASSERT (s_is_lock (lock) && lock->state != REQUEST_LOST && lock->session == lease_session (self->lease));
     memcpy (item.name, lock->name, sizeof item.name);
-    s_remove (&self->names, lock);
+    s_remove (self, lock);
     s_look_all (self);
     s_change (self, &item, operation, wait_ms);
 }
 
 /* --- operations ------------------------------------------------------------------------------ */
 
-static uint32_t s_wait_ms (const session_t *self)
+static uint32_t s_wait_ms (const client_names_t *self)
 {
-    return self->config.request_ms ? self->config.request_ms : REQUEST_WAIT_MS;
+    return self->context->config.request_ms ? self->context->config.request_ms : REQUEST_WAIT_MS;
 }
 
-static void s_fail (session_t *self, uint64_t operation, int code, const char *text)
+static void s_fail (client_names_t *self, uint64_t operation, int code, const char *text)
 {
     errinfo_t error;
     error_set (&error, code, "%s", text);
-    session_complete (self, operation, code, &error);
+    context_complete (self->context, operation, code, &error);
 }
 
 /* Others may wait for this process: a keepalive names it to operators. */
-static void s_introduce (session_t *self)
+static void s_introduce (client_names_t *self)
 {
-    if (self->names.named != self->number && self->tries == 0)
-        self->request_ms = self->now_ms;
-    self->names.named = self->number;
+    if (self->named != lease_session (self->lease))
+        lease_renew_soon (self->lease);
+    self->named = lease_session (self->lease);
 }
 
-static void s_begin_change (session_t *self, const session_event_t *event)
+static void s_begin_change (client_names_t *self, const session_event_t *event)
 {
     const name_item_t *item = event->item;
-    client_names_t *names = &self->names;
     bool locks = name_kind_is_lock (item->kind);
     ASSERT (locks || name_item_changes_node (item));
     bool waits = locks && item->number;
@@ -336,39 +358,39 @@ static void s_begin_change (session_t *self, const session_event_t *event)
         s_change (self, item, event->operation, waits ? event->timeout_ms : s_wait_ms (self));
     request->tries_only = locks && !waits;
     request->caller = locks ? event->caller : 0;
-    names->n_locks += locks;
+    self->n_locks += locks;
     if (locks)
         s_introduce (self);
-    if (locks && names->renew_ms == NEVER_MS)
-        names->renew_ms = self->now_ms + self->lease_ms / 4;
+    if (locks && self->renewal.due_ms == NEVER_MS)
+        self->renewal.due_ms = self->context->now_ms + lease_duration_ms (self->lease) / 4;
 }
 
 /* Threads that watch the same prefix at the same position share one question.  False: there is none yet. */
-static bool s_join (session_t *self, request_t *watch)
+static bool s_join (client_names_t *self, request_t *watch)
 {
     list_t *link = watch->link.prev;
-    for (unsigned i = 0; i < ALIKE_MAX && link != &self->names.all; i++, link = link->prev) {
+    for (unsigned i = 0; i < ALIKE_MAX && link != &self->all; i++, link = link->prev) {
         request_t *other = CONTAINER (link, request_t, link);
         if (!s_is_watch (other) || other->position != watch->position ||
             strcmp (other->name, watch->name) != 0)
             continue;
         list_append (&other->list_link, &watch->list_link);
-        watch->due_ms = NEVER_MS;
+        watch->retry.due_ms = NEVER_MS;
         s_set_timer (self, watch);
         return true;
     }
     return false;
 }
 
-static void s_begin_read (session_t *self, const session_event_t *event)
+static void s_begin_read (client_names_t *self, const session_event_t *event)
 {
-    client_names_t *names = &self->names;
     const name_item_t *item = event->item;
     bool keep = event->flags & FLAG_CACHED, watches = event->op == OP_NODE_WATCH;
-    if (keep && client_cache_answer (&names->cache, item->name, self->now_ms, self->update, event->operation))
+    if (keep && client_cache_answer (&self->cache, item->name, self->context->now_ms, self->context->update,
+                                     event->operation))
         return;
-    if (keep && names->caching == CACHE_UNUSED) {
-        names->caching = CACHE_ASKED;
+    if (keep && self->caching == CACHE_UNUSED) {
+        self->caching = CACHE_ASKED;
         s_introduce (self);
         s_change (self, &(name_item_t){.kind = NAME_CACHE, .name = "/"}, 0, UINT32_MAX);
     }
@@ -386,22 +408,22 @@ static void s_begin_read (session_t *self, const session_event_t *event)
         s_send (self, request, quiet);
 }
 
-static void s_release (session_t *self, const session_event_t *event)
+static void s_release (client_names_t *self, const session_event_t *event)
 {
-    request_t *lock = s_find (&self->names, event->lock);
+    request_t *lock = s_find (self, event->lock);
     ASSERT (lock && (lock->state == REQUEST_GRANTED || lock->state == REQUEST_LOST));
     if (lock->state == REQUEST_GRANTED) {
         s_unlock (self, lock, event->operation, s_wait_ms (self));
         return;
     }
-    s_remove (&self->names, lock);
+    s_remove (self, lock);
     s_fail (self, event->operation, TXC_ELOST, "the lock was lost before: the session's lease has ended");
 }
 
-static void s_interrupt (session_t *self, uint64_t caller)
+static void s_interrupt (client_names_t *self, uint64_t caller)
 {
     ASSERT (caller);
-    LIST_EACH (&self->names.all, link) {
+    LIST_EACH (&self->all, link) {
         request_t *request = CONTAINER (link, request_t, link);
         if (request->caller != caller || !request->operation)
             continue;
@@ -409,16 +431,16 @@ static void s_interrupt (session_t *self, uint64_t caller)
         if (s_is_lock (request))
             s_unlock (self, request, 0, UINT32_MAX); /* the leader may have granted it already */
         else
-            s_remove (&self->names, request);
+            s_remove (self, request);
         return; /* a thread makes one call at a time */
     }
 }
 
-void client_names_event (session_t *self, const session_event_t *event)
+void client_names_event (client_names_t *self, const session_event_t *event)
 {
     if (event->op == OP_INTERRUPT) {
         s_interrupt (self, event->caller);
-        session_complete (self, event->operation, TXC_OK, NULL);
+        context_complete (self->context, event->operation, TXC_OK, NULL);
     } else if (event->op == OP_LOCK_RELEASE) {
         s_release (self, event);
     } else if (event->op == OP_LOCK_AWAIT) {
@@ -427,7 +449,7 @@ void client_names_event (session_t *self, const session_event_t *event)
         request->kind = event->seen;
         request->caller = event->caller;
         s_look (self, request);
-    } else if (!self->open || self->closing)
+    } else if (!lease_is_open (self->lease))
         s_fail (self, event->operation, TXC_ESESSION, "no session is open");
     else if (event->op == OP_NAMES_CHANGE)
         s_begin_change (self, event);
@@ -455,10 +477,10 @@ static const char *s_text (int code)
     }
 }
 
-static void s_finish (session_t *self, request_t *request, int code, const msg_t *reply)
+static void s_finish (client_names_t *self, request_t *request, int code, const msg_t *reply)
 {
     if (request->operation) {
-        completion_t *completion = update_complete (self->update, request->operation, code);
+        completion_t *completion = update_complete (self->context->update, request->operation, code);
         bool reads = request->state == REQUEST_READING;
         if (code != TXC_OK)
             error_set (&completion->error, code, "%s: %s", request->name,
@@ -468,23 +490,23 @@ static void s_finish (session_t *self, request_t *request, int code, const msg_t
         completion->number = reply ? reply->names_reply.position : request->position;
         completion->body = reply ? blob_ref (reply->body) : NULL;
     }
-    s_remove (&self->names, request);
+    s_remove (self, request);
 }
 
 /* The leader has answered that the request is waiting there, so the request is repeated only after
  * AGAIN_MS. */
-static void s_waits (session_t *self, request_t *request)
+static void s_waits (client_names_t *self, request_t *request)
 {
-    request->heard_ms = self->now_ms + 1;
+    request->heard_ms = self->context->now_ms + 1;
     if (request->overdue)
-        request->deadline_ms = self->now_ms;
-    request->tries = 0;
-    request->due_ms = self->now_ms + AGAIN_MS;
+        request->deadline_ms = self->context->now_ms;
+    request->retry.tries = 0;
+    request->retry.due_ms = self->context->now_ms + AGAIN_MS;
     s_set_timer (self, request);
 }
 
 /* The caller is told that it has the lock only while the lease says so. */
-static void s_lock_reply (session_t *self, request_t *lock, const msg_t *reply)
+static void s_lock_reply (client_names_t *self, request_t *lock, const msg_t *reply)
 {
     int code = reply->names_reply.code;
     if (code != TXC_OK && code != TXC_PENDING) {
@@ -496,20 +518,21 @@ static void s_lock_reply (session_t *self, request_t *lock, const msg_t *reply)
     s_waits (self, lock);
     if (code == TXC_PENDING)
         return;
-    if (self->names.until_ms <= self->now_ms) {
-        lock->due_ms = self->now_ms + (reply->names_reply.sent_ms ? self->config.retry_ms : 0);
+    if (self->until_ms <= self->context->now_ms) {
+        lock->retry.due_ms =
+            self->context->now_ms + (reply->names_reply.sent_ms ? self->context->config.retry_ms : 0);
         s_set_timer (self, lock);
         return;
     }
     lock->state = REQUEST_GRANTED;
     lock->position = reply->names_reply.position;
-    heap_set (&self->names.timers, &lock->timer, NEVER_MS);
-    update_complete (self->update, lock->operation, TXC_OK)->number = lock->number;
+    heap_set (&self->timers, &lock->timer, NEVER_MS);
+    update_complete (self->context->update, lock->operation, TXC_OK)->number = lock->number;
     lock->operation = 0;
 }
 
 /* The answer holds for all watches of the ring. */
-static void s_share (session_t *self, request_t *watch, const msg_t *reply)
+static void s_share (client_names_t *self, request_t *watch, const msg_t *reply)
 {
     LIST_EACH (&watch->list_link, link) {
         request_t *other = CONTAINER (link, request_t, list_link);
@@ -517,13 +540,13 @@ static void s_share (session_t *self, request_t *watch, const msg_t *reply)
             s_finish (self, other, reply->names_reply.code, reply);
             continue;
         }
-        other->heard_ms = self->now_ms + 1;
+        other->heard_ms = self->context->now_ms + 1;
         if (other->position < reply->names_reply.position)
             other->position = reply->names_reply.position;
     }
 }
 
-static void s_take_reply (session_t *self, request_t *request, const msg_t *message)
+static void s_take_reply (client_names_t *self, request_t *request, const msg_t *message)
 {
     int code = message->names_reply.code;
     bool later = code == TXC_ENOTREADY || code == TXC_EOVERLOAD || code == TXC_ENOSPACE;
@@ -531,7 +554,7 @@ static void s_take_reply (session_t *self, request_t *request, const msg_t *mess
         s_share (self, request, message);
     if (later) {
         request->refusal = code; /* another copy of the request may be taken */
-        request->tries = 0;
+        request->retry.tries = 0;
     } else if (s_is_lock (request)) {
         s_lock_reply (self, request, message);
     } else if (code == TXC_PENDING) {
@@ -542,25 +565,24 @@ static void s_take_reply (session_t *self, request_t *request, const msg_t *mess
         s_finish (self, request, code == TXC_OK ? TXC_OK : TXC_ELOST, NULL);
     } else {
         if (request->state == REQUEST_READING && request->keep)
-            client_cache_fill (&self->names.cache, request->name, message);
+            client_cache_fill (&self->cache, request->name, message);
         s_finish (self, request, code, message);
     }
 }
 
-void client_names_reply (session_t *self, const msg_t *message)
+void client_names_reply (client_names_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_NAMES_REPLY);
-    client_names_t *names = &self->names;
     bool renews = false;
-    if (self->open && !self->closing && message->names_reply.session == self->number) {
+    if (lease_is_open (self->lease) && message->names_reply.session == lease_session (self->lease)) {
         s_leased (self, message->names_reply.sent_ms, message->names_reply.lease_ms);
         s_epoch (self, message->epoch, &renews);
     }
-    request_t *request = s_find (names, message->names_reply.number);
+    request_t *request = s_find (self, message->names_reply.number);
     if (request && request->session == message->names_reply.session && request->state <= REQUEST_QUEUED) {
         if (request->state == REQUEST_CHANGING && request->kind == NAME_CACHE &&
             message->names_reply.code == TXC_OK) {
-            names->caching = CACHE_ON;
+            self->caching = CACHE_ON;
             renews = true;
         }
         s_take_reply (self, request, message);
@@ -571,36 +593,36 @@ void client_names_reply (session_t *self, const msg_t *message)
 
 /* --- time, and the end of the session ------------------------------------------------------------ */
 
-void client_names_end (session_t *self)
+void client_names_end (client_names_t *self)
 {
-    client_names_t *names = &self->names;
-    LIST_EACH (&names->all, link) {
+    LIST_EACH (&self->all, link) {
         request_t *request = CONTAINER (link, request_t, link);
         bool changes_node = request->state == REQUEST_CHANGING && request->kind <= NAME_DELETE;
         if (request->state == REQUEST_GRANTED) {
             request->state = REQUEST_LOST;
-            names->n_locks--;
+            self->n_locks--;
         } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK)
-            s_finish (self, request, self->closing ? TXC_OK : TXC_ELOST, NULL);
+            s_finish (self, request, lease_state (self->lease) == LEASE_CLOSING ? TXC_OK : TXC_ELOST, NULL);
         else if (request->state <= REQUEST_QUEUED && !changes_node)
             s_finish (self, request, TXC_ESESSION, NULL);
     }
-    ASSERT (names->n_locks == 0);
+    ASSERT (self->n_locks == 0);
     s_look_all (self);
-    names->until_ms = names->tries = 0;
-    names->renew_ms = NEVER_MS;
-    names->caching = CACHE_UNUSED;
-    client_cache_reset (&names->cache, (epoch_t){0});
+    self->until_ms = self->renewal.tries = 0;
+    self->renewal.due_ms = NEVER_MS;
+    self->caching = CACHE_UNUSED;
+    client_cache_reset (&self->cache, (epoch_t){0});
 }
 
 /* A watch knows that there is a leader only if it has heard of one lately: its process may have been paused.
  */
-static bool s_is_heard (const session_t *self, const request_t *request)
+static bool s_is_heard (const client_names_t *self, const request_t *request)
 {
-    return request->heard_ms && (!s_is_watch (request) || self->now_ms < request->heard_ms + 3 * AGAIN_MS);
+    return request->heard_ms &&
+           (!s_is_watch (request) || self->context->now_ms < request->heard_ms + 3 * AGAIN_MS);
 }
 
-static void s_give_up (session_t *self, request_t *request)
+static void s_give_up (client_names_t *self, request_t *request)
 {
     uint64_t operation = request->operation;
     const char *why = request->refusal && request->refusal != TXC_ENOTREADY ? txc_strerror (request->refusal)
@@ -613,7 +635,7 @@ static void s_give_up (session_t *self, request_t *request)
         bool busy = request->state == REQUEST_QUEUED && !request->tries_only;
         error_set (&error, busy ? TXC_ELOCKED : TXC_ETIMEDOUT, "%s: %s", request->name,
                    busy ? "the lock was not free in time" : why);
-        session_complete (self, operation, error.code, &error);
+        context_complete (self->context, operation, error.code, &error);
         s_unlock (self, request, 0, UINT32_MAX);
     } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK) {
         s_fail (self, operation, TXC_ETIMEDOUT,
@@ -625,79 +647,51 @@ static void s_give_up (session_t *self, request_t *request)
         bool changes = request->state == REQUEST_CHANGING;
         error_set (&error, changes ? TXC_UNKNOWN : TXC_ETIMEDOUT, "%s: %s%s", request->name, why,
                    changes ? "; the change may have happened, or may yet happen" : "");
-        session_complete (self, operation, error.code, &error);
-        s_remove (&self->names, request);
+        context_complete (self->context, operation, error.code, &error);
+        s_remove (self, request);
     }
 }
 
-void client_names_tick (session_t *self)
+void client_names_tick (client_names_t *self)
 {
-    client_names_t *names = &self->names;
-    for (heap_node_t *node; (node = heap_pop (&names->timers, self->now_ms)) != NULL;) {
+    for (heap_node_t *node; (node = heap_pop (&self->timers, self->context->now_ms)) != NULL;) {
         request_t *request = CONTAINER (node, request_t, timer);
         if (request->state == REQUEST_AWAITING)
             s_look (self, request);
-        else if (request->deadline_ms > self->now_ms)
+        else if (request->deadline_ms > self->context->now_ms)
             s_send (self, request, false);
         else if (!s_is_heard (self, request) && !request->overdue &&
                  (s_is_watch (request) || (s_is_lock (request) && !request->tries_only))) {
             /* A short wait is for a change or for the lock, not for the first answer. */
             request->overdue = true;
-            request->deadline_ms = self->now_ms + s_wait_ms (self);
+            request->deadline_ms = self->context->now_ms + s_wait_ms (self);
             s_send (self, request, false);
         } else
             s_give_up (self, request);
     }
-    if (names->renew_ms <= self->now_ms)
+    if (self->renewal.due_ms <= self->context->now_ms)
         s_renew (self);
 }
 
-void client_names_hurry (session_t *self, uint64_t after_ms)
+void client_names_hurry (client_names_t *self, uint64_t after_ms)
 {
-    client_names_t *names = &self->names;
-    uint64_t due_ms = self->now_ms + after_ms;
-    LIST_EACH (&names->all, link) {
+    uint64_t due_ms = self->context->now_ms + after_ms;
+    LIST_EACH (&self->all, link) {
         request_t *request = CONTAINER (link, request_t, link);
-        if (request->state > REQUEST_QUEUED || request->due_ms <= due_ms || request->due_ms == NEVER_MS)
+        if (request->state > REQUEST_QUEUED || request->retry.due_ms <= due_ms ||
+            request->retry.due_ms == NEVER_MS)
             continue;
-        request->due_ms = due_ms;
+        request->retry.due_ms = due_ms;
         s_set_timer (self, request);
     }
-    if (names->renew_ms != NEVER_MS && names->renew_ms > due_ms)
-        names->renew_ms = due_ms;
+    if (self->renewal.due_ms != NEVER_MS && self->renewal.due_ms > due_ms)
+        self->renewal.due_ms = due_ms;
 }
 
 uint64_t client_names_next_ms (const client_names_t *self)
 {
     uint64_t next = heap_next_ms (&self->timers);
-    return next < self->renew_ms ? next : self->renew_ms;
+    return next < self->renewal.due_ms ? next : self->renewal.due_ms;
 }
 
 /* --- in a transaction ------------------------------------------------------------------------------ */
-
-void client_tx_add_item (session_t *self, const session_event_t *event)
-{
-    ASSERT (event->op == OP_TX_ITEM);
-    client_tx_t *tx = client_tx_by_handle (self, event->tx);
-    const name_item_t *item = event->item;
-    errinfo_t error = {0};
-    if (!tx || tx->state != CLIENT_TX_ACTIVE) {
-        s_fail (self, event->operation, TXC_EPROTO, "the transaction is over, or being ended");
-        return;
-    }
-    if (tx->joined)
-        error_set (&error, TXC_EPROTO, "only the process that began a transaction can add guards and nodes");
-    else if (tx->gtrid.mode != MODE_2PC)
-        error_set (&error, TXC_EMODE,
-                   "guards and nodes need two-phase commit: begin the transaction with TXC_MODE_2PC");
-    else if (tx->items.size + name_item_size (item->name, item->size) > NAME_ITEMS_MAX)
-        error_set (&error, TXC_ELIMIT, "the guards and nodes of one transaction can have %d bytes",
-                   NAME_ITEMS_MAX);
-    else if (tx->snapshot)
-        error_set (&error, TXC_EPROTO, "a snapshot commits nothing, so it cannot have guards and nodes");
-    else
-        name_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
-    if (error.code != TXC_OK) /* otherwise the transaction could commit without the guard */
-        client_tx_blame (tx, error.code, &error, NULL);
-    session_complete (self, event->operation, error.code, &error);
-}

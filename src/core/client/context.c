@@ -1,0 +1,54 @@
+#include "core/client/context.h"
+
+#include "base/check.h"
+
+uint64_t context_backoff (const client_context_t *self, uint32_t tries)
+{
+    return retry_backoff_ms (tries, self->config.retry_ms, self->config.retry_max_ms);
+}
+
+void context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error)
+{
+    if (!operation)
+        return;
+    completion_t *completion = update_complete (self->update, operation, code);
+    if (error)
+        completion->error = *error;
+}
+
+void context_doubt_leader (client_context_t *self)
+{
+    uint64_t patience = self->config.retry_ms;
+    if (self->now_ms < self->leader_heard_ms + patience || self->now_ms < self->doubted_ms + patience)
+        return;
+    self->doubted_ms = self->now_ms;
+    leader_next (&self->leader);
+}
+
+void context_leader_heard (client_context_t *self)
+{
+    self->leader_heard_ms = self->now_ms;
+    self->refusal = TXC_OK;
+}
+
+uint64_t context_redirect (client_context_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_NOT_LEADER);
+    uint64_t after_ms = 0;
+    const member_t *members = message->not_leader.members;
+    uint32_t n_members = message->not_leader.n_members;
+    if (message->not_leader.replica != 0 || !leader_knows_newer (&self->leader, members, n_members))
+        leader_learn (&self->leader, members, n_members);
+    self->refusal = message->not_leader.replica == 0 ? TXC_ENOTLEADER : TXC_OK;
+    if (message->not_leader.replica == 0) { /* an election is running */
+        after_ms = self->config.retry_ms / 4 + 1;
+        context_doubt_leader (self);
+    } else if (!leader_is (&self->leader, message->not_leader.replica))
+        return NEVER_MS; /* this replica was already asked */
+    else if (self->now_ms < self->redirected_ms + self->config.retry_ms)
+        after_ms = self->config.retry_ms / 4 + 1; /* two replicas name each other */
+    self->redirected_ms = self->now_ms;
+    if (message->not_leader.replica != 0)
+        self->doubted_ms = self->now_ms; /* the named replica is asked before any other */
+    return after_ms;
+}

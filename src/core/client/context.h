@@ -1,0 +1,43 @@
+/*
+ * context.h - the time, the settings and the search for the leader, which every part of the client may use.
+ *
+ * session.c sets the time and the update of each step.
+ */
+#ifndef CORE_CLIENT_CONTEXT_H
+#define CORE_CLIENT_CONTEXT_H
+
+#include "base/heap.h"
+#include "core/client/events.h"
+#include "core/common/leader.h"
+#include "core/common/retry.h"
+
+typedef struct client_context {
+    session_config_t config;
+    update_t *update; /* of the current step; NULL between steps */
+    uint64_t now_ms;
+    uint64_t random; /* the state for random_next */
+    leader_t leader;
+    uint64_t leader_heard_ms; /* when a leader was last heard */
+    uint64_t doubted_ms;      /* when another replica was last tried */
+    uint64_t redirected_ms;   /* when a replica last named another one as the leader */
+    int refusal; /* why there is no session yet: TXC_OK: no answer; TXC_ENOTLEADER: no leader; ... */
+} client_context_t;
+
+/* Returns the time until the next repetition. */
+uint64_t context_backoff (const client_context_t *self, uint32_t tries);
+
+/* Ends a caller's operation with this code.  Does nothing for the operation 0.  error may be NULL. */
+void context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error);
+
+/* A request to the leader must be repeated, so the leader may be gone: tries another replica after some
+ * time. */
+void context_doubt_leader (client_context_t *self);
+
+/* Notes that a leader has answered. */
+void context_leader_heard (client_context_t *self);
+
+/* Takes NOT_LEADER.  Returns after how many milliseconds all requests to the leader should be repeated, or
+ * NEVER_MS if the message has nothing new. */
+uint64_t context_redirect (client_context_t *self, const msg_t *message);
+
+#endif

@@ -1,0 +1,139 @@
+/*
+ * events.h - the settings of a session, the events that it takes, and the values that it returns.  See
+ * session.h.
+ */
+#ifndef CORE_CLIENT_EVENTS_H
+#define CORE_CLIENT_EVENTS_H
+
+#include "core/common/name_items.h"
+#include "core/common/update.h"
+#include "core/common/work.h"
+
+enum { SESSION_TIMEOUT_MS = 60000 }; /* the default time-out of a transaction */
+
+typedef struct session_config {
+    uint64_t nonce; /* random, not 0 */
+    uint64_t seed;
+    char client[CLIENT_NAME_MAX + 1]; /* names this process to operators */
+    uint32_t n_coordinators;          /* replicas of the coordinator; 0: the caller knows the only one */
+    char coordinators[REPLICAS_MAX][ENDPOINT_MAX + 1];
+    /* 0: the default value, which is in brackets */
+    uint32_t retry_ms; /* when a request is first repeated [200]; doubles up to retry_max_ms [5,000] */
+    uint32_t retry_max_ms;
+    uint32_t timeout_ms;       /* of transactions without their own time-out [60,000] */
+    uint32_t max_transactions; /* open at the same time [10,000] */
+    uint32_t request_ms;       /* how long a request about a node or a lock waits for the leader [30,000] */
+} session_config_t;
+
+/* Routes of messages: 0 is the leader (session_leader).  A number from 1 is an agent (session_endpoint). */
+
+typedef enum op {
+    OP_NONE,
+    OP_OPEN,  /* completes when the session is open and the directory is known */
+    OP_CLOSE, /* rolls open transactions back, and closes the session */
+    /* timeout_ms isolation mode label flags(DECISION_LOGGED) -> tx; sends no message, and completes at once
+     */
+    OP_BEGIN,
+    /* tx rm flags(LAST) body -> body: the encoded result; the statements of a branch run in order */
+    OP_EXEC,
+    /* tx flags(DECISION_LOGGED, if not set by BEGIN) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN;
+     * EATTACHED, EPROTO: nothing was done.  With rm: UNKNOWN as soon as session_progress says OK for it */
+    OP_COMMIT,
+    OP_ROLLBACK, /* tx -> TXC_ROLLED_BACK; an error if a commit was sent */
+    /* tx: cancels its statements and begins to roll back; completes at once; an error if a commit was sent */
+    OP_CANCEL,
+    /* tx error: a later commit rolls back, and reports the first such error; completes at once */
+    OP_SET_ROLLBACK_ONLY,
+    OP_OUTCOME,  /* gtrid -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
+    OP_FORGET,   /* tx: the application releases its handle; completes at once */
+    OP_EXPORT,   /* tx -> body: a ticket for another process */
+    OP_JOIN,     /* body: a ticket -> tx */
+    OP_DETACH,   /* tx -> body: a ticket with the work of this process, for REATTACH; ends tx */
+    OP_REATTACH, /* tx body: a ticket from DETACH */
+    /* tx rm: adds a branch for the caller's own connection.  Completes when the directory says that the
+     * resource manager is up.  The caller then reads session_enlistment, and begins the branch.  If the
+     * agent's lock is not held in the database, the caller repeats ENLIST with this `lock`, which then
+     * completes when the directory has another one.  Any other failure to begin is reported with OWNED */
+    OP_ENLIST,
+    /* tx rm done: the result of the work that session_work has listed.  Or done.op is WORK_EXEC: the branch
+     * could not begin.  Completes at once */
+    OP_OWNED,
+    /* item: a put or a delete -> number: the version.  Or a lock, with timeout_ms if it waits (UINT32_MAX:
+     * for ever) -> number: its handle */
+    OP_NAMES_CHANGE,
+    OP_NODE_GET,     /* item: the name; flags(CACHED) -> body: the node, as an item; number: the position */
+    OP_NODE_LIST,    /* item: the prefix -> likewise */
+    OP_NODE_WATCH,   /* item: the prefix and the position; timeout_ms -> likewise */
+    OP_LOCK_RELEASE, /* lock */
+    OP_LOCK_AWAIT,   /* lock seen timeout_ms -> number: its state, when that differs or the time has passed */
+    OP_INTERRUPT, /* caller: its read, LOCK_AWAIT or request for a lock ends with TXC_ECANCELED.  At once */
+    OP_TX_ITEM,   /* tx item: a guard or a node, for the commit.  At once */
+    /* tx rm (names with commas; NULL: all databases) timeout_ms pause_ms flags(DURING, POSITIONS) -> TXC_OK:
+     * the transaction reads a whole cut, and COMMIT means ROLLBACK; SESSION_DURING; or an error */
+    OP_SNAPSHOT,
+    OP_MESSAGE, /* message */
+    OP_TICK
+} op_t;
+
+typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
+
+typedef struct session_event {
+    uint8_t op; /* op_t */
+    uint8_t isolation;
+    uint8_t mode; /* BEGIN: commit_mode_t; 0: 2pc */
+    uint32_t flags;
+    /* BEGIN: the transaction's time-out; COMMIT, OUTCOME, ...: how long the caller waits, 0: default */
+    uint32_t timeout_ms;
+    uint32_t pause_ms; /* SNAPSHOT: the longest pause of commits; 0: the leader's setting */
+    uint64_t now_ms;
+    uint64_t operation;
+    uint64_t tx; /* the handle from BEGIN or JOIN, never 0 */
+    const char *rm;
+    blob_t *body; /* borrowed */
+    gtrid_t gtrid;
+    const msg_t *message;
+    const char *label;       /* BEGIN: for logs and operators; NULL: none */
+    const work_done_t *done; /* OWNED: the result (session_work_t) */
+    const name_item_t *item; /* the caller has checked the item's name and the size of the data */
+    const errinfo_t *error;  /* SET_ROLLBACK_ONLY: the reason */
+    uint64_t lock;   /* the handle from NAMES_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
+    uint8_t seen;    /* lock_state_t */
+    uint64_t caller; /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
+} session_event_t;
+
+/* COMMIT and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It does what
+ * session_work lists, reports each result with OWNED, and then repeats COMMIT or ROLLBACK. */
+enum { SESSION_WORK = 100 };
+
+/* The flags of SNAPSHOT.  With FLAG_POSITIONS the agents also read the positions of their databases' logs. */
+enum { FLAG_DURING = 64, FLAG_POSITIONS = 128 };
+
+/* SNAPSHOT with FLAG_DURING completes with this code in each attempt, while commits pause.  The caller takes
+ * its own snapshots, and then repeats SNAPSHOT, whose arguments are ignored this time. */
+enum { SESSION_DURING = 101 };
+
+/* Work on an enlisted branch, which the caller must do on the branch's connection.  Its results are:
+ *
+ *   PREPARE           OK, with `marked`, and in `lock` the lock that was tested in this transaction (with 0
+ *                     the leader asks the agent); READ_ONLY: the branch is still open; ROLLED_BACK;
+ *                     HEURISTIC; any other: the branch may be prepared
+ *   COMMIT_ONE_PHASE  OK; ROLLED_BACK; HEURISTIC; ERROR: the connection was lost before the commit was sent;
+ *                     any other: the branch may be committed
+ *   COMMIT, ROLLBACK  OK; any other, also ABSENT: the agent must end the branch, or find out how it ended
+ */
+typedef struct session_work {
+    char rm[RM_NAME_MAX + 1];
+    uint8_t op;    /* WORK_PREPARE, COMMIT, COMMIT_ONE_PHASE, ROLLBACK */
+    bool prepared; /* COMMIT, ROLLBACK: the branch is prepared; otherwise it is open */
+    uint64_t lock; /* the agent's lock, as the directory has it now */
+} session_work_t;
+
+/* The facts that the caller needs to begin an enlisted branch. */
+typedef struct session_enlistment {
+    uint64_t token;
+    uint64_t lock, database; /* these three are from the directory (rm_entry_t) when ENLIST completed */
+    bool markers;
+    uint64_t left_ms; /* of the transaction's time; at least 1 */
+} session_enlistment_t;
+
+#endif

@@ -1,0 +1,206 @@
+#include "core/client/handlers/answers.h"
+
+#include "base/check.h"
+#include "core/client/protocols/commit.h"
+#include "core/client/protocols/enlisted.h"
+#include "core/client/protocols/queries.h"
+#include "core/client/tables/lease.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
+
+/* Keeps the first reason why the transaction did not commit. */
+static void s_keep_reason (client_tx_t *tx, int code, const errinfo_t *error)
+{
+    if (!error || code == TXC_OK || tx->error.code != TXC_OK)
+        return;
+    tx->error = *error;
+    if (tx->error.code == TXC_OK)
+        tx->error.code = code;
+}
+
+static bool s_is_decision (int code)
+{
+    return code == TXC_OK || code == TXC_ROLLED_BACK;
+}
+
+void answers_decision (client_parts_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_DECISION);
+    client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
+    int code = message->outcome.code;
+    if (!tx || !client_commit_asks_leader (tx) || tx->outcome != TXC_PENDING)
+        return;
+    if (!s_is_decision (code) || (code == TXC_OK && tx->state == CLIENT_TX_ROLLING_BACK))
+        return;
+    if (tx->decision == TXC_PENDING)
+        tx->decision = code;
+    if (message->error)
+        tx->waits = *message->error;
+    tx->hurry |= message->outcome.hurry;
+    enlisted_report_all (self, tx);
+    client_commit_limit_wait (self, tx);
+    client_commit_advance (self, tx);
+}
+
+/* Returns what the leader's answer to ROLLBACK means for the application; TXC_PENDING: nothing yet. */
+static int s_rollback_outcome (const client_tx_t *tx, int code)
+{
+    switch (code) {
+    case TXC_EFOREIGN: /* this group has never received a commit request */
+        return TXC_ROLLED_BACK;
+    case TXC_OK: /* somebody else has asked for the commit */
+        return TXC_UNKNOWN;
+    case TXC_FORGOTTEN:
+        return tx->decision == TXC_PENDING ? TXC_PENDING : TXC_UNKNOWN;
+    default:
+        return code;
+    }
+}
+
+/* Returns what the leader's answer to COMMIT means for the application. */
+static int s_commit_outcome (const client_tx_t *tx, int code)
+{
+    if (code == TXC_EFOREIGN) /* a restored log may have lost the session, together with this outcome */
+        return TXC_UNKNOWN;
+    if (code != TXC_FORGOTTEN || tx->decision == TXC_PENDING)
+        return code;
+    /* The mark has passed the transaction.  All its branches have ended, but perhaps not as decided. */
+    return tx->decision == TXC_OK && tx->decision_logged ? TXC_OK : TXC_UNKNOWN;
+}
+
+static bool s_is_final (int code)
+{
+    return s_is_decision (code) || code == TXC_MIXED || code == TXC_HAZARD || code == TXC_FORGOTTEN;
+}
+
+void answers_outcome (client_parts_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_OUTCOME);
+    client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
+    if (!tx || client_tx_is_over (tx)) {
+        queries_receive (self->queries, message);
+        return;
+    }
+    if (!client_commit_asks_leader (tx) || tx->outcome != TXC_PENDING)
+        return;
+    int code = tx->state == CLIENT_TX_COMMITTING ? s_commit_outcome (tx, message->outcome.code)
+                                                 : s_rollback_outcome (tx, message->outcome.code);
+    if (code == TXC_PENDING) {
+        if (message->error)
+            tx->waits = *message->error;
+        return;
+    }
+    if (!s_is_final (code) && code != TXC_EINVAL && code != TXC_UNKNOWN) {
+        /* The request is refused for now, and is repeated.  The caller hears this reason if it gives up. */
+        if (message->error)
+            tx->error = *message->error;
+        return;
+    }
+    if (client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) && tx->decision == TXC_PENDING)
+        enlisted_report_all (self, tx);
+    tx->outcome = code;
+    s_keep_reason (tx, code, message->error);
+    if (tx->decision == TXC_PENDING && s_is_decision (code))
+        tx->decision = code;
+    if (tx->decision == TXC_PENDING && tx->state == CLIENT_TX_COMMITTING)
+        enlisted_leave_prepared (self, tx);
+    client_commit_advance (self, tx);
+}
+
+static void s_end_unknowable (client_parts_t *self, client_tx_t *tx)
+{
+    error_set (&tx->error, TXC_UNKNOWN,
+               "the commit at %s was interrupted, and nobody can tell any more whether it was done: look at "
+               "the data (a transaction that begins as \"recorded\" can always tell)",
+               tx->branches[0].ref.rm);
+    client_commit_end (self, tx, TXC_UNKNOWN);
+}
+
+/*
+ * The agent has found no marker of a one-phase commit.
+ *
+ * That proves a rollback only if the marker cannot have been swept.  The sweep
+ * deletes it when the session is closed, or when its mark passes the transaction.
+ * So the library now asks the leader, and believes the agent if neither has
+ * happened by then.  Until that answer arrives, the agent is asked again.
+ */
+static void s_unmarked (client_parts_t *self, client_tx_t *tx, const msg_t *message)
+{
+    if (!lease_has_session (self->lease) || tx->gtrid.session != lease_session (self->lease)) {
+        s_end_unknowable (self, tx);
+        return;
+    }
+    s_keep_reason (tx, TXC_ROLLED_BACK, message->error);
+    tx->probe_epoch = message->epoch;
+    tx->probe = lease_probe (self->lease);
+}
+
+void answers_probed (client_parts_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_SESSION_ALIVE && message->session_alive.code == TXC_OK);
+    TX_TABLE_EACH (self->table, tx) {
+        if (tx->state != CLIENT_TX_ONE_PHASE || tx->gtrid.session != lease_session (self->lease))
+            continue;
+        if (!tx->probe || message->session_alive.probe < tx->probe)
+            continue; /* this answer is older than the agent's */
+        if (epoch_compare (message->epoch, tx->probe_epoch) != 0)
+            continue; /* another leader may have a restored log, in which a closed session is open again */
+        if (message->session_alive.low > tx->gtrid.n)
+            s_end_unknowable (self, tx);
+        else
+            client_commit_end (self, tx, TXC_ROLLED_BACK);
+    }
+}
+
+static void s_one_phase_ended (client_parts_t *self, client_tx_t *tx, const msg_t *message)
+{
+    int code = message->branch_ended.code;
+
+    /* The agent did not have the branch when the first request came.  But a repeated request may have
+     * overtaken that one, and committed the branch. */
+    if (code == TXC_ENOTA && tx->branches[0].asked_once)
+        code = TXC_ROLLED_BACK;
+    if (code == TXC_ROLLED_BACK && message->branch_ended.unmarked)
+        s_unmarked (self, tx, message);
+    else if (s_is_final (code)) {
+        s_keep_reason (tx, code, message->error);
+        client_commit_end (self, tx, code);
+    } else if (code == TXC_UNKNOWN || code == TXC_EPROTO)
+        s_end_unknowable (self, tx);
+}
+
+static void s_canceled (client_tx_t *tx, client_branch_t *branch, const msg_t *message)
+{
+    if (message->branch_ended.code != TXC_PENDING) {
+        branch->phase = BRANCH_ENDED; /* also if the agent does not know the branch */
+        return;
+    }
+    /* The branch may be prepared.  The vote makes the leader delay its answer until the branch has ended. */
+    branch->phase = BRANCH_LEFT;
+    branch->ref.token = message->token;
+    branch->ref.vote = VOTE_YES;
+    tx->by_leader = true;
+}
+
+void answers_branch_ended (client_parts_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_BRANCH_ENDED);
+    client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
+    client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
+    if (!branch || client_tx_is_over (tx))
+        return;
+    if (branch->ref.token && message->token != branch->ref.token)
+        return;
+    if (tx->state == CLIENT_TX_ONE_PHASE && branch->phase == BRANCH_COMMITTING) {
+        s_one_phase_ended (self, tx, message);
+        return;
+    }
+    bool is_agents = branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
+    if (!is_agents)
+        return;
+    if (tx->state == CLIENT_TX_COMMITTING && message->branch_ended.code == TXC_OK)
+        branch->phase = BRANCH_ENDED;
+    else if (branch->phase == BRANCH_CANCELING)
+        s_canceled (tx, branch, message);
+    client_commit_advance (self, tx);
+}

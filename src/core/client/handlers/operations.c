@@ -1,0 +1,233 @@
+#include "core/client/handlers/operations.h"
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/client/context.h"
+#include "core/client/protocols/commit.h"
+#include "core/client/protocols/enlisted.h"
+#include "core/client/protocols/exec.h"
+#include "core/client/tables/lease.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
+
+enum { GRACE_MS = 10000 /* how long commit waits after the transaction's time-out */ };
+
+uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_BEGIN);
+    errinfo_t error;
+    int code = TXC_OK;
+    uint64_t n = 0;
+    if (!lease_is_open (self->lease))
+        code = error_set (&error, TXC_ESESSION, "no session is open");
+    else if (tx_table_is_full (self->table))
+        code = error_set (&error, TXC_ELIMIT, "%u transactions are open: more than max_transactions",
+                          self->context->config.max_transactions);
+    else if ((n = lease_next_n (self->lease)) == 0)
+        code = error_set (&error, TXC_EOVERLOAD, "too many transactions beyond the low-water mark on record");
+    if (code != TXC_OK) {
+        context_complete (self->context, event->operation, code, &error);
+        return 0;
+    }
+    gtrid_t gtrid = {lease_cluster (self->lease), lease_session (self->lease), n,
+                     event->mode ? event->mode : MODE_2PC, event->flags & FLAG_RECORDED};
+    client_tx_t *tx = tx_table_add (self->table, &gtrid);
+    tx->isolation = event->isolation;
+    copy_text (tx->label, sizeof tx->label, event->label);
+    tx->decision_logged = (event->flags & FLAG_DECISION_LOGGED) != 0;
+    tx->deadline_ms =
+        self->context->now_ms + (event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms);
+    context_complete (self->context, event->operation, TXC_OK, NULL);
+    return tx->handle;
+}
+
+void operations_add_item (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_TX_ITEM);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    const name_item_t *item = event->item;
+    errinfo_t error = {0};
+    if (!tx || tx->state != CLIENT_TX_ACTIVE) {
+        error_set (&error, TXC_EPROTO, "the transaction is over, or being ended");
+        context_complete (self->context, event->operation, error.code, &error);
+        return;
+    }
+    if (tx->joined)
+        error_set (&error, TXC_EPROTO, "only the process that began a transaction can add guards and nodes");
+    else if (tx->gtrid.mode != MODE_2PC)
+        error_set (&error, TXC_EMODE,
+                   "guards and nodes need two-phase commit: begin the transaction with TXC_MODE_2PC");
+    else if (tx->items.size + name_item_size (item->name, item->size) > NAME_ITEMS_MAX)
+        error_set (&error, TXC_ELIMIT, "the guards and nodes of one transaction can have %d bytes",
+                   NAME_ITEMS_MAX);
+    else if (tx->snapshot)
+        error_set (&error, TXC_EPROTO, "a snapshot commits nothing, so it cannot have guards and nodes");
+    else
+        name_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
+    if (error.code != TXC_OK) /* otherwise the transaction could commit without the guard */
+        client_tx_set_reason (tx, error.code, &error, NULL);
+    context_complete (self->context, event->operation, error.code, &error);
+}
+
+/* Repeats the outcome of a transaction that has ended.  False: it has not. */
+static bool s_repeat_outcome (client_parts_t *self, const client_tx_t *tx, const session_event_t *event)
+{
+    if (!tx || !client_tx_is_over (tx) || tx->state == CLIENT_TX_DETACHED)
+        return false;
+    context_complete (self->context, event->operation, tx->code, &tx->error);
+    return true;
+}
+
+static int s_check_commit (const client_tx_t *tx, errinfo_t *error)
+{
+    if (!tx)
+        return error_set (error, TXC_EPROTO, "there is no such transaction");
+    if (tx->joined)
+        return error_set (error, TXC_EPROTO, "only the process that began a transaction commits it");
+    if (tx->operation)
+        return error_set (error, TXC_EPROTO, "the transaction is being ended already");
+    if (tx->state == CLIENT_TX_ROLLING_BACK && !tx->rollback_only)
+        return error_set (error, TXC_EPROTO, "rollback was called: the transaction cannot be committed");
+    if (client_tx_is_busy (tx))
+        return error_set (error, TXC_EPROTO, "a statement is still running: wait for it first");
+    if (tx->attached && tx->state == CLIENT_TX_ACTIVE)
+        return error_set (error, TXC_EATTACHED, "%u tickets have not come back: detach and reattach first",
+                          tx->attached);
+    return TXC_OK;
+}
+
+/* True if the commit has nothing to do.  A recorded transaction needs its record even without any work,
+ * because other processes take "no record" for a rollback. */
+static bool s_is_empty (const client_tx_t *tx)
+{
+    return tx->n_branches == 0 && !tx->items.size && !tx->gtrid.recorded;
+}
+
+void operations_commit (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_COMMIT);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    if (tx && tx->snapshot) { /* a snapshot has nothing to commit */
+        operations_rollback (self, event);
+        return;
+    }
+    if (s_repeat_outcome (self, tx, event))
+        return;
+    errinfo_t error;
+    int code = s_check_commit (tx, &error);
+    if (code != TXC_OK) {
+        context_complete (self->context, event->operation, code, &error);
+        return;
+    }
+    tx->operation = event->operation;
+    copy_text (tx->until, sizeof tx->until, event->rm);
+    tx->decision_logged |= (event->flags & FLAG_DECISION_LOGGED) != 0;
+    tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : GRACE_MS);
+    if (!event->timeout_ms && tx->deadline_ms > self->context->now_ms)
+        tx->wait_ms += tx->deadline_ms - self->context->now_ms;
+    client_commit_follow_enlisted (self, tx); /* the time-out may have passed without a tick */
+    if (tx->state == CLIENT_TX_ACTIVE) {
+        if (s_is_empty (tx) && !tx->rollback_only) {
+            client_commit_end (self, tx, TXC_OK);
+            return;
+        }
+        client_commit_enter (self, tx);
+    }
+    client_commit_limit_wait (self, tx);
+    client_commit_advance (self, tx);
+}
+
+static int s_check_rollback (const client_tx_t *tx, errinfo_t *error)
+{
+    if (!tx)
+        return error_set (error, TXC_EPROTO, "there is no such transaction");
+    if (tx->joined)
+        return error_set (error, TXC_EPROTO, "only the process that began a transaction rolls it back");
+    if (tx->operation)
+        return error_set (error, TXC_EPROTO, "the transaction is being ended already");
+    if (tx->state != CLIENT_TX_ACTIVE && tx->state != CLIENT_TX_ROLLING_BACK)
+        return error_set (error, TXC_EPROTO, "commit was called: only its outcome can be asked for");
+    return TXC_OK;
+}
+
+void operations_rollback (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_ROLLBACK || event->op == OP_COMMIT);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    if (s_repeat_outcome (self, tx, event))
+        return;
+    errinfo_t error;
+    int code = s_check_rollback (tx, &error);
+    if (code != TXC_OK) {
+        if (tx && tx->state == CLIENT_TX_ACTIVE) /* a process that has joined does not want the commit */
+            client_tx_set_reason (tx, code, &error, NULL);
+        context_complete (self->context, event->operation, code, &error);
+        return;
+    }
+    tx->operation = event->operation;
+    tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : ROLLBACK_WAIT_MS);
+    if (tx->state == CLIENT_TX_ACTIVE)
+        client_commit_enter_rollback (self, tx);
+    client_commit_advance (self, tx);
+}
+
+void operations_cancel (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_CANCEL);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    bool active = tx && tx->state == CLIENT_TX_ACTIVE && !tx->joined;
+    bool rolls_back = tx && (tx->state == CLIENT_TX_ROLLING_BACK || tx->state == CLIENT_TX_ROLLED_BACK);
+    context_complete (self->context, event->operation, active || rolls_back ? TXC_OK : TXC_EPROTO, NULL);
+    if (!active)
+        return;
+    errinfo_t error; /* TXC_EPROTO is not retryable, so the application does not run the transaction again */
+    error_set (&error, TXC_EPROTO, "the transaction was canceled");
+    client_tx_set_reason (tx, TXC_EPROTO, &error, NULL);
+    exec_fail_all (self, tx, TXC_EPROTO, &error);
+    client_commit_begin_rollback (self, tx);
+}
+
+void operations_set_rollback_only (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_SET_ROLLBACK_ONLY);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    bool is_active = tx && tx->state == CLIENT_TX_ACTIVE;
+    bool rolls_back = tx && (tx->state == CLIENT_TX_ROLLING_BACK || tx->state == CLIENT_TX_ROLLED_BACK);
+    if (is_active)
+        client_tx_set_reason (tx, event->error->code, event->error, NULL);
+    context_complete (self->context, event->operation, is_active || rolls_back ? TXC_OK : TXC_EPROTO, NULL);
+}
+
+void operations_forget (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_FORGET);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    context_complete (self->context, event->operation, tx ? TXC_OK : TXC_EPROTO, NULL);
+    if (!tx)
+        return;
+    tx->forgotten = true;
+    if (tx->joined && tx->state == CLIENT_TX_ACTIVE) {
+        /* The ticket does not go back, so the process that began the transaction can only roll it back. */
+        exec_fail_all (self, tx, TXC_EBRANCH, NULL);
+        client_tx_move (tx, CLIENT_TX_DETACHED);
+    }
+    if (client_tx_is_over (tx)) {
+        client_commit_release (self, tx);
+        return;
+    }
+    if (tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_PREPARING)
+        client_commit_enter_rollback (self, tx);
+    enlisted_leave_all (self, tx);
+    client_commit_advance (self, tx);
+}
+
+void operations_work_done (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_OWNED);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
+    bool is_taken = branch && enlisted_take_result (self, tx, branch, event->done);
+    context_complete (self->context, event->operation, is_taken ? TXC_OK : TXC_EPROTO, NULL);
+    if (is_taken)
+        client_commit_advance (self, tx);
+}

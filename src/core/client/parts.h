@@ -1,0 +1,21 @@
+/*
+ * parts.h - the parts of the client that have state.
+ *
+ * The struct only points to them, and never changes.  A file that takes it has no state of its own: it
+ * changes the transactions (client_tx_t), and calls the functions of the parts.
+ */
+#ifndef CORE_CLIENT_PARTS_H
+#define CORE_CLIENT_PARTS_H
+
+#include "core/client/context.h"
+
+typedef struct client_parts {
+    client_context_t *context;
+    struct tx_table *table;
+    struct client_directory *directory;
+    struct lease *lease;
+    struct queries *queries;
+    struct client_names *names;
+} client_parts_t;
+
+#endif

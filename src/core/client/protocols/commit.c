@@ -1,0 +1,425 @@
+#include "core/client/protocols/commit.h"
+
+#include <string.h>
+
+#include "base/check.h"
+#include "base/duration.h"
+#include "core/client/context.h"
+#include "core/client/protocols/enlisted.h"
+#include "core/client/protocols/exec.h"
+#include "core/client/protocols/queries.h"
+#include "core/client/protocols/snapshot.h"
+#include "core/client/tables/directory.h"
+#include "core/client/tables/lease.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
+
+enum {
+    SILENT_MS = 5000, /* after this time and half a lease without an answer, no leader is reachable */
+    GATHER_MS = 500   /* how long a ROLLBACK is delayed for the facts that it should list */
+};
+
+static uint64_t s_min (uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+bool client_commit_asks_leader (const client_tx_t *tx)
+{
+    return tx->state == CLIENT_TX_COMMITTING || (tx->state == CLIENT_TX_ROLLING_BACK && tx->by_leader);
+}
+
+static bool s_has_branch_in (const client_tx_t *tx, client_phase_t phase)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].phase == phase)
+            return true;
+    return false;
+}
+
+static client_tx_state_t s_state_of (int code)
+{
+    switch (code) {
+    case TXC_OK:
+        return CLIENT_TX_COMMITTED;
+    case TXC_ROLLED_BACK:
+        return CLIENT_TX_ROLLED_BACK;
+    case TXC_MIXED:
+    case TXC_HAZARD:
+        return CLIENT_TX_HEURISTIC;
+    default:
+        return CLIENT_TX_LOST;
+    }
+}
+
+void client_commit_release (client_parts_t *self, client_tx_t *tx)
+{
+    if (!tx->forgotten || !client_tx_is_over (tx))
+        return;
+    queries_remember (self->queries, tx);
+    client_tx_move (tx, CLIENT_TX_GONE);
+    client_snapshot_destroy (&tx->snapshot);
+    tx_table_remove (self->table, tx);
+}
+
+void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
+{
+    ASSERT (!enlisted_holds (tx));
+    tx->code = enlisted_outcome (tx, code, &tx->error);
+    if (tx->code == TXC_OK)
+        memset (&tx->error, 0, sizeof tx->error);
+    client_tx_move (tx, s_state_of (tx->code));
+    tx_table_set_timer (self->table, tx, NEVER_MS);
+    context_complete (self->context, tx->operation, tx->code, tx->error.code != TXC_OK ? &tx->error : NULL);
+    tx->operation = 0;
+    queries_answer_all (self->queries, tx);
+    client_commit_release (self, tx);
+}
+
+/* True if each branch is known to be committed: the library did it, or the agent has reported it. */
+static bool s_is_all_committed (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].enlisted.state != ENLISTED_COMMITTED && tx->branches[i].phase != BRANCH_ENDED)
+            return false;
+    return tx->n_branches > 0; /* only the leader knows the outcome of guards and nodes without a branch */
+}
+
+/* True if a rollback needs no confirmation: no branch can be prepared, so nobody can commit one by hand. */
+static bool s_is_rollback_certain (const client_tx_t *tx)
+{
+    if (tx->state != CLIENT_TX_ROLLING_BACK || tx->exported)
+        return false;
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].last && tx->branches[i].phase != BRANCH_ENDED)
+            return false;
+    return !enlisted_holds (tx) && !client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT) &&
+           !client_tx_has_enlisted (tx, ENLISTED_MISSING);
+}
+
+/* Returns the outcome if the application can be told now, or else TXC_PENDING. */
+static int s_conclusion (const client_tx_t *tx)
+{
+    if (enlisted_holds (tx))
+        return TXC_PENDING;
+    if (tx->outcome != TXC_PENDING)
+        return tx->outcome;
+    switch (tx->state) {
+    case CLIENT_TX_ONE_PHASE:
+        if (client_tx_has_enlisted (tx, ENLISTED_COMMITTED))
+            return TXC_OK;
+        return client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) ? TXC_ROLLED_BACK : TXC_PENDING;
+    case CLIENT_TX_COMMITTING:
+        if (s_is_all_committed (tx))
+            return TXC_OK;
+        /* A missing branch may have been rolled back by hand, which the caller must hear. */
+        if (tx->decision_logged && tx->decision == TXC_OK && !client_tx_has_enlisted (tx, ENLISTED_MISSING))
+            return TXC_OK;
+        return TXC_PENDING;
+    case CLIENT_TX_ROLLING_BACK:
+        if (s_has_branch_in (tx, BRANCH_CANCELING))
+            return TXC_PENDING;
+        if (!tx->by_leader)
+            return TXC_ROLLED_BACK;
+        return tx->decision != TXC_PENDING && s_is_rollback_certain (tx) ? TXC_ROLLED_BACK : TXC_PENDING;
+    default:
+        return TXC_PENDING;
+    }
+}
+
+/* Says why the outcome is unknown.  NULL: that is not known, either. */
+static const errinfo_t *s_why_unknown (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error)
+{
+    char since[DURATION_SIZE];
+    uint64_t silent_ms = self->context->now_ms - self->context->leader_heard_ms;
+    const char *endpoint = leader_endpoint (&self->context->leader);
+    if (silent_ms >= SILENT_MS + lease_duration_ms (self->lease) / 2) {
+        error_set (error, TXC_UNKNOWN,
+                   "no coordinator has answered for %s; the last one that was asked is %s",
+                   duration_format (silent_ms, since), endpoint ? endpoint : "the only one");
+        return error;
+    }
+    if (tx->error.code != TXC_OK)
+        return &tx->error;
+    return tx->waits.code != TXC_OK ? &tx->waits : NULL;
+}
+
+/* Returns the branches as a request to the leader lists them.  The list belongs to the update. */
+static const branch_ref_t *s_refs (client_parts_t *self, const client_tx_t *tx)
+{
+    branch_ref_t *refs = update_alloc (self->context->update, (tx->n_branches + 1) * sizeof *refs);
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        refs[i] = tx->branches[i].ref;
+        if (tx->branches[i].enlisted.state != ENLISTED_NONE)
+            enlisted_describe (&tx->branches[i], &refs[i]);
+    }
+    return refs;
+}
+
+static void s_fill_commit (client_parts_t *self, const client_tx_t *tx, msg_t *message)
+{
+    /* The library takes an OUTCOME as final.  So it asks for an early one only if no enlisted branch can
+     * still turn out to be missing. */
+    message->commit.decision_logged = tx->decision_logged &&
+                                      !client_tx_has_enlisted (tx, ENLISTED_PREPARED) &&
+                                      !client_tx_has_enlisted (tx, ENLISTED_MISSING);
+    message->commit.tell_client = !tx->exported; /* else an agent may know another process as its client */
+    message->commit.low = lease_low_water (self->lease);
+    message->commit.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
+    memcpy (message->commit.label, tx->label, sizeof message->commit.label);
+    message->commit.branches = s_refs (self, tx);
+    message->commit.n_branches = tx->n_branches;
+    if (!tx->items.size)
+        return;
+    message->body = blob_new (tx->items.bytes, tx->items.size);
+    ASSERT (message->body != NULL); /* the transaction must not commit without its guards */
+}
+
+static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
+{
+    bool commit = tx->state == CLIENT_TX_COMMITTING;
+    if (tx->retry.tries > 0)
+        context_doubt_leader (self->context);
+    tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tx->retry.tries++);
+    msg_t *message = update_message (self->context->update, commit ? MSG_COMMIT : MSG_ROLLBACK, ROUTE_LEADER);
+    message->gtrid = tx->gtrid;
+    if (commit) {
+        s_fill_commit (self, tx, message);
+        return;
+    }
+    message->rollback.branches = s_refs (self, tx);
+    message->rollback.n_branches = tx->n_branches;
+}
+
+/* True if a ROLLBACK could list more a moment later: the end of a branch that its owner is rolling back, the
+ * token of a branch, or that a last statement has prepared its branch.  Without its token, a prepared branch
+ * would stay until its agent asks. */
+static bool s_is_gathering (const client_tx_t *tx)
+{
+    if (tx->state != CLIENT_TX_ROLLING_BACK || tx->retry.tries > 0)
+        return false;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        if (branch->phase == BRANCH_CANCELING && (branch->last || !branch->ref.token))
+            return true;
+    }
+    return enlisted_holds (tx);
+}
+
+/* Sends the request to the leader if it is due.  Returns the next due time. */
+static uint64_t s_send_to_leader (client_parts_t *self, client_tx_t *tx)
+{
+    if (!client_commit_asks_leader (tx) || tx->outcome != TXC_PENDING)
+        return NEVER_MS;
+    bool is_first = tx->retry.tries == 0 && !s_is_gathering (tx);
+    if (is_first || tx->retry.due_ms <= self->context->now_ms)
+        s_ask_leader (self, tx);
+    return tx->retry.due_ms;
+}
+
+/* Returns the request that the branch's agent must answer, or MSG_NONE.  No agent is asked to end a branch
+ * whose commit the leader may have been asked for. */
+static msg_type_t s_agent_request (const client_tx_t *tx, const client_branch_t *branch)
+{
+    if (tx->state == CLIENT_TX_ROLLING_BACK)
+        return branch->phase == BRANCH_CANCELING ? MSG_BRANCH_ROLLBACK : MSG_NONE;
+    if (tx->state != CLIENT_TX_ONE_PHASE)
+        return MSG_NONE;
+    bool is_agents = branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
+    return is_agents ? MSG_BRANCH_COMMIT : MSG_NONE;
+}
+
+static void s_ask_agent (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
+                         msg_type_t type)
+{
+    if (branch->retry.tries > 0)
+        client_directory_doubt_agent (self->directory);
+    branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries++);
+    if (!branch->route)
+        return;
+    msg_t *message = update_message (self->context->update, type, branch->route);
+    message->gtrid = tx->gtrid;
+    message->token = branch->ref.token;
+    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+    if (type != MSG_BRANCH_COMMIT)
+        return;
+    message->branch_commit.count = branch->ref.count;
+    branch->asked_once = branch->phase == BRANCH_ACTIVE && branch->enlisted.state == ENLISTED_NONE;
+    message->branch_commit.first = branch->asked_once;
+    branch->phase = BRANCH_COMMITTING;
+}
+
+/* Sends the requests to agents that are due.  Returns the next due time. */
+static uint64_t s_send_to_agents (client_parts_t *self, client_tx_t *tx)
+{
+    uint64_t next = NEVER_MS;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        client_branch_t *branch = &tx->branches[i];
+        msg_type_t type = s_agent_request (tx, branch);
+        if (type == MSG_NONE)
+            continue;
+        if (branch->retry.due_ms <= self->context->now_ms)
+            s_ask_agent (self, tx, branch, type);
+        next = s_min (next, branch->retry.due_ms);
+    }
+    return next;
+}
+
+void client_commit_hurry (client_parts_t *self, uint64_t after_ms)
+{
+    TX_TABLE_EACH (self->table, tx) {
+        bool asks = client_commit_asks_leader (tx) || client_snapshot_asks_leader (tx);
+        if (!asks || tx->retry.due_ms <= self->context->now_ms + after_ms)
+            continue;
+        tx->retry.due_ms = self->context->now_ms + after_ms;
+        tx_table_set_timer (self->table, tx, tx->retry.due_ms);
+    }
+}
+
+/* Returns the phase in which a branch enters the rollback of its transaction. */
+static client_phase_t s_rollback_phase (const client_tx_t *tx, const client_branch_t *branch)
+{
+    if (branch->enlisted.state != ENLISTED_NONE)
+        return BRANCH_ACTIVE;
+    if (branch->ref.vote != VOTE_NONE || tx->exported)
+        return BRANCH_LEFT;
+    return branch->route ? BRANCH_CANCELING : BRANCH_ENDED; /* without a route no statement was sent */
+}
+
+void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
+{
+    errinfo_t error;
+    error_set (&error, TXC_EBRANCH, "the transaction is being rolled back");
+    exec_fail_all (self, tx, TXC_EBRANCH, &error);
+    if (tx->state != CLIENT_TX_ACTIVE) /* a commit has failed, and the caller repeats it to hear the end */
+        tx->rollback_only = true;
+    /* The rollback goes through the log if a branch may be prepared, or another process may work in one. */
+    tx->by_leader = tx->exported || tx->state == CLIENT_TX_PREPARING;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        tx->by_leader = tx->by_leader || tx->branches[i].last;
+        tx->branches[i].phase = (uint8_t) s_rollback_phase (tx, &tx->branches[i]);
+    }
+    client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
+    tx->retry.due_ms = self->context->now_ms + GATHER_MS;
+}
+
+static bool s_fits_one_phase (const client_tx_t *tx)
+{
+    if (tx->exported || tx->gtrid.recorded || tx->items.size > 0)
+        return false;
+    return tx->n_branches == 1 && !tx->branches[0].last;
+}
+
+void client_commit_enter (client_parts_t *self, client_tx_t *tx)
+{
+    ASSERT (tx->state == CLIENT_TX_ACTIVE);
+    tx->waits.code = TXC_OK;
+    if (tx->rollback_only)
+        client_commit_enter_rollback (self, tx);
+    else if (s_fits_one_phase (tx))
+        client_tx_move (tx, CLIENT_TX_ONE_PHASE);
+    else if (!enlisted_holds (tx))
+        client_tx_move (tx, CLIENT_TX_COMMITTING);
+    else {
+        /* A later leader may have presumed a rollback, so the votes belong to the epoch that is known before
+         * they are cast. */
+        for (uint32_t i = 0; i < tx->n_branches; i++)
+            if (tx->branches[i].enlisted.state == ENLISTED_OPEN)
+                tx->branches[i].ref.vote_epoch = client_directory_epoch (self->directory);
+        client_tx_move (tx, CLIENT_TX_PREPARING);
+    }
+}
+
+/* True if the time-out must end branches that the owner holds.  The thread that owns their connections may
+ * hang, while the library's own thread keeps the session alive.  Only the agent can then free their locks,
+ * and it needs an Abort record for that. */
+static bool s_watches_deadline (const client_tx_t *tx)
+{
+    if (tx->state == CLIENT_TX_ONE_PHASE || client_commit_asks_leader (tx))
+        return false;
+    return enlisted_holds (tx);
+}
+
+static void s_time_out (client_parts_t *self, client_tx_t *tx)
+{
+    if (tx->state != CLIENT_TX_ROLLING_BACK) {
+        client_tx_set_reason (tx, TXC_ETIMEDOUT, NULL,
+                              "the transaction's time-out passed before it was committed: the agents end the "
+                              "sessions of its enlisted connections");
+        client_commit_enter_rollback (self, tx);
+    }
+    tx->by_leader = true;
+    tx->retry.due_ms = self->context->now_ms;
+}
+
+void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx)
+{
+    if (s_watches_deadline (tx) && tx->deadline_ms <= self->context->now_ms)
+        s_time_out (self, tx);
+    if (tx->state == CLIENT_TX_PREPARING) {
+        bool is_refused = client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) ||
+                          client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
+        if (is_refused)
+            client_commit_enter_rollback (self, tx);
+        else if (!client_tx_has_enlisted (tx, ENLISTED_OPEN))
+            client_tx_move (tx, CLIENT_TX_COMMITTING);
+    }
+    if (tx->state == CLIENT_TX_ONE_PHASE && !client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT) &&
+        enlisted_needs_leader (tx))
+        client_commit_enter_rollback (self, tx);
+    if (tx->state == CLIENT_TX_ROLLING_BACK && enlisted_needs_leader (tx))
+        tx->by_leader = true;
+}
+
+void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx)
+{
+    if (tx->state == CLIENT_TX_ROLLING_BACK || tx->decision == TXC_ROLLED_BACK)
+        tx->wait_ms = s_min (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
+}
+
+/* Answers a caller who has waited long enough, or only for one branch.  Returns the outcome if that ends the
+ * transaction, or else TXC_PENDING: the requests continue. */
+static int s_expire (client_parts_t *self, client_tx_t *tx)
+{
+    if (!tx->operation)
+        return TXC_PENDING;
+    bool has_arrived = tx->until[0] && client_tx_progress (tx, tx->until) == TXC_OK;
+    if (!has_arrived && tx->wait_ms > self->context->now_ms)
+        return TXC_PENDING;
+    if (s_is_rollback_certain (tx))
+        return TXC_ROLLED_BACK;
+    errinfo_t error;
+    context_complete (self->context, tx->operation, TXC_UNKNOWN, s_why_unknown (self, tx, &error));
+    tx->operation = 0;
+    return TXC_PENDING;
+}
+
+void client_commit_advance (client_parts_t *self, client_tx_t *tx)
+{
+    if (client_tx_is_over (tx))
+        return;
+    client_commit_follow_enlisted (self, tx);
+    enlisted_wake (self, tx);
+    int code = s_conclusion (tx);
+    if (code == TXC_PENDING)
+        code = s_expire (self, tx);
+    if (code != TXC_PENDING) {
+        client_commit_end (self, tx, code);
+        return;
+    }
+    uint64_t next = tx->state == CLIENT_TX_ACTIVE ? exec_send_due (self, tx) : NEVER_MS;
+    next = s_min (next, s_send_to_agents (self, tx));
+    next = s_min (next, s_send_to_leader (self, tx));
+    if (s_watches_deadline (tx))
+        next = s_min (next, tx->deadline_ms);
+    if (tx->operation)
+        next = s_min (next, tx->wait_ms);
+    tx_table_set_timer (self->table, tx, next);
+}
+
+void client_commit_begin_rollback (client_parts_t *self, client_tx_t *tx)
+{
+    INVARIANT (tx->state == CLIENT_TX_ACTIVE);
+    client_commit_enter_rollback (self, tx);
+    client_commit_advance (self, tx);
+}

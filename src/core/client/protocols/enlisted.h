@@ -1,0 +1,92 @@
+/*
+ * enlisted.h - enlisted branches: branches on the application's own connections.
+ *
+ * The library is the owner of such a branch.  It draws the token, begins the
+ * branch, prepares it, votes for it, and ends it.  The agent knows nothing of
+ * the branch until the leader asks it to end one that the owner could not end.
+ *
+ * The session never touches a connection.  It derives the next operation from
+ * the states of the branch and of its transaction (session_work).  The caller
+ * runs this operation, and its result (OP_OWNED) changes the branch's state.
+ *
+ *   WAITING       The directory does not offer the resource manager yet, or
+ *                 only with a lock that was not held.  Nothing has begun.
+ *
+ * The owner holds the branch, and the transaction cannot end:
+ *
+ *   OPEN          The caller begins the branch, and runs its statements.
+ *   READ_ONLY     The branch has voted read-only, and is still open.
+ *   PREPARED      The branch has voted yes.
+ *
+ * The branch has ended on the owner's connection:
+ *
+ *   COMMITTED     The owner has committed it.
+ *   ROLLED_BACK   The owner or the database has rolled it back, or it never began.
+ *   HEURISTIC     The application's own SQL or the resource manager has ended it,
+ *                 and may have committed it.
+ *
+ * The branch is left to the agent:
+ *
+ *   DISCONNECTED  Its connection was lost while it was open.  It can never
+ *                 commit, but its database session may still hold locks.
+ *   IN_DOUBT      An answer was lost: it may be prepared, or may have ended.
+ *   MISSING       It was prepared, and somebody else has ended it.  Only its
+ *                 marker tells how, so the outcome must come from the leader.
+ *
+ * The owner ends a prepared branch as the leader's first decision says.  Before
+ * a commit request was sent, the owner may roll the branch back by itself.
+ */
+#ifndef CORE_CLIENT_PROTOCOLS_ENLISTED_H
+#define CORE_CLIENT_PROTOCOLS_ENLISTED_H
+
+#include "core/client/parts.h"
+#include "core/client/tables/transaction.h"
+
+/* True if the owner holds a branch of the transaction. */
+bool enlisted_holds (const client_tx_t *tx);
+
+/* True if a branch was left to its agent, or has ended heuristically: the leader must hear of it. */
+bool enlisted_needs_leader (const client_tx_t *tx);
+
+/* Sets vote and owned of an enlisted branch, for a request to the leader. */
+void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref);
+
+/* Returns the outcome for the application.  It differs from `code` if the owner has seen a branch end
+ * otherwise; then *error says why, unless it has a reason already. */
+int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error);
+
+/* OP_ENLIST of a new branch, or of an open one whose lock was not held. */
+void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
+                     const session_event_t *event);
+
+/* Asks for the directory if that is due for a waiting branch.  Returns the next due time.
+ * The leader sends a changed directory unasked, but that message can be lost. */
+uint64_t enlisted_send_due (client_parts_t *self, client_branch_t *branch);
+
+/* A new directory has arrived for a waiting branch, which may begin now.  Returns TXC_OK, or the reason why
+ * it never can, with *error. */
+int enlisted_directory (client_parts_t *self, client_branch_t *branch, errinfo_t *error);
+
+/* Completes the ENLIST of a waiting branch with this error. */
+void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error);
+
+/* Tells the leader of each branch that the owner no longer holds. */
+void enlisted_report_all (client_parts_t *self, const client_tx_t *tx);
+
+/* Leaves the prepared branches to their agents, because the leader has no decision for them. */
+void enlisted_leave_prepared (client_parts_t *self, client_tx_t *tx);
+
+/* Leaves all branches to their agents, because the application has released the transaction. */
+void enlisted_leave_all (client_parts_t *self, client_tx_t *tx);
+
+/* Completes the caller's COMMIT or ROLLBACK with SESSION_WORK, if there is work on its connections. */
+void enlisted_wake (client_parts_t *self, client_tx_t *tx);
+
+/* See session_work. */
+uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, session_work_t *work);
+
+/* OP_OWNED: takes the result of the caller's work.  False: this work was not requested. */
+bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
+                           const work_done_t *done);
+
+#endif

@@ -1,0 +1,375 @@
+#include "core/client/protocols/exec.h"
+
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/client/context.h"
+#include "core/client/protocols/enlisted.h"
+#include "core/client/protocols/queues.h"
+#include "core/client/protocols/snapshot.h"
+#include "core/client/tables/directory.h"
+#include "core/client/tables/lease.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
+
+void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error)
+{
+    queues_fail (self, tx, code, error);
+    client_snapshot_fail (self, tx);
+}
+
+/* Makes the transaction rollback-only, and completes its statements with this error. */
+static void s_fail (client_parts_t *self, client_tx_t *tx, const errinfo_t *error)
+{
+    client_tx_set_reason (tx, error->code, error, NULL);
+    exec_fail_all (self, tx, error->code, error);
+}
+
+/* Checks that the transaction can take more work at the event's resource manager. */
+static int s_check_work (const client_parts_t *self, const client_tx_t *tx, const session_event_t *event,
+                         errinfo_t *error)
+{
+    if (!tx)
+        return error_set (error, TXC_EPROTO, "there is no such transaction");
+    bool is_late = tx->deadline_ms <= self->context->now_ms;
+    /* The library itself begins the rollback at the time-out, which is no mistake of the caller. */
+    if (tx->state != CLIENT_TX_ACTIVE && !(is_late && tx->rollback_only && !client_tx_is_over (tx)))
+        return error_set (error, TXC_EPROTO, "the transaction is over, or being ended");
+    if (tx->rollback_only) {
+        *error = tx->error;
+        return TXC_EBRANCH;
+    }
+    if (is_late)
+        return error_set (error, TXC_ETIMEDOUT, "the transaction's time-out passed");
+    if (!name_is_valid (event->rm))
+        return error_set (error, TXC_ENORM, "not the name of a resource manager");
+    return TXC_OK;
+}
+
+static int s_check_statement (const client_tx_t *tx, const client_branch_t *branch, errinfo_t *error)
+{
+    if (tx->snapshot && !client_snapshot_is_whole (tx))
+        return error_set (error, TXC_EPROTO, "the snapshot is not confirmed yet: run statements after that");
+    if (tx->snapshot && !branch)
+        return error_set (error, TXC_ENORM,
+                          "this database is not in the snapshot: name it when the snapshot begins");
+    if (branch && branch->enlisted.state != ENLISTED_NONE)
+        return error_set (error, TXC_EPROTO,
+                          "a connection is enlisted for this resource manager: run the statement on it");
+    if (branch && branch->last)
+        return error_set (error, TXC_EPROTO, "the last statement of this branch was sent already");
+    return TXC_OK;
+}
+
+static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch, const session_event_t *event,
+                           errinfo_t *error)
+{
+    if (tx->snapshot)
+        return error_set (error, TXC_EPROTO,
+                          "a connection cannot be enlisted in a snapshot: pass it when the snapshot begins");
+    if (tx->joined)
+        return error_set (error, TXC_EPROTO,
+                          "only the process that began a transaction can enlist connections in it");
+    if (tx->gtrid.mode != MODE_2PC)
+        return error_set (error, TXC_EMODE,
+                          "connections can be enlisted only in two-phase commit: begin the transaction as "
+                          "2pc, or run the statement with txc_tx_exec");
+    bool is_retry = branch && event->lock && branch->enlisted.state == ENLISTED_OPEN;
+    if (branch && !is_retry)
+        return error_set (error, TXC_EPROTO, "the transaction has a branch at this resource manager already");
+    return TXC_OK;
+}
+
+/* Returns the branch for EXEC or ENLIST, which it adds if necessary.  NULL: the operation was refused. */
+static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const session_event_t *event)
+{
+    errinfo_t error;
+    client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
+    int code = s_check_work (self, tx, event, &error);
+    if (code == TXC_OK)
+        code = event->op == OP_ENLIST ? s_check_enlist (tx, branch, event, &error)
+                                      : s_check_statement (tx, branch, &error);
+    if (code == TXC_OK && !branch && tx->n_branches == BRANCHES_MAX)
+        code = error_set (&error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
+    if (code == TXC_OK)
+        return branch ? branch : client_tx_branch_add (tx, event->rm);
+    /* A part of the work is missing now, so the transaction can only be rolled back. */
+    if (tx && tx->state == CLIENT_TX_ACTIVE)
+        client_tx_set_reason (tx, code, &error, NULL);
+    context_complete (self->context, event->operation, code, &error);
+    return NULL;
+}
+
+client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_EXEC);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    client_branch_t *branch = s_admit (self, tx, event);
+    if (!branch)
+        return NULL;
+    client_statement_t *statement = client_tx_queue (tx, branch);
+    statement->operation = event->operation;
+    /* In 3pc the prepare request names the members, so a branch cannot be prepared with its statement.  A
+     * snapshot is never prepared. */
+    statement->flags = tx->gtrid.mode == MODE_3PC || tx->snapshot ? 0 : event->flags & FLAG_LAST;
+    statement->body = blob_ref (event->body);
+    branch->last = statement->flags & FLAG_LAST;
+    return tx;
+}
+
+client_tx_t *exec_enlist (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_ENLIST);
+    client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    client_branch_t *branch = s_admit (self, tx, event);
+    if (!branch)
+        return NULL;
+    enlisted_begin (self, tx, branch, event);
+    return tx;
+}
+
+/* Finds the branch's agent.  False if the directory has none, or only one that has refused the branch. */
+static bool s_locate (client_parts_t *self, client_branch_t *branch)
+{
+    if (branch->route)
+        return true;
+    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
+    if (!entry || !entry->endpoint[0] ||
+        (branch->refused && client_directory_is_requested (self->directory))) {
+        client_directory_request (self->directory);
+        return false;
+    }
+    branch->route = client_directory_route (self->directory, entry->endpoint);
+    branch->incarnation = entry->incarnation;
+    branch->lock = entry->up ? entry->lock : 0;
+    return branch->route != 0;
+}
+
+static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
+{
+    ASSERT (tx->state == CLIENT_TX_ACTIVE && !list_is_empty (&branch->statements));
+    const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+    branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
+    if (!s_locate (self, branch))
+        return;
+    if (branch->retry.tries > 0)
+        client_directory_doubt_agent (self->directory);
+    /* A statement often takes longer than a message needs.  So it is repeated late, which costs the agent
+     * little. */
+    branch->retry.due_ms = self->context->now_ms + 2 * context_backoff (self->context, branch->retry.tries++);
+    branch->sent = true;
+    msg_t *message = update_message (self->context->update, MSG_EXEC, branch->route);
+    message->gtrid = tx->gtrid;
+    message->token = branch->ref.token;
+    memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+    message->exec.origin = tx->origin;
+    message->exec.seq = statement->seq;
+    message->exec.acked = branch->acked;
+    message->exec.incarnation = branch->incarnation;
+    message->exec.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
+    message->exec.low = tx->joined ? 0 : lease_low_water_for_agents (self->lease);
+    message->exec.isolation = statement->isolation;
+    message->exec.last = (statement->flags & FLAG_LAST) != 0;
+    message->exec.snapshot = statement->snapshot;
+    if (statement->seq == 1)
+        memcpy (message->exec.label, tx->label, sizeof message->exec.label);
+    message->body = blob_ref (statement->body);
+}
+
+/* Sends what is due for one branch.  Returns the next due time. */
+static uint64_t s_send_due (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
+{
+    if (branch->enlisted.state == ENLISTED_WAITING)
+        return enlisted_send_due (self, branch);
+    if (list_is_empty (&branch->statements))
+        return NEVER_MS;
+    if (branch->retry.due_ms <= self->context->now_ms)
+        s_send_statement (self, tx, branch);
+    return branch->retry.due_ms;
+}
+
+uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx)
+{
+    ASSERT (tx->state == CLIENT_TX_ACTIVE);
+    uint64_t next = client_snapshot_send_due (self, tx); /* first, because it queues statements */
+    if (client_tx_is_busy (tx) && tx->deadline_ms < next)
+        next = tx->deadline_ms;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        uint64_t due_ms = s_send_due (self, tx, &tx->branches[i]);
+        if (due_ms < next)
+            next = due_ms;
+    }
+    return next;
+}
+
+/* Another incarnation of the agent may have run the first statement and prepared the branch with it.  If
+ * another agent got the statement, there could be two prepared branches with the same name. */
+static bool s_may_be_prepared (const client_branch_t *branch, uint32_t tries)
+{
+    const client_statement_t *first = CONTAINER (branch->statements.next, const client_statement_t, link);
+    return !branch->ref.token && first->flags & FLAG_LAST && branch->retry.tries > tries;
+}
+
+/* The agent was restarted, and the branch had not begun there: the statement is sent again to the new
+ * incarnation. */
+static bool s_is_renewed (client_branch_t *branch, const msg_t *message)
+{
+    if (message->exec_reply.code != TXC_ENOTA || branch->ref.token || !message->exec_reply.incarnation)
+        return false;
+    bool same = message->exec_reply.incarnation == branch->incarnation;
+    if (same && branch->stale > 0) { /* the next copy that was meant for the earlier one */
+        branch->stale--;
+        return true;
+    }
+    if (same || s_may_be_prepared (branch, 1))
+        return false;
+    branch->incarnation = message->exec_reply.incarnation;
+    branch->stale = branch->retry.tries > 0 ? branch->retry.tries - 1 : 0;
+    branch->retry.due_ms = 0;
+    return true;
+}
+
+/* The agent does not serve this resource manager.  The directory is asked once for another agent. */
+static bool s_is_elsewhere (client_parts_t *self, client_branch_t *branch, const msg_t *message)
+{
+    bool stranger = message->exec_reply.code == TXC_ENORM || message->exec_reply.code == TXC_EFOREIGN;
+    if (!stranger || branch->ref.token || branch->refused || s_may_be_prepared (branch, 1))
+        return false;
+    branch->refused = true;
+    branch->route = 0;
+    client_directory_request (self->directory);
+    return true;
+}
+
+client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_EXEC_REPLY);
+    client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
+    client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
+    if (!branch || tx->state != CLIENT_TX_ACTIVE || list_is_empty (&branch->statements) ||
+        message->exec_reply.origin != tx->origin)
+        return NULL;
+    const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+    if (message->exec_reply.seq != statement->seq || !branch->sent)
+        return NULL;
+    branch->not_ready = message->exec_reply.code == TXC_ENOTREADY;
+    if (branch->not_ready && message->error)
+        tx->waits = *message->error;
+    if (branch->not_ready || s_is_renewed (branch, message) || s_is_elsewhere (self, branch, message)) {
+        return tx; /* sent again, at once or a little later */
+    }
+    if (branch->ref.token && message->token != branch->ref.token)
+        return NULL;
+    if (!branch->ref.token && message->exec_reply.code == TXC_OK &&
+        message->exec_reply.incarnation != branch->incarnation)
+        return NULL; /* an earlier branch at another agent, which is no longer needed */
+    if (message->exec_reply.code == TXC_OK) {
+        branch->ref.token = message->token;
+        branch->incarnation = message->exec_reply.incarnation;
+        branch->ref.count++;
+        branch->ref.vote = message->exec_reply.vote;
+        branch->ref.vote_epoch = message->epoch;
+        branch->ref.lock = message->exec_reply.lock;
+        branch->ref.marked = message->exec_reply.marked;
+        if (statement->snapshot)
+            client_snapshot_answered (tx, branch, message);
+        queues_answer_first (self, branch, TXC_OK, NULL,
+                             message->exec_reply.has_result ? message->body : NULL);
+    } else {
+        if (!branch->ref.token)
+            branch->ref.token = message->token;
+        int code = message->exec_reply.code == TXC_ENOTA ? TXC_EBRANCH : message->exec_reply.code;
+        client_tx_set_reason (tx, code, message->error, NULL);
+        queues_answer_first (self, branch, code, message->error ? message->error : &tx->error, NULL);
+        exec_fail_all (self, tx, TXC_EBRANCH, &tx->error);
+    }
+    return tx;
+}
+
+/* The directory names another agent, or the same one with a new lock: an unanswered request goes there at
+ * once.  If the branch had begun and was not prepared, it is lost, and the agent says so. */
+static void s_follow (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, const rm_entry_t *entry)
+{
+    if (entry->up && entry->lock != branch->lock) {
+        branch->lock = entry->lock;
+        branch->retry.due_ms = 0;
+    }
+    uint64_t route = client_directory_route (self->directory, entry->endpoint);
+    if (!route || route == branch->route)
+        return;
+    if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, 0)) {
+        errinfo_t error;
+        error_set (&error, TXC_EBRANCH,
+                   "the agent of \"%s\" has moved, and may have run the statement before: begin the "
+                   "transaction again",
+                   branch->ref.rm);
+        s_fail (self, tx, &error);
+        return;
+    }
+    branch->route = route;
+    branch->incarnation = branch->ref.token ? branch->incarnation : entry->incarnation;
+    branch->retry = (retry_t){0};
+}
+
+void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
+{
+    const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
+    if (branch->enlisted.state == ENLISTED_WAITING) {
+        errinfo_t error;
+        if (enlisted_directory (self, branch, &error) != TXC_OK)
+            s_fail (self, tx, &error);
+    } else if (entry && branch->route)
+        s_follow (self, tx, branch, entry);
+    else if (entry && entry->endpoint[0])
+        branch->retry.due_ms = 0;
+    else if (!entry && !branch->route && !list_is_empty (&branch->statements)) {
+        errinfo_t error;
+        client_directory_unknown_rm (branch->ref.rm, &error);
+        s_fail (self, tx, &error);
+    }
+}
+
+/* Explains a time-out: names the agent whose answer is missing, as far as this process can know. */
+static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error)
+{
+    ASSERT (client_tx_is_busy (tx));
+    const client_branch_t *branch = tx->branches;
+    while (list_is_empty (&branch->statements) && branch->enlisted.state != ENLISTED_WAITING)
+        branch++;
+    const char *endpoint = client_directory_endpoint (self->directory, branch->route);
+    if (branch->enlisted.state == ENLISTED_WAITING)
+        error_set (error, TXC_ETIMEDOUT,
+                   "the transaction's time-out passed before an agent served the database of \"%s\" at this "
+                   "connection: \"txctl status\" says why",
+                   branch->ref.rm);
+    else if (!endpoint)
+        error_set (
+            error, TXC_ETIMEDOUT,
+            "the transaction's time-out passed before a coordinator said which agent serves the resource "
+            "manager \"%s\"",
+            branch->ref.rm);
+    else if (branch->ref.token)
+        error_set (error, TXC_ETIMEDOUT, "the transaction's time-out passed while a statement was running");
+    else if (branch->not_ready)
+        error_set (error, TXC_ETIMEDOUT, "the time-out passed before the agent at %s served its database: %s",
+                   endpoint, tx->waits.code ? tx->waits.text : "\"txctl in-doubt\" says why");
+    else
+        error_set (
+            error, TXC_ETIMEDOUT,
+            "the transaction's time-out passed, and the agent at %s has not answered: a statement may be "
+            "slow or wait for a lock, or the agent cannot be reached (\"txctl status\")",
+            endpoint);
+    copy_text (error->rm, sizeof error->rm, branch->ref.rm);
+}
+
+client_tx_t *exec_expire (client_parts_t *self, client_tx_t *tx)
+{
+    client_snapshot_expire (self, tx);
+    if (tx->state == CLIENT_TX_ACTIVE && tx->deadline_ms <= self->context->now_ms && client_tx_is_busy (tx)) {
+        errinfo_t error;
+        s_too_late (self, tx, &error);
+        s_fail (self, tx, &error);
+    }
+    return tx;
+}

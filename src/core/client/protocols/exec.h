@@ -1,0 +1,36 @@
+/*
+ * exec.h - the work of an active transaction: admits statements, sends them to the agents, and takes the
+ * replies.
+ *
+ * A function that returns a transaction has changed it, and the caller must pass it to client_commit_advance.
+ * It returns NULL if there is nothing to advance.
+ */
+#ifndef CORE_CLIENT_PROTOCOLS_EXEC_H
+#define CORE_CLIENT_PROTOCOLS_EXEC_H
+
+#include "core/client/parts.h"
+#include "core/client/tables/transaction.h"
+
+/* Completes all statements, and an ENLIST that waits, with this error.  A snapshot that is not whole fails.
+ */
+void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error);
+
+/* Handles OP_EXEC. */
+client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event);
+
+/* Handles OP_ENLIST. */
+client_tx_t *exec_enlist (client_parts_t *self, const session_event_t *event);
+
+/* Sends the statements of an active transaction that are due.  Returns the next due time. */
+uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx);
+
+/* Takes EXEC_REPLY. */
+client_tx_t *exec_reply (client_parts_t *self, const msg_t *message);
+
+/* A new directory has arrived: an unanswered request of the branch goes to the agent that it names. */
+void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branch_t *branch);
+
+/* Fails a snapshot or a statement whose time is up.  The transaction's timer calls this. */
+client_tx_t *exec_expire (client_parts_t *self, client_tx_t *tx);
+
+#endif

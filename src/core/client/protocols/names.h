@@ -1,0 +1,43 @@
+/*
+ * names.h - nodes, locks and watches, on the application's side.
+ *
+ * Every request belongs to the session in which it was made.  A change is
+ * repeated until its result is known, also when this session is lost: only the
+ * leader can say whether it happened.  A lock is its request, which stays here
+ * until the application releases it.
+ */
+#ifndef CORE_CLIENT_PROTOCOLS_NAMES_H
+#define CORE_CLIENT_PROTOCOLS_NAMES_H
+
+#include "core/client/tables/lease.h"
+
+typedef struct client_names client_names_t;
+
+client_names_t *client_names_new (client_context_t *context, lease_t *lease);
+void client_names_destroy (client_names_t **self_p);
+
+/* See session_lock_state. */
+lock_state_t client_names_lock_state (const client_names_t *self, uint64_t lock, uint64_t now_ms);
+
+/* See session_sequencer. */
+uint64_t client_names_sequencer (const client_names_t *self, uint64_t lock);
+
+/* False: the session has lapsed. */
+bool client_names_renewed (client_names_t *self, const msg_t *message);
+
+/* OP_NAMES_CHANGE, OP_NODE_*, OP_LOCK_* and OP_INTERRUPT. */
+void client_names_event (client_names_t *self, const session_event_t *event);
+
+void client_names_reply (client_names_t *self, const msg_t *message);
+
+/* Gives up the locks and the cache, because the session is lost or about to be closed. */
+void client_names_end (client_names_t *self);
+
+void client_names_tick (client_names_t *self);
+
+/* Repeats all requests at the latest after this time. */
+void client_names_hurry (client_names_t *self, uint64_t after_ms);
+
+uint64_t client_names_next_ms (const client_names_t *self);
+
+#endif

@@ -1,0 +1,182 @@
+#include "core/client/protocols/queries.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/client/context.h"
+#include "core/client/protocols/enlisted.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
+
+enum { OUTCOME_WAIT_MS = 10000 };
+
+/* A caller waits for an outcome that this process does not know. */
+typedef struct query {
+    list_t link;
+    gtrid_t gtrid;
+    uint64_t operation, wait_ms;
+    uint64_t question; /* the number of the question */
+    retry_t retry;
+    int code; /* the latest answer */
+} query_t;
+
+/* number of outcomes that are kept for txc_client_outcome after their handle was released */
+enum { REMEMBERED = 1024 };
+
+struct queries {
+    client_context_t *context;
+    const tx_table_t *table;
+
+    list_t queries;
+    uint64_t asked; /* the number of the latest question */
+    struct {
+        gtrid_t gtrid;
+        int code;
+    } remembered[REMEMBERED];
+    uint32_t n_remembered;
+};
+
+queries_t *queries_new (client_context_t *context, const tx_table_t *table)
+{
+    queries_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->table = table;
+    list_init (&self->queries);
+    return self;
+}
+
+void queries_destroy (queries_t **self_p)
+{
+    queries_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    LIST_EACH (&self->queries, link)
+        free (CONTAINER (link, query_t, link));
+    free (self);
+}
+
+void queries_remember (queries_t *self, const client_tx_t *tx)
+{
+    if (tx->code == TXC_UNKNOWN || tx->code == TXC_PENDING)
+        return; /* the leader may know more, for example about a transaction that was only joined */
+    uint32_t place = self->n_remembered++ % REMEMBERED;
+    self->remembered[place].gtrid = tx->gtrid;
+    self->remembered[place].code = tx->code;
+}
+
+static void s_complete (queries_t *self, query_t *query, int code, const errinfo_t *error)
+{
+    context_complete (self->context, query->operation, code, error);
+    list_remove (&query->link);
+    free (query);
+}
+
+void queries_answer_all (queries_t *self, const client_tx_t *tx)
+{
+    LIST_EACH (&self->queries, link) {
+        query_t *query = CONTAINER (link, query_t, link);
+        if (gtrid_equal (&query->gtrid, &tx->gtrid))
+            s_complete (self, query, tx->code, NULL);
+    }
+}
+
+void queries_receive (queries_t *self, const msg_t *message)
+{
+    const client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
+    int code = message->outcome.code;
+    errinfo_t unused = {0};
+    if (tx) /* the leader may not have heard of a heuristic end yet */
+        code = enlisted_outcome (tx, code, &unused);
+    LIST_EACH (&self->queries, link) {
+        query_t *query = CONTAINER (link, query_t, link);
+        if (!gtrid_equal (&query->gtrid, &message->gtrid))
+            continue;
+        /* "Pending" was true when it was sent.  A caller who has asked since then needs a newer answer. */
+        if (code != TXC_PENDING || message->outcome.question >= query->question)
+            query->code = code;
+        if (code == TXC_PENDING || code == TXC_EOVERLOAD || code == TXC_ENOSPACE)
+            continue; /* repeated until the caller has waited long enough */
+        s_complete (self, query, code, message->error);
+    }
+}
+
+void queries_hurry (queries_t *self, uint64_t after_ms)
+{
+    LIST_EACH (&self->queries, link) {
+        query_t *query = CONTAINER (link, query_t, link);
+        if (query->retry.due_ms > self->context->now_ms + after_ms)
+            query->retry.due_ms = self->context->now_ms + after_ms;
+    }
+}
+
+static void s_ask (queries_t *self, query_t *query)
+{
+    if (query->retry.tries > 0)
+        context_doubt_leader (self->context);
+    query->retry.due_ms = self->context->now_ms + context_backoff (self->context, query->retry.tries++);
+    const client_tx_t *tx = tx_table_by_gtrid (self->table, &query->gtrid);
+    if (tx && !client_tx_is_over (tx))
+        return; /* this process is already asking */
+    msg_t *message = update_message (self->context->update, MSG_OUTCOME_QUERY, 0);
+    message->gtrid = query->gtrid;
+    message->outcome_query.question = query->question;
+    /* With several branches, a missing record proves a rollback. */
+    message->outcome_query.several = tx && tx->n_branches >= 2;
+}
+
+void queries_begin (queries_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_OUTCOME);
+    client_tx_t *tx = tx_table_by_gtrid (self->table, &event->gtrid);
+    /* If the outcome was unknown, it may be known by now. */
+    if (tx && client_tx_is_over (tx) && tx->code != TXC_UNKNOWN) {
+        context_complete (self->context, event->operation, tx->code, NULL);
+        return;
+    }
+    if (tx && tx->state == CLIENT_TX_ACTIVE) {
+        context_complete (self->context, event->operation, TXC_PENDING, NULL);
+        return;
+    }
+    if (tx && tx->decision == TXC_OK && !client_tx_has_enlisted (tx, ENLISTED_MISSING)) {
+        context_complete (self->context, event->operation, TXC_OK, NULL);
+        return;
+    }
+    for (uint32_t i = 0; i < self->n_remembered && i < REMEMBERED; i++)
+        if (!tx && gtrid_equal (&self->remembered[i].gtrid, &event->gtrid)) {
+            context_complete (self->context, event->operation, self->remembered[i].code, NULL);
+            return;
+        }
+    query_t *query = mem_calloc (1, sizeof *query);
+    query->gtrid = event->gtrid;
+    query->operation = event->operation;
+    query->question = ++self->asked;
+    query->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OUTCOME_WAIT_MS);
+    query->code = TXC_UNKNOWN;
+    list_append (&self->queries, &query->link);
+    s_ask (self, query);
+}
+
+void queries_tick (queries_t *self)
+{
+    LIST_EACH (&self->queries, link) {
+        query_t *query = CONTAINER (link, query_t, link);
+        if (query->wait_ms <= self->context->now_ms)
+            s_complete (self, query, query->code == TXC_PENDING ? TXC_PENDING : TXC_UNKNOWN, NULL);
+        else if (query->retry.due_ms <= self->context->now_ms)
+            s_ask (self, query);
+    }
+}
+
+uint64_t queries_next_ms (const queries_t *self)
+{
+    uint64_t next = NEVER_MS;
+    for (const list_t *link = self->queries.next; link != &self->queries; link = link->next) {
+        const query_t *query = CONTAINER (link, const query_t, link);
+        uint64_t due = query->retry.due_ms < query->wait_ms ? query->retry.due_ms : query->wait_ms;
+        if (due < next)
+            next = due;
+    }
+    return next;
+}

@@ -1,0 +1,17 @@
+/*
+ * queues.h - ends the statements that wait in the queues of branches.  exec.c sends them.
+ */
+#ifndef CORE_CLIENT_PROTOCOLS_QUEUES_H
+#define CORE_CLIENT_PROTOCOLS_QUEUES_H
+
+#include "core/client/parts.h"
+#include "core/client/tables/transaction.h"
+
+/* The first statement of the queue has its answer. */
+void queues_answer_first (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error,
+                          blob_t *body);
+
+/* Completes all statements, and an ENLIST that waits, with this error. */
+void queues_fail (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error);
+
+#endif

@@ -1,0 +1,194 @@
+#include "core/client/tables/directory.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/client/context.h"
+
+enum {
+    DIRECTORY_FRESH_MS =
+        500 /* for this time, the directory is not asked again about an agent that does not answer */
+};
+
+struct client_directory {
+    client_context_t *context;
+
+    rm_entry_t *entries;
+    uint32_t n_entries;
+    uint32_t n_listed; /* the first entries are those of the latest directory; the others may be removed */
+    bool known;        /* a directory has arrived */
+    uint64_t heard_ms; /* when the latest one has arrived */
+    uint64_t version;
+    epoch_t epoch;                       /* of the leader that has sent it */
+    uint64_t due_ms;                     /* when the request is repeated; NEVER_MS: no request is open */
+    char (*endpoints)[ENDPOINT_MAX + 1]; /* by route, from 1 */
+    uint32_t n_endpoints;
+};
+
+client_directory_t *client_directory_new (client_context_t *context)
+{
+    client_directory_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    self->due_ms = NEVER_MS;
+    return self;
+}
+
+void client_directory_destroy (client_directory_t **self_p)
+{
+    client_directory_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    free (self->entries);
+    free (self->endpoints);
+    free (self);
+}
+
+void client_directory_request (client_directory_t *self)
+{
+    if (client_directory_is_requested (self))
+        return;
+    self->due_ms = self->context->now_ms + self->context->config.retry_ms;
+    update_message (self->context->update, MSG_DIRECTORY, 0);
+}
+
+void client_directory_doubt_agent (client_directory_t *self)
+{
+    if (self->context->now_ms >= self->heard_ms + DIRECTORY_FRESH_MS)
+        client_directory_request (self);
+}
+
+const rm_entry_t *client_directory_entry (const client_directory_t *self, const char *rm)
+{
+    for (uint32_t i = 0; i < self->n_entries; i++)
+        if (strcmp (self->entries[i].rm, rm) == 0)
+            return &self->entries[i];
+    return NULL;
+}
+
+int client_directory_unknown_rm (const char *rm, errinfo_t *error)
+{
+    error_set (error, TXC_ENORM,
+               "no agent serves a resource manager \"%s\": check the name, and that its agent runs; \"txctl "
+               "status\" lists what is served",
+               rm);
+    copy_text (error->rm, sizeof error->rm, rm);
+    return TXC_ENORM;
+}
+
+uint64_t client_directory_route (client_directory_t *self, const char *endpoint)
+{
+    if (!endpoint[0])
+        return 0;
+    for (uint32_t i = 0; i < self->n_endpoints; i++)
+        if (strcmp (self->endpoints[i], endpoint) == 0)
+            return i + 1;
+    if (self->n_endpoints == AGENTS_MAX * 4)
+        return 0;
+    self->endpoints = mem_realloc (self->endpoints, (self->n_endpoints + 1) * sizeof *self->endpoints);
+    copy_text (self->endpoints[self->n_endpoints], sizeof *self->endpoints, endpoint);
+    return ++self->n_endpoints;
+}
+
+const char *client_directory_endpoint (const client_directory_t *self, uint64_t route)
+{
+    return route >= 1 && route <= self->n_endpoints ? self->endpoints[route - 1] : NULL;
+}
+
+/* Keeps the entries of resource managers without an agent, because a new leader does not know every agent
+ * yet. */
+static void s_take_entries (client_directory_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_DIRECTORY_REPLY);
+    rm_entry_t *entries =
+        mem_alloc ((message->directory_reply.n_entries + self->n_entries + 1) * sizeof *entries);
+    uint32_t n = message->directory_reply.n_entries;
+    if (n)
+        memcpy (entries, message->directory_reply.entries, n * sizeof *entries);
+    for (uint32_t i = 0; i < self->n_entries && n < AGENTS_MAX * RMS_MAX; i++) {
+        bool named = false;
+        for (uint32_t k = 0; k < message->directory_reply.n_entries && !named; k++)
+            named = strcmp (entries[k].rm, self->entries[i].rm) == 0;
+        if (named)
+            continue;
+        entries[n] = self->entries[i];
+        entries[n].up = false;
+        entries[n++].code = TXC_ENOTREADY;
+    }
+    free (self->entries);
+    self->entries = entries;
+    self->n_entries = n;
+    self->n_listed = message->directory_reply.n_entries;
+}
+
+/* Directories can overtake each other.  An answer that was asked for may have a lower epoch, because the log
+ * can be restored or installed anew. */
+static bool s_is_outdated (const client_directory_t *self, const msg_t *message)
+{
+    int order = epoch_compare (message->epoch, self->epoch);
+    if (client_directory_is_requested (self))
+        return order == 0 && message->directory_reply.version < self->version;
+    return order < 0 || (order == 0 && message->directory_reply.version <= self->version);
+}
+
+bool client_directory_receive (client_directory_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_DIRECTORY_REPLY);
+    if (s_is_outdated (self, message))
+        return false;
+    self->epoch = message->epoch;
+    self->known = true;
+    self->due_ms = NEVER_MS;
+    self->heard_ms = self->context->now_ms;
+    self->version = message->directory_reply.version;
+    s_take_entries (self, message);
+    return true;
+}
+
+bool client_directory_is_known (const client_directory_t *self)
+{
+    return self->known;
+}
+
+bool client_directory_is_requested (const client_directory_t *self)
+{
+    return self->due_ms != NEVER_MS;
+}
+
+uint64_t client_directory_version (const client_directory_t *self)
+{
+    return self->version;
+}
+
+epoch_t client_directory_epoch (const client_directory_t *self)
+{
+    return self->epoch;
+}
+
+const rm_entry_t *client_directory_listed (const client_directory_t *self, uint32_t *count)
+{
+    *count = self->n_listed;
+    return self->entries;
+}
+
+void client_directory_hurry (client_directory_t *self, uint64_t after_ms)
+{
+    if (client_directory_is_requested (self) && self->due_ms > self->context->now_ms + after_ms)
+        self->due_ms = self->context->now_ms + after_ms;
+}
+
+void client_directory_tick (client_directory_t *self)
+{
+    if (self->due_ms > self->context->now_ms)
+        return;
+    self->due_ms = NEVER_MS;
+    context_doubt_leader (self->context);
+    client_directory_request (self);
+}
+
+uint64_t client_directory_next_ms (const client_directory_t *self)
+{
+    return self->due_ms;
+}

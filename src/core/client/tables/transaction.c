@@ -1,0 +1,190 @@
+#include "core/client/tables/transaction.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+
+static _Thread_local uint64_t s_reached[STATES_MAX][STATES_MAX];
+
+#define STATE_NAME(name, text) text,
+
+const transitions_t *client_tx_transitions (void)
+{
+    static _Thread_local transitions_t table = {
+        .machine = "transaction",
+        .n_states = CLIENT_TX_STATES,
+        .names = {CLIENT_TX_MAP (STATE_NAME)},
+        .allowed =
+            {
+                [CLIENT_TX_NEW] = {[CLIENT_TX_ACTIVE] = true},
+                [CLIENT_TX_ACTIVE] = {[CLIENT_TX_PREPARING] = true,
+                                      [CLIENT_TX_COMMITTING] = true,
+                                      [CLIENT_TX_ONE_PHASE] = true,
+                                      [CLIENT_TX_ROLLING_BACK] = true,
+                                      [CLIENT_TX_COMMITTED] = true, /* without branches */
+                                      [CLIENT_TX_DETACHED] = true},
+                [CLIENT_TX_PREPARING] = {[CLIENT_TX_COMMITTING] = true, [CLIENT_TX_ROLLING_BACK] = true},
+                [CLIENT_TX_COMMITTING] = {[CLIENT_TX_COMMITTED] = true,
+                                          [CLIENT_TX_ROLLED_BACK] = true,
+                                          [CLIENT_TX_HEURISTIC] = true,
+                                          [CLIENT_TX_LOST] = true},
+                [CLIENT_TX_ONE_PHASE] = {[CLIENT_TX_ROLLING_BACK] = true, /* its owner could not commit */
+                                         [CLIENT_TX_COMMITTED] = true,
+                                         [CLIENT_TX_ROLLED_BACK] = true,
+                                         [CLIENT_TX_HEURISTIC] = true,
+                                         [CLIENT_TX_LOST] = true},
+                [CLIENT_TX_ROLLING_BACK] =
+                    {[CLIENT_TX_ROLLED_BACK] = true, [CLIENT_TX_HEURISTIC] = true, [CLIENT_TX_LOST] = true},
+                [CLIENT_TX_COMMITTED] = {[CLIENT_TX_GONE] = true},
+                [CLIENT_TX_ROLLED_BACK] = {[CLIENT_TX_GONE] = true},
+                [CLIENT_TX_HEURISTIC] = {[CLIENT_TX_GONE] = true},
+                [CLIENT_TX_LOST] = {[CLIENT_TX_GONE] = true},
+                [CLIENT_TX_DETACHED] = {[CLIENT_TX_GONE] = true},
+            },
+    };
+    table.reached = &s_reached;
+    return &table;
+}
+
+bool client_tx_has_enlisted (const client_tx_t *tx, enlisted_state_t state)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].enlisted.state == state)
+            return true;
+    return false;
+}
+
+bool client_tx_is_over (const client_tx_t *tx)
+{
+    return tx->state >= CLIENT_TX_COMMITTED;
+}
+
+/* Checks the invariants of the state that the transaction has just entered. */
+static void s_check (const client_tx_t *tx)
+{
+    switch (tx->state) {
+    case CLIENT_TX_ONE_PHASE:
+        INVARIANT (tx->n_branches == 1 && !tx->branches[0].last);
+        INVARIANT (!tx->exported && !tx->gtrid.recorded && !tx->items.size);
+        /* fall through */
+    case CLIENT_TX_PREPARING:
+    case CLIENT_TX_COMMITTING:
+        INVARIANT (!tx->joined && !tx->rollback_only && tx->attached == 0);
+        /* fall through */
+    case CLIENT_TX_ROLLING_BACK:
+        INVARIANT (tx->code == TXC_PENDING && !client_tx_is_busy (tx));
+        break;
+    case CLIENT_TX_COMMITTED:
+        INVARIANT (tx->code == TXC_OK && !tx->rollback_only);
+        break;
+    case CLIENT_TX_ROLLED_BACK:
+        INVARIANT (tx->code == TXC_ROLLED_BACK && !client_tx_has_enlisted (tx, ENLISTED_HEURISTIC));
+        break;
+    case CLIENT_TX_DETACHED: /* the process that began it tells the outcome */
+        INVARIANT (tx->joined && tx->code == TXC_PENDING && !client_tx_is_busy (tx));
+        break;
+    case CLIENT_TX_GONE:
+        ASSERT (tx->forgotten && !tx->operation);
+        break;
+    default:
+        break;
+    }
+}
+
+void client_tx_move (client_tx_t *tx, client_tx_state_t to)
+{
+    transitions_check (client_tx_transitions(), tx->state, to);
+    tx->state = (uint8_t) to;
+    tx->retry = (retry_t){0};
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        tx->branches[i].retry = (retry_t){0};
+    s_check (tx);
+}
+
+void client_tx_drop_statement (client_statement_t *statement)
+{
+    list_remove (&statement->link);
+    blob_destroy (&statement->body);
+    free (statement);
+}
+
+client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (strcmp (tx->branches[i].ref.rm, rm) == 0)
+            return &tx->branches[i];
+    return NULL;
+}
+
+/* The heads of these lists move when the array grows, so their neighbours must be updated. */
+static void s_move_list (list_t *to, list_t *from)
+{
+    list_init (to);
+    for (list_t *link; (link = list_take_first (from)) != NULL;)
+        list_append (to, link);
+}
+
+client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm)
+{
+    ASSERT (!client_tx_branch (tx, rm));
+    if (tx->n_branches == BRANCHES_MAX)
+        return NULL;
+    client_branch_t *grown = mem_calloc (tx->n_branches + 1, sizeof *grown);
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        grown[i] = tx->branches[i];
+        s_move_list (&grown[i].statements, &tx->branches[i].statements);
+    }
+    free (tx->branches);
+    tx->branches = grown;
+    client_branch_t *branch = &grown[tx->n_branches++];
+    copy_text (branch->ref.rm, sizeof branch->ref.rm, rm);
+    list_init (&branch->statements);
+    return branch;
+}
+
+client_statement_t *client_tx_queue (const client_tx_t *tx, client_branch_t *branch)
+{
+    client_statement_t *statement = mem_calloc (1, sizeof *statement);
+    statement->seq = ++branch->seq;
+    statement->isolation = tx->isolation;
+    list_append (&branch->statements, &statement->link);
+    return statement;
+}
+
+void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text)
+{
+    tx->rollback_only = true;
+    if (tx->error.code != TXC_OK)
+        return;
+    if (error)
+        tx->error = *error;
+    else
+        error_set (&tx->error, code, "%s", text ? text : txc_strerror (code));
+    if (tx->error.code == TXC_OK)
+        tx->error.code = code;
+}
+
+bool client_tx_is_busy (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (!list_is_empty (&tx->branches[i].statements))
+            return true;
+    return client_tx_has_enlisted (tx, ENLISTED_WAITING);
+}
+
+uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms)
+{
+    return tx->deadline_ms > now_ms ? (uint32_t) (tx->deadline_ms - now_ms) : 1;
+}
+
+int client_tx_progress (client_tx_t *tx, const char *rm)
+{
+    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
+    if (!branch || (tx->code != TXC_OK && (tx->code != TXC_PENDING || tx->decision != TXC_OK)))
+        return TXC_UNKNOWN;
+    if (branch->phase == BRANCH_ENDED || branch->enlisted.state == ENLISTED_COMMITTED)
+        return TXC_OK;
+    return tx->code == TXC_OK && !tx->decision_logged ? TXC_OK : TXC_PENDING;
+}

@@ -1,0 +1,178 @@
+/*
+ * transaction.h - a global transaction and its branches, on the application's side.
+ *
+ * A table has the allowed changes of state.  Every change goes through client_tx_move.
+ */
+#ifndef CORE_CLIENT_TABLES_TRANSACTION_H
+#define CORE_CLIENT_TABLES_TRANSACTION_H
+
+#include "base/buffer.h"
+#include "base/hash.h"
+#include "base/heap.h"
+#include "base/list.h"
+#include "core/client/events.h"
+#include "core/common/retry.h"
+#include "core/common/transitions.h"
+
+/* protocols/enlisted.h explains these states. */
+/* clang-format off */
+#define ENLISTED_MAP(X)                                                                                         \
+    X (NONE, "not enlisted") X (WAITING, "waiting") X (OPEN, "open") X (READ_ONLY, "read-only")              \
+    X (PREPARED, "prepared") X (COMMITTED, "committed") X (ROLLED_BACK, "rolled back")                       \
+    X (HEURISTIC, "heuristic") X (DISCONNECTED, "disconnected") X (IN_DOUBT, "in doubt")                     \
+    X (MISSING, "missing")
+/* clang-format on */
+
+#define ENLISTED_ENUM(name, text) ENLISTED_##name,
+typedef enum enlisted_state { ENLISTED_MAP (ENLISTED_ENUM) ENLISTED_STATES } enlisted_state_t;
+#undef ENLISTED_ENUM
+
+/* The owner's part of a branch.  Only enlisted.c changes it.  The vote is in the branch's branch_ref_t. */
+typedef struct enlistment {
+    uint8_t state;      /* enlisted_state_t */
+    uint8_t heur;       /* heur_t: how the branch has ended without the owner's order, if that is known */
+    uint64_t operation; /* WAITING: the caller's ENLIST */
+    uint64_t since_ms;  /* WAITING: since when */
+
+    /* These are from the directory that has opened the branch, because a later one may list no agent.  In
+     * WAITING, `lock` is the one that the last try did not find in the database, or 0 before the first try.
+     */
+    uint64_t lock, database;
+    bool markers;
+} enlistment_t;
+
+/* clang-format off */
+#define CLIENT_TX_MAP(X)                                                                                     \
+    X (NEW, "new")                                                                                           \
+    X (ACTIVE, "active")              /* statements can run */                                               \
+    X (PREPARING, "preparing")        /* the owner prepares its branches; no commit request was sent */      \
+    X (COMMITTING, "committing")      /* the leader was asked to commit */                                   \
+    X (ONE_PHASE, "one-phase commit") /* the owner or the agent commits the only branch */           \
+    X (ROLLING_BACK, "rolling back")  /* no commit request was sent, and none will be */                     \
+    X (COMMITTED, "committed")                                                                               \
+    X (ROLLED_BACK, "rolled back")                                                                           \
+    X (HEURISTIC, "heuristic")                                                                               \
+    X (LOST, "lost")                  /* the outcome can no longer be known */                               \
+    X (DETACHED, "detached")          /* a joined transaction that was handed back */                        \
+    X (GONE, "gone")
+/* clang-format on */
+
+#define CLIENT_TX_ENUM(name, text) CLIENT_TX_##name,
+typedef enum client_tx_state { CLIENT_TX_MAP (CLIENT_TX_ENUM) CLIENT_TX_STATES } client_tx_state_t;
+#undef CLIENT_TX_ENUM
+
+typedef struct client_statement {
+    list_t link;
+    uint64_t operation;
+    uint32_t seq, flags;
+    uint8_t isolation;
+    uint8_t snapshot; /* snapshot_step_t; a step has no operation and no body */
+    blob_t *body;
+} client_statement_t;
+
+/* How far the agent has come with the end of a branch. */
+typedef enum client_phase {
+    BRANCH_ACTIVE,     /* the library has not asked the agent to end the branch */
+    BRANCH_COMMITTING, /* BRANCH_COMMIT was sent */
+    BRANCH_CANCELING,  /* BRANCH_ROLLBACK is sent until the agent answers */
+    BRANCH_LEFT,       /* the branch may be prepared, so the leader rolls it back */
+    BRANCH_ENDED       /* the agent has confirmed the end */
+} client_phase_t;
+
+typedef struct client_branch {
+    branch_ref_t ref;
+    uint8_t phase;         /* client_phase_t */
+    enlistment_t enlisted; /* ENLISTED_NONE: the agent runs the statements */
+    /* The agent, and the request that it has not answered */
+    uint64_t route, incarnation;
+    uint64_t lock; /* the agent's lock when the directory last listed the resource manager as up */
+    retry_t retry;
+    bool asked_once; /* the only BRANCH_COMMIT so far said `first` */
+    /* Statements */
+    list_t statements; /* the first one is running, the others wait */
+    uint32_t seq;      /* number of the last statement that this process has sent */
+    uint32_t acked;    /* number of the last statement with a reply */
+    uint32_t stale;    /* copies of the first statement that were sent to an earlier incarnation */
+    bool last;         /* the last statement was marked as such, so the branch may be prepared */
+    bool sent;         /* the first statement in the queue was sent at least once */
+    bool not_ready;    /* the agent answers, but cannot begin a branch in its database yet */
+    bool refused;      /* the agent does not serve the resource manager, so another one is looked for */
+} client_branch_t;
+
+typedef struct client_snapshot client_snapshot_t;
+
+typedef struct client_tx {
+    hash_node_t node; /* by handle */
+    hash_node_t gtrid_node;
+    list_t link; /* of the session, in the order of n */
+    heap_node_t timer;
+    uint64_t handle;
+    gtrid_t gtrid;
+    /* identifies the sender of its statements; random, because the session's number can change */
+    uint64_t origin;
+    uint8_t state, isolation;
+    char label[LABEL_MAX + 1]; /* for logs and operators */
+    uint64_t deadline_ms;
+    buffer_t items; /* its guards and nodes */
+    uint32_t n_branches;
+    client_branch_t *branches;
+    client_snapshot_t *snapshot; /* NULL: the transaction can write */
+    /* Other processes */
+    bool joined;       /* another process began the transaction */
+    bool exported;     /* another process may work in it */
+    uint32_t attached; /* exported tickets that have not come back */
+    /* The caller */
+    uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
+    char until[RM_NAME_MAX + 1]; /* the caller waits only for the commit of this branch; "": of all */
+    bool decision_logged;        /* the caller waits for the decision only, not for the branches */
+    bool forgotten;              /* the application has released its handle */
+    /* The request to the leader */
+    bool by_leader; /* ROLLING_BACK: the rollback goes through the log */
+    bool hurry;     /* the leader's DECISION has asked for prompt reports, because a reader waits for them */
+    retry_t retry;
+    /* ONE_PHASE: the agent has found no marker under the leader of this epoch, and the answer to this probe
+     * must confirm that (answers.c).  0: the agent has not said so */
+    uint64_t probe;
+    epoch_t probe_epoch;
+    /* The result.  Each of the three codes is TXC_PENDING until it is known, and then stays */
+    bool rollback_only;
+    int decision;    /* TXC_OK or TXC_ROLLED_BACK: the leader's first decision, which the owner obeys */
+    int outcome;     /* the leader's final answer; the owner may still have to end its branches */
+    int code;        /* the answer to the application */
+    errinfo_t error; /* why the transaction did not commit */
+    errinfo_t waits; /* why the answer is delayed, as the leader or an agent has said */
+} client_tx_t;
+
+/* True if a branch of the transaction is in this state. */
+bool client_tx_has_enlisted (const client_tx_t *tx, enlisted_state_t state);
+
+bool client_tx_is_over (const client_tx_t *tx);
+
+/* Changes the state.  Asserts that the table allows this, and that the new state's invariant holds. */
+void client_tx_move (client_tx_t *tx, client_tx_state_t to);
+
+/* Takes a statement out of its queue, and frees it. */
+void client_tx_drop_statement (client_statement_t *statement);
+
+/* Returns the branch at this resource manager, or NULL. */
+client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm);
+
+/* Adds a branch, which moves all others in memory.  NULL: the transaction has BRANCHES_MAX already. */
+client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm);
+
+/* Appends an empty statement to the branch's queue. */
+client_statement_t *client_tx_queue (const client_tx_t *tx, client_branch_t *branch);
+
+/* Makes the transaction rollback-only.  Keeps the first reason: error, or else code and text. */
+void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text);
+
+/* True if a statement is running, or an ENLIST waits. */
+bool client_tx_is_busy (const client_tx_t *tx);
+
+/* Returns the time until the transaction's time-out; at least 1. */
+uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms);
+
+/* See session_progress.  tx may be NULL. */
+int client_tx_progress (client_tx_t *tx, const char *rm);
+
+#endif

@@ -1,0 +1,121 @@
+#include "core/client/tables/tx_table.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/client/tables/transaction.h"
+
+struct tx_table {
+    client_context_t *context;
+
+    uint64_t handles; /* the latest one */
+    hash_t by_handle, by_gtrid;
+    list_t transactions; /* oldest first */
+    heap_t timers;
+};
+
+tx_table_t *tx_table_new (client_context_t *context)
+{
+    tx_table_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    hash_init (&self->by_handle);
+    hash_init (&self->by_gtrid);
+    list_init (&self->transactions);
+    heap_init (&self->timers);
+    return self;
+}
+
+void tx_table_destroy (tx_table_t **self_p)
+{
+    tx_table_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    TX_TABLE_EACH (self, tx)
+        tx_table_remove (self, tx);
+    ASSERT (self->by_handle.count == 0 && self->by_gtrid.count == 0 && self->timers.count == 0);
+    hash_fini (&self->by_handle);
+    hash_fini (&self->by_gtrid);
+    heap_fini (&self->timers);
+    free (self);
+}
+
+client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid)
+{
+    client_tx_t *tx = mem_calloc (1, sizeof *tx);
+    tx->handle = ++self->handles;
+    tx->gtrid = *gtrid;
+    tx->origin = random_next (&self->context->random);
+    tx->code = tx->outcome = tx->decision = TXC_PENDING;
+    hash_add (&self->by_handle, &tx->node, mix64 (tx->handle));
+    hash_add (&self->by_gtrid, &tx->gtrid_node, gtrid_hash (gtrid));
+    list_append (&self->transactions, &tx->link);
+    client_tx_move (tx, CLIENT_TX_ACTIVE);
+    return tx;
+}
+
+client_tx_t *tx_table_by_handle (const tx_table_t *self, uint64_t handle)
+{
+    hash_node_t *node = hash_first (&self->by_handle, mix64 (handle));
+    return node ? CONTAINER (node, client_tx_t, node) : NULL;
+}
+
+client_tx_t *tx_table_by_gtrid (const tx_table_t *self, const gtrid_t *gtrid)
+{
+    hash_node_t *node = hash_first (&self->by_gtrid, gtrid_hash (gtrid));
+    for (; node; node = hash_next (node)) {
+        client_tx_t *tx = CONTAINER (node, client_tx_t, gtrid_node);
+        if (gtrid_equal (&tx->gtrid, gtrid) && tx->state != CLIENT_TX_DETACHED)
+            return tx;
+    }
+    return NULL;
+}
+
+void tx_table_remove (tx_table_t *self, client_tx_t *tx)
+{
+    ASSERT (!tx->snapshot);
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        LIST_EACH (&tx->branches[i].statements, link)
+            client_tx_drop_statement (CONTAINER (link, client_statement_t, link));
+    }
+    heap_set (&self->timers, &tx->timer, NEVER_MS);
+    hash_remove (&self->by_handle, &tx->node);
+    hash_remove (&self->by_gtrid, &tx->gtrid_node);
+    list_remove (&tx->link);
+    free (tx->items.bytes);
+    free (tx->branches);
+    free (tx);
+}
+
+bool tx_table_is_full (const tx_table_t *self)
+{
+    return self->by_handle.count >= self->context->config.max_transactions;
+}
+
+client_tx_t *tx_table_first (const tx_table_t *self)
+{
+    return list_is_empty (&self->transactions) ? NULL
+                                               : CONTAINER (self->transactions.next, client_tx_t, link);
+}
+
+client_tx_t *tx_table_after (const tx_table_t *self, const client_tx_t *tx)
+{
+    return !tx || tx->link.next == &self->transactions ? NULL : CONTAINER (tx->link.next, client_tx_t, link);
+}
+
+void tx_table_set_timer (tx_table_t *self, client_tx_t *tx, uint64_t due_ms)
+{
+    heap_set (&self->timers, &tx->timer, due_ms);
+}
+
+client_tx_t *tx_table_take_due (tx_table_t *self)
+{
+    heap_node_t *node = heap_pop (&self->timers, self->context->now_ms);
+    return node ? CONTAINER (node, client_tx_t, timer) : NULL;
+}
+
+uint64_t tx_table_next_ms (const tx_table_t *self)
+{
+    return heap_next_ms (&self->timers);
+}
