@@ -50,6 +50,7 @@ coordinator_sources = \
 	src/core/coordinator/protocols/heuristic.c src/core/coordinator/protocols/heuristic.h \
 	src/core/coordinator/protocols/items.c src/core/coordinator/protocols/items.h \
 	src/core/coordinator/protocols/last.c src/core/coordinator/protocols/last.h \
+	src/core/coordinator/protocols/missing.c src/core/coordinator/protocols/missing.h \
 	src/core/coordinator/protocols/orders.c src/core/coordinator/protocols/orders.h \
 	src/core/coordinator/protocols/phase2.c src/core/coordinator/protocols/phase2.h \
 	src/core/coordinator/protocols/protocol.h src/core/coordinator/protocols/replies.c \

@@ -8,6 +8,7 @@
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/protocols/explain.h"
 #include "core/coordinator/protocols/items.h"
+#include "core/coordinator/protocols/missing.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/protocols/replies.h"
@@ -122,28 +123,60 @@ static void s_refuse (leadership_t *self, const msg_t *message, int code, const 
     replies_answer (self, message->route, &message->gtrid, code, &error);
 }
 
+/* Answers a request for a transaction that can no longer get a Commit. */
+static void s_refuse_late (leadership_t *self, const msg_t *message, missing_t meaning)
+{
+    /* In an open session, only an old copy of a request is below the low-water mark.  Its transaction may
+     * have committed without a record, because it has only read. */
+    if (state_of_session (self->state, message->gtrid.session) == SESSION_OPEN) {
+        s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
+        return;
+    }
+    if (meaning == MISSING_UNCHECKED) {
+        context_reject (self->context, message,
+                        "not every database has accepted the log yet: the application asks again");
+        return;
+    }
+    bool needs_record = message->commit.n_branches >= 2 || message->gtrid.recorded || message->body;
+    s_refuse (self, message, needs_record ? TXC_ROLLED_BACK : TXC_UNKNOWN,
+              "the session was closed before the transaction was decided");
+}
+
+/* Checks that a transaction without an outcome can still get one.  If not, refuses the request. */
+static bool s_admit_missing (leadership_t *self, const msg_t *message)
+{
+    evidence_t evidence = {.has_no_participants = message->commit.n_branches == 0};
+    missing_t meaning = missing_meaning (self, &message->gtrid, evidence);
+    switch (meaning) {
+    case MISSING_OPEN:
+    case MISSING_PARTICIPANTS_DECIDE:
+        return true;
+    case MISSING_FOREIGN:
+        s_refuse (self, message, TXC_EFOREIGN, "this group never opened that session");
+        break;
+    case MISSING_LOST:
+        s_refuse (self, message, TXC_UNKNOWN, "the coordinator's log was restored from an older copy");
+        break;
+    case MISSING_FORGOTTEN:
+    case MISSING_UNREPORTED:
+        s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
+        break;
+    case MISSING_UNCHECKED:
+    case MISSING_ABORTED:
+        s_refuse_late (self, message, meaning);
+        break;
+    }
+    return false;
+}
+
 /* Checks whether the transaction can start to commit.  If not, answers the client and returns NULL. */
 static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
 {
+    if (!s_admit_missing (self, message))
+        return NULL;
     const gtrid_t *gtrid = &message->gtrid;
     const state_session_t *session = state_session (self->state, gtrid->session);
-    bool closed = (!session || session->closed) && !s_has_members (self, message);
-    if (gtrid->cluster != self->state->cluster ||
-        state_of_session (self->state, gtrid->session) == SESSION_NEVER)
-        s_refuse (self, message, TXC_EFOREIGN, "this group never opened that session");
-    else if (state_is_lost (self->state, gtrid))
-        s_refuse (self, message, TXC_UNKNOWN, "the coordinator's log was restored from an older copy");
-    else if (closed && !databases_may_presume (self->databases, gtrid))
-        context_reject (self->context, message,
-                        "not every database has accepted the log yet: the application asks again");
-    else if (closed && !state_is_forgotten (self->state, gtrid))
-        s_refuse (self, message,
-                  message->commit.n_branches >= 2 || gtrid->recorded || message->body ? TXC_ROLLED_BACK
-                                                                                      : TXC_UNKNOWN,
-                  "the session was closed before the transaction was decided");
-    else if (closed || state_is_over (self->state, session, gtrid->n))
-        s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
-    else if (gtrid->n < sessions_low_water (self->sessions, session))
+    if (gtrid->n < sessions_low_water (self->sessions, session))
         s_refuse (self, message, TXC_FORGOTTEN, "the client's low-water mark has passed this transaction");
     else if (state_is_beyond (session, gtrid->n))
         s_refuse (self, message, TXC_EOVERLOAD, "too many transactions beyond the low-water mark");

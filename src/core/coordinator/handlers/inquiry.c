@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/coordinator/protocols/heuristic.h"
+#include "core/coordinator/protocols/missing.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
@@ -100,13 +101,12 @@ static void s_inquiry_in_flight (leadership_t *self, const msg_t *question, cons
 
 /* Answers an agent that asks whether it may forget a heuristic end.  True: not yet, and the question is
  * handled.  decision: NULL if none is recorded. */
-static bool s_takes_heuristic (leadership_t *self, const msg_t *question, const state_session_t *session,
-                               const decision_t *decision)
+static bool s_takes_heuristic (leadership_t *self, const msg_t *question, const decision_t *decision)
 {
-    ASSERT (question->type == MSG_INQUIRY);
+    const state_session_t *session = state_session (self->state, question->gtrid.session);
     if (question->inquiry.heur == HEUR_NONE)
         return false;
-    if (!decision && session && !session->closed && question->gtrid.n >= session->low) {
+    if (!decision && state_is_open (session, question->gtrid.n)) {
         s_tell_pending (self, question, TXC_PENDING); /* the transaction may still be decided */
         return true;
     }
@@ -122,7 +122,7 @@ static bool s_takes_heuristic (leadership_t *self, const msg_t *question, const 
 /* True if the log cannot have forgotten a commit of this branch.  Either it has forgotten no outcome of that
  * age.  Or all that it has forgotten was swept in this copy of the database, where the branch would have
  * ended. */
-static bool s_may_presume (const leadership_t *self, const msg_t *question)
+static bool s_is_swept (const leadership_t *self, const msg_t *question)
 {
     uint64_t swept_slot = question->inquiry.swept_slot;
     if (!state_is_forgotten (self->state, &question->gtrid))
@@ -130,124 +130,174 @@ static bool s_may_presume (const leadership_t *self, const msg_t *question)
     return swept_slot != 0 && !state_has_forgotten_after (self->state, question->rm, swept_slot);
 }
 
-/* The transaction began under this leader, so no lost value of the log can have committed it. */
-static bool s_is_young (const leadership_t *self, const msg_t *question)
-{
-    return question->inquiry.young && epoch_compare (question->epoch, self->context->epoch) == 0;
-}
-
-/* In a three-phase commit with one branch, the group belongs to every majority, and without the vote of a
- * branch there is none.  A commit stays recorded until the branch has acknowledged it.  So "no record" means
- * "not committed", unless the transaction is still running here. */
-static bool s_is_only (const leadership_t *self, const msg_t *question)
+/* True if the participants of a three-phase commit cannot have committed it without the log's knowledge. */
+static bool s_cannot_commit (const leadership_t *self, const msg_t *question)
 {
     const gtrid_t *gtrid = &question->gtrid;
-    return protocol_of (self, gtrid)->members_decide && question->inquiry.only &&
-           s_may_presume (self, question) &&
-           state_is_over (self->state, state_session (self->state, gtrid->session), gtrid->n) &&
+    const state_session_t *session = state_session (self->state, gtrid->session);
+    if (question->inquiry.unvoted) /* a commit needs the vote of every branch */
+        return true;
+    if (!s_is_swept (self, question))
+        return false;
+    if (state_is_passed (session, gtrid->n)) /* a commit below the low-water mark has ended everywhere */
+        return true;
+
+    /* With only one branch, the group belongs to every majority.  It has granted nothing, and no longer will.
+     */
+    return question->inquiry.only && state_is_over (self->state, session, gtrid->n) &&
            !state_is_member (self->state, gtrid);
+}
+
+/* The branch has ended, and its agent may forget it as soon as a heuristic end is recorded. */
+static void s_answer_finished (leadership_t *self, const msg_t *question, const decision_t *decision)
+{
+    if (!s_takes_heuristic (self, question, decision))
+        s_tell_ended (self, question, TXC_OK);
+}
+
+/* Nobody has asked for the commit yet.  If the transaction's time-out has passed, it is aborted now. */
+static void s_answer_open (leadership_t *self, const msg_t *question, evidence_t evidence)
+{
+    const msg_inquiry_t *inquiry = &question->inquiry;
+    uint64_t timeout_ms = inquiry->timeout_ms ? inquiry->timeout_ms : self->context->config.timeout_ms;
+
+    /* An Abort record is safe only if it cannot contradict a Commit that an older copy of the log lacks. */
+    bool may_abort = evidence.is_young || databases_may_presume (self->databases, &question->gtrid);
+    if (inquiry->age_ms <= timeout_ms || !may_abort || gtx_table_is_full (self->table)) {
+        s_tell_pending (self, question, TXC_PENDING);
+        return;
+    }
+    branch_ref_t branch = {.token = question->token};
+    copy_text (branch.rm, sizeof branch.rm, question->rm);
+    phase2_begin_abort (self, state_session (self->state, question->gtrid.session), &question->gtrid, 1,
+                        &branch, 0);
+}
+
+/* Answers a branch whose outcome can come only from the log. */
+static void s_answer_from_log (leadership_t *self, const msg_t *question, evidence_t evidence)
+{
+    switch (missing_meaning (self, &question->gtrid, evidence)) {
+    case MISSING_FORGOTTEN:
+    case MISSING_LOST:
+        s_tell_undecidable (self, question, TXC_FORGOTTEN);
+        break;
+    case MISSING_OPEN:
+        s_answer_open (self, question, evidence);
+        break;
+    case MISSING_UNCHECKED:
+        s_tell_pending (self, question, TXC_PENDING);
+        break;
+    case MISSING_ABORTED:
+        s_tell_outcome (self, question, false);
+        break;
+    case MISSING_FOREIGN:
+    case MISSING_PARTICIPANTS_DECIDE:
+    case MISSING_UNREPORTED:
+        NEVER();
+    }
+}
+
+/* Answers a branch whose participants may have decided.  The branch must learn the outcome from them, so a
+ * lost log needs no operator.  If the log expects no report any more, it releases a branch that needs no
+ * outcome. */
+static void s_answer_participant (leadership_t *self, const msg_t *question)
+{
+    missing_t meaning =
+        missing_meaning (self, &question->gtrid, (evidence_t){.is_swept = s_is_swept (self, question)});
+    bool needs_outcome = !question->inquiry.finished && !question->inquiry.read_only;
+    switch (meaning) {
+    case MISSING_PARTICIPANTS_DECIDE:
+        s_tell_pending (self, question, TXC_PENDING);
+        break;
+    case MISSING_FORGOTTEN:
+    case MISSING_LOST:
+    case MISSING_UNREPORTED:
+        if (needs_outcome)
+            s_tell_pending (self, question, meaning == MISSING_FORGOTTEN ? TXC_FORGOTTEN : TXC_PENDING);
+        else
+            s_tell_ended (self, question, TXC_FORGOTTEN);
+        break;
+    case MISSING_FOREIGN:
+    case MISSING_OPEN:
+    case MISSING_UNCHECKED:
+    case MISSING_ABORTED:
+        NEVER();
+    }
+}
+
+static void s_answer_missing (leadership_t *self, const msg_t *question)
+{
+    bool has_participants = protocol_of (self, &question->gtrid)->members_decide;
+    evidence_t evidence = {
+        .is_swept = s_is_swept (self, question),
+        .is_young = question->inquiry.young && epoch_compare (question->epoch, self->context->epoch) == 0,
+        .cannot_commit = has_participants && s_cannot_commit (self, question),
+    };
+    if (has_participants && !evidence.cannot_commit)
+        s_answer_participant (self, question);
+    else if (question->inquiry.finished)
+        s_answer_finished (self, question, NULL);
+    else
+        s_answer_from_log (self, question, evidence);
+}
+
+static void s_answer_decided (leadership_t *self, const msg_t *question, const decision_t *decision)
+{
+    if (question->inquiry.finished && decision->ended)
+        s_answer_finished (self, question, decision);
+    else
+        s_tell_outcome (self, question, decision_commits (decision, question->rm, question->token));
 }
 
 void inquiry_from_agent (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_INQUIRY);
     const gtrid_t *gtrid = &message->gtrid;
-    session_state_t state = state_of_session (self->state, gtrid->session);
-    bool finished = message->inquiry.finished;
-    if (gtrid->cluster != self->state->cluster || state == SESSION_NEVER) {
+    if (state_is_foreign (self->state, gtrid)) {
         s_tell_undecidable (self, message, TXC_EFOREIGN);
         return;
     }
     const gtx_t *gtx = gtx_table_find (self->table, gtrid);
-    if (gtx) {
-        s_inquiry_in_flight (self, message, gtx);
-        return;
-    }
     decision_t decision;
-    bool decided = state_recall (self->state, gtrid, &decision);
-    if (!decided && !finished && state_is_unswept (self->state, gtrid, message->rm, message->token)) {
+    if (gtx)
+        s_inquiry_in_flight (self, message, gtx);
+    else if (state_recall (self->state, gtrid, &decision))
+        s_answer_decided (self, message, &decision);
+    else if (!message->inquiry.finished && state_is_unswept (self->state, gtrid, message->rm, message->token))
         s_tell_outcome (self, message, true);
-        return;
-    }
-    const state_session_t *session = state_session (self->state, gtrid->session);
-    bool members_decide = protocol_of (self, gtrid)->members_decide,
-         may_presume = s_may_presume (self, message);
-    /* A commit below the mark has ended everywhere, so this branch did not commit. */
-    bool passed = state_is_passed (session, gtrid->n) && may_presume;
-    /* The outcome of a three-phase commit may reach the log later, or never after the horizon.  Then only its
-     * members know it. */
-    bool only = !decided && s_is_only (self, message);
-    /* The members cannot have committed without the vote of this branch. */
-    bool unvoted = members_decide && message->inquiry.unvoted;
-    bool unlearned = members_decide && !decided && !passed && !only && !unvoted;
-    bool over = state_is_over (self->state, session, gtrid->n) || state_is_lost (self->state, gtrid);
-    /* In that case a branch that wrote nothing must be released, because it would hold its read locks for
-     * ever. */
-    bool released = unlearned && over && message->inquiry.read_only;
-    if (released || (finished && (!unlearned || over) && (!decided || decision.ended))) {
-        if (!unlearned && s_takes_heuristic (self, message, session, decided ? &decision : NULL))
-            return;
-        s_tell_ended (self, message, unlearned ? TXC_FORGOTTEN : TXC_OK);
-        return;
-    }
-    if (decided) {
-        s_tell_outcome (self, message, decision_commits (&decision, message->rm, message->token));
-        return;
-    }
-    if (unlearned) { /* its members decide, not a presumption */
-        /* The log may have forgotten a commit.  Then the branch waits for an operator. */
-        s_tell_pending (self, message, may_presume ? TXC_PENDING : TXC_FORGOTTEN);
-        return;
-    }
-    bool young = s_is_young (self, message);
-    if (!may_presume || (!young && state_is_lost (self->state, gtrid))) { /* an operator must decide */
-        s_tell_undecidable (self, message, TXC_FORGOTTEN);
-        return;
-    }
-    if (!young && !databases_may_presume (self->databases, gtrid)) {
-        s_tell_pending (self, message, TXC_PENDING);
-        return;
-    }
-    if (only || unvoted || state == SESSION_CLOSED || gtrid->n < session->low) {
-        s_tell_outcome (self, message, false);
-        return;
-    }
-    uint64_t timeout_ms =
-        message->inquiry.timeout_ms ? message->inquiry.timeout_ms : self->context->config.timeout_ms;
-    if (message->inquiry.age_ms > timeout_ms && !gtx_table_is_full (self->table)) {
-        branch_ref_t branch = {.token = message->token};
-        copy_text (branch.rm, sizeof branch.rm, message->rm);
-        phase2_begin_abort (self, session, gtrid, 1, &branch, 0);
-        return;
-    }
-    s_tell_pending (self, message, TXC_PENDING);
+    else
+        s_answer_missing (self, message);
 }
 
-/* The answer if nothing is recorded and the transaction is not running. */
+/* --- applications ---------------------------------------------------------------- */
+
+/* Returns the answer if nothing is recorded and the transaction is not running.  The question is about the
+ * whole transaction, not about a prepared branch, so it brings no evidence. */
 static int s_unrecorded (const leadership_t *self, const msg_t *message)
 {
     const gtrid_t *gtrid = &message->gtrid;
-    session_state_t state = state_of_session (self->state, gtrid->session);
-    bool several = message->outcome_query.several || gtrid->recorded;
-    if (gtrid->cluster != self->state->cluster || state == SESSION_NEVER)
+    switch (missing_meaning (self, gtrid, (evidence_t){0})) {
+    case MISSING_FOREIGN: /* the lost part of a restored log may have opened the session */
         return gtrid->cluster == self->state->cluster && gtrid->session < self->state->lost ? TXC_UNKNOWN
                                                                                             : TXC_EFOREIGN;
-    const state_session_t *session = state_session (self->state, gtrid->session);
-    bool over = state_is_over (self->state, session, gtrid->n);
-    if (state_is_forgotten (self->state, gtrid))
+    case MISSING_FORGOTTEN:
         return TXC_FORGOTTEN;
-    if (over &&
-        protocol_of (self, gtrid)->members_decide) /* the members may have decided without telling the log */
+    case MISSING_LOST:
+    case MISSING_UNREPORTED:
         return TXC_UNKNOWN;
-    if (!databases_may_presume (self->databases, gtrid))
-        return state_is_lost (self->state, gtrid) ? TXC_UNKNOWN : TXC_PENDING;
-    if (over) /* any recorded outcome would still be there */
-        return several ? TXC_ROLLED_BACK : TXC_UNKNOWN;
-    if (state != SESSION_CLOSED)
+    case MISSING_PARTICIPANTS_DECIDE:
+        /* A report may never come.  So the caller waits only while the session is open, or while the check of
+         * the log may still find a marker. */
+        if (state_of_session (self->state, gtrid->session) == SESSION_OPEN)
+            return TXC_PENDING;
+        return databases_may_presume (self->databases, gtrid) ? TXC_UNKNOWN : TXC_PENDING;
+    case MISSING_OPEN:
+    case MISSING_UNCHECKED:
         return TXC_PENDING;
-    /* If the members can decide without the group, nobody here knows the outcome before they report it.  A
-     * single branch may have committed in one phase, without a record. */
-    return several && !protocol_of (self, gtrid)->members_decide ? TXC_ROLLED_BACK : TXC_UNKNOWN;
+    case MISSING_ABORTED: /* a single branch may have committed in one phase */
+        return message->outcome_query.several || gtrid->recorded ? TXC_ROLLED_BACK : TXC_UNKNOWN;
+    }
+    NEVER();
 }
 
 void inquiry_from_client (leadership_t *self, const msg_t *message)

@@ -1,6 +1,7 @@
 #include "core/coordinator/handlers/rollback.h"
 
 #include "base/check.h"
+#include "core/coordinator/protocols/missing.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/protocols/replies.h"
@@ -33,12 +34,44 @@ static void s_note_prepared (gtx_t *gtx, const msg_t *message)
     }
 }
 
+static void s_abort (leadership_t *self, const msg_t *message)
+{
+    const state_session_t *session = state_session (self->state, message->gtrid.session);
+    if (gtx_table_is_full (self->table) || state_is_beyond (session, message->gtrid.n))
+        replies_answer (self, message->route, &message->gtrid, TXC_EOVERLOAD, NULL);
+    else
+        phase2_begin_abort (self, session, &message->gtrid, message->rollback.n_branches,
+                            message->rollback.branches, message->route);
+}
+
+/* A library sends ROLLBACK only if it has never asked for the commit.  So no branch has become a participant,
+ * and no forgotten or lost record can be a Commit. */
+static void s_answer_missing (leadership_t *self, const msg_t *message)
+{
+    switch (missing_meaning (self, &message->gtrid, (evidence_t){.has_no_participants = true})) {
+    case MISSING_FOREIGN:
+        replies_answer (self, message->route, &message->gtrid, TXC_EFOREIGN, NULL);
+        break;
+    case MISSING_OPEN:
+        s_abort (self, message);
+        break;
+    case MISSING_FORGOTTEN:
+    case MISSING_LOST:
+    case MISSING_UNCHECKED:
+    case MISSING_ABORTED:
+        replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
+        break;
+    case MISSING_PARTICIPANTS_DECIDE:
+    case MISSING_UNREPORTED:
+        NEVER();
+    }
+}
+
 void rollback_request (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_ROLLBACK);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     decision_t decision;
-    const state_session_t *session = state_session (self->state, message->gtrid.session);
     if (gtx) {
         if (gtx->answer != TXC_PENDING)
             replies_answer (self, message->route, &gtx->gtrid, gtx->answer, gtx->error);
@@ -60,13 +93,6 @@ void rollback_request (leadership_t *self, const msg_t *message)
         return;
     if (decided)
         replies_answer (self, message->route, &message->gtrid, decision.code, NULL);
-    else if (message->gtrid.cluster != self->state->cluster || !session)
-        replies_answer (self, message->route, &message->gtrid, TXC_EFOREIGN, NULL);
-    else if (session->closed || message->gtrid.n < session->low)
-        replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
-    else if (gtx_table_is_full (self->table) || state_is_beyond (session, message->gtrid.n))
-        replies_answer (self, message->route, &message->gtrid, TXC_EOVERLOAD, NULL);
     else
-        phase2_begin_abort (self, session, &message->gtrid, message->rollback.n_branches,
-                            message->rollback.branches, message->route);
+        s_answer_missing (self, message);
 }

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "core/coordinator/context.h"
+#include "core/coordinator/protocols/missing.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/tables/agents.h"
@@ -439,61 +440,92 @@ static void s_answered (leadership_t *self, gtx_t *gtx, const msg_t *message)
     }
 }
 
-/* A branch reports the final state, and repeats this until End is recorded. */
-static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, const decision_t *decision)
+/* Lets the member forget its final state. */
+static void s_release (leadership_t *self, const msg_t *message)
 {
-    const state_session_t *session = state_session (self->state, message->gtrid.session);
-    /* The application knew the outcome before the mark passed, so every branch had one. */
-    bool passed = !decision && state_is_passed (session, message->gtrid.n);
-    /* After the horizon nobody learns the outcome here.  A member that reports ABORT can forget it: without
-     * an entry it would answer the same.  A member that reports COMMIT may be the last one that knows it, and
-     * must keep it.  (A record also removes what the group has granted.) */
-    bool granted = message->member.n_branches > 0 && state_is_member (self->state, &message->gtrid);
-    bool forgotten = !decision && !gtx && message->member.vote == VOTE_NO && !granted &&
-                     state_is_over (self->state, session, message->gtrid.n);
+    msg_t *reply = s_reply (self, message, MSG_ENDED);
+    reply->token = message->token;
+    memcpy (reply->rm, message->rm, sizeof reply->rm);
+}
 
-    /* In a restored log, the report can be the refusal of a member that had committed and forgotten that. */
-    if (!decision && !passed && message->member.vote == VOTE_NO &&
-        databases_log_may_lack_answers (self->databases, &message->gtrid)) {
-        if (!state_is_lost (self->state, &message->gtrid))
+/* Records the final state that a member reports.  gtx: the running transaction, or NULL. */
+static void s_record_report (leadership_t *self, const msg_t *message, gtx_t *gtx)
+{
+    if (gtx) {
+        if (!gtx_is_open (gtx))
             return;
-        forgotten = true;
-    }
-    if (decision || passed || forgotten) {
-        if (decision && (!decision->ended || (decision->outcome && decision->outcome->unseen)))
-            return;
-        msg_t *reply = s_reply (self, message, MSG_ENDED);
-        reply->token = message->token;
-        memcpy (reply->rm, message->rm, sizeof reply->rm);
-    } else if (gtx) {
-        if (gtx_is_open (gtx) && gtx_find (gtx, message->rm, message->token) < 0)
+        if (gtx_find (gtx, message->rm, message->token) < 0)
             context_reject (self->context, message, "its sender is no member of the transaction");
-        else if (gtx_is_open (gtx) && s_believes (self, gtx, message))
+        else if (s_believes (self, gtx, message))
             s_learn (self, gtx, message->member.vote);
-    } else if (!s_may_learn (self, &message->gtrid)) {
+        return;
+    }
+    if (!s_may_learn (self, &message->gtrid)) {
         /* The commit may have ended long ago.  A second phase 2 would miss the swept markers, and report
          * them. */
         context_reject (self->context, message,
                         "the log may have forgotten this commit, so the member keeps it");
-    } else if (message->member.n_branches > 0 && !gtx_table_is_full (self->table)) {
-        gtx = gtx_new (&message->gtrid, message->member.n_branches, message->member.branches,
-                       self->context->now_ms);
-        if (!s_believes (self, gtx, message)) {
-            gtx_destroy (&gtx);
-            return;
-        }
-        gtx_table_add (self->table, gtx);
-        s_learn_branches (gtx, message->member.branches, message->member.n_branches);
-        s_learn (self, gtx, message->member.vote);
+        return;
     }
+    if (message->member.n_branches == 0 || gtx_table_is_full (self->table))
+        return;
+    gtx = gtx_new (&message->gtrid, message->member.n_branches, message->member.branches,
+                   self->context->now_ms);
+    if (!s_believes (self, gtx, message)) {
+        gtx_destroy (&gtx);
+        return;
+    }
+    gtx_table_add (self->table, gtx);
+    s_learn_branches (gtx, message->member.branches, message->member.n_branches);
+    s_learn (self, gtx, message->member.vote);
+}
+
+/* A member reports an abort, of which the log has no record.  Such a member may forget its state when no
+ * record is needed: without a state it refuses, which means the same. */
+static void s_abort_reported (leadership_t *self, const msg_t *message, gtx_t *gtx)
+{
+    const gtrid_t *gtrid = &message->gtrid;
+
+    /* In a restored log, the report can be the refusal of a member that had committed and forgotten that.  So
+     * the report waits while a database rejects the log, and is never recorded after a Loss. */
+    if (databases_log_may_lack_answers (self->databases, gtrid)) {
+        if (state_is_lost (self->state, gtrid))
+            s_release (self, message);
+        return;
+    }
+
+    /* Only a record removes what the group has granted, or ends a running transaction. */
+    bool is_granted = message->member.n_branches > 0 && state_is_member (self->state, gtrid);
+    bool is_expected = missing_meaning (self, gtrid, (evidence_t){0}) == MISSING_PARTICIPANTS_DECIDE;
+    if (is_expected || is_granted || gtx)
+        s_record_report (self, message, gtx);
+    else
+        s_release (self, message);
+}
+
+/* A branch reports the final state, and repeats this until it is released.  A member that reports a commit
+ * may be the last one that knows it, so it is released only when every branch has the outcome. */
+static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, const decision_t *decision)
+{
+    if (decision) {
+        bool has_unseen = decision->outcome && decision->outcome->unseen;
+        if (decision->ended && !has_unseen)
+            s_release (self, message);
+        return;
+    }
+    if (state_is_passed (state_session (self->state, message->gtrid.session), message->gtrid.n))
+        s_release (self, message); /* the application knew the outcome, so every branch had one */
+    else if (message->member.vote == VOTE_NO)
+        s_abort_reported (self, message, gtx);
+    else
+        s_record_report (self, message, gtx);
 }
 
 void three_phase_receive (leadership_t *self, const msg_t *message)
 {
     const gtrid_t *gtrid = &message->gtrid;
     bool has_kind = message->member.vote == VOTE_YES || message->member.vote == VOTE_NO;
-    if (gtrid->mode != MODE_3PC || gtrid->cluster != self->state->cluster ||
-        state_of_session (self->state, gtrid->session) == SESSION_NEVER ||
+    if (gtrid->mode != MODE_3PC || state_is_foreign (self->state, gtrid) ||
         (!has_kind &&
          (message->type == MSG_PRE_DECIDE || message->type == MSG_DECIDED || message->member.final))) {
         context_reject (self->context, message, "not of a three-phase commit of this group");

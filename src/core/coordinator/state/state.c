@@ -189,6 +189,16 @@ uint64_t state_first_number (const state_t *self)
     return self->n_barriers ? s_number (self->barrier, self->barriers[self->n_barriers - 1].slot) + 1 : 0;
 }
 
+bool state_is_foreign (const state_t *self, const gtrid_t *gtrid)
+{
+    return gtrid->cluster != self->cluster || state_of_session (self, gtrid->session) == SESSION_NEVER;
+}
+
+bool state_is_open (const state_session_t *session, uint64_t n)
+{
+    return session && !session->closed && n >= session->low;
+}
+
 bool state_is_passed (const state_session_t *session, uint64_t n)
 {
     return session && n < session->sure;

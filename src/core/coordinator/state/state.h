@@ -196,6 +196,13 @@ typedef enum session_state {
 } session_state_t;
 session_state_t state_of_session (const state_t *self, uint64_t number);
 
+/* True if the transaction is of another cluster, or of a session that this log has never opened. */
+bool state_is_foreign (const state_t *self, const gtrid_t *gtrid);
+
+/* True if the session is open, and its low-water mark has not passed the transaction.  session may be NULL.
+ */
+bool state_is_open (const state_session_t *session, uint64_t n);
+
 /* True if the log accepts no more records of this transaction: the mark has passed it, or its session (NULL
  * if it is gone) was closed more than a horizon ago.  The group's promises as a member of a three-phase
  * commit may then be forgotten, too. */
