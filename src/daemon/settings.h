@@ -48,6 +48,12 @@ typedef struct key {
         *help; /* CHOICE: the words; otherwise what an operator must know, for the error text; may be NULL */
 } config_key_t;
 
+/* For a table of base/setting.h: its rows as keys, and statements that copy their values from `config` to the
+ * fields of *settings. */
+#define CONFIG_KEY(type, field, key, kind, fallback, least, most)                                            \
+    {key, KEY_##kind, 0, fallback, least, most, NULL},
+#define CONFIG_READ(type, field, key, ...) settings->field = (type) config_int (config, key);
+
 typedef struct config config_t;
 
 /* Reads file.  keys ends with a NULL path and outlives the object.  NULL with error set (TXC_ECONFIG; TXC_EIO

@@ -34,11 +34,6 @@ static const uint8_t s_processes[] = {
     [ROLE_MONITOR] = PROCESS_TOOL,
 };
 
-/* Commands that change nothing. */
-static const char *const s_readable[] = {"status",    "member-list", "list",     "show",  "in-doubt",
-                                         "agents",    "clients",     "branches", "waits", "lost",
-                                         "lock-list", "examine",     "activity"};
-
 /* --- messages ----------------------------------------------------------------------- */
 
 static const char *s_hello (const principal_t *sender, const msg_t *message)
@@ -162,24 +157,16 @@ bool role_answer (const principal_t *sender, const msg_t *message, const char *w
 
 /* --- commands ------------------------------------------------------------------------- */
 
-static bool s_is_readable (const char *command)
-{
-    for (size_t i = 0; i < sizeof s_readable / sizeof *s_readable; i++)
-        if (strcmp (command, s_readable[i]) == 0)
-            return true;
-    return false;
-}
-
-const char *role_refuses_command (const principal_t *sender, const char *command, char audit[TEXT_MAX + 1])
+const char *role_refuses_command (const principal_t *sender, const char *command, bool only_reads,
+                                  char audit[TEXT_MAX + 1])
 {
     const char *why = NULL;
-    bool readable = s_is_readable (command);
     if (sender && sender->role != ROLE_OPERATOR && sender->role != ROLE_MONITOR)
         why = "only the keys of operators and monitors may give commands";
-    else if (sender && sender->role == ROLE_MONITOR && !readable)
+    else if (sender && sender->role == ROLE_MONITOR && !only_reads)
         why = "only the key of an operator may give this command";
     audit[0] = '\0';
-    if (why || !readable)
+    if (why || !only_reads)
         snprintf (audit, TEXT_MAX + 1, "%s%s%s %s the command %.40s%s%s",
                   sender ? role_name (sender->role) : "a local user", sender ? " " : "",
                   sender ? sender->name : "", why ? "may not give" : "gives", command, why ? ": " : "",

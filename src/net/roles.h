@@ -18,9 +18,11 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
  * an earlier copy was taken. */
 bool role_denies_names (const principal_t *sender, const msg_t *message);
 
-/* As role_refuses, for a command of operators.  sender NULL: it needed no key, and may do everything.  audit
- * gets the line for the log, or "" if the command is allowed and changes nothing. */
-const char *role_refuses_command (const principal_t *sender, const char *command, char audit[TEXT_MAX + 1]);
+/* As role_refuses, for a command of operators.  sender NULL: it needed no key, and may do everything.  A
+ * monitor may give a command that only reads.  audit gets the line for the log, or "" if the command is
+ * allowed and changes nothing. */
+const char *role_refuses_command (const principal_t *sender, const char *command, bool only_reads,
+                                  char audit[TEXT_MAX + 1]);
 
 /* Makes the answer to a refused request whose sender would otherwise wait for one in vain.  error, which the
  * answer borrows, is set.  False: the message is not of this kind. */

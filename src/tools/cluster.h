@@ -68,6 +68,18 @@ int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error);
  * managers and agents are replaced with the leader's, which are the current ones. */
 void cluster_add_replicas (const cluster_t *self, json_t *status);
 
+/* Like cluster_add_replicas, for a caller that has the answer of each of these members already. */
+void cluster_set_replicas (json_t *status, const json_t *members, const json_t *answers);
+
+/* Returns the number of the leader, or 0.  A follower's opinion counts only if the others were not asked. */
+long long cluster_leader (const json_t *status);
+
+/* Returns how many entries of the list "replicas" have told their state. */
+size_t cluster_count_answers (const json_t *replicas);
+
+/* Copies the facts that only the agent has from its entry `own`, which may be NULL, to the leader's entry. */
+void cluster_set_agent_view (json_t *rm, const json_t *own);
+
 /* Asks the agents of the resource managers in "rms" that are up.  Adds to each of these the "keyring" of its
  * agent, "n_lost", "n_unsure", and its "warnings".  If the agent does not tell them, "warnings" says so, and
  * "refusal" has the agent's reason, if it gave one. */

@@ -104,6 +104,14 @@ static json_t *s_unknown_warnings (const json_t *rm)
                       "check the agent, the network and your key");
 }
 
+void cluster_set_agent_view (json_t *rm, const json_t *own)
+{
+    if (!own)
+        return;
+    json_object_set (rm, "n_lost", json_object_get (own, "n_lost"));
+    json_object_set (rm, "n_unsure", json_object_get (own, "n_unsure"));
+}
+
 void cluster_add_warnings (const cluster_t *self, const json_t *status)
 {
     json_t *up = json_array(), *rm;
@@ -121,10 +129,7 @@ void cluster_add_warnings (const cluster_t *self, const json_t *status)
         const json_t *answer = json_array_get (answers, index);
         const json_t *own = cluster_find_rm (answer, tool_admin_text (rm, "rm"));
         json_t *warnings = json_object_get (own, "warnings");
-        if (own) {
-            json_object_set (rm, "n_lost", json_object_get (own, "n_lost"));
-            json_object_set (rm, "n_unsure", json_object_get (own, "n_unsure"));
-        }
+        cluster_set_agent_view (rm, own);
         json_object_set_new (rm, "warnings", warnings ? json_incref (warnings) : s_unknown_warnings (rm));
         json_object_set_new (rm, "keyring", json_string (tool_admin_text (answer, "keyring")));
         if (*tool_admin_text (answer, "error"))
@@ -182,15 +187,11 @@ static void s_set_lags (json_t *replicas)
     }
 }
 
-void cluster_add_replicas (const cluster_t *self, json_t *status)
+void cluster_set_replicas (json_t *status, const json_t *members, const json_t *answers)
 {
     /* Only the leader has the current values of these members. */
     static const char *const best[] = {"rms", "agents", "refused_agents", "awaited_rms"};
-    const json_t *members = tool_admin_list (status, "members");
-    json_t *request = json_pack ("{s:s}", "command", "status");
-    json_t *replicas = json_array(), *one,
-           *answers = tool_admin_hear_all (members, request, cluster_others_ms (self));
-    json_decref (request);
+    json_t *replicas = json_array(), *one;
     size_t index;
     json_array_foreach (answers, index, one)
     {
@@ -198,7 +199,40 @@ void cluster_add_replicas (const cluster_t *self, json_t *status)
         for (size_t i = 0; tool_admin_bool (one, "leading") && i < sizeof best / sizeof *best; i++)
             json_object_set (status, best[i], json_object_get (one, best[i]));
     }
-    json_decref (answers);
     s_set_lags (replicas);
     json_object_set_new (status, "replicas", replicas);
+}
+
+void cluster_add_replicas (const cluster_t *self, json_t *status)
+{
+    const json_t *members = tool_admin_list (status, "members");
+    json_t *request = json_pack ("{s:s}", "command", "status");
+    json_t *answers = tool_admin_hear_all (members, request, cluster_others_ms (self));
+    cluster_set_replicas (status, members, answers);
+    json_decref (answers);
+    json_decref (request);
+}
+
+long long cluster_leader (const json_t *status)
+{
+    const json_t *replicas = tool_admin_list (status, "replicas");
+    size_t index;
+    json_t *replica;
+    json_array_foreach (replicas, index, replica)
+    {
+        if (tool_admin_bool (replica, "leading"))
+            return tool_admin_int (replica, "replica");
+    }
+    if (replicas)
+        return 0;
+    return tool_admin_int (tool_admin_bool (status, "leading") ? status : json_object_get (status, "leader"),
+                           "replica");
+}
+
+size_t cluster_count_answers (const json_t *replicas)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < json_array_size (replicas); i++)
+        n += json_object_get (json_array_get (replicas, i), "applied_slot") != NULL;
+    return n;
 }

@@ -1,8 +1,8 @@
 /*
- * doctor.c - one list of checks of the daemons and the databases.
+ * doctor.c - adds the checks that need further questions to the findings of health.h.
  *
- * The checks of the daemons compare their answers to "status".  The checks of a
- * database come from its agent, and so from the plugin (`examine` in txc_rm.h).
+ * The doctor asks every daemon for its status, and compares the answers.  The checks of a database come from
+ * its agent, and so from the plugin (`examine` in txc_rm.h).
  */
 #include "config.h"
 
@@ -14,6 +14,7 @@
 #include "base/duration.h"
 #include "daemon/system.h"
 #include "tools/admin.h"
+#include "tools/health.h"
 
 enum { CLOCK_MS = 2000 }; /* by how much a clock may differ from that of this program */
 
@@ -24,6 +25,87 @@ typedef struct s_doctor {
     json_t *checks;
     json_t *failovers; /* the sentence that says what a failover can lose, by resource manager */
 } s_doctor_t;
+
+/* --- the kinds of findings ---------------------------------------------------------- */
+
+static const finding_kind_t s_clock_differs = {
+    .check = "clocks",
+    .result = "warning",
+    .consequence = "times in logs and ages of transactions are wrong",
+    .remedy = "run NTP on all machines",
+};
+static const finding_kind_t s_agent_refuses = {
+    .check = "keys",
+    .result = "failed",
+    .consequence = "its state is not known",
+    .remedy = "set TXCOORD_KEY to the key of an operator or a monitor",
+};
+static const finding_kind_t s_agent_silent = {
+    .check = "reachability",
+    .result = "failed",
+    .consequence = "applications cannot use its databases, or these have no standby agent",
+    .remedy = "start it, or repair the network or its advertised address",
+};
+static const finding_kind_t s_no_connection = {
+    .check = "reachability",
+    .result = "failed",
+    .consequence = "the group may find no leader after the next failure",
+    .remedy = "start that replica, or repair the network or the keyring",
+};
+static const finding_kind_t s_other_version = {
+    .check = "versions",
+    .result = "warning",
+    .consequence = "only neighbouring releases work together",
+    .remedy = "complete the upgrade",
+};
+static const finding_kind_t s_insecure = {
+    .check = "keys",
+    .result = "warning",
+    .consequence = "everybody who reaches its TCP ports can run SQL or end transactions",
+    .remedy = "give it a key and the keyring (doc/security.md)",
+};
+static const finding_kind_t s_other_keyring = {
+    .check = "keys",
+    .result = "warning",
+    .consequence = "it can refuse a new key, or accept a revoked one",
+    .remedy = "copy the same keyring to every machine, and reload the daemons",
+};
+static const finding_kind_t s_not_examined = {
+    .check = "examination",
+    .result = "failed",
+    .consequence = "its checks are missing or old",
+    .remedy = "run txctl doctor again, with a longer --timeout",
+};
+static const finding_kind_t s_no_markers = {
+    .check = "markers",
+    .result = "warning",
+    .consequence = "txctl lost cannot list what a failover or a restore has lost",
+    .remedy = "set markers = 1",
+};
+static const finding_kind_t s_no_database = {
+    .check = "served",
+    .result = "warning",
+    .consequence = "transactions cannot use a database",
+    .remedy = "start txagent",
+};
+static const finding_kind_t s_not_listed = {
+    .check = "prepared",
+    .result = "failed",
+    .consequence = "old branches are not known",
+    .remedy = "run txctl in-doubt",
+};
+static const finding_kind_t s_in_doubt = {
+    .check = "prepared",
+    .result = "warning",
+    .consequence = "they hold locks",
+    .remedy = "txctl in-doubt says why, and how to end them",
+};
+static const finding_kind_t s_unused_accept = {
+    .check = "accept",
+    .result = "note",
+    .consequence = "",
+    .remedy = "correct the name, or leave it out",
+};
 
 /* --- the list --------------------------------------------------------------------- */
 
@@ -44,35 +126,39 @@ static bool s_lists (const char *list, const char *name)
     return false;
 }
 
-/* Takes over the check. */
-static void s_append (s_doctor_t *self, const char *subject, json_t *check)
+static void s_accept_warnings (s_doctor_t *self)
 {
-    json_object_set_new (check, "subject", json_string (subject));
-    if (s_has_result (check, "warning") && s_lists (self->options->accept, tool_admin_text (check, "check")))
-        json_object_set_new (check, "result", json_string ("accepted"));
-    json_array_append_new (self->checks, check);
+    size_t index;
+    json_t *check;
+    json_array_foreach (self->checks, index, check)
+    {
+        if (s_has_result (check, "warning") &&
+            s_lists (self->options->accept, tool_admin_text (check, "check")))
+            json_object_set_new (check, "result", json_string ("accepted"));
+    }
 }
 
-/* Takes over the text. */
-static void s_add (s_doctor_t *self, const char *subject, const char *check, const char *result, json_t *text,
-                   const char *consequence, const char *remedy)
-{
-    s_append (self, subject,
-              json_pack ("{s:s, s:s, s:o, s:s, s:s}", "check", check, "result", result, "text", text,
-                         "consequence", consequence, "remedy", remedy));
-}
-
-/* Says that the check has passed, unless the list has a result of it for any subject. */
-static void s_pass (s_doctor_t *self, const char *subject, const char *check, const char *text)
+/* True if the list has a result of this check for the subject.  Every subject is a part of "cluster". */
+static bool s_has (const s_doctor_t *self, const char *subject, const char *check)
 {
     size_t index;
     json_t *one;
     json_array_foreach (self->checks, index, one)
     {
-        if (strcmp (tool_admin_text (one, "check"), check) == 0)
-            return;
+        bool is_meant =
+            strcmp (subject, "cluster") == 0 || strcmp (tool_admin_text (one, "subject"), subject) == 0;
+        if (is_meant && strcmp (tool_admin_text (one, "check"), check) == 0)
+            return true;
     }
-    s_add (self, subject, check, "ok", json_string (text), "", "");
+    return false;
+}
+
+/* Says that the check has passed, unless the list has a result of it. */
+static void s_pass (s_doctor_t *self, const char *subject, const char *check, const char *text)
+{
+    const finding_kind_t passed = {.check = check, .result = "ok", .consequence = "", .remedy = ""};
+    if (!s_has (self, subject, check))
+        health_add (self->checks, &passed, subject, "%s", text);
 }
 
 /* --- the daemons ------------------------------------------------------------------- */
@@ -86,16 +172,14 @@ static void s_check_clock (s_doctor_t *self, const char *who, const json_t *answ
     bool is_ahead = time_ms > answered_ms + CLOCK_MS, is_behind = time_ms + CLOCK_MS < asked_ms;
     if (time_ms == 0 || (!is_ahead && !is_behind))
         return;
-    s_add (self, who, "clocks", "warning",
-           json_sprintf ("its clock is %s %s the clock of %s",
-                         duration_format (is_ahead ? time_ms - answered_ms : asked_ms - time_ms, by),
-                         is_ahead ? "ahead of" : "behind", self->options->program),
-           "times in logs and ages of transactions are wrong", "run NTP on all machines");
+    health_add (self->checks, &s_clock_differs, who, "its clock is %s %s the clock of %s",
+                duration_format (is_ahead ? time_ms - answered_ms : asked_ms - time_ms, by),
+                is_ahead ? "ahead of" : "behind", self->options->program);
 }
 
 /* Asks each daemon of the list for its status.  kind: "replica" or "agent", the JSON key of a daemon's name.
- * consequence: of a daemon that does not answer. */
-static void s_ask_daemons (s_doctor_t *self, const json_t *list, const char *kind, const char *consequence)
+ * Returns the answers, which are the caller's. */
+static json_t *s_ask_daemons (s_doctor_t *self, const json_t *list, const char *kind)
 {
     json_t *request = json_pack ("{s:s}", "command", "status"), *answer;
     uint64_t asked_ms = clock_wall_ms();
@@ -110,23 +194,29 @@ static void s_ask_daemons (s_doctor_t *self, const json_t *list, const char *kin
             snprintf (who, sizeof who, "%s %lld", kind, tool_admin_int (daemon, kind));
         else
             snprintf (who, sizeof who, "%s %s", kind, tool_admin_text (daemon, kind));
-        const char *endpoint = tool_admin_text (daemon, "endpoint"),
-                   *error = tool_admin_text (answer, "error");
         if (tool_admin_bool (answer, "ok")) {
             json_object_set (self->daemons, who, answer);
             s_check_clock (self, who, answer, asked_ms, answered_ms);
-        } else if (*error)
-            s_add (self, who, "keys", "failed",
-                   json_sprintf ("%s cannot ask it: %s", self->options->program, error),
-                   "its state is not known", "set TXCOORD_KEY to the key of an operator or a monitor");
-        else
-            s_add (self, who, "reachability", "failed",
-                   json_sprintf ("it does not answer %s%s%s%s", self->options->program,
-                                 *endpoint ? " at " : "", endpoint, cluster_key_hint (endpoint)),
-                   consequence, "start it, or repair the network or its advertised address");
+        }
     }
-    json_decref (answers);
     json_decref (request);
+    return answers;
+}
+
+/* The leader may hear an agent that this program, and so an application, cannot reach. */
+static void s_check_agent (s_doctor_t *self, const json_t *agent, const json_t *answer)
+{
+    char who[AGENT_NAME_MAX + 16];
+    snprintf (who, sizeof who, "agent %s", tool_admin_text (agent, "agent"));
+    const char *endpoint = tool_admin_text (agent, "endpoint"), *error = tool_admin_text (answer, "error");
+    if (tool_admin_bool (answer, "ok"))
+        health_judge_agent (self->checks, answer);
+    else if (*error)
+        health_add (self->checks, &s_agent_refuses, who, "%s cannot ask it: %s", self->options->program,
+                    error);
+    else if (!s_has (self, who, "reachability"))
+        health_add (self->checks, &s_agent_silent, who, "it does not answer %s at %s%s",
+                    self->options->program, endpoint, cluster_key_hint (endpoint));
 }
 
 /* Followers send each other nothing, so a broken connection between them would show only in an election. */
@@ -137,11 +227,8 @@ static void s_check_peers (s_doctor_t *self, const char *who, const json_t *answ
     json_array_foreach (tool_admin_list (answer, "members"), index, member)
     {
         if (!tool_admin_bool (member, "self") && json_is_false (json_object_get (member, "connected")))
-            s_add (self, who, "reachability", "failed",
-                   json_sprintf ("it has no connection to replica %lld at %s",
-                                 tool_admin_int (member, "replica"), tool_admin_text (member, "endpoint")),
-                   "the group may find no leader after the next failure",
-                   "start that replica, or repair the network or the keyring");
+            health_add (self->checks, &s_no_connection, who, "it has no connection to replica %lld at %s",
+                        tool_admin_int (member, "replica"), tool_admin_text (member, "endpoint"));
     }
 }
 
@@ -150,90 +237,15 @@ static void s_check_daemon (s_doctor_t *self, const char *who, const json_t *ans
     const char *version = tool_admin_text (answer, "version"), *keyring = tool_admin_text (answer, "keyring");
     const char *usual = tool_admin_text (self->status, "keyring");
     s_check_peers (self, who, answer);
-    if (json_is_false (json_object_get (answer, "registered")))
-        s_add (self, who, "reachability", "failed", json_string ("it is not registered with a leader"),
-               "it cannot serve its databases", "check agent/coordinator, the network and the agent's log");
     if (strcmp (version, tool_admin_text (self->status, "version")) != 0)
-        s_add (self, who, "versions", "warning",
-               json_sprintf ("it has version %s, and the leader %s", version,
-                             tool_admin_text (self->status, "version")),
-               "only neighbouring releases work together", "complete the upgrade");
+        health_add (self->checks, &s_other_version, who, "it has version %s, and the leader %s", version,
+                    tool_admin_text (self->status, "version"));
     if (strstr (keyring, "insecure"))
-        s_add (self, who, "keys", "warning", json_string ("it has insecure = 1"),
-               "everybody who reaches its TCP ports can run SQL or end transactions",
-               "give it a key and the keyring (doc/security.md)");
+        health_add (self->checks, &s_insecure, who, "it has insecure = 1");
     else if (strncmp (keyring, "none", 4) != 0 && strncmp (usual, "none", 4) != 0 &&
              strcmp (keyring, usual) != 0)
-        s_add (self, who, "keys", "warning", json_string ("its keyring differs from that of the leader"),
-               "it can refuse a new key, or accept a revoked one",
-               "copy the same keyring to every machine, and reload the daemons");
-    if (tool_admin_bool (answer, "space_low"))
-        s_add (self, who, "log_space", "failed", json_string ("the disk of its log is nearly full"),
-               "new commits are refused", "free space on the disk of log/directory");
+        health_add (self->checks, &s_other_keyring, who, "its keyring differs from that of the leader");
 }
-
-/* Makes self->status that of the leader.  False: no replica leads. */
-static bool s_check_leader (s_doctor_t *self)
-{
-    const char *who;
-    json_t *answer;
-    json_object_foreach (self->daemons, who, answer)
-    {
-        if (!tool_admin_bool (answer, "leading"))
-            continue;
-        json_decref (self->status);
-        self->status = json_incref (answer);
-        s_add (self, "cluster", "leader", "ok", json_sprintf ("%s leads", who), "", "");
-        return true;
-    }
-    s_add (self, "cluster", "leader", "failed", json_string ("no replica leads"),
-           "no transaction can be decided, and the databases are not checked",
-           "start a majority of the replicas, and let them reach each other");
-    return false;
-}
-
-/* Returns false if no replica leads. */
-static bool s_check_daemons (s_doctor_t *self)
-{
-    const json_t *members = tool_admin_list (self->status, "members");
-    json_t *only = json_pack ("[{s:I, s:s}]", "replica", tool_admin_int (self->status, "replica"), "endpoint",
-                              self->options->cluster.endpoints);
-    /* A single replica need not advertise an endpoint. */
-    bool is_direct = json_array_size (members) < 2 && !strchr (self->options->cluster.endpoints, ',');
-    s_ask_daemons (self, is_direct ? only : members, "replica", "the group survives one failure less");
-    json_decref (only);
-    bool has_leader = s_check_leader (self);
-    if (has_leader)
-        s_ask_daemons (self, tool_admin_list (self->status, "agents"), "agent",
-                       "applications cannot use its databases, or these have no standby agent");
-    const char *who;
-    size_t index;
-    json_t *one;
-    json_object_foreach (self->daemons, who, one)
-    {
-        s_check_daemon (self, who, one);
-    }
-    json_array_foreach (tool_admin_list (self->status, "refused_agents"), index, one)
-    {
-        s_add (self, "cluster", "agents", "failed",
-               json_sprintf ("agent %s is refused: %s", tool_admin_text (one, "agent"),
-                             tool_admin_text (one, "error")),
-               "it cannot serve its databases", "correct its configuration");
-    }
-    char reaches[96], clocks[96];
-    snprintf (reaches, sizeof reaches, "%s reaches all daemons, and the daemons reach the replicas",
-              self->options->program);
-    snprintf (clocks, sizeof clocks, "no clock differs from that of %s by more than 2 s",
-              self->options->program);
-    s_pass (self, "cluster", "reachability", reaches);
-    s_pass (self, "cluster", "versions", "the daemons have the same version");
-    s_pass (self, "cluster", "keys", "no daemon is insecure, and no keyring differs");
-    s_pass (self, "cluster", "clocks", clocks);
-    s_pass (self, "cluster", "log_space", "the disks of the logs have free space");
-    return has_leader;
-}
-
-/* --- the databases ------------------------------------------------------------------ */
 
 /* Returns the resource manager's entry in the status of its agent, or NULL. */
 static const json_t *s_at_agent (const s_doctor_t *self, const json_t *rm)
@@ -243,30 +255,76 @@ static const json_t *s_at_agent (const s_doctor_t *self, const json_t *rm)
     return cluster_find_rm (json_object_get (self->daemons, who), tool_admin_text (rm, "rm"));
 }
 
-static void s_check_served (s_doctor_t *self, const json_t *rm)
+/* Makes self->status that of the leader, if there is one, and adds the answers of all replicas to it. */
+static void s_ask_replicas (s_doctor_t *self)
 {
-    const char *name = tool_admin_text (rm, "rm"), *state = tool_admin_text (rm, "state");
-    if (strcmp (state, "up") == 0)
-        s_add (self, name, "served", "ok", json_sprintf ("agent %s serves it", tool_admin_text (rm, "agent")),
-               "", "");
-    else
-        s_add (self, name, "served", "failed", json_string (state), "transactions that use it cannot commit",
-               "repair this; the log of its agent says more");
-    size_t index;
-    json_t *agent;
-    json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
-    {
-        if (tool_admin_bool (agent, "misconfigured"))
-            s_add (self, name, "standby_agent", "failed",
-                   json_sprintf ("agent %s cannot serve it: %s", tool_admin_text (agent, "agent"),
-                                 tool_admin_text (agent, "error")),
-                   "that agent cannot take over", "correct its configuration");
-    }
-    const json_t *own = s_at_agent (self, rm);
-    if (tool_admin_bool (rm, "gap") || tool_admin_int (own, "n_lost") + tool_admin_int (own, "n_unsure") > 0)
-        s_add (self, name, "lost", "failed", json_string ("it lacks or may lack committed transactions"),
-               "it can differ from the other databases", "txctl lost lists them");
+    const json_t *members = tool_admin_list (self->status, "members");
+    json_t *only = json_pack ("[{s:I, s:s}]", "replica", tool_admin_int (self->status, "replica"), "endpoint",
+                              self->options->cluster.endpoints);
+
+    /* A single replica need not advertise an endpoint. */
+    if (json_array_size (members) < 2 && !strchr (self->options->cluster.endpoints, ','))
+        members = only;
+    json_t *answers = s_ask_daemons (self, members, "replica"), *best = self->status;
+    for (size_t i = 0; i < json_array_size (answers); i++)
+        if (tool_admin_bool (json_array_get (answers, i), "leading"))
+            best = json_array_get (answers, i);
+    cluster_set_replicas (best, members, answers);
+    json_incref (best);
+    json_decref (self->status);
+    self->status = best;
+    json_decref (answers);
+    json_decref (only);
 }
+
+/* Adds the findings that txctl status would show. */
+static void s_judge_status (s_doctor_t *self)
+{
+    size_t index;
+    json_t *rm;
+    json_array_foreach (tool_admin_list (self->status, "rms"), index, rm)
+    {
+        cluster_set_agent_view (rm, s_at_agent (self, rm));
+    }
+    cluster_explain_rms (self->status);
+    json_t *findings = health_judge (self->status);
+    json_array_extend (self->checks, findings);
+    json_decref (findings);
+}
+
+/* Returns false if no replica leads. */
+static bool s_check_daemons (s_doctor_t *self)
+{
+    s_ask_replicas (self);
+    bool has_leader = cluster_leader (self->status) != 0;
+    const json_t *agents = tool_admin_list (self->status, "agents");
+    json_t *answers = has_leader ? s_ask_daemons (self, agents, "agent") : NULL;
+    s_judge_status (self);
+    for (size_t i = 0; i < json_array_size (answers); i++)
+        s_check_agent (self, json_array_get (agents, i), json_array_get (answers, i));
+    json_decref (answers);
+    const char *who;
+    json_t *one;
+    json_object_foreach (self->daemons, who, one)
+    {
+        s_check_daemon (self, who, one);
+    }
+    char leads[48], reaches[96], clocks[96];
+    snprintf (leads, sizeof leads, "replica %lld leads", cluster_leader (self->status));
+    snprintf (reaches, sizeof reaches, "%s reaches all daemons, and the daemons reach the replicas",
+              self->options->program);
+    snprintf (clocks, sizeof clocks, "no clock differs from that of %s by more than 2 s",
+              self->options->program);
+    s_pass (self, "cluster", "leader", leads);
+    s_pass (self, "cluster", "reachability", reaches);
+    s_pass (self, "cluster", "versions", "the daemons have the same version");
+    s_pass (self, "cluster", "keys", "no daemon is insecure, and no keyring differs");
+    s_pass (self, "cluster", "clocks", clocks);
+    s_pass (self, "cluster", "log_space", "the disks of the logs have free space");
+    return has_leader;
+}
+
+/* --- the databases ------------------------------------------------------------------ */
 
 /* Lets the agents of these resource managers examine them.  Returns an answer for each, or null. */
 static json_t *s_examine (const s_doctor_t *self, const json_t *rms)
@@ -296,19 +354,20 @@ static void s_check_database (s_doctor_t *self, const json_t *rm, const json_t *
     const char *error = !examined                               ? "its agent has not examined it"
                         : tool_admin_bool (examined, "looking") ? "the examination takes too long"
                                                                 : tool_admin_text (examined, "error");
-    s_check_served (self, rm);
+    char serves[AGENT_NAME_MAX + 32];
+    snprintf (serves, sizeof serves, "agent %s serves it", tool_admin_text (rm, "agent"));
+    s_pass (self, name, "served", serves);
     if (*error && tool_admin_bool (rm, "up"))
-        s_add (self, name, "examination", "failed", json_string (error), "its checks are missing or old",
-               "run txctl doctor again, with a longer --timeout");
+        health_add (self->checks, &s_not_examined, name, "%s", error);
     size_t index;
     json_t *finding;
     json_array_foreach (tool_admin_list (examined, "findings"), index, finding)
     {
-        s_append (self, name, json_incref (finding));
+        json_object_set_new (finding, "subject", json_string (name));
+        json_array_append (self->checks, finding);
     }
     if (*failover && !tool_admin_bool (rm, "markers"))
-        s_add (self, name, "markers", "warning", json_string ("it has markers = 0"),
-               "txctl lost cannot list what a failover or a restore has lost", "set markers = 1");
+        health_add (self->checks, &s_no_markers, name, "it has markers = 0");
     if (*error)
         failover = "The database was not examined, so it is not known what a failover can lose.";
     else if (!*failover)
@@ -321,7 +380,6 @@ static void s_check_databases (s_doctor_t *self)
     const json_t *rms = tool_admin_list (self->status, "rms");
     json_t *reached = json_array(), *by_name = json_object(), *rm;
     size_t index;
-    cluster_explain_rms (self->status);
     json_array_foreach (rms, index, rm)
     {
         if (s_at_agent (self, rm))
@@ -338,8 +396,7 @@ static void s_check_databases (s_doctor_t *self)
         s_check_database (self, rm, cluster_find_rm (json_object_get (by_name, name), name));
     }
     if (json_array_size (rms) == 0)
-        s_add (self, "cluster", "served", "warning", json_string ("no agent has registered a database"),
-               "transactions cannot use a database", "start txagent");
+        health_add (self->checks, &s_no_database, "cluster", "no agent has registered a database");
     json_decref (answers);
     json_decref (by_name);
     json_decref (reached);
@@ -352,16 +409,11 @@ static void s_check_prepared (s_doctor_t *self)
     json_t *answer = json_object();
     int rc = cluster_add_branches (&self->options->cluster, CLUSTER_IN_DOUBT, NULL, self->options->older_ms,
                                    answer, &error);
-    size_t own = json_array_size (tool_admin_list (answer, "branches")),
-           foreign = json_array_size (tool_admin_list (answer, "foreign"));
+    size_t own = json_array_size (tool_admin_list (answer, "branches"));
     if (rc != TXC_OK)
-        s_add (self, "cluster", "prepared", "failed", json_string (error.text), "old branches are not known",
-               "run txctl in-doubt");
-    else if (own + foreign > 0)
-        s_add (
-            self, "cluster", "prepared", "warning",
-            json_sprintf ("%zu branches are in doubt, and %zu of other clusters are prepared", own, foreign),
-            "they hold locks", "txctl in-doubt says why, and how to end them");
+        health_add (self->checks, &s_not_listed, "cluster", "%s", error.text);
+    else if (own > 0)
+        health_add (self->checks, &s_in_doubt, "cluster", "%zu branches are in doubt", own);
     s_pass (self, "cluster", "prepared", "the agents know no old prepared branch");
     json_decref (answer);
 }
@@ -390,11 +442,9 @@ static void s_note_unused_accepts (s_doctor_t *self)
             const char *check = tool_admin_text (json_array_get (self->checks, i), "check");
             is_used |= strlen (check) == size && strncmp (check, list, size) == 0;
         }
-        json_t *text = is_used ? NULL
-                               : json_sprintf ("--accept has no effect: this run has no check named %.*s",
-                                               (int) size, list);
-        if (text) /* jansson refuses a name that is not UTF-8 */
-            s_add (self, "txctl", "accept", "note", text, "", "correct the name, or leave it out");
+        if (!is_used)
+            health_add (self->checks, &s_unused_accept, "txctl",
+                        "--accept has no effect: this run has no check named %.*s", (int) size, list);
         list += size + (list[size] == ',');
     }
 }
@@ -411,6 +461,7 @@ json_t *doctor_report (const doctor_options_t *options, errinfo_t *error)
         s_check_prepared (&self);
         s_check_databases (&self);
     }
+    s_accept_warnings (&self);
     s_note_unused_accepts (&self);
     json_t *report =
         json_pack ("{s:b, s:o, s:o}", "healthy", 1, "checks", self.checks, "failover", self.failovers);

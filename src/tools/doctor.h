@@ -15,7 +15,7 @@ typedef struct doctor_options {
     uint32_t reuse_ms;   /* a database is not examined again if its findings are younger than this */
 } doctor_options_t;
 
-/* Returns {"healthy": BOOL, "checks": [{"subject", "check", "result", "text", "consequence", "remedy"}],
+/* Returns {"healthy": BOOL, "checks": [the findings of health.h],
  * "failover": {RM: TEXT}}, which is the caller's.  NULL: the coordinator gives no answer; see *error. */
 json_t *doctor_report (const doctor_options_t *options, errinfo_t *error);
 

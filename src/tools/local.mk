@@ -5,7 +5,7 @@ src_tools_libtools_la_SOURCES = \
 	src/tools/cluster.c src/tools/cluster.h src/tools/cluster_open.c \
 	src/tools/cluster_status.c src/tools/cluster_waits.c \
 	src/tools/cluster_activity.c \
-	src/tools/doctor.c src/tools/doctor.h \
+	src/tools/doctor.c src/tools/doctor.h src/tools/health.c src/tools/health.h \
 	src/tools/dump.c src/tools/dump.h \
 	src/tools/history.c src/tools/history.h \
 	src/tools/endpoint.c src/tools/endpoint.h \

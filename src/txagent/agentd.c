@@ -211,20 +211,19 @@ static agent_rm_t s_describe (const served_t *served)
     return rm;
 }
 
+static void s_read_settings (const config_t *config, agent_config_t *settings)
+{
+    AGENT_SETTINGS (CONFIG_READ)
+}
+
 static void s_make_agent (agentd_t *self)
 {
     agent_config_t config = {.incarnation = random64(),
                              .seed = random64(),
                              .cluster = s_cluster (self->config),
                              .codec = self->journal ? &journal_codec : NULL,
-                             .n_rms = self->served.n,
-                             .hello_ms = (uint32_t) config_int (self->config, "agent/heartbeat"),
-                             .inquiry_ms = (uint32_t) config_int (self->config, "agent/inquiry"),
-                             .terminate_ms = (uint32_t) config_int (self->config, "agent/terminate"),
-                             .sweep_ms = (uint32_t) config_int (self->config, "agent/sweep"),
-                             .scan_ms = (uint32_t) config_int (self->config, "agent/scan"),
-                             .timeout_ms = (uint32_t) config_int (self->config, "agent/branch_timeout"),
-                             .max_ended = (uint32_t) config_int (self->config, "agent/max_ended")};
+                             .n_rms = self->served.n};
+    s_read_settings (self->config, &config);
     copy_text (config.name, sizeof config.name, self->name);
     copy_text (config.endpoint, sizeof config.endpoint, self->endpoint);
     s_coordinators (self, &config);

@@ -679,19 +679,51 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
 
 /* --- dispatch ------------------------------------------------------------------------------ */
 
-/* A command returns its answer, or NULL if the answer is sent later. */
-static const struct {
+typedef struct command {
     const char *name;
-    json_t *(*answer) (agentd_t *self, const request_t *request);
-} s_commands[] = {{"status", s_status},   {"branches", s_branches}, {"resolve", s_resolve},
-                  {"lost", s_lost},       {"repaired", s_repaired}, {"waits", s_lock_waits},
-                  {"examine", s_examine}, {"activity", s_activity}};
+    json_t *(*answer) (agentd_t *self,
+                       const request_t *request); /* returns NULL if the answer is sent later */
+    bool only_reads;                              /* a monitor may give the command */
+} command_t;
+
+/* clang-format off */
+static const command_t s_commands[] = {
+    {"status", s_status, .only_reads = true},
+    {"branches", s_branches, .only_reads = true},
+    {"waits", s_lock_waits, .only_reads = true},
+    {"examine", s_examine, .only_reads = true},
+    {"lost", s_lost, .only_reads = true},
+    {"repaired", s_repaired, .only_reads = false},
+    {"resolve", s_resolve, .only_reads = false},
+    {"activity", s_activity, .only_reads = true},
+    {0},
+};
+/* clang-format on */
+
+/* Returns the command with this name, or else the empty entry at the end of the table. */
+static const command_t *s_command (const char *name)
+{
+    const command_t *command = s_commands;
+    while (command->name && strcmp (command->name, name) != 0)
+        command++;
+    return command;
+}
+
+static json_t *s_unknown_command (void)
+{
+    char text[2 * TEXT_MAX] = "the commands of an agent are";
+    for (const command_t *command = s_commands; command->name; command++)
+        snprintf (text + strlen (text), sizeof text - strlen (text), " %s%s", command->name,
+                  command[1].name ? "," : "");
+    return s_no (TXC_EINVAL, text);
+}
 
 static json_t *s_answer (agentd_t *self, const request_t *request)
 {
     char audit[TEXT_MAX + 1];
-    const char *command = s_text (request->json, "command");
-    const char *refused = role_refuses_command (net_sender (self->net), command, audit);
+    const char *name = s_text (request->json, "command");
+    const command_t *command = s_command (name);
+    const char *refused = role_refuses_command (net_sender (self->net), name, command->only_reads, audit);
     if (refused) {
         static report_limit_t refusals;
         report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);
@@ -699,12 +731,7 @@ static json_t *s_answer (agentd_t *self, const request_t *request)
     }
     if (*audit)
         report_line (REPORT_NOTICE, NULL, "%s", audit);
-    for (size_t i = 0; i < sizeof s_commands / sizeof *s_commands; i++)
-        if (strcmp (s_commands[i].name, command) == 0)
-            return s_commands[i].answer (self, request);
-    return s_no (
-        TXC_EINVAL,
-        "the commands of an agent are status, branches, waits, examine, lost, repaired, resolve, activity");
+    return command->name ? command->answer (self, request) : s_unknown_command();
 }
 
 void agentd_admin (agentd_t *self, const msg_t *message)

@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "core/agent/settings.h"
 #include "log/log.h"
 #include "net/keyring.h"
 #include "secret/secret.h"
@@ -33,13 +34,7 @@ const config_key_t agent_keys[] = {
     {"agent/plugins", KEY_STRING, 0, NULL, 0, 0, "directories, separated by ':'"},
     {"agent/strict", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, 3600000, NULL},
-    {"agent/branch_timeout", KEY_DURATION, 0, "60s", 100, 86400000, NULL},
-    {"agent/scan", KEY_DURATION, 0, "10s", 100, 3600000, NULL},
-    {"agent/sweep", KEY_DURATION, 0, "1s", 50, 2000, NULL},
-    {"agent/inquiry", KEY_DURATION, 0, "2s", 50, 30000, NULL},
-    {"agent/terminate", KEY_DURATION, 0, "5s", 100, 600000, NULL},
-    {"agent/heartbeat", KEY_DURATION, 0, "1s", 50, 2000, NULL},
-    {"agent/max_ended", KEY_INT, 0, "100000", 10000, 10000000, NULL},
+    AGENT_SETTINGS (CONFIG_KEY) /* see core/agent/settings.h */
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
     {"journal/directory", KEY_STRING, 0, NULL, 0, 0, NULL},
     {"journal/segment_size", KEY_SIZE, 0, "1M", 128 * KILO, 1024 * MEGA, NULL},

@@ -122,8 +122,9 @@ static json_t *s_agents (const coord_t *self)
 }
 
 /* A restore point needs the cluster and the slot from the leader, because other replicas lag. */
-static json_t *s_list_agents (const coord_t *self)
+static json_t *s_list_agents (const coord_t *self, const json_t *request)
 {
+    (void) request;
     replica_status_t status;
     replica_status (self->replica, &status);
     return json_pack ("{s:b, s:o, s:o, s:o, s:o}", "ok", 1, "agents", s_agents (self), "rms",
@@ -261,8 +262,9 @@ static json_t *s_not_ready (const coord_t *self, const replica_status_t *status)
     return json_null();
 }
 
-static json_t *s_status (const coord_t *self)
+static json_t *s_status (const coord_t *self, const json_t *request)
 {
+    (void) request;
     replica_status_t status;
     replica_status (self->replica, &status);
     json_t *answer =
@@ -626,88 +628,117 @@ static json_t *s_request (const msg_t *message)
     return json_loadb ((const char *) blob_data (message->body), size, JSON_REJECT_DUPLICATES, NULL);
 }
 
-/* Answers the commands that need no leader.  Returns NULL for any other command. */
-static json_t *s_answer (const coord_t *self, const char *command)
+static json_t *s_activity (const coord_t *self, const json_t *request)
 {
-    if (strcmp (command, "status") == 0)
-        return s_status (self);
-    if (strcmp (command, "activity") == 0)
-        return activity_answer (self->activity.recent, clock_wall_ms());
-    if (strcmp (command, "member-list") == 0)
-        return coord_group_list (self);
-    return NULL;
+    (void) request;
+    return activity_answer (self->activity.recent, clock_wall_ms());
 }
 
-/* Handles the commands that need the leader. */
-static void s_answer_as_leader (coord_t *self, uint64_t route, const char *command, const json_t *request)
+static json_t *s_list_members (const coord_t *self, const json_t *request)
 {
-    static const struct {
-        const char *command;
-        uint8_t event;
-    } changes[] = {{"leader-transfer", EVENT_TRANSFER},
-                   {"member-add", EVENT_MEMBER_ADD},
-                   {"member-remove", EVENT_MEMBER_REMOVE},
-                   {"member-move", EVENT_MEMBER_MOVE}};
-    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++)
-        if (strcmp (command, changes[i].command) == 0) {
-            coord_group_change (self, route, request, changes[i].event);
-            return;
-        }
-    if (strcmp (command, "resolve") == 0)
-        s_resolve (self, route, request);
-    else if (strcmp (command, "agent-forget") == 0)
-        s_forget_agent (self, route, request);
-    else if (strcmp (command, "accept-log") == 0)
-        s_accept_log (self, route, request);
-    else if (strcmp (command, "lock-break") == 0)
-        s_break_lock (self, route, request);
-    else if (strcmp (command, "lock-list") == 0)
-        coord_answer (self, route, s_list_locks (self, request));
-    else if (strcmp (command, "list") == 0)
-        coord_answer (self, route, s_list (self, false));
-    else if (strcmp (command, "in-doubt") == 0) {
-        json_t *answer = s_list (self, true);
-        s_set_awaited (self, answer);
-        json_object_set_new (answer, "rms", s_directory (self));
-        coord_answer (self, route, answer);
-    } else if (strcmp (command, "agents") == 0)
-        coord_answer (self, route, s_list_agents (self));
-    else if (strcmp (command, "clients") == 0)
-        coord_answer (self, route, s_clients (self, request));
-    else if (strcmp (command, "show") == 0)
-        coord_answer (self, route, s_show (self, request));
+    (void) request;
+    return coord_group_list (self);
+}
+
+static json_t *s_list_all (const coord_t *self, const json_t *request)
+{
+    (void) request;
+    return s_list (self, false);
+}
+
+static json_t *s_list_in_doubt (const coord_t *self, const json_t *request)
+{
+    (void) request;
+    json_t *answer = s_list (self, true);
+    s_set_awaited (self, answer);
+    json_object_set_new (answer, "rms", s_directory (self));
+    return answer;
+}
+
+/* A command has one of read, change and group_event.  A monitor may give only the commands that read. */
+typedef struct command {
+    const char *name;
+    json_t *(*read) (const coord_t *self, const json_t *request);
+    void (*change) (coord_t *self, uint64_t route, const json_t *request); /* answers by itself */
+    event_type_t group_event;
+    bool on_followers; /* every replica answers it, not only the leader */
+} command_t;
+
+static const command_t s_commands[] = {
+    {"status", .read = s_status, .on_followers = true},
+    {"activity", .read = s_activity, .on_followers = true},
+    {"member-list", .read = s_list_members, .on_followers = true},
+    {"list", .read = s_list_all},
+    {"in-doubt", .read = s_list_in_doubt},
+    {"show", .read = s_show},
+    {"agents", .read = s_list_agents},
+    {"clients", .read = s_clients},
+    {"lock-list", .read = s_list_locks},
+    {"resolve", .change = s_resolve},
+    {"agent-forget", .change = s_forget_agent},
+    {"accept-log", .change = s_accept_log},
+    {"lock-break", .change = s_break_lock},
+    {"leader-transfer", .group_event = EVENT_TRANSFER},
+    {"member-add", .group_event = EVENT_MEMBER_ADD},
+    {"member-remove", .group_event = EVENT_MEMBER_REMOVE},
+    {"member-move", .group_event = EVENT_MEMBER_MOVE},
+    {0},
+};
+
+/* Returns the command with this name, or else the empty entry at the end of the table. */
+static const command_t *s_command (const char *name)
+{
+    const command_t *command = s_commands;
+    while (command->name && strcmp (command->name, name) != 0)
+        command++;
+    return command;
+}
+
+static json_t *s_unknown_command (void)
+{
+    char text[2 * TEXT_MAX] = "the commands are";
+    for (const command_t *command = s_commands; command->name; command++)
+        snprintf (text + strlen (text), sizeof text - strlen (text), " %s%s", command->name,
+                  command[1].name ? "," : "");
+    return coord_answer_error (TXC_EINVAL, text);
+}
+
+static void s_run (coord_t *self, uint64_t route, const char *name, const json_t *request)
+{
+    const command_t *command = s_command (name);
+    char audit[TEXT_MAX + 1];
+    const char *refused = role_refuses_command (net_sender (self->net), name, command->read != NULL, audit);
+    if (refused) {
+        static report_limit_t refusals;
+        report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);
+        coord_answer (self, route, coord_answer_error (TXC_EPERM, refused));
+        return;
+    }
+    if (*audit)
+        report_line (REPORT_NOTICE, NULL, "%s", audit);
+
+    replica_status_t status;
+    replica_status (self->replica, &status);
+    if (!command->name)
+        coord_answer (self, route, s_unknown_command());
+    else if (!command->on_followers && !status.leading && status.n_members != 1)
+        coord_answer (self, route, coord_answer_not_leader (&status));
+    else if (command->read)
+        coord_answer (self, route, command->read (self, request));
+    else if (command->change)
+        command->change (self, route, request);
     else
-        coord_answer (
-            self, route,
-            coord_answer_error (TXC_EINVAL,
-                                "the commands are status, list, in-doubt, show, directory, agents, "
-                                "clients, resolve, leader-transfer, member-list, member-add, member-remove, "
-                                "member-move, agent-forget, accept-log, lock-list, lock-break, activity"));
+        coord_group_change (self, route, request, (uint8_t) command->group_event);
 }
 
 void coord_admin (coord_t *self, const msg_t *message)
 {
     json_t *request = s_request (message);
-    const char *command = json_string_value (json_object_get (request, "command"));
-    const principal_t *sender = net_sender (self->net);
-    char audit[TEXT_MAX + 1] = "";
-    const char *refused = command ? role_refuses_command (sender, command, audit) : NULL;
-    static report_limit_t refusals;
-    if (refused)
-        report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);
-    else if (*audit)
-        report_line (REPORT_NOTICE, NULL, "%s", audit);
-    json_t *answer =
-        refused   ? coord_answer_error (TXC_EPERM, refused)
-        : command ? s_answer (self, command)
-                  : coord_answer_error (TXC_EINVAL, "the request must have the form {\"command\": ...}");
-    replica_status_t status;
-    replica_status (self->replica, &status);
-    if (!answer && !status.leading && status.n_members != 1)
-        answer = coord_answer_not_leader (&status);
-    if (answer)
-        coord_answer (self, message->route, answer);
+    const char *name = json_string_value (json_object_get (request, "command"));
+    if (name)
+        s_run (self, message->route, name, request);
     else
-        s_answer_as_leader (self, message->route, command, request);
+        coord_answer (self, message->route,
+                      coord_answer_error (TXC_EINVAL, "the request must have the form {\"command\": ...}"));
     json_decref (request);
 }

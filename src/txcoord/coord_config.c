@@ -16,10 +16,8 @@ enum { MEMBER_ID_MAX = 255 };
 
 /* --- keys -------------------------------------------------------------------------- */
 
-#define SECOND INT64_C (1000)
-#define HOUR   INT64_C (3600000)
-
-/* etc/txcoord.cfg and txcoord.cfg(5) explain these keys.  A test checks that all three lists agree. */
+/* The settings of the state machine are in core/coordinator/settings.h.
+ * etc/txcoord.cfg and txcoord.cfg(5) explain these keys.  A test checks that all three lists agree. */
 const config_key_t coord_keys[] = {
     {"coordinator/listen", KEY_ENDPOINT, KEY_REQUIRED | KEY_REPEATABLE, NULL, 0, 0,
      "the endpoint for agents, applications and txctl, for example ipc:///run/txcoord/socket"},
@@ -31,33 +29,22 @@ const config_key_t coord_keys[] = {
     {"coordinator/socket_mode", KEY_CHOICE, 0, "0660", 0, 0, "0600|0660|0666"},
     {"coordinator/socket_group", KEY_STRING, 0, NULL, 0, 0, NULL},
     {"coordinator/replica", KEY_INT, 0, "1", 1, 255, NULL},
-    {"coordinator/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, HOUR, NULL},
+    {"coordinator/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, HOUR_MS, NULL},
     {"coordinator/max_peers", KEY_INT, 0, "4096", 16, 65536, NULL},
     {"group/member", KEY_STRING, KEY_REPEATABLE, NULL, 0, 0, NULL},
     {"group/join", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"group/init", KEY_BOOL, 0, "0", 0, 0, NULL},
-    {"group/heartbeat", KEY_DURATION, 0, "50ms", 5, 10 * SECOND, NULL},
-    {"group/election", KEY_DURATION, 0, "300ms", 20, 60 * SECOND, NULL},
-    {"group/clock_skew", KEY_INT, 0, "50", 1, 1000, NULL},
-    {"group/keep", KEY_SIZE, 0, "64M", 1 << 10, INT64_C (1) << 36, NULL},
     {"group/learn", KEY_CHOICE, 0, "leader", 0, 0, "leader|direct"},
     {"log/directory", KEY_STRING, KEY_REQUIRED, NULL, 0, 0,
      "the directory of the log, if possible on its own disk"},
     {"log/segment_size", KEY_SIZE, 0, "16M", 1 << 20, 1 << 30, NULL},
     {"log/max_segments", KEY_INT, 0, "64", 3, LOG_SEGMENTS_MAX, NULL},
     {"log/checkpoint_size", KEY_SIZE, KEY_RELOADABLE, "64M", 64 << 10, INT64_C (1) << 40, NULL},
-    {"session/lease", KEY_DURATION, 0, "10s", SECOND, HOUR, NULL},
-    {"session/max", KEY_INT, 0, "10000", 1, 1000000, NULL},
-    {"transaction/timeout", KEY_DURATION, 0, "60s", 100, 24 * HOUR, NULL},
-    {"transaction/max", KEY_INT, 0, "20000", 1, 1000000, NULL},
-    {"transaction/keep", KEY_DURATION, 0, "1h", SECOND, 720 * HOUR, NULL},
-    {"transaction/max_outcomes", KEY_INT, 0, "1000000", 1000, 100000000, NULL},
-    {"names/max", KEY_INT, 0, "20000", 1, 200000, NULL},
-    {"cut/pause", KEY_DURATION, 0, "50ms", 0, CUT_PAUSE_MAX_MS, NULL},
-    {"agent/retry", KEY_DURATION, 0, "100ms", 10, 60 * SECOND, NULL},
-    {"agent/retry_max", KEY_DURATION, 0, "5s", 10, HOUR, NULL},
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
+    /* clang-format off */
+    REPLICA_SETTINGS (CONFIG_KEY)
     {NULL, KEY_STRING, 0, NULL, 0, 0, NULL},
+    /* clang-format on */
 };
 
 /* --- the group ---------------------------------------------------------------------- */
@@ -207,39 +194,21 @@ int coord_config_check (const config_t *config, errinfo_t *error)
     return s_check_group (config, error);
 }
 
-static uint32_t s_u32 (const config_t *config, const char *path)
+void coord_config_replica (const config_t *config, replica_config_t *settings)
 {
-    return (uint32_t) config_int (config, path);
-}
-
-void coord_config_replica (const config_t *config, replica_config_t *replica)
-{
-    replica->id = s_u32 (config, "coordinator/replica");
-    int rc = s_members (config, replica->members, &replica->n_members, NULL);
+    REPLICA_SETTINGS (CONFIG_READ)
+    settings->id = (uint32_t) config_int (config, "coordinator/replica");
+    int rc = s_members (config, settings->members, &settings->n_members, NULL);
     ASSERT (rc == TXC_OK);
-    copy_text (replica->endpoint, sizeof replica->endpoint,
-               s_advertised (config, s_find (replica->members, replica->n_members, replica->id)));
-    replica->heartbeat_ms = s_u32 (config, "group/heartbeat");
-    replica->election_ms = s_u32 (config, "group/election");
-    replica->clock_skew = s_u32 (config, "group/clock_skew");
-    replica->keep_bytes = (uint64_t) config_int (config, "group/keep");
-    replica->learn_direct = strcmp (config_string (config, "group/learn"), "direct") == 0;
-    replica->lease_ms = s_u32 (config, "session/lease");
-    replica->max_sessions = s_u32 (config, "session/max");
-    replica->max_names = s_u32 (config, "names/max");
-    replica->cut_pause_ms = s_u32 (config, "cut/pause");
-    replica->timeout_ms = s_u32 (config, "transaction/timeout");
-    replica->max_transactions = s_u32 (config, "transaction/max");
-    replica->keep_ms = s_u32 (config, "transaction/keep");
+    copy_text (settings->endpoint, sizeof settings->endpoint,
+               s_advertised (config, s_find (settings->members, settings->n_members, settings->id)));
+    settings->learn_direct = strcmp (config_string (config, "group/learn"), "direct") == 0;
     /* Limit the history to a fifth of the log, which must hold two snapshots and the entries between them.
      * The snapshot must also stay below SNAPSHOT_MAX, or other replicas could not receive it. */
     uint64_t fifth =
         (uint64_t) (config_int (config, "log/segment_size") * config_int (config, "log/max_segments")) / 5;
     uint64_t most = SNAPSHOT_MAX / 10 * 9;
-    replica->max_history = (fifth < most ? fifth : most) / sizeof (past_t);
-    replica->max_outcomes = s_u32 (config, "transaction/max_outcomes");
-    replica->retry_ms = s_u32 (config, "agent/retry");
-    replica->retry_max_ms = s_u32 (config, "agent/retry_max");
+    settings->max_history = (fifth < most ? fifth : most) / sizeof (past_t);
 }
 
 /* The length of a lease follows from these two settings.  If a follower granted a shorter lease than the

@@ -1,7 +1,6 @@
 /* ctl_health.c - status: whether all is well, and the summary of ten lines. */
 #include "config.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -9,6 +8,7 @@
 #include "tools/admin.h"
 #include "tools/terminal.h"
 #include "txctl/ctl.h"
+#include "tools/health.h"
 
 enum { PROBLEM_LINES = 5, NAMES_SHOWN = 4 }; /* with the verdict and four lines of summary: ten lines */
 
@@ -22,145 +22,24 @@ static bool s_has_state (const json_t *object, const char *state)
     return strcmp (tool_admin_text (object, "state"), state) == 0;
 }
 
-/* Returns the number of the leader, or 0.  A follower's opinion counts only if the others were not asked. */
-static long long s_leader (const json_t *status)
-{
-    const json_t *replicas = tool_admin_list (status, "replicas");
-    size_t index;
-    json_t *replica;
-    json_array_foreach (replicas, index, replica)
-    {
-        if (tool_admin_bool (replica, "leading"))
-            return tool_admin_int (replica, "replica");
-    }
-    if (replicas)
-        return 0;
-    return tool_admin_int (tool_admin_bool (status, "leading") ? status : json_object_get (status, "leader"),
-                           "replica");
-}
-
-static size_t s_count_answers (const json_t *replicas)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < json_array_size (replicas); i++)
-        n += json_object_get (json_array_get (replicas, i), "applied_slot") != NULL;
-    return n;
-}
-
 /* --- problems ---------------------------------------------------------------------- */
 
-__attribute__ ((format (printf, 2, 3))) static void s_add (json_t *problems, const char *format, ...)
+/* Returns the finding as one line. */
+static json_t *s_problem (const json_t *finding)
 {
-    va_list args;
-    va_start (args, format);
-    json_array_append_new (problems, json_vsprintf (format, args));
-    va_end (args);
-}
-
-static void s_judge_replica (json_t *problems, const json_t *replica, bool has_leader)
-{
-    long long number = tool_admin_int (replica, "replica");
-    if (s_has_state (replica, "does not answer"))
-        s_add (problems, "replica %lld does not answer at %s", number, tool_admin_text (replica, "endpoint"));
-    else if (s_has_state (replica, "refuses"))
-        s_add (problems, "replica %lld cannot be asked: %s", number, tool_admin_text (replica, "error"));
-    else if (has_leader && !s_has_state (replica, "leading") && !s_has_state (replica, "following"))
-        s_add (problems, "replica %lld is %s", number, tool_admin_text (replica, "state"));
-    if (tool_admin_bool (replica, "space_low"))
-        s_add (problems, "the disk of replica %lld is nearly full: free space for its log", number);
-}
-
-static void s_judge_group (json_t *problems, const json_t *status)
-{
-    const json_t *replicas = tool_admin_list (status, "replicas");
-    size_t index, n = json_array_size (replicas);
-    json_t *replica;
-    bool has_leader = s_leader (status) != 0;
-    if (!has_leader && replicas)
-        s_add (problems,
-               "no replica leads: %zu of %zu answer, and at least %zu must run and reach each other",
-               s_count_answers (replicas), n, n / 2 + 1);
-    else if (!has_leader)
-        s_add (problems, "no replica leads: this one is %s", tool_admin_text (status, "state"));
-    if (!replicas)
-        s_judge_replica (problems, status, has_leader);
-    json_array_foreach (replicas, index, replica)
-    {
-        s_judge_replica (problems, replica, has_leader);
-    }
-}
-
-static void s_judge_rm (json_t *problems, const json_t *rm)
-{
-    const char *name = tool_admin_text (rm, "rm");
-    bool was_asked = json_object_get (rm, "warnings"), has_answered = json_object_get (rm, "n_lost");
-    if (!s_has_state (rm, "up") && !s_has_state (rm, "standby"))
-        s_add (problems, "%s: %s", name, tool_admin_text (rm, "state"));
-    else if (was_asked && !has_answered)
-        s_add (problems, "%s: txctl cannot ask its agent at %s", name, tool_admin_text (rm, "endpoint"));
-    long long lost = tool_admin_int (rm, "n_lost") + tool_admin_int (rm, "n_unsure");
-    if (lost > 0)
-        s_add (problems, "%s lacks or may lack %lld committed transactions: see txctl lost %s", name, lost,
-               name);
-    if (tool_admin_bool (rm, "gap"))
-        s_add (problems,
-               "%s was restored from a copy that is older than the log's history: see txctl lost %s", name,
-               name);
-    if (tool_admin_int (rm, "foreign") > 0)
-        s_add (problems,
-               "%s has %lld prepared branches of another cluster, which hold locks: see txctl in-doubt", name,
-               tool_admin_int (rm, "foreign"));
-    size_t index;
-    json_t *agent;
-    json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
-    {
-        if (tool_admin_bool (agent, "misconfigured"))
-            s_add (problems, "%s cannot be served by agent %s at %s: %s", name,
-                   tool_admin_text (agent, "agent"), tool_admin_text (agent, "endpoint"),
-                   tool_admin_text (agent, "error"));
-    }
-}
-
-/* The state of a database names its agent's silence, so only agents without a database are named here. */
-static void s_judge_agents (json_t *problems, const json_t *status)
-{
-    size_t index;
-    json_t *agent;
-    json_array_foreach (tool_admin_list (status, "agents"), index, agent)
-    {
-        const char *name = tool_admin_text (agent, "agent");
-        if (!*tool_admin_text (agent, "endpoint"))
-            s_add (problems, "agent %s has not been heard since the coordinator started: start it", name);
-        else if (tool_admin_int (agent, "silent_ms") > 0 && !cluster_agent_serves (status, name))
-            s_add (
-                problems,
-                "agent %s serves no database, and is unreachable: start it as a standby, or run txctl agent "
-                "forget %s",
-                name, name);
-    }
-    json_array_foreach (tool_admin_list (status, "refused_agents"), index, agent)
-    {
-        s_add (problems, "agent %s is refused: %s", tool_admin_text (agent, "agent"),
-               tool_admin_text (agent, "error"));
-    }
-    if (*tool_admin_text (status, "awaited_rms"))
-        s_add (problems, "these databases have not accepted the leader's log yet: %s",
-               tool_admin_text (status, "awaited_rms"));
+    const char *subject = tool_admin_text (finding, "subject"), *text = tool_admin_text (finding, "text"),
+               *remedy = tool_admin_text (finding, "remedy");
+    if (strcmp (subject, "cluster") == 0)
+        return json_sprintf ("%s; %s", text, remedy);
+    return json_sprintf ("%s: %s; %s", subject, text, remedy);
 }
 
 bool ctl_health_judge (json_t *status)
 {
-    json_t *problems = json_array(), *rm;
-    size_t index;
-    if (!s_is_agent (status))
-        s_judge_group (problems, status);
-    else if (!tool_admin_bool (status, "registered"))
-        s_add (problems, "the agent is not registered with a leader: check the coordinator and the network");
-    json_array_foreach (tool_admin_list (status, "rms"), index, rm)
-    {
-        s_judge_rm (problems, rm);
-    }
-    s_judge_agents (problems, status);
+    json_t *findings = health_judge (status), *problems = json_array();
+    for (size_t i = 0; i < json_array_size (findings); i++)
+        json_array_append_new (problems, s_problem (json_array_get (findings, i)));
+    json_decref (findings);
     bool is_healthy = json_array_size (problems) == 0;
     json_object_set_new (status, "healthy", json_boolean (is_healthy));
     json_object_set_new (status, "problems", problems);
@@ -207,10 +86,10 @@ static void s_print_coordinator (const json_t *status)
                  *counters = json_object_get (status, "counters");
     size_t n_members = json_array_size (tool_admin_list (status, "members"));
     s_print_label ("coordinator", TOOL_BOLD);
-    if (s_leader (status))
-        printf ("replica %lld leads; ", s_leader (status));
+    if (cluster_leader (status))
+        printf ("replica %lld leads; ", cluster_leader (status));
     if (replicas)
-        printf ("%zu of %zu replicas answer; ", s_count_answers (replicas), json_array_size (replicas));
+        printf ("%zu of %zu replicas answer; ", cluster_count_answers (replicas), json_array_size (replicas));
     else if (n_members > 1)
         printf ("only 1 of %zu replicas was asked; ", n_members);
     if (n_members == 2) /* as between txctl replace and txctl member add */
@@ -242,7 +121,7 @@ static void s_print_databases (const json_t *status)
     s_print_label ("databases", TOOL_BOLD);
     if (n > 0)
         printf ("%zu of %zu up", up, n);
-    else if (s_leader (status) &&
+    else if (cluster_leader (status) &&
              (tool_admin_bool (status, "leading") || tool_admin_list (status, "replicas")))
         fputs ("none: no agent has registered a database", stdout);
     else

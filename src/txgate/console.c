@@ -8,6 +8,7 @@
 #include "tools/admin.h"
 #include "tools/cluster.h"
 #include "tools/doctor.h"
+#include "tools/health.h"
 
 enum {
     ASK_MS = 2000,      /* how long txgate looks for a coordinator */
@@ -109,6 +110,7 @@ char *console_state (const char *endpoints, size_t *size)
         cluster_explain_rms (status);
         cluster_add_activity (&cluster, status, answer);
     }
+    json_object_set_new (answer, "findings", status ? health_judge (status) : json_array());
     json_object_set_new (answer, "status", status ? status : json_object());
     bool has_failed = !status || s_add_work (&cluster, answer, &error) != TXC_OK;
     if (has_failed)

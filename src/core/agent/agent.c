@@ -41,20 +41,14 @@ static void s_default (uint32_t *setting, uint32_t value)
         *setting = value;
 }
 
-static void s_apply_defaults (agent_config_t *config)
+static void s_apply_defaults (agent_config_t *settings)
 {
-    s_default (&config->hello_ms, 1000);
-    s_default (&config->inquiry_ms, 2000);
-    s_default (&config->sweep_ms, 1000);
-    s_default (&config->scan_ms, 10000);
-    s_default (&config->retry_ms, 50);
-    s_default (&config->timeout_ms, 60000);
-    s_default (&config->owner_ms, 3000);
-    s_default (&config->terminate_ms, 5000);
-    s_default (&config->max_queued, 64);
-    s_default (&config->max_ended, 100000);
-    for (uint32_t i = 0; i < config->n_rms; i++)
-        s_default (&config->rms[i].max_branches, 100);
+    AGENT_SETTINGS (SETTING_DEFAULT)
+    s_default (&settings->retry_ms, 50);
+    s_default (&settings->owner_ms, 3000);
+    s_default (&settings->max_queued, 64);
+    for (uint32_t i = 0; i < settings->n_rms; i++)
+        s_default (&settings->rms[i].max_branches, 100);
 }
 
 agent_t *agent_new (const agent_config_t *config)

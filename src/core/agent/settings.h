@@ -4,6 +4,7 @@
 #ifndef CORE_AGENT_SETTINGS_H
 #define CORE_AGENT_SETTINGS_H
 
+#include "base/setting.h"
 #include "core/common/journal.h"
 
 /* A resource manager that the agent serves. */
@@ -20,6 +21,25 @@ typedef struct agent_rm {
     uint32_t max_branches; /* [100] */
 } agent_rm_t;
 
+/* The numbers that txagent.cfg can set.  base/setting.h explains the columns. */
+/* clang-format off */
+#define AGENT_SETTINGS(X)                                                                                    \
+    /* The time-out of a branch whose application sets none. */                                              \
+    X (uint32_t, timeout_ms, "agent/branch_timeout", DURATION, "60s", 100, 86400000)                         \
+    /* The time between two scans that read all markers; for XA and services, between any two scans. */      \
+    X (uint32_t, scan_ms, "agent/scan", DURATION, "10s", 100, 3600000)                                       \
+    /* The time between two sweeps, and between two short scans of a database. */                            \
+    X (uint32_t, sweep_ms, "agent/sweep", DURATION, "1s", 50, 2000)                                          \
+    /* A branch in doubt asks for its outcome after this time, which doubles up to 5 s. */                   \
+    X (uint32_t, inquiry_ms, "agent/inquiry", DURATION, "2s", 50, 30000)                                     \
+    /* In a three-phase commit, the agents decide if no leader answers for this time. */                     \
+    X (uint32_t, terminate_ms, "agent/terminate", DURATION, "5s", 100, 600000)                               \
+    /* The time between two heartbeats to the leader. */                                                     \
+    X (uint32_t, hello_ms, "agent/heartbeat", DURATION, "1s", 50, 2000)                                      \
+    /* How many answers of ended branches are kept for repeated requests. */                                 \
+    X (uint32_t, max_ended, "agent/max_ended", INT, "100000", 10000, 10000000)
+/* clang-format on */
+
 typedef struct agent_config {
     char name[AGENT_NAME_MAX + 1];
     char endpoint[ENDPOINT_MAX + 1]; /* where clients reach the agent */
@@ -31,19 +51,11 @@ typedef struct agent_config {
     const journal_codec_t *codec; /* NULL: the agent has no journal */
     uint32_t n_rms;
     agent_rm_t rms[RMS_MAX];
-    /* For the following settings, 0 means the default value, which is in brackets. */
-    uint32_t hello_ms;   /* between two heartbeats to the leader [1,000] */
-    uint32_t inquiry_ms; /* a branch in doubt asks for its outcome after this [2,000], doubling up to 5,000 */
-    uint32_t sweep_ms;   /* between two sweeps, and between two short scans of a database [1,000] */
-    /* between two scans that read all markers; for XA switches and services, between any two scans [10,000]
-     */
-    uint32_t scan_ms;
+    /* For the following settings, 0 means the default value: that of the table, or the one in brackets. */
+    AGENT_SETTINGS (SETTING_FIELD)
     uint32_t retry_ms;   /* until work that was refused for now is first repeated [50]; the pause doubles */
-    uint32_t timeout_ms; /* of a branch whose application sets no time-out [60,000] */
     uint32_t owner_ms;   /* how long a living application may hold a decided branch in its session [3,000] */
-    uint32_t terminate_ms; /* 3pc: members decide by themselves if no leader answers for this time [5,000] */
-    uint32_t max_queued;   /* statements that wait at one branch [64] */
-    uint32_t max_ended;    /* ended branches whose answers are kept for repeated requests [100,000] */
+    uint32_t max_queued; /* statements that wait at one branch [64] */
 } agent_config_t;
 
 #endif

@@ -43,9 +43,15 @@ static bool s_lock_counts (void *arg, uint32_t rm, uint64_t lock)
     return databases_lock_counts (self->leadership->databases, self->state.rms[rm - 1].rm, lock);
 }
 
-static uint32_t s_or (uint32_t value, uint32_t otherwise)
+static void s_apply_defaults (replica_config_t *settings)
 {
-    return value ? value : otherwise;
+    REPLICA_SETTINGS (SETTING_DEFAULT)
+    if (!settings->max_history)
+        settings->max_history = 10000000;
+    if (!settings->max_unswept)
+        settings->max_unswept = 100000;
+    if (!settings->snapshot_chunk)
+        settings->snapshot_chunk = 256 << 10;
 }
 
 replica_t *replica_new (const replica_config_t *config)
@@ -54,20 +60,8 @@ replica_t *replica_new (const replica_config_t *config)
     replica_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, REPLICA_MAGIC);
     self->context.config = *config;
-    replica_config_t *c = &self->context.config;
-    c->lease_ms = s_or (c->lease_ms, 10000);
-    c->retry_ms = s_or (c->retry_ms, 100);
-    c->retry_max_ms = s_or (c->retry_max_ms, 5000);
-    c->keep_ms = s_or (c->keep_ms, 3600000);
-    c->max_history = c->max_history ? c->max_history : 10000000;
-    c->max_unswept = s_or (c->max_unswept, 100000);
-    c->timeout_ms = s_or (c->timeout_ms, 60000);
-    c->max_transactions = s_or (c->max_transactions, 20000);
-    c->max_sessions = s_or (c->max_sessions, 10000);
-    c->max_outcomes = s_or (c->max_outcomes, 1000000);
-    c->max_names = s_or (c->max_names, 20000);
-    c->clock_skew = s_or (c->clock_skew, 50);
-    state_init (&self->state, c->codec);
+    s_apply_defaults (&self->context.config);
+    state_init (&self->state, config->codec);
     self->context.state = &self->state;
     self->agents = agents_new (&self->context);
     self->cut = cut_new (s_lock_counts, self);
@@ -281,11 +275,11 @@ static paxos_t *s_paxos_new (replica_t *self)
         .new_disk = c->new_disk ? c->new_disk : mix64 (c->seed) | 1,
         .format = c->new_cluster != 0,
         .n_members = c->n_members,
-        .heartbeat_ms = s_or (c->heartbeat_ms, 50),
-        .election_ms = s_or (c->election_ms, 300),
+        .heartbeat_ms = c->heartbeat_ms,
+        .election_ms = c->election_ms,
         .clock_skew = c->clock_skew,
-        .keep_bytes = c->keep_bytes ? c->keep_bytes : 64 << 20,
-        .snapshot_chunk = s_or (c->snapshot_chunk, 256 << 10),
+        .keep_bytes = c->keep_bytes,
+        .snapshot_chunk = c->snapshot_chunk,
         .learn_direct = c->learn_direct,
         .codec = c->codec,
     };

@@ -4,7 +4,43 @@
 #ifndef CORE_COORDINATOR_SETTINGS_H
 #define CORE_COORDINATOR_SETTINGS_H
 
+#include "base/setting.h"
 #include "core/common/record.h"
+
+enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
+
+/* The numbers that txcoord.cfg can set.  base/setting.h explains the columns. */
+/* clang-format off */
+#define REPLICA_SETTINGS(X)                                                                                  \
+    /* The time between two heartbeats of the leader. */                                                     \
+    X (uint32_t, heartbeat_ms, "group/heartbeat", DURATION, "50ms", 5, 10 * SECOND_MS)                       \
+    /* A leader that is silent for this time, or up to twice this time, is replaced. */                      \
+    X (uint32_t, election_ms, "group/election", DURATION, "300ms", 20, 60 * SECOND_MS)                       \
+    /* How many permille a clock can be fast or slow.  1000: unknown, so there is no lease. */               \
+    X (uint32_t, clock_skew, "group/clock_skew", INT, "50", 1, 1000)                                         \
+    /* Memory for applied values that other replicas may still need. */                                      \
+    X (uint64_t, keep_bytes, "group/keep", SIZE, "64M", 1 << 10, INT64_C (1) << 36)                          \
+    /* A session is closed if its client is silent for this time. */                                         \
+    X (uint32_t, lease_ms, "session/lease", DURATION, "10s", SECOND_MS, HOUR_MS)                             \
+    /* How many sessions can be open at the same time. */                                                    \
+    X (uint32_t, max_sessions, "session/max", INT, "10000", 1, 1000000)                                      \
+    /* The time-out of a transaction that has none of its own. */                                            \
+    X (uint32_t, timeout_ms, "transaction/timeout", DURATION, "60s", 100, 24 * HOUR_MS)                      \
+    /* How many transactions can run at the same time. */                                                    \
+    X (uint32_t, max_transactions, "transaction/max", INT, "20000", 1, 1000000)                              \
+    /* How long an outcome is kept after everybody knows it. */                                              \
+    X (uint32_t, keep_ms, "transaction/keep", DURATION, "1h", SECOND_MS, 720 * HOUR_MS)                      \
+    /* The limit for outcomes that somebody has not confirmed yet. */                                        \
+    X (uint32_t, max_outcomes, "transaction/max_outcomes", INT, "1000000", 1000, 100000000)                  \
+    /* The limit for nodes and acquisitions of locks together. */                                            \
+    X (uint32_t, max_names, "names/max", INT, "20000", 1, 200000)                                            \
+    /* The longest pause of commits for a cut.  0: no pause, unless an operator asks for one. */             \
+    X (uint32_t, cut_pause_ms, "cut/pause", DURATION, "50ms", 0, CUT_PAUSE_MAX_MS)                           \
+    /* An unanswered message to an agent is repeated after this time, which then doubles. */                 \
+    X (uint32_t, retry_ms, "agent/retry", DURATION, "100ms", 10, 60 * SECOND_MS)                             \
+    /* The longest time between two such repetitions. */                                                     \
+    X (uint32_t, retry_max_ms, "agent/retry_max", DURATION, "5s", 10, HOUR_MS)
+/* clang-format on */
 
 typedef struct replica_config {
     uint32_t id;   /* the number of this replica, from 1; 0: only reads the log of any replica */
@@ -24,31 +60,14 @@ typedef struct replica_config {
     void *applied_arg;
     /* Optional.  The leader takes this lock, and perhaps others, from a session whose lease has ended. */
     void (*lock_lost) (const char *lock, uint64_t session, const char *client);
-    /* the longest pause of commits for a cut (cut.h); 0: no pause, unless an operator asks for one */
-    uint32_t cut_pause_ms;
-    /* 0: the default value, which is in brackets */
-    uint32_t lease_ms; /* of a session [10,000] */
-    uint32_t retry_ms; /* when an unanswered message to an agent is repeated [100]; doubles up to retry_max_ms
-                          [5,000] */
-    uint32_t retry_max_ms;
-    uint32_t keep_ms; /* how long an outcome is kept after everybody knows it [3,600,000] */
+
+    /* For the following numbers, 0 means the default: that of the table, or the one in brackets. */
+    REPLICA_SETTINGS (SETTING_FIELD)
     /* the largest number of entries in the history, which has one for each branch of a commit and one for
      * each rollback; the oldest are forgotten earlier [10,000,000] */
     uint64_t max_history;
     /* commits in a database are refused while so many of its entries are kept only for its sweep [100,000] */
     uint32_t max_unswept;
-    uint32_t timeout_ms;       /* of transactions without their own time-out [60,000] */
-    uint32_t max_transactions; /* running at the same time [20,000] */
-    uint32_t max_sessions;     /* open at the same time [10,000] */
-    uint32_t max_outcomes;     /* outcomes that somebody has not confirmed yet [1,000,000] */
-    uint32_t max_names;        /* nodes, and acquisitions of locks [20,000] */
-    /* for the replicated log */
-    uint32_t heartbeat_ms; /* [50] */
-    uint32_t
-        election_ms; /* a leader that is silent for this time, or up to twice this time, is replaced [300] */
-    uint32_t clock_skew; /* how many permille a clock can be fast or slow [50]; 1000: unknown, so there is no
-                            lease */
-    uint64_t keep_bytes; /* memory for applied values that other replicas may still need [64 MiB] */
     uint32_t snapshot_chunk; /* the part of a snapshot that one message carries, in bytes [262,144] */
     bool learn_direct;       /* an acceptor reports accepted values to all replicas, not only to the leader */
 } replica_config_t;

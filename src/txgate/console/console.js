@@ -101,13 +101,9 @@ function wait_problem(wait) {
   };
 }
 
-/* These problems never end by themselves, and keep branches prepared. */
-function operator_problems() {
-  const list = state.rejected.map((rm) => ({
-    bad: true, title: `${rm.rm} rejects the coordinator's log`, text: rm.error,
-    hint: "List the commits that the log lacks, and commit their prepared branches by hand. Then accept the log.",
-    commands: [`txctl lost ${rm.rm}`, "txctl in-doubt", "txctl accept-log"],
-  }));
+/* A branch of another cluster never ends by itself. */
+function foreign_problems() {
+  const list = [];
   for (const [gtrid, branches] of Map.groupBy(state.foreign, (branch) => branch.gtrid))
     list.push({
       bad: true, title: `${gtrid} belongs to another cluster`,
@@ -119,7 +115,7 @@ function operator_problems() {
 }
 
 const finding = (subject, one) => ({ bad: one.result === "failed", title: `${subject}: ${one.text}`,
-  text: `Consequence: ${one.consequence}.`, hint: `Remedy: ${one.remedy}.`, commands: ["txctl doctor"] });
+  text: `Consequence: ${one.consequence}.`, hint: `Remedy: ${one.remedy}.`, commands: one.commands?.length ? one.commands : ["txctl doctor"] });
 
 /* The agents' warnings about their databases: those that an operator has accepted, or the others. */
 const warnings = (accepted) => (state.status.rms || []).flatMap((rm) => (rm.warnings || [])
@@ -128,7 +124,7 @@ const warnings = (accepted) => (state.status.rms || []).flatMap((rm) => (rm.warn
 const failed_checks = () => (doctor?.checks || []).filter((one) => one.result === "failed" || one.result === "warning");
 
 /* Only these checks of doctor can fail without another problem on the overview that says the same. */
-const OWN_CHECKS = ["clocks", "versions", "keys", "log_space", "lost"];
+const OWN_CHECKS = ["clocks", "versions", "keys"];
 
 /* Without its key, txgate cannot tell a silent daemon from a dead one.  So it does not call a replica dead. */
 const key_problem = () => ({
@@ -140,32 +136,13 @@ const key_problem = () => ({
 function problems() {
   const list = state.key_problem ? [key_problem()] : [], { status } = state;
   if (state.key_problem && state.error) return list;
-  const replicas = status.replicas || [], silent = replicas.filter((replica) => !state.key_problem && !("applied_slot" in replica));
   if (state.error)
     list.push({ bad: true, text: state.error, commands: ["txctl status"],
       title: status.cluster ? "No leader serves the group: no transaction can be decided" : "txgate does not reach the coordinator" });
-  for (const replica of silent)
-    list.push({ bad: silent.length * 2 >= replicas.length, title: `Replica ${replica.replica} does not answer at ${replica.endpoint}`,
-      text: state.error ? "Start it." : "Start it. If its machine is gone for good, remove it, then add another one:",
-      commands: state.error ? [] : [`txctl member remove ${replica.replica}`] });
-  for (const rm of status.rms || [])
-    if (rm.state !== "up" && rm.standing !== "rejected")
-      list.push({ bad: !rm.up, title: `${rm.rm}: ${rm.state}`,
-        text: rm.silent_ms ? `Start ${rm.agent} (${rm.endpoint}), or repair the network between it and the coordinator.` : `Its agent is ${rm.agent} at ${rm.endpoint}.`,
-        commands: ["txctl status"] });
-  for (const agent of status.refused_agents || [])
-    list.push({ bad: true, title: `Agent ${agent.agent} is refused`, text: agent.error, commands: ["txctl status"] });
-  for (const agent of status.agents || [])
-    if ((agent.silent_ms || !agent.endpoint) && !(status.rms || []).some((rm) => rm.agent === agent.agent))
-      list.push({ title: `Agent ${agent.agent} does not answer`, text: "Start it. If it is gone for good:", commands: [`txctl agent forget ${agent.agent}`] });
-  for (const rm of status.rms || [])
-    if (rm.gap)
-      list.push({ bad: true, title: `${rm.rm} was restored from a copy that is older than the log's history`,
-        text: "The database may lack commits that txcoord cannot name. Compare the databases.", commands: [`txctl lost ${rm.rm}`] });
-  for (const rm of status.rms || [])
-    for (const agent of rm.standby.filter((one) => one.misconfigured))
-      list.push({ title: `Agent ${agent.agent} cannot serve ${rm.rm}`, text: agent.error, commands: ["txctl status"] });
-  list.push(...operator_problems(), ...warnings(false));
+  // The page describes these findings better by itself: with its error, with each branch, or with the missing key.
+  const described = ["leader", "prepared", ...(state.key_problem ? ["reachability", "keys"] : [])];
+  for (const one of state.findings) if (!described.includes(one.check)) list.push(finding(one.subject, one));
+  list.push(...foreign_problems(), ...warnings(false));
   for (const [gtrid, branches] of Map.groupBy(in_doubt(), (branch) => branch.gtrid)) list.push(doubt_problem(gtrid, branches));
   for (const wait of state.waits) if (wait.waits_ms >= LONG_MS) list.push(wait_problem(wait));
   const checks = failed_checks().filter((one) => !list.length || OWN_CHECKS.includes(one.check));
@@ -383,7 +360,9 @@ function show_search(text) {
 }
 
 function show_doubt() {
-  const found = Map.groupBy(in_doubt(), (branch) => branch.gtrid), others = operator_problems();
+  const found = Map.groupBy(in_doubt(), (branch) => branch.gtrid);
+  const rejections = state.findings.filter((one) => one.check === "served" && state.rejected.some((rm) => rm.rm === one.subject));
+  const others = [...rejections.map((one) => finding(one.subject, one)), ...foreign_problems()];
   const is_unknown = state.error || state.silent.length || state.unserved.length;
   const otherwise = others.length ? "An operator must decide" : is_unknown ? "Branches may be in doubt" : "Nothing is in doubt";
   return [

@@ -29,12 +29,9 @@
 
 #include "base/list.h"
 #include "core/common/update.h"
+#include "core/coordinator/settings.h"
 
-enum {
-    CUT_PAUSE_MAX_MS = 2000, /* the longest limit of a reader */
-    CUT_READERS_MAX = 1024,
-    CUT_CLIENT_READERS_MAX = 256
-};
+enum { CUT_READERS_MAX = 1024, CUT_CLIENT_READERS_MAX = 256 };
 
 typedef struct cut cut_t;
 
