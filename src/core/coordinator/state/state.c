@@ -225,7 +225,10 @@ static uint64_t s_horizon (const state_t *self)
 
 bool state_is_over (const state_t *self, const state_session_t *session, uint64_t n)
 {
-    return !session || n < session->low || (session->closed && session->closed_slot <= s_horizon (self));
+    if (!session || n < session->low)
+        return true;
+    /* The horizon can move back when the history is cut short, but a forgotten transaction stays over. */
+    return n < session->known || (session->closed && session->closed_slot <= s_horizon (self));
 }
 
 bool state_is_forgotten (const state_t *self, const gtrid_t *gtrid)
@@ -550,7 +553,8 @@ static void s_retire (state_t *self)
             continue;
         LIST_EACH (&session->outcomes, old)
             s_archive (self, CONTAINER (old, outcome_t, link));
-        if (!many)
+        if (!many ||
+            session->closed_slot == self->applied_slot) /* state_apply returns a session that it closes */
             continue;
         state_members_remove (self, session->number);
         names_forget (self->names, session->number);
