@@ -1,4 +1,4 @@
-# One makefile for the tree; each room adds its own part in a local.mk.
+# One makefile for the tree; each directory adds its own part in a local.mk.
 ACLOCAL_AMFLAGS = -I m4
 AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)/src/include -I$(top_builddir)/src -I$(top_builddir) \
 	-DPLUGIN_DIR='"$(plugindir)"' -DSYSCONF_DIR='"$(sysconfdir)/txcoord"'
@@ -26,20 +26,24 @@ include_HEADERS =
 pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA =
 
+# Every program links these.
+program_libs = src/config/libconfig.la src/cli/libcli.la src/os/libos.la
+
 include src/base/local.mk
-include src/secret/local.mk
+include src/os/local.mk
+include src/config/local.mk
+include src/cli/local.mk
 include src/core/local.mk
 include src/wire/local.mk
 include src/log/local.mk
 include src/net/local.mk
 include src/daemon/local.mk
-include src/listen/local.mk
 include src/plugin/local.mk
 include src/txcoord/local.mk
 include src/txagent/local.mk
 include src/libtxcoord/local.mk
 include src/libtxcoord-tx/local.mk
-include src/tools/local.mk
+include src/admin/local.mk
 include src/txctl/local.mk
 include src/txcoord-dev/local.mk
 include src/txgate/local.mk

@@ -10,7 +10,7 @@ dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
 docpagesdir = $(docdir)/doc
 dist_docpages_DATA = doc/README.md doc/architecture.md doc/bank.md doc/benchmarks.md doc/c.md doc/coming-from.md doc/connections.md \
 	doc/backups.md doc/cluster.md doc/doctor.md \
-	doc/endings.md doc/failures.md doc/found-bugs.md doc/install.md doc/model.md doc/modes.md doc/operations.md doc/protocols.md \
+	doc/outcomes.md doc/failures.md doc/found-bugs.md doc/install.md doc/model.md doc/modes.md doc/operations.md doc/protocols.md \
 	doc/python.md doc/releases.md doc/security.md doc/simulator.md doc/topologies.md doc/xopen.md \
 	doc/clients.md doc/http.md doc/names.md doc/sagas.md doc/services.md
 dist_docpages_DATA += doc/glossary.md doc/oneshot.md doc/outbox.md doc/tutorial.md

@@ -8,8 +8,8 @@
 
 #include "base/buffer.h"
 #include "http.h"
-#include "shared/exact_json.h"
-#include "secret/secret.h"
+#include "dialect/exact_json.h"
+#include "os/secret.h"
 
 enum { ANSWER_MAX = 1 << 20, URL_SIZE = 1024, TOKEN_SIZE = 4096 };
 

@@ -16,7 +16,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "http.h"
-#include "shared/exact_json.h"
+#include "dialect/exact_json.h"
 #include "shared/numbers.h"
 
 enum {

@@ -296,7 +296,7 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
 {
     const txc_rm_statement_t *statement = &work->statements[work->n_done];
     const txc_rm_sink_t *sink = s_sink (work);
-    my_verdict_t verdict = my_screen (statement->sql, statement->size);
+    my_verdict_t verdict = my_sql_filter (statement->sql, statement->size);
     if (verdict.kind == MY_REFUSED)
         return my_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "refused: %s", verdict.why);
     if (verdict.kind == MY_CALLS) /* a procedure can PREPARE another text under one of these names */

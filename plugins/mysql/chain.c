@@ -43,7 +43,7 @@ static bool s_qualifies (const txc_rm_statement_t *statement)
 {
     const char *sql = statement->sql;
     size_t size = statement->size;
-    if (size >= S_CHAIN_MAX / 2 || my_screen (sql, size).kind != MY_WRITES)
+    if (size >= S_CHAIN_MAX / 2 || my_sql_filter (sql, size).kind != MY_WRITES)
         return false;
     if (my_contains (sql, size, "RETURNING") || my_contains (sql, size, "ROW_COUNT"))
         return false;

@@ -335,8 +335,8 @@ static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account
  * configured. */
 static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
 {
-    my_ending_t ending;
-    int rc = my_find_ending (checking->conn, &ending, checking->error);
+    my_kill_method_t ending;
+    int rc = my_find_kill_method (checking->conn, &ending, checking->error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
     const char *procedure = checking->conn->rm->kill_procedure;
@@ -403,8 +403,8 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
         status = my_status (conn, my_read_secret (conn, error), error);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    my_ending_t ending;
-    int rc = my_find_ending (conn, &ending, error);
+    my_kill_method_t ending;
+    int rc = my_find_kill_method (conn, &ending, error);
     identity->ends_sessions = ending.way != MY_ENDS_NEVER;
     return my_status (conn, rc, error);
 }

@@ -19,7 +19,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "secret/secret.h"
+#include "os/secret.h"
 
 #include "my.h"
 

@@ -172,10 +172,10 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
     if (rc != 0 || conn->mariadb)
         return rc;
     char members[24];
-    rc = my_value (
-        conn,
-        "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE MEMBER_STATE = 'ONLINE'",
-        members, sizeof members, error);
+    rc = my_value (conn,
+                   "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE "
+                   "MEMBER_STATE = 'ONLINE'",
+                   members, sizeof members, error);
     self->members = strtoul (members, NULL, 10);
     return rc == MY_LOST ? rc : 0; /* the check "lock_waits" reports the missing privilege */
 }

@@ -8,7 +8,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/check.c \
 	plugins/mysql/conn.c \
 	plugins/mysql/deadline.c \
-	plugins/mysql/ending.c \
+	plugins/mysql/kill.c \
 	plugins/mysql/examine.c plugins/shared/findings.c plugins/shared/findings.h \
 	plugins/mysql/finish.c \
 	plugins/mysql/lock.c \
@@ -19,20 +19,20 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/query.c \
 	plugins/mysql/recover.c \
 	plugins/mysql/result.c \
-	plugins/mysql/screen.c \
+	plugins/mysql/sql_filter.c \
 	plugins/mysql/sessions.c \
 	plugins/mysql/setup.c \
 	plugins/mysql/snapshot.c plugins/shared/position.h \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
-	plugins/shared/my_url.c plugins/shared/my_url.h \
+	src/dialect/my_url.c src/dialect/my_url.h \
 	plugins/shared/waiting.c plugins/shared/waiting.h \
 	plugins/shared/numbers.c plugins/shared/numbers.h \
-	plugins/shared/my_sql.c plugins/shared/my_sql.h \
-	plugins/shared/my_info.h plugins/shared/my_tls.c plugins/shared/my_tls.h
+	src/dialect/my_sql.c src/dialect/my_sql.h \
+	src/dialect/my_info.h src/dialect/my_tls.c src/dialect/my_tls.h
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS)
-plugins_mysql_txc_rm_mysql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS)
+plugins_mysql_txc_rm_mysql_la_LIBADD = src/os/libsecret.la src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS)
 # nodelete: threads that used the client library call back into the plugin when they end.
 plugins_mysql_txc_rm_mysql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version \
 	-export-symbols-regex '^txc_rm_switch$$' -Wl,-z,nodelete

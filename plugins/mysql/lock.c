@@ -3,7 +3,7 @@
  *
  *   scope   keeps other agents away.  User locks belong to the whole server, so its
  *           name is made from the names of the database and the resource manager.
- *   number  has the agent's random number in its name; see shared/my_sql.h.  New
+ *   number  has the agent's random number in its name; see dialect/my_sql.h.  New
  *           connections and markers test it.
  *   tag     is held by each session of an agent.  Its name is that of the scope,
  *           with the session's number.  The next agent ends the sessions that have

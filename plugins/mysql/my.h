@@ -5,7 +5,7 @@
  *     conn.c     connections: connect, ping, cancel, cut off, the session's state
  *     deadline.c a time limit for a connection's first statements, and for a ping
  *     query.c    statements of our own, pipelined; errors
- *     screen.c   refuses SQL that would end a branch by mistake
+ *     sql_filter.c refuses SQL that would end a branch by mistake
  *     stmt.c     prepared statements, cached by text
  *     param.c    parameters of a statement
  *     result.c   a statement's result into the agent's sink
@@ -18,7 +18,7 @@
  *     markers.c  settles branches by their markers, lists and sweeps markers
  *     proof.c    tells the markers of the agent's branches from forged ones
  *     sessions.c the sessions of applications, and lock waits
- *     ending.c   ends the session of another account
+ *     kill.c     ends the session of another account
  *     check.c    checks the server and the accounts, and identifies the database
  *     examine.c  reports the settings that can lose data
  *     lock.c     the locks that let only one agent serve a database
@@ -45,9 +45,9 @@
 #include "base/bounds.h"
 #include "base/buffer.h"
 #include "shared/findings.h"
-#include "shared/my_info.h"
-#include "shared/my_sql.h"
-#include "shared/my_tls.h"
+#include "dialect/my_info.h"
+#include "dialect/my_sql.h"
+#include "dialect/my_tls.h"
 #include "shared/waiting.h"
 #include <txcoord/txc_rm.h>
 
@@ -310,7 +310,7 @@ void my_session_renew (txc_rm_conn_t *conn);
 /* True if this session of conn's server belongs to a connection of conn's resource manager. */
 bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session);
 
-/* --- screen.c ---------------------------------------------------------- */
+/* --- sql_filter.c ---------------------------------------------------------- */
 
 typedef struct my_verdict {
     my_kind_t kind;
@@ -320,7 +320,7 @@ typedef struct my_verdict {
 } my_verdict_t;
 
 /* Classifies a statement by the text alone.  A statement of an unknown kind is refused. */
-my_verdict_t my_screen (const char *sql, size_t size);
+my_verdict_t my_sql_filter (const char *sql, size_t size);
 /* True for a query that locks no rows.  Other statements could end a snapshot, or read newer rows. */
 bool my_fits_snapshot (const char *sql, size_t size);
 /* True if the word is anywhere in the text, in any case, also as a part of another word. */
@@ -472,19 +472,19 @@ txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
  * LOST. */
 txc_rm_status_t my_end_other_agents (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
-/* --- ending.c ---------------------------------------------------------------- */
+/* --- kill.c ---------------------------------------------------------------- */
 
 /* A longer idle limit does not count as a way to end a session. */
 enum { MY_IDLE_LIMIT_MAX_S = 600 };
 
 /* How the session of a stopped application ends. */
-typedef struct my_ending {
+typedef struct my_kill_method {
     enum { MY_ENDS_BY_KILL, MY_ENDS_BY_PROCEDURE, MY_ENDS_BY_IDLE_LIMIT, MY_ENDS_NEVER } way;
     uint32_t idle_s; /* the server's idle limit; only for the last two ways */
-} my_ending_t;
+} my_kill_method_t;
 
 /* These three return 0, an error number, or MY_LOST. */
-int my_find_ending (txc_rm_conn_t *conn, my_ending_t *ending, txc_rm_error_t *error);
+int my_find_kill_method (txc_rm_conn_t *conn, my_kill_method_t *ending, txc_rm_error_t *error);
 /* Reads after how many seconds the server ends a session that is idle in a branch. */
 int my_read_idle_limit (txc_rm_conn_t *conn, uint32_t *idle_s, txc_rm_error_t *error);
 /* An account sees a procedure only if it has a privilege for it.  name must pass my_is_procedure_name. */

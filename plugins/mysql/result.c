@@ -225,7 +225,7 @@ my_outcome_t my_result_text (txc_rm_conn_t *conn, const my_verdict_t *verdict, c
 my_outcome_t my_result_chained (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
                                 const txc_rm_sink_t *sink)
 {
-    my_verdict_t verdict = my_screen (statement->sql, statement->size);
+    my_verdict_t verdict = my_sql_filter (statement->sql, statement->size);
     my_outcome_t outcome = {.insert_id = mysql_insert_id (conn->my)};
     my_note_state (conn);
     s_count (conn, &verdict, mysql_affected_rows (conn->my), &outcome);

@@ -17,7 +17,7 @@
 #include "base/mem.h"
 
 #include "my.h"
-#include "shared/my_url.h"
+#include "dialect/my_url.h"
 
 enum { S_NAME_SIZE = 272, S_QUOTED_SIZE = 2 * S_NAME_SIZE + 2 };
 enum { S_DATABASE_DENIED = 1044, S_NO_SUCH_GRANT = 1141, S_PRIVILEGE_DENIED = 1227 };
@@ -105,7 +105,7 @@ static const char *const s_tables[] = {
     "        IF(one_phase, 'one-phase', 'committed'), CONNECTION_ID(), this_run, " proof ");\n"              \
     "END"
 
-/* s_make_definer grants what the procedures need.  shared/my_sql.h has their error numbers. */
+/* s_make_definer grants what the procedures need.  dialect/my_sql.h has their error numbers. */
 static const char *const s_procedures[] = {
     /* Fails unless the agent with this lock serves this database on this server. */
     "txcoord_check (database_id BIGINT, agent BIGINT)\n"

@@ -13,7 +13,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "secret/secret.h"
+#include "os/secret.h"
 
 enum { S_PASSWORD_MAX = 1024 };
 

@@ -4,7 +4,7 @@ plugin_LTLIBRARIES += plugins/pgsql/txc_rm_pgsql.la
 endif
 plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/pg.h \
-	plugins/pgsql/aside.c \
+	plugins/pgsql/side_connection.c \
 	plugins/pgsql/branch.c \
 	plugins/pgsql/cache.c \
 	plugins/pgsql/check.c \
@@ -26,8 +26,8 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/waits.c \
 	plugins/shared/waiting.c plugins/shared/waiting.h \
 	plugins/shared/numbers.c plugins/shared/numbers.h \
-	plugins/shared/pg_sql.c plugins/shared/pg_sql.h \
-	plugins/shared/pg_tls.c plugins/shared/pg_tls.h
+	src/dialect/pg_sql.c src/dialect/pg_sql.h \
+	src/dialect/pg_tls.c src/dialect/pg_tls.h
 plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS) $(OPENSSL_CFLAGS)
 # nodelete: libpq's TLS library leaves destructors in the threads that used it.
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared \
@@ -35,4 +35,4 @@ plugins_pgsql_txc_rm_pgsql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -sh
 if !SANITIZED
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS += -Wl,-z,defs
 endif
-plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/secret/libsecret.la src/base/libbase.la $(LIBPQ_LIBS) $(OPENSSL_LIBS)
+plugins_pgsql_txc_rm_pgsql_la_LIBADD = src/os/libsecret.la src/base/libbase.la $(LIBPQ_LIBS) $(OPENSSL_LIBS)

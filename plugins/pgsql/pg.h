@@ -4,9 +4,9 @@
  *     switch.c   the table of functions, and the configuration
  *     conn.c     connect and disconnect
  *     hosts.c    the order in which the hosts of a conninfo are tried
- *     aside.c    cancel and cut off a session, over another connection
+ *     side_connection.c cancel and cut off a session, over another connection
  *     pipe.c     commands in libpq's pipeline, and their errors
- *     sql.c      the screen: refuses SQL that would end a branch by mistake
+ *     sql.c      refuses SQL that would end a branch by mistake
  *     cache.c    verdicts and prepared statements, by their text
  *     result.c   passes a statement's result to the agent
  *     branch.c   start a branch, and execute its statements
@@ -39,8 +39,8 @@
 
 #include "base/bounds.h"
 #include "shared/findings.h"
-#include "shared/pg_sql.h"
-#include "shared/pg_tls.h"
+#include "dialect/pg_sql.h"
+#include "dialect/pg_tls.h"
 #include "shared/waiting.h"
 #include <txcoord/txc_rm.h>
 
@@ -207,7 +207,7 @@ void pg_prefer_host (txc_rm_conn_t *conn);
 /* Undoes pg_prefer_host, if that was called for this connection, which is now lost or closed. */
 void pg_forget_host (txc_rm_conn_t *conn);
 
-/* --- aside.c -------------------------------------------------------- */
+/* --- side_connection.c -------------------------------------------------------- */
 
 void pg_sleep_ms (uint32_t ms);
 /* Waits until the next result can be read without waiting; false: not in time, or the connection is lost.

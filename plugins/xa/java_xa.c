@@ -17,7 +17,7 @@
 #include <unistd.h>
 #include <xa.h>
 
-#include "secret/secret.h"
+#include "os/secret.h"
 
 enum { LOCAL_REFERENCES = 8, TEXT = 1024 };
 

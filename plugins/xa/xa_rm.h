@@ -17,7 +17,7 @@
 
 #include <txcoord/txc_rm.h>
 
-#include "xa_code.h"
+#include "dialect/xa_code.h"
 
 struct txc_rm {
     unsigned magic;

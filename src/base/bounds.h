@@ -19,20 +19,20 @@ enum {
     TRACEPARENT_SIZE = 55, /* bytes of a traceparent of W3C Trace Context */
     TEXT_MAX = 255,        /* bytes of an error's text on its way between processes */
     SQLSTATE_MAX = 5,
-    LOCK_WAITS_MAX = 1024,              /* waits for locks in one report of an agent */
-    WINDOW = 65536,                     /* transactions of a session beyond its low-water mark */
-    SESSIONS_NAMED = 4096,              /* sessions that one heartbeat of an agent asks about */
-    SWEEP_MAX = 1000,                   /* markers that one sweep deletes */
-    MARKERS_MAX = 200000,               /* markers that one scan of a database reads */
-    NODE_NAME_MAX = 127,                /* bytes of the name of a node or a lock */
-    NODE_DATA_MAX = 4096,               /* bytes of a node's data */
-    NAME_ITEMS_MAX = 8192,              /* bytes of the guards and nodes of one transaction */
-    NAMES_WINDOW = 4096,                /* changes of names that a session has beyond its mark */
-    RECORD_MAX = 8256 + NAME_ITEMS_MAX, /* bytes of one encoded log record */
-    PEER_FRAME_MAX = 6 << 20,           /* bytes of a frame to a daemon: MARKERS_MAX markers fit into it */
-    FRAME_MAX = 64 << 20,               /* bytes of one wire frame */
-    SNAPSHOT_MAX = 1 << 30,             /* bytes of the state that a replica takes from another one */
-    STATEMENT_MAX = 1 << 20             /* bytes of a statement with its parameters */
+    LOCK_WAITS_MAX = 1024,            /* waits for locks in one report of an agent */
+    WINDOW = 65536,                   /* transactions of a session beyond its low-water mark */
+    SESSIONS_NAMED = 4096,            /* sessions that one heartbeat of an agent asks about */
+    SWEEP_MAX = 1000,                 /* markers that one sweep deletes */
+    MARKERS_MAX = 200000,             /* markers that one scan of a database reads */
+    NODE_NAME_MAX = 127,              /* bytes of the name of a node or a lock */
+    NODE_DATA_MAX = 4096,             /* bytes of a node's data */
+    KV_ITEMS_MAX = 8192,              /* bytes of the guards and nodes of one transaction */
+    KV_WINDOW = 4096,                 /* kv changes of a session beyond its low-water mark */
+    RECORD_MAX = 8256 + KV_ITEMS_MAX, /* bytes of one encoded log record */
+    PEER_FRAME_MAX = 6 << 20,         /* bytes of a frame to a daemon: MARKERS_MAX markers fit into it */
+    FRAME_MAX = 64 << 20,             /* bytes of one wire frame */
+    CHECKPOINT_MAX = 1 << 30,         /* bytes of the state that a replica takes from another one */
+    STATEMENT_MAX = 1 << 20           /* bytes of a statement with its parameters */
 };
 
 #define FORMAT_ID 0x54584331 /* "TXC1": the formatID of our XIDs, positive in 31 bits */

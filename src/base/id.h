@@ -19,7 +19,7 @@
  * another, as the values of txc_mode_t do. */
 typedef enum commit_mode {
     MODE_2PC = 'p',    /* two-phase commit with presumed abort */
-    MODE_3PC = 'q',    /* three-phase commit, ended by a quorum of its members */
+    MODE_3PC = 'q',    /* three-phase commit, ended by a quorum of its participants */
     MODE_REMOVED = 'r' /* Paxos Commit of version 0.3: such gtrids are still read, but none is committed */
 } commit_mode_t;
 enum {

@@ -1,6 +1,6 @@
 /* parts.h - one sequence of bytes that is stored in several blobs.
  *
- * A large state, such as a snapshot, is passed on in this form to avoid a copy: the writer and the readers
+ * A large state, such as a checkpoint, is passed on in this form to avoid a copy: the writer and the readers
  * share the blobs, also across threads.  A zeroed struct is an empty sequence. */
 #ifndef BASE_PARTS_H
 #define BASE_PARTS_H

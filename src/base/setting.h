@@ -3,7 +3,7 @@
  *
  * A table is a macro with rows X (type, field, key, kind, default, least, most).  The kind is INT, SIZE or
  * DURATION.  The default is written as in a configuration file, and the bounds are in bytes or milliseconds.
- * The macros here, and CONFIG_KEY and CONFIG_READ of daemon/settings.h, expand such a table.
+ * The macros here, and CONFIG_KEY and CONFIG_READ of config/settings.h, expand such a table.
  */
 #ifndef BASE_SETTING_H
 #define BASE_SETTING_H

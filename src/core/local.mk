@@ -2,32 +2,33 @@
 noinst_LTLIBRARIES += src/core/libcore.la
 
 # what two of them need
-noinst_LTLIBRARIES += src/core/common/libcommon.la
-common_sources = \
-	src/core/common/hlc.c src/core/common/hlc.h src/core/common/journal.h src/core/common/leader.c \
-	src/core/common/leader.h src/core/common/markers.c src/core/common/markers.h src/core/common/message.c \
-	src/core/common/message.h src/core/common/message_types.h src/core/common/name_items.c \
-	src/core/common/name_items.h src/core/common/numbers.c src/core/common/numbers.h src/core/common/quorum.c \
-	src/core/common/quorum.h src/core/common/record.c src/core/common/record.h src/core/common/retry.h \
-	src/core/common/transitions.c src/core/common/transitions.h src/core/common/update.c \
-	src/core/common/update.h src/core/common/work.h
-src_core_common_libcommon_la_SOURCES = $(common_sources)
+noinst_LTLIBRARIES += src/core/protocol/libprotocol.la
+protocol_sources = \
+	src/core/protocol/hlc.c src/core/protocol/hlc.h src/core/protocol/journal.h src/core/protocol/kv_items.c \
+	src/core/protocol/kv_items.h src/core/protocol/leader.c src/core/protocol/leader.h \
+	src/core/protocol/markers.c src/core/protocol/markers.h src/core/protocol/message.c \
+	src/core/protocol/message.h src/core/protocol/message_types.h src/core/protocol/numbers.c \
+	src/core/protocol/numbers.h src/core/protocol/quorum.c src/core/protocol/quorum.h src/core/protocol/record.c \
+	src/core/protocol/record.h src/core/protocol/retry.h src/core/protocol/transitions.c \
+	src/core/protocol/transitions.h src/core/protocol/update.c src/core/protocol/update.h \
+	src/core/protocol/work.h
+src_core_protocol_libprotocol_la_SOURCES = $(protocol_sources)
 
 # the replicated log
 noinst_LTLIBRARIES += src/core/paxos/libpaxos.la
 paxos_sources = \
-	src/core/paxos/acceptor.c src/core/paxos/catchup.c src/core/paxos/election.c src/core/paxos/learner.c \
-	src/core/paxos/members.c src/core/paxos/paxos.c src/core/paxos/paxos.h src/core/paxos/private.h \
-	src/core/paxos/proposer.c src/core/paxos/snapshot.c src/core/paxos/values.c src/core/paxos/values.h
+	src/core/paxos/acceptor.c src/core/paxos/catchup.c src/core/paxos/checkpoint.c src/core/paxos/election.c \
+	src/core/paxos/learner.c src/core/paxos/members.c src/core/paxos/paxos.c src/core/paxos/paxos.h \
+	src/core/paxos/private.h src/core/paxos/proposer.c src/core/paxos/values.c src/core/paxos/values.h
 src_core_paxos_libpaxos_la_SOURCES = $(paxos_sources)
 
 # nodes, locks, watches, caches
-noinst_LTLIBRARIES += src/core/names/libnames.la
-names_sources = \
-	src/core/names/caches.c src/core/names/locks.c src/core/names/names.c src/core/names/names.h \
-	src/core/names/nodes.c src/core/names/private.h src/core/names/server.c src/core/names/server.h \
-	src/core/names/server_private.h src/core/names/snapshot.c src/core/names/watches.c
-src_core_names_libnames_la_SOURCES = $(names_sources)
+noinst_LTLIBRARIES += src/core/kv/libkv.la
+kv_sources = \
+	src/core/kv/caches.c src/core/kv/checkpoint.c src/core/kv/kv.c src/core/kv/kv.h src/core/kv/locks.c \
+	src/core/kv/nodes.c src/core/kv/private.h src/core/kv/server.c src/core/kv/server.h \
+	src/core/kv/server_private.h src/core/kv/watches.c
+src_core_kv_libkv_la_SOURCES = $(kv_sources)
 
 # sessions, transactions, recovery
 noinst_LTLIBRARIES += src/core/coordinator/libcoordinator.la
@@ -59,18 +60,18 @@ coordinator_sources = \
 	src/core/coordinator/protocols/two_phase.h src/core/coordinator/state/history.c \
 	src/core/coordinator/state/history.h src/core/coordinator/state/internal.h \
 	src/core/coordinator/state/state.c src/core/coordinator/state/state.h \
-	src/core/coordinator/state/state_checkpoint.c src/core/coordinator/state/state_history.c \
-	src/core/coordinator/state/state_intent.c src/core/coordinator/state/state_participant.c \
-	src/core/coordinator/state/upgrade.c src/core/coordinator/state/upgrade.h \
-	src/core/coordinator/tables/agents.c src/core/coordinator/tables/agents.h src/core/coordinator/tables/cut.c \
-	src/core/coordinator/tables/cut.h src/core/coordinator/tables/databases.c \
-	src/core/coordinator/tables/databases.h src/core/coordinator/tables/deadlock.c \
-	src/core/coordinator/tables/deadlock.h src/core/coordinator/tables/directory.c \
-	src/core/coordinator/tables/directory.h src/core/coordinator/tables/gtx_table.c \
-	src/core/coordinator/tables/gtx_table.h src/core/coordinator/tables/read_index.c \
-	src/core/coordinator/tables/read_index.h src/core/coordinator/tables/sessions.c \
-	src/core/coordinator/tables/sessions.h src/core/coordinator/tables/transaction.c \
-	src/core/coordinator/tables/transaction.h
+	src/core/coordinator/state/state_apply.c src/core/coordinator/state/state_checkpoint.c \
+	src/core/coordinator/state/state_history.c src/core/coordinator/state/state_intent.c \
+	src/core/coordinator/state/state_participant.c src/core/coordinator/state/upgrade.c \
+	src/core/coordinator/state/upgrade.h src/core/coordinator/tables/agents.c \
+	src/core/coordinator/tables/agents.h src/core/coordinator/tables/cut.c src/core/coordinator/tables/cut.h \
+	src/core/coordinator/tables/databases.c src/core/coordinator/tables/databases.h \
+	src/core/coordinator/tables/deadlock.c src/core/coordinator/tables/deadlock.h \
+	src/core/coordinator/tables/directory.c src/core/coordinator/tables/directory.h \
+	src/core/coordinator/tables/gtx_table.c src/core/coordinator/tables/gtx_table.h \
+	src/core/coordinator/tables/read_index.c src/core/coordinator/tables/read_index.h \
+	src/core/coordinator/tables/sessions.c src/core/coordinator/tables/sessions.h \
+	src/core/coordinator/tables/transaction.c src/core/coordinator/tables/transaction.h
 src_core_coordinator_libcoordinator_la_SOURCES = $(coordinator_sources)
 
 # the agent's six machines
@@ -78,11 +79,11 @@ noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
 	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
 	src/core/agent/database.c src/core/agent/database.h src/core/agent/db_sessions.c \
-	src/core/agent/db_sessions.h src/core/agent/leader.c src/core/agent/leader.h src/core/agent/open.c \
-	src/core/agent/open.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
+	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h src/core/agent/registration.c \
+	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
 	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
-	src/core/agent/three_phase/member.c src/core/agent/three_phase/member.h src/core/agent/three_phase/peers.c \
-	src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c \
+	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \
+	src/core/agent/three_phase/peers.c src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c \
 	src/core/agent/three_phase/terminate.h src/core/agent/three_phase/three_phase.c \
 	src/core/agent/three_phase/three_phase.h
 src_core_agent_libagent_la_SOURCES = $(agent_sources)
@@ -96,7 +97,7 @@ client_sources = \
 	src/core/client/handlers/operations.c src/core/client/handlers/operations.h \
 	src/core/client/protocols/commit.c src/core/client/protocols/commit.h src/core/client/protocols/enlisted.c \
 	src/core/client/protocols/enlisted.h src/core/client/protocols/exec.c src/core/client/protocols/exec.h \
-	src/core/client/protocols/names.c src/core/client/protocols/names.h src/core/client/protocols/queries.c \
+	src/core/client/protocols/kv.c src/core/client/protocols/kv.h src/core/client/protocols/queries.c \
 	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
@@ -105,7 +106,7 @@ client_sources = \
 src_core_client_libclient_la_SOURCES = $(client_sources)
 
 # all of them, for daemons and tests
-core_files = $(common_sources) $(paxos_sources) $(names_sources) $(coordinator_sources) $(agent_sources) $(client_sources)
+core_files = $(protocol_sources) $(paxos_sources) $(kv_sources) $(coordinator_sources) $(agent_sources) $(client_sources)
 src_core_libcore_la_SOURCES =
 src_core_libcore_la_LIBADD = src/core/coordinator/libcoordinator.la src/core/paxos/libpaxos.la src/core/agent/libagent.la \
-	src/core/names/libnames.la src/core/client/libclient.la src/core/common/libcommon.la
+	src/core/kv/libkv.la src/core/client/libclient.la src/core/protocol/libprotocol.la

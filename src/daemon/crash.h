@@ -15,7 +15,7 @@
 
 #include <stdbool.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 /* All points with one WHERE; whats ends with NULL.  A list of sets ends with where NULL.  Both are static. */
 typedef struct crash_set {

@@ -11,7 +11,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "daemon/system.h"
+#include "os/system.h"
 
 /* "/path", or "@name" for the abstract name space.  0 if it is neither. */
 static socklen_t s_address (const char *name, struct sockaddr_un *address)

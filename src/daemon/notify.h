@@ -1,5 +1,7 @@
 /*
  * notify.h - tells the service manager how the daemon is doing (sd_notify's protocol).
+ *
+ * libsystemd's sd_notify waits if the manager does not read, which would stop a daemon's only loop.
  */
 #ifndef DAEMON_NOTIFY_H
 #define DAEMON_NOTIFY_H

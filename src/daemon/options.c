@@ -8,8 +8,8 @@
 
 #include "base/check.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
-#include "daemon/usage.h"
+#include "os/system.h"
+#include "cli/usage.h"
 
 /* The exit codes of sysexits.h, which systemd prints by name. */
 enum { STATUS_USAGE = 2, STATUS_CONFIG = 78 };

@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include "daemon/settings.h"
+#include "config/settings.h"
 #include "daemon/crash.h"
 
 /* An option that only one of the daemons has. */

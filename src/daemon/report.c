@@ -13,7 +13,7 @@
 
 #include "base/check.h"
 #include "base/txc_codes.h"
-#include "daemon/system.h"
+#include "os/system.h"
 
 enum { LINE_SIZE = 2048, LINES_IN_WINDOW = 5, WINDOW_MS = 10000 };
 

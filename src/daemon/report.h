@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "base/id.h"
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 /* The numbers are syslog's. */
 typedef enum report_level {

@@ -14,9 +14,8 @@ src_libtxcoord_tx_libxo_la_SOURCES = \
 	src/libtxcoord-tx/thread.c src/libtxcoord-tx/thread.h \
 	src/libtxcoord-tx/tx.c \
 	src/libtxcoord-tx/xa.c src/libtxcoord-tx/xa.h \
-	plugins/xa/xa_code.c plugins/xa/xa_code.h
-src_libtxcoord_tx_libxo_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
-src_libtxcoord_tx_libxo_la_LIBADD = src/daemon/libdaemon.la src/core/common/libcommon.la src/base/libbase.la
+	src/dialect/xa_code.c src/dialect/xa_code.h
+src_libtxcoord_tx_libxo_la_LIBADD = src/config/libconfig.la src/core/protocol/libprotocol.la src/base/libbase.la
 
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx.la
 src_libtxcoord_tx_libtxcoord_tx_la_SOURCES =
@@ -33,8 +32,7 @@ pkginclude_HEADERS += src/include/txcoord/txc_xopen_pg.h
 pkgconfig_DATA += src/libtxcoord-tx/libtxcoord-tx-pg.pc
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-pg.la
 endif
-src_libtxcoord_tx_libtxcoord_tx_pg_la_SOURCES = src/libtxcoord-tx/pg.c plugins/shared/pg_tls.c plugins/shared/pg_tls.h
-src_libtxcoord_tx_libtxcoord_tx_pg_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
+src_libtxcoord_tx_libtxcoord_tx_pg_la_SOURCES = src/libtxcoord-tx/pg.c src/dialect/pg_tls.c src/dialect/pg_tls.h
 src_libtxcoord_tx_libtxcoord_tx_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_pg_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-pg.la $(LIBPQ_LIBS)
 src_libtxcoord_tx_libtxcoord_tx_pg_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
@@ -47,11 +45,10 @@ pkgconfig_DATA += src/libtxcoord-tx/libtxcoord-tx-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx-mysql.la
 endif
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c \
-	plugins/shared/my_info.h plugins/shared/my_tls.c plugins/shared/my_tls.h
-src_libtxcoord_tx_libtxcoord_tx_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
+	src/dialect/my_info.h src/dialect/my_tls.c src/dialect/my_tls.h
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-mysql.la \
-	src/secret/libsecret.la $(MYSQL_LIBS)
+	src/os/libsecret.la $(MYSQL_LIBS)
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-mysql.map
 EXTRA_src_libtxcoord_tx_libtxcoord_tx_mysql_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-mysql.map

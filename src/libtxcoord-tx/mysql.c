@@ -11,9 +11,9 @@
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_xopen_mysql.h>
 
-#include "secret/secret.h"
-#include "shared/my_info.h"
-#include "shared/my_tls.h"
+#include "os/secret.h"
+#include "dialect/my_info.h"
+#include "dialect/my_tls.h"
 
 enum { PASSWORD_MAX = 256 };
 

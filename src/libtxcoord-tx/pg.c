@@ -10,7 +10,7 @@
 #include <txcoord/txc_pg.h>
 #include <txcoord/txc_xopen_pg.h>
 
-#include "shared/pg_tls.h"
+#include "dialect/pg_tls.h"
 
 /* Copies a message of libpq as one line.  Such messages end with a line feed, and may have several lines. */
 static void s_say (char *error, const char *rm, const char *text)

@@ -9,8 +9,8 @@
 #include <txcoord/txc_xopen_driver.h>
 
 #include "base/bounds.h"
-#include "core/common/message.h"
-#include "daemon/settings.h"
+#include "core/protocol/message.h"
+#include "config/settings.h"
 
 #define XO_CONFIG_VARIABLE "TXCOORD_TX_CONFIG"
 #define XO_KIND_XA         "xa"

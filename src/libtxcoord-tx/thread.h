@@ -11,7 +11,7 @@
 
 #include <txcoord/txcoord.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 #include "libtxcoord-tx/rm.h"
 #include "libtxcoord-tx/state.h"
 

@@ -11,7 +11,7 @@
 
 #include <txcoord/txc_xa.h>
 
-#include "xa/xa_code.h"
+#include "dialect/xa_code.h"
 
 typedef struct opened {
     const struct xa_switch_t *xa;

@@ -13,9 +13,9 @@ enum { NOT_ROLLED_BACK = 1196 }; /* MariaDB, MySQL: a statement has written to a
 
 typedef struct lane {
     list_t link;
-    batch_member_t *leader; /* has the turn */
-    uint64_t since_ms;      /* when it got the turn */
-    list_t waiting;         /* in the order of arrival */
+    batch_call_t *leader; /* has the turn */
+    uint64_t since_ms;    /* when it got the turn */
+    list_t waiting;       /* in the order of arrival */
 } lane_t;
 
 /* --- kinds ------------------------------------------------------------------ */
@@ -32,7 +32,7 @@ static bool s_options_are_equal (const txc_tx_options_t *a, const txc_tx_options
            s_texts_are_equal (a->name, b->name) && s_texts_are_equal (a->traceparent, b->traceparent);
 }
 
-static bool s_is_same_kind (const batch_member_t *a, const batch_member_t *b)
+static bool s_is_same_kind (const batch_call_t *a, const batch_call_t *b)
 {
     if (a->n_rms != b->n_rms || !s_options_are_equal (a->options, b->options))
         return false;
@@ -50,59 +50,58 @@ void batches_init (batches_t *self)
     list_init (&self->lanes);
 }
 
-static void s_stop_waiting (batches_t *self, batch_member_t *member, batch_state_t state)
+static void s_stop_waiting (batches_t *self, batch_call_t *call, batch_state_t state)
 {
-    ASSERT (member->state == BATCH_WAITS);
-    list_remove (&member->link);
+    ASSERT (call->state == BATCH_WAITS);
+    list_remove (&call->link);
     self->n_waiting--;
-    member->state = state;
-    member->lane = NULL;
+    call->state = state;
+    call->lane = NULL;
 }
 
-static void s_give_turn (lane_t *lane, batch_member_t *member, uint64_t now_ms)
+static void s_give_turn (lane_t *lane, batch_call_t *call, uint64_t now_ms)
 {
     if (lane->leader)
         lane->leader->lane = NULL;
-    lane->leader = member;
+    lane->leader = call;
     lane->since_ms = now_ms;
-    member->lane = lane;
-    member->state = BATCH_LEADS;
+    call->lane = lane;
+    call->state = BATCH_LEADS;
 }
 
-void batches_arrive (batches_t *self, batch_member_t *member, uint64_t now_ms)
+void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms)
 {
     LIST_EACH (&self->lanes, link) {
         lane_t *lane = CONTAINER (link, lane_t, link);
-        if (!s_is_same_kind (lane->leader, member))
+        if (!s_is_same_kind (lane->leader, call))
             continue;
-        member->state = BATCH_WAITS;
-        member->lane = lane;
-        list_append (&lane->waiting, &member->link);
+        call->state = BATCH_WAITS;
+        call->lane = lane;
+        list_append (&lane->waiting, &call->link);
         self->n_waiting++;
         return;
     }
     lane_t *lane = mem_calloc (1, sizeof *lane);
     list_init (&lane->waiting);
     list_append (&self->lanes, &lane->link);
-    s_give_turn (lane, member, now_ms);
+    s_give_turn (lane, call, now_ms);
 }
 
-uint64_t batches_review (batches_t *self, batch_member_t *member, uint64_t now_ms)
+uint64_t batches_review (batches_t *self, batch_call_t *call, uint64_t now_ms)
 {
-    ASSERT (member->state == BATCH_WAITS);
-    lane_t *lane = member->lane;
+    ASSERT (call->state == BATCH_WAITS);
+    lane_t *lane = call->lane;
     uint64_t slow_ms = lane->since_ms + self->patience_ms;
-    if (now_ms >= member->deadline_ms)
-        s_stop_waiting (self, member, BATCH_EXPIRED);
+    if (now_ms >= call->deadline_ms)
+        s_stop_waiting (self, call, BATCH_EXPIRED);
     else if (now_ms >= slow_ms) {
-        s_stop_waiting (self, member, BATCH_LEADS);
-        s_give_turn (lane, member, now_ms);
+        s_stop_waiting (self, call, BATCH_LEADS);
+        s_give_turn (lane, call, now_ms);
     }
-    return slow_ms < member->deadline_ms ? slow_ms : member->deadline_ms;
+    return slow_ms < call->deadline_ms ? slow_ms : call->deadline_ms;
 }
 
-int batches_gather (batches_t *self, batch_member_t *leader, uint64_t now_ms,
-                    batch_member_t *batch[BATCH_MEMBERS])
+int batches_gather (batches_t *self, batch_call_t *leader, uint64_t now_ms, batch_call_t *batch[BATCH_CALLS])
 {
     ASSERT (leader->state == BATCH_LEADS);
     int n = 0, n_statements = leader->n_statements;
@@ -111,39 +110,39 @@ int batches_gather (batches_t *self, batch_member_t *leader, uint64_t now_ms,
     if (!leader->lane || leader->is_alone || leader->deadline_ms <= now_ms)
         return n;
     LIST_EACH (&leader->lane->waiting, link) {
-        batch_member_t *member = CONTAINER (link, batch_member_t, link);
-        if (member->is_alone || member->deadline_ms <= now_ms)
+        batch_call_t *call = CONTAINER (link, batch_call_t, link);
+        if (call->is_alone || call->deadline_ms <= now_ms)
             continue;
-        n_statements += member->n_statements;
-        size += member->size;
-        if (n == BATCH_MEMBERS || n_statements > BATCH_STATEMENTS || size > BATCH_BYTES)
+        n_statements += call->n_statements;
+        size += call->size;
+        if (n == BATCH_CALLS || n_statements > BATCH_STATEMENTS || size > BATCH_BYTES)
             break;
-        s_stop_waiting (self, member, BATCH_TAKEN);
-        batch[n++] = member;
+        s_stop_waiting (self, call, BATCH_TAKEN);
+        batch[n++] = call;
     }
     return n;
 }
 
 /*
- * The members of this batch often call again at once.  If the next batch waits for
+ * The callers of this batch often call again at once.  If the next batch waits for
  * them, it is about twice as large, which saves a third of the processor time.
  * That is no gain if the next batch is full anyway, or if the time goes to slow
  * disks or networks.
  */
-bool batch_may_overlap (const batch_member_t *leader, uint64_t now_ms)
+bool batch_may_overlap (const batch_call_t *leader, uint64_t now_ms)
 {
     const lane_t *lane = leader->lane;
     /* A batch with a snapshot would fail on each row that the batch before it has not committed yet. */
     if (!lane || leader->options->isolation >= TXC_ISOLATION_REPEATABLE_READ)
         return false;
     int n = 0;
-    for (const list_t *link = lane->waiting.next; link != &lane->waiting && n < BATCH_MEMBERS;
+    for (const list_t *link = lane->waiting.next; link != &lane->waiting && n < BATCH_CALLS;
          link = link->next)
         n++;
-    return n == BATCH_MEMBERS || leader->is_alone || now_ms >= lane->since_ms + BATCH_SLOW_MS;
+    return n == BATCH_CALLS || leader->is_alone || now_ms >= lane->since_ms + BATCH_SLOW_MS;
 }
 
-batch_member_t *batches_pass (batches_t *self, batch_member_t *leader, uint64_t now_ms)
+batch_call_t *batches_pass (batches_t *self, batch_call_t *leader, uint64_t now_ms)
 {
     ASSERT (leader->state == BATCH_LEADS);
     lane_t *lane = leader->lane;
@@ -155,7 +154,7 @@ batch_member_t *batches_pass (batches_t *self, batch_member_t *leader, uint64_t 
         free (lane);
         return NULL;
     }
-    batch_member_t *next = CONTAINER (lane->waiting.next, batch_member_t, link);
+    batch_call_t *next = CONTAINER (lane->waiting.next, batch_call_t, link);
     s_stop_waiting (self, next, BATCH_LEADS);
     s_give_turn (lane, next, now_ms);
     return next;

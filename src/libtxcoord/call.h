@@ -29,11 +29,11 @@ typedef struct call {
     unsigned magic;
     call_wait_t wait;
     bool done;
-    bool background;    /* no thread waits for it: the keeper polls while there is one under way */
+    bool background;    /* no thread waits for it: the background thread polls while it runs */
     bool orphaned;      /* the caller has abandoned the call, so the loop frees the call when it is done */
     int notify_fd;      /* an eventfd that becomes readable when it is done, -1: none; not owned */
     list_t node;        /* on the loop's sleeping calls, wake-ups or orphans */
-    list_t completed;   /* on the pump's list of calls that are done and still to be told */
+    list_t completed;   /* on the runner's list of calls that are done and still to be told */
     list_t owner;       /* on the transaction's list of statements under way */
     struct call *whole; /* of a part; NULL: the call is not a part */
     int n_running;      /* of a whole: its parts that are not done */

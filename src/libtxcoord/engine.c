@@ -31,9 +31,9 @@ static uint64_t s_random (void)
 static void s_explain (engine_t *self, const char *endpoints, uint32_t timeout_ms, errinfo_t *error)
 {
     loop_lock (&self->loop);
-    const char *trouble = link_trouble (self->loop.pump.link);
-    if (*trouble)
-        error_set (error, TXC_ECONN, "%s", trouble);
+    const char *last_error = link_last_error (self->loop.runner.link);
+    if (*last_error)
+        error_set (error, TXC_ECONN, "%s", last_error);
     else
         error_set (error, TXC_ECONN,
                    "no coordinator answered at %s within %u ms: is txcoord running, is this its endpoint%s?",
@@ -94,7 +94,7 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
     batches_init (&self->batches);
     int rc = pthread_mutex_init (&self->batches_lock, NULL);
     ASSERT (rc == 0);
-    self->greetings = greetings_new();
+    self->session_cache = session_cache_new();
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
         engine_unref (&self);
     return self;
@@ -122,7 +122,7 @@ void engine_unref (engine_t **self_p)
         return;
     loop_fini (&self->loop);
     pthread_mutex_destroy (&self->batches_lock);
-    greetings_destroy (&self->greetings);
+    session_cache_destroy (&self->session_cache);
     MAGIC_CLEAR (self, ENGINE_MAGIC);
     free (self);
 }

@@ -11,7 +11,7 @@
 #include <txcoord/txcoord.h>
 
 #include "libtxcoord/batch.h"
-#include "libtxcoord/greeting.h"
+#include "libtxcoord/enlist/session_cache.h"
 #include "libtxcoord/loop.h"
 
 typedef struct engine {
@@ -22,7 +22,7 @@ typedef struct engine {
     /* An engine has one key, so transactions of different keys never meet in a batch. */
     batches_t batches;
     pthread_mutex_t batches_lock;
-    greetings_t *greetings; /* of enlisted connections */
+    session_cache_t *session_cache; /* of enlisted connections */
 } engine_t;
 
 /* Connects to the coordinators at endpoints and opens a session; waits at most connect_timeout_ms.  One

@@ -140,10 +140,10 @@ unsigned link_version (const link_t *self)
     return self->version + self->coordinators.version + net_version (self->net);
 }
 
-const char *link_trouble (const link_t *self)
+const char *link_last_error (const link_t *self)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
-    return net_trouble (self->net);
+    return net_last_error (self->net);
 }
 
 const char *link_refusal (const link_t *self, const char *leader)
@@ -151,12 +151,12 @@ const char *link_refusal (const link_t *self, const char *leader)
     MAGIC_CHECK (self, LINK_MAGIC);
     for (int i = 0; i < self->n_agents; i++)
         if (net_is_refused (self->net, self->agents[i].route))
-            return net_trouble_of (self->net, self->agents[i].route);
+            return net_last_error_of (self->net, self->agents[i].route);
     for (uint32_t i = 0; i < self->coordinators.n; i++) {
         uint64_t route = self->coordinators.items[i].route;
         bool is_asked = !leader || strcmp (self->coordinators.items[i].endpoint, leader) == 0;
         if (is_asked && net_is_refused (self->net, route))
-            return net_trouble_of (self->net, route);
+            return net_last_error_of (self->net, route);
     }
     return NULL;
 }

@@ -49,7 +49,7 @@ void link_polled (link_t *self, const struct pollfd *fds, int n);
 unsigned link_version (const link_t *self);
 
 /* Why connections with keys fail, or "". */
-const char *link_trouble (const link_t *self);
+const char *link_last_error (const link_t *self);
 
 /* Returns the explanation if an agent, or the replica at the endpoint `leader`, does not have this process's
  * key in its keyring; otherwise NULL.  leader NULL: any replica. */

@@ -13,18 +13,17 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/client.c src/libtxcoord/client.h \
 	src/libtxcoord/loop.c src/libtxcoord/loop.h \
 	src/libtxcoord/engine.c src/libtxcoord/engine.h \
-	src/libtxcoord/enlist.c src/libtxcoord/enlisted.h \
-	src/libtxcoord/fork.c src/libtxcoord/fork.h src/libtxcoord/greeting.c src/libtxcoord/greeting.h \
+	src/libtxcoord/enlist/enlist.c src/libtxcoord/enlist/enlisted.h \
+	src/libtxcoord/fork.c src/libtxcoord/fork.h src/libtxcoord/enlist/session_cache.c src/libtxcoord/enlist/session_cache.h \
 	src/libtxcoord/link.c src/libtxcoord/link.h \
 	src/libtxcoord/names.c src/libtxcoord/param.c \
-	src/libtxcoord/pump.c src/libtxcoord/pump.h \
+	src/libtxcoord/runner.c src/libtxcoord/runner.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
-	src/libtxcoord/script.c src/libtxcoord/script_call.c src/libtxcoord/script_my.c src/libtxcoord/script_pg.c \
-	plugins/shared/my_sql.c plugins/shared/my_sql.h plugins/shared/pg_sql.c plugins/shared/pg_sql.h \
+	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_call.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
+	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
 	src/libtxcoord/ticket.c src/libtxcoord/ticket.h \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/share.c src/libtxcoord/snapshot.c
-src_libtxcoord_libclient_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la
 
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord.la
@@ -42,7 +41,7 @@ pkginclude_HEADERS += src/include/txcoord/txc_pg.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord-pg.pc
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-pg.la
 endif
-src_libtxcoord_libtxcoord_pg_la_SOURCES = src/libtxcoord/enlist_pg.c
+src_libtxcoord_libtxcoord_pg_la_SOURCES = src/libtxcoord/enlist/enlist_pg.c
 src_libtxcoord_libtxcoord_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
 src_libtxcoord_libtxcoord_pg_la_LIBADD = src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS)
 src_libtxcoord_libtxcoord_pg_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
@@ -54,9 +53,8 @@ pkginclude_HEADERS += src/include/txcoord/txc_xa.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord-xa.pc
 EXTRA_DIST += src/libtxcoord/libtxcoord-xa.map
 noinst_LTLIBRARIES += src/libtxcoord/libxaclient.la
-src_libtxcoord_libxaclient_la_SOURCES = src/libtxcoord/enlist_xa.c src/libtxcoord/enlist_xa.h \
-	plugins/xa/xa_code.c plugins/xa/xa_code.h
-src_libtxcoord_libxaclient_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
+src_libtxcoord_libxaclient_la_SOURCES = src/libtxcoord/enlist/enlist_xa.c src/libtxcoord/enlist/enlist_xa.h \
+	src/dialect/xa_code.c src/dialect/xa_code.h
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-xa.la
 src_libtxcoord_libtxcoord_xa_la_SOURCES =
 src_libtxcoord_libtxcoord_xa_la_LIBADD = src/libtxcoord/libxaclient.la src/libtxcoord/libtxcoord.la
@@ -69,7 +67,7 @@ pkginclude_HEADERS += src/include/txcoord/txc_mysql.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-mysql.la
 endif
-src_libtxcoord_libtxcoord_mysql_la_SOURCES = src/libtxcoord/enlist_mysql.c
+src_libtxcoord_libtxcoord_mysql_la_SOURCES = src/libtxcoord/enlist/enlist_mysql.c
 src_libtxcoord_libtxcoord_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_libtxcoord_mysql_la_LIBADD = src/libtxcoord/libtxcoord.la $(MYSQL_LIBS)
 src_libtxcoord_libtxcoord_mysql_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \

@@ -13,7 +13,7 @@
 enum {
     POLL_FDS = 1 + 16 + AGENTS_MAX * 4, /* the eventfd, the coordinators, the agents */
     BATCH_MAX = 16,                     /* messages that may be left for an arriving thread to send */
-    NAP_MS = 20                         /* how long the keeper leaves the polling to the callers */
+    NAP_MS = 20                         /* how long the background thread leaves the polling to the callers */
 };
 
 /* --- waking ---------------------------------------------------------------- */
@@ -71,18 +71,18 @@ static void s_tell (loop_t *self, call_t *call)
     }
 }
 
-/* Interrupts the polling thread if the descriptors have changed or a timer is due earlier.  Wakes the keeper
- * if no thread polls and there is work for it. */
+/* Interrupts the polling thread if the descriptors have changed or a timer is due earlier.  Wakes the
+ * background thread if no thread polls and there is work for it. */
 static void s_check_poller (loop_t *self)
 {
-    uint64_t next_ms = pump_next_ms (&self->pump);
-    poller_t *poller = self->polling_call ? &self->call_poller : &self->keeper_poller;
-    if (poller->polls && (poller->version != link_version (self->pump.link) || next_ms < poller->until))
+    uint64_t next_ms = runner_next_ms (&self->runner);
+    poller_t *poller = self->polling_call ? &self->call_poller : &self->background_poller;
+    if (poller->polls && (poller->version != link_version (self->runner.link) || next_ms < poller->until))
         s_end_poll (poller);
-    if (!self->polling_call && self->keeper_sleeps &&
-        (self->background > 0 || next_ms < self->keeper_until)) {
-        pthread_cond_signal (&self->keeper_wake);
-        self->keeper_sleeps = false;
+    if (!self->polling_call && self->background_sleeps &&
+        (self->background > 0 || next_ms < self->background_until)) {
+        pthread_cond_signal (&self->background_wake);
+        self->background_sleeps = false;
     }
 }
 
@@ -96,7 +96,7 @@ static void s_enter (loop_t *self)
 static void s_leave (loop_t *self)
 {
     list_t *node;
-    while ((node = list_take_first (&self->pump.done)) != NULL)
+    while ((node = list_take_first (&self->runner.done)) != NULL)
         s_tell (self, CONTAINER (node, call_t, completed));
     /* If any thread sleeps, another one must poll for it. */
     ASSERT (self->polling_call || list_is_empty (&self->sleeping));
@@ -119,10 +119,10 @@ static void s_poll (loop_t *self, poller_t *poller)
 {
     struct pollfd fds[POLL_FDS];
     fds[0] = (struct pollfd){.fd = poller->fd, .events = POLLIN};
-    int n = 1 + link_fds (self->pump.link, fds + 1, POLL_FDS - 1);
-    uint64_t now_ms = pump_now_ms();
-    poller->version = link_version (self->pump.link);
-    poller->until = pump_next_ms (&self->pump);
+    int n = 1 + link_fds (self->runner.link, fds + 1, POLL_FDS - 1);
+    uint64_t now_ms = runner_now_ms();
+    poller->version = link_version (self->runner.link);
+    poller->until = runner_next_ms (&self->runner);
     int timeout = -1;
     if (poller->until <= now_ms)
         timeout = 0;
@@ -135,7 +135,7 @@ static void s_poll (loop_t *self, poller_t *poller)
     poller->polls = false;
     if (rc < 0)
         return;
-    link_polled (self->pump.link, fds + 1, n - 1);
+    link_polled (self->runner.link, fds + 1, n - 1);
     if (fds[0].revents)
         s_unsignal (poller->fd);
 }
@@ -157,10 +157,10 @@ static void s_poll_until_done (loop_t *self, call_t *call)
 {
     self->polling_call = call;
     call->wait = CALL_POLLS;
-    s_end_poll (&self->keeper_poller);
+    s_end_poll (&self->background_poller);
     while (!call->done) {
         s_poll (self, &self->call_poller);
-        pump_turn (&self->pump);
+        runner_turn (&self->runner);
     }
     call->wait = CALL_IDLE;
 }
@@ -210,10 +210,10 @@ static void s_begin (loop_t *self, int n, session_event_t *events, call_t *calls
     for (int i = 0; i < n; i++) {
         if (calls[i].background)
             self->background++;
-        pump_begin (&self->pump, &events[i], &calls[i], tx);
+        runner_begin (&self->runner, &events[i], &calls[i], tx);
     }
-    if (others == 0 || self->pump.unsent >= BATCH_MAX)
-        pump_turn (&self->pump);
+    if (others == 0 || self->runner.unsent >= BATCH_MAX)
+        runner_turn (&self->runner);
 }
 
 void loop_begin (loop_t *self, session_event_t *event, call_t *call, uint64_t *tx)
@@ -279,15 +279,15 @@ void loop_tell_leader (loop_t *self, const msg_t *message)
 {
     ASSERT (message->route == ROUTE_LEADER);
     s_enter (self);
-    link_send (self->pump.link, session_leader (self->pump.session), message);
-    pump_turn (&self->pump);
+    link_send (self->runner.link, session_leader (self->runner.session), message);
+    runner_turn (&self->runner);
     s_leave (self);
 }
 
 const session_t *loop_lock (loop_t *self)
 {
     s_enter (self);
-    return self->pump.session;
+    return self->runner.session;
 }
 
 void loop_unlock (loop_t *self)
@@ -295,80 +295,81 @@ void loop_unlock (loop_t *self)
     s_leave (self);
 }
 
-/* --- the keeper ---------------------------------------------------------------- */
+/* --- the background thread ---------------------------------------------------------------- */
 
-static void s_keeper_poll (loop_t *self)
+static void s_background_poll (loop_t *self)
 {
-    pump_turn (&self->pump);
+    runner_turn (&self->runner);
     while (!self->polling_call && !self->stopping) {
-        s_poll (self, &self->keeper_poller);
+        s_poll (self, &self->background_poller);
         if (!self->polling_call)
-            pump_turn (&self->pump);
+            runner_turn (&self->runner);
     }
 }
 
-/* The keeper sleeps while an application's thread polls, and is not woken when that thread stops.  A busy
- * application makes its next call very soon, and waking the keeper in between would cost more than a call. */
-static void s_keeper_sleep (loop_t *self)
+/* The background thread sleeps while an application's thread polls, and is not woken when that thread stops.
+ * A busy application makes its next call very soon, and waking the background thread in between would cost
+ * more than a call. */
+static void s_background_sleep (loop_t *self)
 {
-    ASSERT (list_is_empty (&self->pump.done) && list_is_empty (&self->wakes));
-    uint64_t next_ms = pump_next_ms (&self->pump), now_ms = pump_now_ms();
-    self->keeper_until = next_ms < now_ms + NAP_MS ? next_ms : now_ms + NAP_MS;
-    self->keeper_sleeps = true;
+    ASSERT (list_is_empty (&self->runner.done) && list_is_empty (&self->wakes));
+    uint64_t next_ms = runner_next_ms (&self->runner), now_ms = runner_now_ms();
+    self->background_until = next_ms < now_ms + NAP_MS ? next_ms : now_ms + NAP_MS;
+    self->background_sleeps = true;
     struct timespec until; /* a condition variable cannot use the session's CLOCK_BOOTTIME */
     clock_gettime (CLOCK_MONOTONIC, &until);
-    until.tv_nsec += self->keeper_until > now_ms ? (long) (self->keeper_until - now_ms) * 1000000 : 0;
+    until.tv_nsec += self->background_until > now_ms ? (long) (self->background_until - now_ms) * 1000000 : 0;
     until.tv_sec += until.tv_nsec / 1000000000;
     until.tv_nsec %= 1000000000;
-    pthread_cond_timedwait (&self->keeper_wake, &self->lock, &until);
-    self->keeper_sleeps = false;
+    pthread_cond_timedwait (&self->background_wake, &self->lock, &until);
+    self->background_sleeps = false;
 }
 
-static void *s_keeper (void *arg)
+static void *s_background (void *arg)
 {
     loop_t *self = arg;
     s_enter (self);
     while (!self->stopping) {
         if (self->polling_call)
-            s_keeper_sleep (self);
+            s_background_sleep (self);
         else
-            s_keeper_poll (self);
+            s_background_poll (self);
     }
     s_leave (self);
     return NULL;
 }
 
-/* The keeper takes no signal: handlers run on the application's threads. */
-static int s_keeper_start (loop_t *self)
+/* The background thread takes no signal: handlers run on the application's threads. */
+static int s_background_start (loop_t *self)
 {
     sigset_t all, before;
     sigfillset (&all);
     pthread_sigmask (SIG_SETMASK, &all, &before);
-    int rc = pthread_create (&self->keeper, NULL, s_keeper, self);
+    int rc = pthread_create (&self->background_thread, NULL, s_background, self);
     pthread_sigmask (SIG_SETMASK, &before, NULL);
     return rc;
 }
 
-static void s_keeper_stop (loop_t *self)
+static void s_background_stop (loop_t *self)
 {
     s_enter (self);
     self->stopping = true;
-    s_end_poll (&self->keeper_poller);
-    pthread_cond_signal (&self->keeper_wake);
+    s_end_poll (&self->background_poller);
+    pthread_cond_signal (&self->background_wake);
     s_leave (self);
-    pthread_join (self->keeper, NULL);
+    pthread_join (self->background_thread, NULL);
 }
 
 /* --- life ------------------------------------------------------------------------ */
 
 static void s_free (loop_t *self)
 {
-    pump_fini (&self->pump);
+    runner_fini (&self->runner);
     if (self->call_poller.fd >= 0)
         close (self->call_poller.fd);
-    if (self->keeper_poller.fd >= 0)
-        close (self->keeper_poller.fd);
-    pthread_cond_destroy (&self->keeper_wake);
+    if (self->background_poller.fd >= 0)
+        close (self->background_poller.fd);
+    pthread_cond_destroy (&self->background_wake);
     pthread_mutex_destroy (&self->lock);
 }
 
@@ -380,7 +381,7 @@ int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
     ASSERT (rc == 0);
     rc = pthread_condattr_setclock (&monotonic, CLOCK_MONOTONIC);
     ASSERT (rc == 0);
-    rc = pthread_cond_init (&self->keeper_wake, &monotonic);
+    rc = pthread_cond_init (&self->background_wake, &monotonic);
     ASSERT (rc == 0);
     pthread_condattr_destroy (&monotonic);
     rc = pthread_mutex_init (&self->lock, NULL);
@@ -388,15 +389,15 @@ int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
     list_init (&self->sleeping);
     list_init (&self->wakes);
     list_init (&self->orphans);
-    pump_init (&self->pump, session, link);
+    runner_init (&self->runner, session, link);
     self->call_poller.fd = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
-    self->keeper_poller.fd = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (self->call_poller.fd < 0 || self->keeper_poller.fd < 0) {
+    self->background_poller.fd = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (self->call_poller.fd < 0 || self->background_poller.fd < 0) {
         error_set (error, TXC_EIO, "cannot make an eventfd: %s", strerror (errno));
         s_free (self);
         return TXC_EIO;
     }
-    rc = s_keeper_start (self);
+    rc = s_background_start (self);
     if (rc != 0) {
         error_set (error, TXC_EIO, "cannot start a thread: %s", strerror (rc));
         s_free (self);
@@ -407,7 +408,7 @@ int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
 
 void loop_fini (loop_t *self)
 {
-    s_keeper_stop (self);
+    s_background_stop (self);
     ASSERT (!self->polling_call && list_is_empty (&self->sleeping));
     list_t *node;
     while ((node = list_take_first (&self->orphans)) != NULL) {

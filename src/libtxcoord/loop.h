@@ -6,9 +6,9 @@
  * all.  When its own call is done, it wakes one of the others to poll.  (This is
  * the pattern of Schmidt et al., "Leader/Followers", 2000.)
  *
- * The keeper is a thread that polls while no application thread does: it keeps
+ * The background thread polls while no application thread does: it keeps
  * the session alive, repeats requests, and completes what nobody waits for.  A
- * thread that comes to wait takes the role from it; then the keeper sleeps
+ * thread that comes to wait takes the role from it; then the background thread sleeps
  * until the session's next timer, so that a busy application wakes it a few
  * times a second at most.
  *
@@ -21,9 +21,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "libtxcoord/pump.h"
+#include "libtxcoord/runner.h"
 
-/* The state of a polling thread, which is either the thread of a call or the keeper. */
+/* The state of a polling thread, which is either the thread of a call or the background thread. */
 typedef struct poller {
     int fd;           /* an eventfd that ends its poll */
     bool polls;       /* the thread is in poll (2), and has not been woken through fd yet */
@@ -34,24 +34,24 @@ typedef struct poller {
 typedef struct loop {
     pthread_mutex_t lock;
     atomic_int arriving; /* threads about to take the lock in order to send */
-    pump_t pump;
+    runner_t runner;
     list_t sleeping;      /* calls with CALL_SLEEPS, the longest waiting first */
     list_t wakes;         /* calls whose threads are to be woken when the lock is given back */
     list_t orphans;       /* calls that nobody will wait for */
-    call_t *polling_call; /* with CALL_POLLS or CALL_PROMOTED; NULL: the keeper polls, or nobody */
-    poller_t call_poller, keeper_poller;
+    call_t *polling_call; /* with CALL_POLLS or CALL_PROMOTED; NULL: the background thread polls, or nobody */
+    poller_t call_poller, background_poller;
     unsigned background; /* calls under way whose completion no thread waits for */
-    bool keeper_sleeps, stopping;
-    uint64_t keeper_until; /* how long it sleeps */
-    pthread_cond_t keeper_wake;
-    pthread_t keeper;
+    bool background_sleeps, stopping;
+    uint64_t background_until; /* how long it sleeps */
+    pthread_cond_t background_wake;
+    pthread_t background_thread;
 } loop_t;
 
-/* Takes session and link, whatever it returns, and starts the keeper.  TXC_EIO if the system has no thread or
- * descriptor left. */
+/* Takes session and link, whatever it returns, and starts the background thread.  TXC_EIO if the system has
+ * no thread or descriptor left. */
 int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error);
 
-/* Stops the keeper and frees everything.  No other thread may be inside. */
+/* Stops the background thread and frees everything.  No other thread may be inside. */
 void loop_fini (loop_t *self);
 
 /* Begins a call and returns; event->operation and event->now_ms are filled in.  *tx as in session_step.

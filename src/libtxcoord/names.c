@@ -28,7 +28,7 @@ struct txc_lock {
 };
 
 /* Fills in an item from a program's arguments.  others: the flags that the function does not take. */
-static int s_item (name_item_t *item, const char *name, const void *data, size_t size, unsigned others,
+static int s_item (kv_item_t *item, const char *name, const void *data, size_t size, unsigned others,
                    errinfo_t *error)
 {
     if (!node_name_is_valid (name))
@@ -75,15 +75,15 @@ static int s_run (txc_client_t *client, session_event_t *event, const void *resu
  */
 static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
 {
-    name_item_t item;
+    kv_item_t item;
     *count = 0;
-    for (name_items_t items = name_items_of (answer->body); name_items_next (&items, &item);)
+    for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);)
         ++*count;
     /* An item's head is larger than the two NUL bytes that take its place. */
     char *block = mem_calloc (1, head + *count * sizeof (txc_node_t) + blob_size (answer->body) + 1);
     txc_node_t *node = (txc_node_t *) (void *) (block + head);
     char *text = (char *) (node + *count);
-    for (name_items_t items = name_items_of (answer->body); name_items_next (&items, &item);) {
+    for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);) {
         char *data = stpcpy (text, item.name) + 1;
         *node++ = (txc_node_t){.name = text,
                                .data = memcpy (data, item.data, item.size),
@@ -100,7 +100,7 @@ static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
 
 int txc_node_get (txc_client_t *client, const char *name, unsigned flags, txc_node_t **node)
 {
-    name_item_t item = {0};
+    kv_item_t item = {0};
     errinfo_t error;
     if (node)
         *node = NULL;
@@ -131,8 +131,8 @@ void txc_node_destroy (txc_node_t **self_p)
 int txc_node_put (txc_client_t *client, const char *name, const void *data, size_t size, uint64_t expected,
                   unsigned flags, uint64_t *version)
 {
-    name_item_t item = {.kind = flags ? NAME_EPHEMERAL : NAME_NODE, .number = expected};
-    session_event_t event = {.op = OP_NAMES_CHANGE, .item = &item};
+    kv_item_t item = {.kind = flags ? NAME_EPHEMERAL : NAME_NODE, .number = expected};
+    session_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     engine_answer_t answer;
     errinfo_t error;
     int rc = s_item (&item, name, data, size, flags & ~TXC_EPHEMERAL, &error) == TXC_OK
@@ -147,8 +147,8 @@ int txc_node_put (txc_client_t *client, const char *name, const void *data, size
 
 int txc_node_delete (txc_client_t *client, const char *name, uint64_t expected)
 {
-    name_item_t item = {.kind = NAME_DELETE, .number = expected};
-    session_event_t event = {.op = OP_NAMES_CHANGE, .item = &item};
+    kv_item_t item = {.kind = NAME_DELETE, .number = expected};
+    session_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     errinfo_t error;
     return s_item (&item, name, NULL, 0, 0, &error) == TXC_OK ? s_run (client, &event, &item, NULL, NULL)
                                                               : s_fail (&error);
@@ -162,7 +162,7 @@ static int s_by_name (const void *one, const void *other)
 int txc_node_watch (txc_client_t *client, const char *prefix, uint64_t after, uint32_t wait_ms,
                     txc_nodes_t **nodes)
 {
-    name_item_t item = {.number = after};
+    kv_item_t item = {.number = after};
     errinfo_t error;
     if (nodes)
         *nodes = NULL;
@@ -201,13 +201,13 @@ void txc_nodes_destroy (txc_nodes_t **self_p)
 int txc_lock_acquire (txc_client_t *client, const char *name, unsigned flags, uint32_t wait_ms,
                       txc_lock_t **lock)
 {
-    name_item_t item = {.kind = flags ? NAME_LOCK_SHARED : NAME_LOCK, .number = wait_ms > 0};
+    kv_item_t item = {.kind = flags ? NAME_LOCK_SHARED : NAME_LOCK, .number = wait_ms > 0};
     errinfo_t error;
     if (lock)
         *lock = NULL;
     if (s_item (&item, name, NULL, 0, flags & ~TXC_SHARED, &error) != TXC_OK)
         return s_fail (&error);
-    session_event_t event = {.op = OP_NAMES_CHANGE, .item = &item, .timeout_ms = wait_ms};
+    session_event_t event = {.op = OP_KV_CHANGE, .item = &item, .timeout_ms = wait_ms};
     engine_answer_t answer;
     engine_t *engine;
     int rc = s_run (client, &event, lock, &answer, &engine);
@@ -258,7 +258,7 @@ txc_lock_state_t txc_lock_state (txc_lock_t *self)
     if (!s_is_usable (self))
         return TXC_LOCK_LOST;
     const session_t *session = loop_lock (&self->engine->loop);
-    lock_state_t state = session_lock_state (session, self->handle, pump_now_ms());
+    lock_state_t state = session_lock_state (session, self->handle, runner_now_ms());
     loop_unlock (&self->engine->loop);
     return (txc_lock_state_t) state;
 }
@@ -293,7 +293,7 @@ void txc_client_interrupt (txc_client_t *client, pthread_t thread)
 
 /* --- in a transaction ------------------------------------------------------------------ */
 
-static int s_add (txc_tx_t *tx, name_item_t item, const char *name, unsigned others)
+static int s_add (txc_tx_t *tx, kv_item_t item, const char *name, unsigned others)
 {
     int rc = tx_enter (tx);
     if (rc != TXC_OK)
@@ -306,23 +306,23 @@ static int s_add (txc_tx_t *tx, name_item_t item, const char *name, unsigned oth
 
 int txc_tx_guard (txc_tx_t *tx, const char *lock, uint64_t sequencer)
 {
-    return s_add (tx, (name_item_t){.kind = NAME_GUARD, .number = sequencer}, lock, 0);
+    return s_add (tx, (kv_item_t){.kind = NAME_GUARD, .number = sequencer}, lock, 0);
 }
 
 int txc_tx_check_node (txc_tx_t *tx, const char *name, uint64_t expected)
 {
-    return s_add (tx, (name_item_t){.kind = NAME_CHECK, .number = expected}, name, 0);
+    return s_add (tx, (kv_item_t){.kind = NAME_CHECK, .number = expected}, name, 0);
 }
 
 int txc_tx_put_node (txc_tx_t *tx, const char *name, const void *data, size_t size, uint64_t expected,
                      unsigned flags)
 {
-    name_item_t item = {
+    kv_item_t item = {
         .kind = flags ? NAME_EPHEMERAL : NAME_NODE, .number = expected, .data = data, .size = size};
     return s_add (tx, item, name, flags & ~TXC_EPHEMERAL);
 }
 
 int txc_tx_delete_node (txc_tx_t *tx, const char *name, uint64_t expected)
 {
-    return s_add (tx, (name_item_t){.kind = NAME_DELETE, .number = expected}, name, 0);
+    return s_add (tx, (kv_item_t){.kind = NAME_DELETE, .number = expected}, name, 0);
 }

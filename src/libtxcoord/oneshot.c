@@ -182,7 +182,7 @@ int shots_execute (txc_tx_t *tx, int n, shot_t *const *shots)
 }
 
 /* Finds the statement that the agent's error names. */
-static void s_blame (const errinfo_t *error, int n, shot_t *const *shots)
+static void s_set_reason (const errinfo_t *error, int n, shot_t *const *shots)
 {
     int rm = s_find_rm (shots[0], error->rm);
     if (!error->statement || rm == shots[0]->n_rms || strcmp (shots[0]->rms[rm], error->rm) != 0)
@@ -199,7 +199,7 @@ int shots_commit (txc_tx_t *tx, int n, shot_t *const *shots)
         for (int index = 0; index < shots[i]->n && shots[i]->results; index++)
             txc_result_destroy (&shots[i]->results[index]);
     if (rc == TXC_ROLLED_BACK)
-        s_blame (&tx->error, n, shots);
+        s_set_reason (&tx->error, n, shots);
     return rc;
 }
 

@@ -38,7 +38,7 @@ int shots_commit (txc_tx_t *tx, int n, shot_t *const *shots);
  * it runs alone, at once. */
 int batched_run (txc_tx_t *tx, shot_t *shot, bool may_share);
 
-/* Wakes the thread of a member that leads now, or whose batch has ended. */
-void batched_wake (batch_member_t *member);
+/* Wakes the thread of a call that leads now, or whose batch has ended. */
+void batched_wake (batch_call_t *call);
 
 #endif

@@ -6,8 +6,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/transaction.h"
-#include "shared/my_sql.h"
-#include "shared/pg_sql.h"
+#include "dialect/my_sql.h"
+#include "dialect/pg_sql.h"
 
 _Static_assert((int) MY_STEPS_MAX <= (int) PG_SQL_STATEMENTS, "one list has room for both dialects");
 

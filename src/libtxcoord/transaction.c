@@ -108,7 +108,7 @@ static txc_tx_t *s_begin_batched (txc_client_t *client, const txc_tx_options_t *
     copy_text (batched->traceparent, sizeof batched->traceparent, options->traceparent);
     batched->options.name = options->name ? batched->name : NULL;
     batched->options.traceparent = options->traceparent ? batched->traceparent : NULL;
-    batched->deadline_ms = pump_now_ms() + (options->timeout_ms ? options->timeout_ms : SESSION_TIMEOUT_MS);
+    batched->deadline_ms = runner_now_ms() + (options->timeout_ms ? options->timeout_ms : SESSION_TIMEOUT_MS);
     return self;
 }
 
@@ -143,7 +143,7 @@ static void s_orphan_calls (txc_tx_t *self)
 
 /* Runs an operation without arguments, and writes to no field of the handle, because another thread may be
  * using the transaction. */
-static int s_run_aside (txc_tx_t *self, op_t op)
+static int s_run_on_side (txc_tx_t *self, op_t op)
 {
     session_event_t event = {.op = (uint8_t) op, .tx = self->handle};
     errinfo_t error;
@@ -171,7 +171,7 @@ void txc_tx_destroy (txc_tx_t **self_p)
         s_orphan_calls (self);
         if (self->enlisted && self->state == TX_PHASE_OPEN)
             s_roll_back_enlisted (self);
-        s_run_aside (self, OP_FORGET);
+        s_run_on_side (self, OP_FORGET);
     }
     enlist_release (self);
     if (self->fd >= 0)
@@ -337,7 +337,7 @@ int txc_tx_cancel (txc_tx_t *self)
     MAGIC_CHECK (self, TX_MAGIC);
     if (engine_is_foreign (self->engine))
         return TXC_EFORKED;
-    return self->batched ? TXC_EPROTO : s_run_aside (self, OP_CANCEL);
+    return self->batched ? TXC_EPROTO : s_run_on_side (self, OP_CANCEL);
 }
 
 int txc_tx_rollback (txc_tx_t *self)

@@ -14,7 +14,7 @@
 #include <txcoord/txcoord.h>
 
 #include "libtxcoord/engine.h"
-#include "libtxcoord/enlisted.h"
+#include "libtxcoord/enlist/enlisted.h"
 
 enum { TX_NAME_MAX = 32 };
 

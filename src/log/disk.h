@@ -16,7 +16,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct disk disk_t;
 typedef struct disk_file disk_file_t; /* an open file; each kind of disk defines its own */

@@ -25,7 +25,7 @@
 #include <stdint.h>
 
 #include "base/parts.h"
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 enum {
     LOG_ENTRY_MAX = 32768,  /* the largest entry in bytes; a checkpoint can have any size */

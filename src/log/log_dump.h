@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 /* Valid only during the visit. */
 typedef struct log_dump_entry {

@@ -26,7 +26,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 #include "log/disk.h"
 #include "log/segment.h"
 #include "log/store.h"

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 #include "log/disk.h"
 #include "log/format.h"
 #include "log/log.h"

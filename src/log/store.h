@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 #include "log/disk.h"
 #include "log/log.h"
 

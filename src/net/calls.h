@@ -3,7 +3,7 @@
  * replicas.
  *
  * The replicas can change while the process runs.  The core knows them
- * (core/common/leader.h).  A connection is opened when the first message is
+ * (core/protocol/leader.h).  A connection is opened when the first message is
  * sent to an endpoint, and closed when the endpoint no longer belongs to a
  * replica.
  *

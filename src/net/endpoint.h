@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct endpoint {
     bool ipc;

@@ -105,7 +105,7 @@ struct host {
     uint32_t turn_ms;
     bool is_connected;
     int error; /* of the last lookup */
-    char trouble[TEXT_MAX + 1];
+    char last_error[TEXT_MAX + 1];
 };
 
 host_t *host_new (const endpoint_t *endpoint, const net_config_t *config)
@@ -113,7 +113,7 @@ host_t *host_new (const endpoint_t *endpoint, const net_config_t *config)
     host_t *self = mem_calloc (1, sizeof *self);
     self->endpoint = *endpoint;
     self->config = config;
-    snprintf (self->trouble, sizeof self->trouble, "no address for %s: DNS has not answered yet",
+    snprintf (self->last_error, sizeof self->last_error, "no address for %s: DNS has not answered yet",
               endpoint->host);
     return self;
 }
@@ -154,11 +154,11 @@ static void s_take_lookup (host_t *self)
     free (self->lookup);
     self->lookup = NULL;
     if (error && error != self->error) {
-        snprintf (self->trouble, sizeof self->trouble, "cannot look up %s: %.60s; %s", self->endpoint.host,
-                  gai_strerror (error),
+        snprintf (self->last_error, sizeof self->last_error, "cannot look up %s: %.60s; %s",
+                  self->endpoint.host, gai_strerror (error),
                   self->known.n ? "its last address stays in use" : "check the name and DNS");
         if (self->config->report)
-            self->config->report (self->config->arg, self->trouble);
+            self->config->report (self->config->arg, self->last_error);
     }
     self->error = error;
 }
@@ -217,7 +217,7 @@ bool host_is_connected (const host_t *self)
     return self->is_connected;
 }
 
-const char *host_trouble (const host_t *self)
+const char *host_last_error (const host_t *self)
 {
-    return self->known.n ? "" : self->trouble;
+    return self->known.n ? "" : self->last_error;
 }

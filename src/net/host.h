@@ -35,6 +35,6 @@ uint32_t host_look (host_t *self, uint64_t now_ms);
 bool host_is_connected (const host_t *self);
 
 /* Says why the name has never had an address, or returns "" if it has one. */
-const char *host_trouble (const host_t *self);
+const char *host_last_error (const host_t *self);
 
 #endif

@@ -12,9 +12,9 @@
 #include <zmq.h>
 
 #include "base/mem.h"
-#include "core/common/name_items.h"
+#include "core/protocol/kv_items.h"
 #include "net/endpoint.h"
-#include "secret/secret.h"
+#include "os/secret.h"
 
 enum { FILE_MAX = 4 << 20, KEY_BYTES = 32 };
 enum { DEFAULT_QUOTA = 1000, DEFAULT_CONNECTIONS = 1000, DEFAULT_TIMEOUT_S = 3600 };

@@ -19,7 +19,7 @@
 #ifndef NET_KEYRING_H
 #define NET_KEYRING_H
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 enum { KEY_TEXT = 40 }; /* characters of a key */
 

@@ -359,9 +359,9 @@ static bool s_send_frame (net_t *self, route_t *route)
     const void *bytes = frame_data (route->frame, &size);
     socket_t *socket = route->socket ? route->socket : self->listener;
     errno = EAGAIN;
-    bool sent = outbox_has_room (route->outbox, size) &&
+    bool sent = send_quota_has_room (route->send_quota, size) &&
                 (route->socket || socket_send (socket, route->identity, route->identity_size, true));
-    sent = sent && outbox_send (&route->outbox, socket, bytes, size);
+    sent = sent && send_quota_send (&route->send_quota, socket, bytes, size);
     bool gone = !sent && errno == EHOSTUNREACH;
     if (!sent) {
         self->counters.dropped += count;
@@ -400,7 +400,7 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
         self->counters.dropped++;
         return TXC_ECONN;
     }
-    if (message->body && !outbox_has_room (route->outbox, blob_size (message->body))) {
+    if (message->body && !send_quota_has_room (route->send_quota, blob_size (message->body))) {
         self->counters.dropped++; /* now, not after it was encoded */
         return TXC_OK;
     }

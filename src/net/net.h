@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 #include "net/keyring.h"
 
 typedef struct net net_t;
@@ -83,9 +83,9 @@ void net_list_peers (net_t *self, char *text, size_t size);
 uint64_t net_keyring (const net_t *self, const char **key);
 
 /* Returns why connections with keys fail, or why a host name has no address, or "". */
-const char *net_trouble (const net_t *self);
+const char *net_last_error (const net_t *self);
 /* Returns why the handshake of the connection with this route fails, or "". */
-const char *net_trouble_of (const net_t *self, uint64_t route);
+const char *net_last_error_of (const net_t *self, uint64_t route);
 /* True if the route needs no keys, or if its last handshake has succeeded.  net_flush keeps this up to date.
  * A message that is sent earlier is lost if the handshake fails. */
 bool net_is_accepted (const net_t *self, uint64_t route);

@@ -25,10 +25,10 @@ typedef struct call {
     void *monitor;
     uint64_t due_ms; /* when to connect again; 0: no new attempt is planned */
     uint32_t pause_ms;
-    bool accepted;              /* its last handshake succeeded */
-    uint64_t look_ms;           /* when the monitor is read next */
-    bool refused;               /* its last handshake failed, because the peer does not know this key */
-    char trouble[TEXT_MAX + 1]; /* the reason why the last handshake failed, or "" */
+    bool accepted;                 /* its last handshake succeeded */
+    uint64_t look_ms;              /* when the monitor is read next */
+    bool refused;                  /* its last handshake failed, because the peer does not know this key */
+    char last_error[TEXT_MAX + 1]; /* the reason why the last handshake failed, or "" */
 } call_t;
 
 struct net {
@@ -57,7 +57,7 @@ struct net {
     uint64_t hosts_due_ms; /* when to look at the hosts, by the clock of net_flush_due; UINT64_MAX: there are
                               none */
     unsigned version;
-    char trouble[TEXT_MAX + 1];
+    char last_error[TEXT_MAX + 1];
 };
 
 /* --- net.c */

@@ -20,9 +20,9 @@ enum {
 };
 
 /* Why a connection with keys cannot be made. */
-static void s_set_trouble (net_t *self, const char *text)
+static void s_set_last_error (net_t *self, const char *text)
 {
-    copy_text (self->trouble, sizeof self->trouble, text);
+    copy_text (self->last_error, sizeof self->last_error, text);
     net_report (self, "%s", text);
 }
 
@@ -39,7 +39,7 @@ const principal_t *net_expect (net_t *self, const char *endpoint, unsigned turn,
         owner = keyring_at (self->secure->keyring, endpoint, turn);
     if (!owner) {
         error_set (error, TXC_ECONFIG, "%.127s: no line of the keyring has at= with this endpoint", endpoint);
-        s_set_trouble (self, error->text);
+        s_set_last_error (self, error->text);
     }
     return owner;
 }
@@ -149,7 +149,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
         if (call->accepted) {
             call->due_ms = 0;
             call->pause_ms = CALL_PAUSE_MS;
-            self->trouble[0] = call->trouble[0] = '\0';
+            self->last_error[0] = call->last_error[0] = '\0';
             continue;
         }
         if (result == HANDSHAKE_FAILED)
@@ -162,8 +162,8 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
                        result == HANDSHAKE_REFUSED
                            ? "its keyring does not have it"
                            : "it has too many connections (connections= in the keyring)");
-        s_set_trouble (self, error.text);
-        copy_text (call->trouble, sizeof call->trouble, error.text);
+        s_set_last_error (self, error.text);
+        copy_text (call->last_error, sizeof call->last_error, error.text);
         if (call->due_ms)
             continue;
         call->due_ms = now_ms + call->pause_ms;
@@ -272,22 +272,22 @@ uint64_t net_keyring (const net_t *self, const char **key)
     return self->secure ? keyring_digest (self->secure->keyring) : 0;
 }
 
-const char *net_trouble (const net_t *self)
+const char *net_last_error (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
-    const char *trouble = self->trouble;
-    for (size_t i = 0; !*trouble && i < self->n_calls; i++)
+    const char *last_error = self->last_error;
+    for (size_t i = 0; !*last_error && i < self->n_calls; i++)
         if (self->calls[i]->host)
-            trouble = host_trouble (self->calls[i]->host);
-    return trouble;
+            last_error = host_last_error (self->calls[i]->host);
+    return last_error;
 }
 
-const char *net_trouble_of (const net_t *self, uint64_t number)
+const char *net_last_error_of (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
     const call_t *call = route ? route->call : NULL;
-    return call ? call->trouble : "";
+    return call ? call->last_error : "";
 }
 
 bool net_is_accepted (const net_t *self, uint64_t number)

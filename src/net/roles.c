@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/common/name_items.h"
+#include "core/protocol/kv_items.h"
 
 /* A condition that a message must meet in addition to the sender's role. */
 typedef enum rule {
@@ -95,7 +95,7 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
     }
 }
 
-static bool s_allows_item (const principal_t *sender, const name_item_t *item, bool is_change)
+static bool s_allows_item (const principal_t *sender, const kv_item_t *item, bool is_change)
 {
     /* A key may release a lock even after it has lost the right to this name. */
     if (is_change && item->kind == NAME_UNLOCK && *sender->names)
@@ -108,14 +108,14 @@ static bool s_allows_item (const principal_t *sender, const name_item_t *item, b
 
 bool role_denies_names (const principal_t *sender, const msg_t *message)
 {
-    if (message->type == MSG_NAMES_READ)
-        return message->names_read.what != READ_LOCK &&
-               !principal_may_use (sender, message->names_read.name, false);
-    if (message->type != MSG_NAMES_CHANGE && message->type != MSG_COMMIT)
+    if (message->type == MSG_KV_READ)
+        return message->kv_read.what != READ_LOCK &&
+               !principal_may_use (sender, message->kv_read.name, false);
+    if (message->type != MSG_KV_CHANGE && message->type != MSG_COMMIT)
         return false;
-    bool change = message->type == MSG_NAMES_CHANGE; /* a commit compares the name of every item */
-    name_items_t items = name_items_of (message->body);
-    for (name_item_t item; name_items_next (&items, &item);)
+    bool change = message->type == MSG_KV_CHANGE; /* a commit compares the name of every item */
+    kv_items_t items = kv_items_of (message->body);
+    for (kv_item_t item; kv_items_next (&items, &item);)
         if (!s_allows_item (sender, &item, change))
             return true;
     return false;

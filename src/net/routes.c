@@ -109,6 +109,6 @@ void routes_remove (routes_t *self, route_t *route)
     }
     list_remove (&route->used);
     list_remove (&route->pending);
-    outbox_leave (&route->outbox);
+    send_quota_leave (&route->send_quota);
     free (route);
 }

@@ -16,7 +16,7 @@
 #include "base/hash.h"
 #include "base/list.h"
 #include "net/keyring.h"
-#include "net/outbox.h"
+#include "net/send_quota.h"
 
 enum { IDENTITY_MAX = 255 }; /* the limit of ZeroMQ */
 
@@ -33,7 +33,7 @@ typedef struct route {
     char key[KEY_TEXT + 1]; /* the peer's public key; "": it needs none */
     uint64_t owner;         /* principal_t.id of this key, for counting connections; 0: none */
     uint64_t seen_ms;       /* when the connection was last known to be open */
-    outbox_t *outbox;
+    send_quota_t *send_quota;
     bool may_wait;   /* all messages in the frame may wait for later ones */
     uint64_t due_ms; /* when such a frame must be sent; 0: not set yet */
     uint8_t identity_size;

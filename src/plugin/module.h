@@ -6,7 +6,7 @@
 
 #include <txcoord/txc_rm.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct module {
     void *handle;

@@ -15,7 +15,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "plugin/module.h"
-#include "secret/secret.h"
+#include "os/secret.h"
 
 enum { NAME_SIZE = 256, RANDOM_BYTES = 16, ACCOUNTS = TXC_RM_FIRST_KEY + 1 };
 

@@ -12,7 +12,7 @@
 
 #include <txcoord/txc_rm.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct setup_options {
     txc_rm_setup_t database; /* without its callbacks */

@@ -12,10 +12,10 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "daemon/notify.h"
-#include "listen/own_key.h"
-#include "listen/resources.h"
+#include "daemon/own_key.h"
+#include "daemon/resources.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "net/endpoint.h"
 #include "wire/codec.h"
 

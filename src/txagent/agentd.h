@@ -3,7 +3,7 @@
  *
  * One thread gives events to the core: messages, results of work, durable
  * journal entries and ticks.  It carries out each update in the order that
- * core/common/update.h demands.  The same thread runs the workers, as fibers.
+ * core/protocol/update.h demands.  The same thread runs the workers, as fibers.
  * It never waits for a database.
  *
  *   agentd.c         start, signals, and the loop
@@ -17,9 +17,9 @@
 #include "daemon/crash.h"
 #include "net/calls.h"
 #include "txagent/jfile.h"
-#include "listen/activity.h"
-#include "listen/own_key.h"
-#include "txagent/served.h"
+#include "daemon/activity.h"
+#include "daemon/own_key.h"
+#include "txagent/agentd_config.h"
 
 typedef struct agentd {
     uint32_t magic;

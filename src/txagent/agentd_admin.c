@@ -12,8 +12,8 @@
 #include "base/duration.h"
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
-#include "listen/any_text.h"
+#include "os/system.h"
+#include "daemon/any_text.h"
 #include "net/roles.h"
 
 /* These limits bound the size of an answer, and the time to read a request. */
@@ -157,17 +157,17 @@ static json_t *s_examine (agentd_t *self, const request_t *request)
 
 /* --- status ------------------------------------------------------------------------ */
 
-static const char *const s_standings[] = {[STANDING_STANDBY] = "standby",
-                                          [STANDING_CHECKING] = "checking",
-                                          [STANDING_ACCEPTED] = "accepted",
-                                          [STANDING_REJECTED] = "rejected"};
+static const char *const s_rm_states[] = {[RM_STATE_STANDBY] = "standby",
+                                          [RM_STATE_CHECKING] = "checking",
+                                          [RM_STATE_ACCEPTED] = "accepted",
+                                          [RM_STATE_REJECTED] = "rejected"};
 
 /* Returns what "status" and "lost" both say about a database. */
 static json_t *s_database (const served_t *rm, const database_view_t *view)
 {
     return json_pack ("{s:s, s:b, s:b, s:s, s:o, s:b, s:I, s:I, s:I, s:I}", "rm", rm->target.name, "markers",
-                      rm->target.markers != NULL, "attached", view->attached, "standing",
-                      s_standings[view->standing], "trouble", any_text (view->trouble), "gap",
+                      rm->target.markers != NULL, "attached", view->attached, "rm_state",
+                      s_rm_states[view->rm_state], "last_error", any_text (view->last_error), "gap",
                       view->cursor.gap, "swept_slot", (json_int_t) view->cursor.slot, "n_lost",
                       (json_int_t) watch_count (view->lost, MARKER_LOST), "n_unsure",
                       (json_int_t) watch_count (view->lost, MARKER_UNSURE), "n_unlogged",
@@ -196,7 +196,7 @@ static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation)
                    agent_rm_is_up (self->agent, index), "connections", (int) pool.connections, "pinned",
                    (int) pool.pinned, "waiting", (int) pool.waiting, "lost", (int) pool.lost, "max_branches",
                    (int) rm->max_branches, "foreign", (int) ARRAY_COUNT (listed_t, rm->watch.foreign),
-                   "last_error", any_text (pool.last_error), "warnings",
+                   "connection_error", any_text (pool.last_error), "warnings",
                    view.attached ? s_findings (self, rm, TXC_RM_WARNING, NULL) : json_array()));
 }
 
@@ -240,12 +240,12 @@ static json_t *s_not_ready (const agentd_t *self, const agent_status_t *status)
     for (uint32_t i = 0; i < self->served.n; i++) {
         database_view_t view;
         agent_database (self->agent, i, &view);
-        bool is_usable = view.attached && view.standing != STANDING_REJECTED;
+        bool is_usable = view.attached && view.rm_state != RM_STATE_REJECTED;
         if (is_usable || view.locked_out)
             continue;
         char text[RM_NAME_MAX + TEXT_MAX + 3];
         snprintf (text, sizeof text, "%s: %s", self->served.items[i].target.name,
-                  *view.trouble ? view.trouble : "not served yet");
+                  *view.last_error ? view.last_error : "not served yet");
         return any_text (text);
     }
     return json_null();
@@ -467,11 +467,11 @@ static json_t *s_lost (agentd_t *self, const request_t *request)
     database_view_t view;
     agent_status (self->agent, &status);
     agent_database (self->agent, index, &view);
-    bool is_served = view.attached && view.standing != STANDING_STANDBY;
+    bool is_served = view.attached && view.rm_state != RM_STATE_STANDBY;
     bool is_old = view.swept_ms == UINT64_MAX || s_is_too_old (request, view.swept_ms);
     /* No list will come while another agent has the database, or while the log lacks its cursor. */
     bool is_hopeless =
-        rm->watch.is_locked_out || (view.standing == STANDING_REJECTED && view.swept_ms == UINT64_MAX);
+        rm->watch.is_locked_out || (view.rm_state == RM_STATE_REJECTED && view.swept_ms == UINT64_MAX);
     bool looking = rm->target.markers && is_old && !is_hopeless;
     json_t *answer = s_merge (s_database (rm, &view),
                               json_pack ("{s:b, s:b, s:b, s:b, s:o, s:o}", "ok", 1, "served", is_served,

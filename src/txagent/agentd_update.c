@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 
 /* A connection to another agent, for three-phase commit.  It is made for the first message to its endpoint,
  * and closed when the core has forgotten this endpoint. */
@@ -118,7 +118,7 @@ static void s_send (agentd_t *self, const msg_t *message)
         else if (message->type == MSG_DECIDED)
             report_line (REPORT_WARNING, &message->gtrid,
                          "the agents of the branches decided without the coordinator: %s",
-                         message->member.vote == VOTE_YES ? "COMMIT" : "ABORT");
+                         message->participant.vote == VOTE_YES ? "COMMIT" : "ABORT");
         if (route)
             s_send_to (self, route, message);
     } else if (message->route == ROUTE_LEADER)
@@ -130,7 +130,7 @@ static void s_send (agentd_t *self, const msg_t *message)
         s_send_to (self, message->route, message);
 }
 
-/* Keeps the order of core/common/update.h: an entry that is not forced is in the journal's file before the
+/* Keeps the order of core/protocol/update.h: an entry that is not forced is in the journal's file before the
  * work and the messages of the same update begin. */
 static void s_carry_out (agentd_t *self)
 {
@@ -196,18 +196,18 @@ static bool s_is_of_coordinator (msg_type_t type)
     return (msg_receivers (type) & PROCESS_AGENT) && msg_senders (type) == PROCESS_REPLICA;
 }
 
-/* True for the messages between the members of a three-phase commit: the leader and the agents. */
-static bool s_is_of_member (msg_type_t type)
+/* True for the messages between the participants of a three-phase commit: the leader and the agents. */
+static bool s_is_of_participant (msg_type_t type)
 {
     return (msg_receivers (type) & PROCESS_AGENT) && (msg_senders (type) & PROCESS_AGENT);
 }
 
-/* True if the sender may send this message.  Among members, only the leader has an epoch.  Another agent to
- * which this one has connected may send only the messages of members. */
+/* True if the sender may send this message.  Among participants, only the leader has an epoch.  Another agent
+ * to which this one has connected may send only the messages of participants. */
 static bool s_is_in_place (const agentd_t *self, const msg_t *message, bool coordinator)
 {
     msg_type_t type = (msg_type_t) message->type;
-    if (s_is_of_member (type))
+    if (s_is_of_participant (type))
         return coordinator == (message->epoch.round != 0);
     return coordinator == s_is_of_coordinator (type) && !s_is_peer (self, message->route);
 }

@@ -17,7 +17,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 
 /* A sanitizer must be told of each change of the stack.  gcc and clang announce sanitizers differently. */
 #ifndef __has_feature

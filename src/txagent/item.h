@@ -13,7 +13,7 @@
 
 #include "base/buffer.h"
 #include "base/list.h"
-#include "core/common/work.h"
+#include "core/protocol/work.h"
 
 /* The receiver of the item's result. */
 typedef enum item_purpose {
@@ -77,7 +77,8 @@ typedef struct item {
     /* Before the run: the lost connection of this branch, whose session must be ended first.  After the run:
      * the same if that has failed, or the connection that was lost during the run. */
     txc_rm_conn_t *dead;
-    uint64_t database;     /* the identity that the keeper has read last, for the position of a snapshot */
+    uint64_t
+        database; /* the identity that the recovery worker has read last, for the position of a snapshot */
     uint64_t deadline_ms;  /* when its time-out passes; UINT64_MAX: never */
     uint64_t canceled_ms;  /* when the core or the time-out first cancelled it, or 0 */
     uint64_t due_ms;       /* when the pool looks after it next; UINT64_MAX: never */

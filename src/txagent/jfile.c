@@ -114,7 +114,7 @@ void jfile_put (jfile_t *self, const entry_t *entry)
     MAGIC_CHECK (self, JFILE_MAGIC);
     const char *name = journal_name ((journal_kind_t) entry->kind);
     crash_point ("journal.before", name);
-    uint64_t lsn = s_append (self, entry, !entry->forced && entry->kind != JOURNAL_MEMBER_END);
+    uint64_t lsn = s_append (self, entry, !entry->forced && entry->kind != JOURNAL_PARTICIPANT_END);
     if (entry->forced)
         buffer_add (&self->waiting, &(waiting_t){lsn, entry->slot, name}, sizeof (waiting_t));
     else

@@ -1,5 +1,5 @@
 /*
- * jfile.h - the files of an agent's journal (core/common/journal.h).
+ * jfile.h - the files of an agent's journal (core/protocol/journal.h).
  *
  * An entry that is not forced is in the file when jfile_put returns, so it
  * survives the process.  The exception is MEMBER_END, on which nothing depends.

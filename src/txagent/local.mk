@@ -9,8 +9,8 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/perform.c src/txagent/perform.h \
 	src/txagent/pool.c src/txagent/pool.h \
 	src/txagent/restored.c src/txagent/restored.h \
-	src/txagent/served.c src/txagent/served.h \
-	src/txagent/survey.c src/txagent/survey.h \
+	src/txagent/agentd_config.c src/txagent/agentd_config.h \
+	src/txagent/recovery.c src/txagent/recovery.h \
 	src/txagent/target.c src/txagent/target.h \
 	src/txagent/waits.c src/txagent/waits.h \
 	src/txagent/watch.c src/txagent/watch.h \
@@ -20,5 +20,5 @@ src_txagent_libtxagent_la_LIBADD = src/plugin/libplugin.la
 
 sbin_PROGRAMS += src/txagent/txagent
 src_txagent_txagent_SOURCES = src/txagent/txagent.c
-src_txagent_txagent_LDADD = src/txagent/libtxagent.la src/listen/liblisten.la src/daemon/libdaemon.la src/net/libnet.la src/log/liblog.la \
+src_txagent_txagent_LDADD = src/txagent/libtxagent.la src/daemon/libdaemon.la $(program_libs) src/net/libnet.la src/log/liblog.la \
 	src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(JANSSON_LIBS)

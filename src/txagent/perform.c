@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "daemon/crash.h"
 #include "daemon/report.h"
-#include "txagent/survey.h"
+#include "txagent/recovery.h"
 #include "wire/rows.h"
 #include "wire/statement.h"
 
@@ -302,13 +302,13 @@ static operation_fn *const s_operations[WORK_OPS] = {[WORK_EXEC] = s_exec,
                                                      [WORK_COMMIT_ONE_PHASE] = s_commit_one_phase,
                                                      [WORK_ROLLBACK] = s_finish,
                                                      [WORK_END] = s_end,
-                                                     [WORK_SETTLE] = survey_settle,
-                                                     [WORK_RECOVER] = survey_scan,
-                                                     [WORK_SCAN] = survey_scan,
+                                                     [WORK_SETTLE] = recovery_settle,
+                                                     [WORK_RECOVER] = recovery_scan,
+                                                     [WORK_SCAN] = recovery_scan,
                                                      [WORK_FORGET] = s_forget,
-                                                     [WORK_SWEEP] = survey_sweep,
+                                                     [WORK_SWEEP] = recovery_sweep,
                                                      [WORK_END_SESSION] = s_end_session,
-                                                     [WORK_LOCK_WAITS] = survey_lock_waits};
+                                                     [WORK_LOCK_WAITS] = recovery_lock_waits};
 
 static txc_rm_status_t s_operate (job_t *job)
 {
@@ -330,8 +330,8 @@ void perform (const target_t *target, txc_rm_conn_t *conn, item_t *item)
     if (status == TXC_RM_OK && item->work.op == WORK_RECOVER)
         status = calls->check (conn, target->instance, item->work.lock, s_warn, &job, &job.error);
     if (status == TXC_RM_OK && (item->work.op == WORK_RECOVER || item->purpose == ITEM_EXAMINE)) {
-        survey_examine (target, conn, TXC_RM_SERVER, item);
-        survey_examine (target, conn, TXC_RM_ACCOUNTS, item);
+        recovery_examine (target, conn, TXC_RM_SERVER, item);
+        recovery_examine (target, conn, TXC_RM_ACCOUNTS, item);
     }
     if (status == TXC_RM_OK && item->work.op != WORK_NONE)
         status = s_operate (&job);

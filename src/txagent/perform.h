@@ -1,5 +1,5 @@
 /*
- * perform.h - carries out work items (core/common/work.h) with the calls of a
+ * perform.h - carries out work items (core/protocol/work.h) with the calls of a
  * plugin.  These functions know nothing of fibers and threads.
  */
 #ifndef TXAGENT_PERFORM_H

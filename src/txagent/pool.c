@@ -9,7 +9,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txagent/waits.h"
 
 #define POOL_MAGIC 0x706f6f6cu
@@ -46,7 +46,8 @@ struct pool {
     list_t lost;                  /* lost_t */
     uint64_t next_ms;             /* not later than the earliest due_ms */
 
-    /* For the pool's own items: the lock that the keeper holds, or 0, and the cluster of its last scan. */
+    /* For the pool's own items: the lock that the recovery worker holds, or 0, and the cluster of its last
+     * scan. */
     uint64_t lock, cluster;
     uint64_t database; /* the identity in the last complete scan */
 
@@ -98,7 +99,7 @@ static void s_post (pool_t *self, worker_t *worker, item_t *item)
 static worker_t *s_new_worker (pool_t *self, worker_kind_t kind)
 {
     const target_t *target = self->group.target;
-    const uint32_t limits[WORKER_KINDS] = {[WORKER_KEEPER] = 1,
+    const uint32_t limits[WORKER_KINDS] = {[WORKER_RECOVERY] = 1,
                                            [WORKER_SERVICE] = target->service_connections,
                                            [WORKER_BRANCH] = target->connections};
     if (self->n_of_kind[kind] == limits[kind])
@@ -126,7 +127,7 @@ static worker_t *s_fitting_worker (pool_t *self, worker_kind_t kind, const item_
 /* Gives a free worker its next item.  COMMIT and ROLLBACK come first, because they release locks. */
 static void s_release (pool_t *self, worker_t *worker)
 {
-    list_t *node = worker->kind == WORKER_KEEPER ? NULL : list_take_first (&self->finishing);
+    list_t *node = worker->kind == WORKER_RECOVERY ? NULL : list_take_first (&self->finishing);
     if (!node)
         node = list_take_first (&self->waiting[worker->kind]);
     if (node)
@@ -286,7 +287,7 @@ static void s_run_pinned (pool_t *self, worker_t *worker, item_t *item)
         s_run_on (self, WORKER_BRANCH, &self->waiting[WORKER_BRANCH], item);
 }
 
-static bool s_is_for_keeper (const work_t *work)
+static bool s_is_for_recovery_worker (const work_t *work)
 {
     return work->op == WORK_RECOVER || work->op == WORK_SCAN || work->op == WORK_SWEEP ||
            work->op == WORK_RELEASE;
@@ -309,8 +310,8 @@ void pool_submit (pool_t *self, work_t *work)
     }
     item_t *item = s_item_new (self, ITEM_CORE, work);
     lost_t *lost = s_needs_open_branch (work) ? NULL : s_find_lost (self, work->branch);
-    if (s_is_for_keeper (work))
-        s_run_on (self, WORKER_KEEPER, &self->waiting[WORKER_KEEPER], item);
+    if (s_is_for_recovery_worker (work))
+        s_run_on (self, WORKER_RECOVERY, &self->waiting[WORKER_RECOVERY], item);
     else if (work->op == WORK_EXEC && work->first)
         s_run_pinned (self, NULL, item);
     else if (worker && (s_needs_open_branch (work) || s_is_finish (work)))
@@ -513,7 +514,7 @@ static bool s_finished (pool_t *self, item_t *item)
     if (item->work.op == WORK_LOCK_WAITS)
         s_waits_finished (self, item);
     s_examined (self, item);
-    if (worker && worker->kind == WORKER_KEEPER) {
+    if (worker && worker->kind == WORKER_RECOVERY) {
         self->lock = worker->lock;
         self->cluster = item->work.id.gtrid.cluster;
     }
@@ -649,7 +650,7 @@ static bool s_stop_workers (pool_t *self, uint64_t deadline_ms)
             cancel_ms = now_ms + CANCEL_LAST_MS;
             LIST_EACH (&self->group.workers, node) {
                 const worker_t *worker = CONTAINER (node, worker_t, owned);
-                if (worker->item && (worker->branch || worker->kind == WORKER_KEEPER))
+                if (worker->item && (worker->branch || worker->kind == WORKER_RECOVERY))
                     s_cancel (self, worker->item, now_ms);
             }
         }

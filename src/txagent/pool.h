@@ -1,7 +1,7 @@
 /*
  * pool.h - the workers of one resource manager, and which of them runs an item.
  *
- *   RECOVER, SCAN, SWEEP, RELEASE    the keeper
+ *   RECOVER, SCAN, SWEEP, RELEASE    the recovery worker
  *   the first EXEC of a branch       a branch worker.  The branch is pinned to it
  *                                    until UNPIN, or until the connection is lost
  *   EXEC, PREPARE, END and           the pinned worker
@@ -67,7 +67,7 @@ void pool_describe_waits (pool_t *self);
 const described_t *pool_waits (const pool_t *self);
 
 /* Examines the server and the accounts, unless such an examination is running.  A service worker does it,
- * because the keeper would lose its lock if it were silent for long. */
+ * because the recovery worker would lose its lock if it were silent for long. */
 void pool_examine (pool_t *self);
 
 /* The latest findings about the database. */

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 
 typedef struct s_point {
     uint64_t cluster;

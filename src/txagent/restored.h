@@ -7,7 +7,7 @@
 #ifndef TXAGENT_RESTORED_H
 #define TXAGENT_RESTORED_H
 
-#include "txagent/served.h"
+#include "txagent/agentd_config.h"
 
 /* path: the JSON of txctl restore-point or txctl dump; "-" for standard input.  Prints what it does.  Changes
  * nothing unless all of the point's databases in `served` pass the checks.  TXC_OK, or an error. */

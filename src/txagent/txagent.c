@@ -10,7 +10,7 @@
 
 #include "daemon/options.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txagent/agentd.h"
 #include "txagent/restored.h"
 

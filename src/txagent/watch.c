@@ -12,7 +12,7 @@
 
 void watch_init (watch_t *self, const char *rm, const char *endpoint)
 {
-    *self = (watch_t){.rm = rm, .endpoint = endpoint, .standing = STANDING_STANDBY};
+    *self = (watch_t){.rm = rm, .endpoint = endpoint, .rm_state = RM_STATE_STANDBY};
 }
 
 void watch_fini (watch_t *self)
@@ -47,7 +47,7 @@ size_t watch_count (const blob_t *markers, marker_kind_t kind)
     return count;
 }
 
-/* --- the results of the keeper --------------------------------------------------- */
+/* --- the results of the recovery worker --------------------------------------------------- */
 
 /* Stores the text, and returns true if it differs from the stored one. */
 static bool s_is_news (char stored[TEXT_MAX + 1], const char *text)
@@ -134,35 +134,35 @@ void watch_result (watch_t *self, item_t *item)
 
 /* --- the core's view ---------------------------------------------------------------- */
 
-static void s_tell_standing (watch_t *self, const database_view_t *view)
+static void s_tell_rm_state (watch_t *self, const database_view_t *view)
 {
-    uint8_t before = self->standing;
-    self->standing = view->standing;
-    if (view->standing == before)
+    uint8_t before = self->rm_state;
+    self->rm_state = view->rm_state;
+    if (view->rm_state == before)
         return;
-    if (view->standing == STANDING_REJECTED)
+    if (view->rm_state == RM_STATE_REJECTED)
         report_line (REPORT_ERROR, NULL, "resource manager %s rejects the coordinator's log: %s", self->rm,
-                     view->trouble);
-    else if (view->standing == STANDING_ACCEPTED)
-        report_line (before == STANDING_REJECTED ? REPORT_NOTICE : REPORT_INFO, NULL,
+                     view->last_error);
+    else if (view->rm_state == RM_STATE_ACCEPTED)
+        report_line (before == RM_STATE_REJECTED ? REPORT_NOTICE : REPORT_INFO, NULL,
                      "resource manager %s accepts the coordinator's log", self->rm);
-    else if (view->standing == STANDING_CHECKING)
+    else if (view->rm_state == RM_STATE_CHECKING)
         report_line (REPORT_INFO, NULL,
                      "resource manager %s: the coordinator compares its log with the database", self->rm);
     else if (view->attached) /* otherwise the failed scan has told the reason */
         report_line (REPORT_NOTICE, NULL,
                      "resource manager %s: the coordinator has not chosen this agent%s%s", self->rm,
-                     view->trouble[0] ? ": " : "", view->trouble);
+                     view->last_error[0] ? ": " : "", view->last_error);
 }
 
 /* The leader gives a reason if it can never choose this agent, so that an operator must act. */
 static void s_tell_refusal (watch_t *self, const database_view_t *view)
 {
-    if (view->standing != STANDING_STANDBY)
+    if (view->rm_state != RM_STATE_STANDBY)
         self->refusal[0] = '\0';
-    else if (view->attached && view->trouble[0] && s_is_news (self->refusal, view->trouble))
+    else if (view->attached && view->last_error[0] && s_is_news (self->refusal, view->last_error))
         report_line (REPORT_ERROR, NULL, "resource manager %s: the coordinator refuses this agent: %s",
-                     self->rm, view->trouble);
+                     self->rm, view->last_error);
 }
 
 static void s_tell_lost (watch_t *self, const database_view_t *view)
@@ -193,7 +193,7 @@ static void s_tell_lost (watch_t *self, const database_view_t *view)
 
 void watch_view (watch_t *self, const database_view_t *view)
 {
-    s_tell_standing (self, view);
+    s_tell_rm_state (self, view);
     s_tell_refusal (self, view);
     if (view->attached)
         s_tell_lost (self, view);

@@ -8,8 +8,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
-#include "txagent/survey.h"
+#include "os/system.h"
+#include "txagent/recovery.h"
 
 #define WORKER_MAGIC 0x77726b72u
 
@@ -87,7 +87,7 @@ static void s_make (void *arg)
     else if (call->function == PING)
         call->status = calls->ping (call->conn, call->item->work.lock, call->error);
     else if (call->function == EXAMINE)
-        survey_examine (target, call->conn, TXC_RM_SERVER, call->item);
+        recovery_examine (target, call->conn, TXC_RM_SERVER, call->item);
     else
         perform (target, call->conn, call->item);
 }
@@ -307,15 +307,15 @@ static void s_run (worker_t *self, item_t *item)
         s_connection_lost (self, item);
 }
 
-/* --- the keeper ------------------------------------------------------------------------------ */
+/* --- the recovery worker ------------------------------------------------------------------------------ */
 
-/* Closes the keeper's connection.  If the connection was lost, the server may not have noticed that, so its
- * session must be ended before the lock can be taken again. */
+/* Closes the recovery worker's connection.  If the connection was lost, the server may not have noticed that,
+ * so its session must be ended before the lock can be taken again. */
 static void s_give_up_lock (worker_t *self)
 {
     const txc_rm_connection_t *calls = s_calls (self);
-    if (self->conn && !calls->is_alive (self->conn) && calls->fence && !self->keeper.lost)
-        self->keeper.lost = s_take_connection (self);
+    if (self->conn && !calls->is_alive (self->conn) && calls->fence && !self->recovery_worker.lost)
+        self->recovery_worker.lost = s_take_connection (self);
     else
         s_drop_connection (self);
 }
@@ -324,12 +324,12 @@ static void s_give_up_lock (worker_t *self)
  * in the first branch.  Other failures do not count, because recovery must go on without free connections. */
 static bool s_test_work_account (worker_t *self, txc_rm_error_t *error)
 {
-    if (self->keeper.work_account_works)
+    if (self->recovery_worker.work_account_works)
         return true;
     txc_rm_conn_t *conn = s_dial (self, TXC_RM_WORK, error);
     if (!conn && error->code == TXC_ECONFIG)
         return false;
-    self->keeper.work_account_works = conn != NULL;
+    self->recovery_worker.work_account_works = conn != NULL;
     s_disconnect (self, conn);
     *error = (txc_rm_error_t){0};
     return true;
@@ -344,14 +344,14 @@ static void s_recover (worker_t *self, item_t *item)
         target_answer (group->target, item, TXC_RM_LOST, &error);
         return;
     }
-    item->dead = self->keeper.lost;
+    item->dead = self->recovery_worker.lost;
     s_call (self, (call_t){.function = PERFORM});
-    self->keeper.lost = item->dead;
+    self->recovery_worker.lost = item->dead;
     item->dead = NULL;
     if (item->done.status != WORK_OK)
         return;
     self->lock = item->work.lock;
-    self->keeper.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
+    self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
     for (uint32_t i = 0; i < s_n_outages (group); i++)
         s_set_outage (&group->outages[i], "");
 }
@@ -368,16 +368,17 @@ static void s_keep (worker_t *self, item_t *item)
         s_recover (self, item);
     else if (!self->conn || self->lock != work->lock)
         s_lose (self, item, "the connection that held the agent's lock is closed");
-    /* The address of the database can move to another server while the old server lives on.  Then the keeper
-     * must give up its lock, so that it connects to the new server. */
+    /* The address of the database can move to another server while the old server lives on.  Then the
+     * recovery worker must give up its lock, so that it connects to the new server. */
     else if (self->group->missed_lock == self->lock)
         s_lose (self, item,
                 "new connections reach another server than the one on which the agent holds its lock");
     else {
         s_call (self, (call_t){.function = PERFORM});
         /* If this loses the connection, the next item reports it. */
-        if (work->op == WORK_SCAN && done->status == WORK_OK && clock_ms() >= self->keeper.examine_ms) {
-            self->keeper.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
+        if (work->op == WORK_SCAN && done->status == WORK_OK &&
+            clock_ms() >= self->recovery_worker.examine_ms) {
+            self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
             s_call (self, (call_t){.function = EXAMINE});
         }
     }
@@ -397,8 +398,8 @@ static void s_interrupt (worker_t *worker)
 {
     uint64_t canceled_ms = worker->item->canceled_ms;
     bool is_canceled = canceled_ms != 0, can_cut_off = s_calls (worker)->cut_off != NULL;
-    /* The keeper's items can be repeated, so they are also cut off if the server cannot be asked. */
-    txc_rm_cut_t when = worker->kind == WORKER_KEEPER ? TXC_RM_CUT_UNLESS_WORKING : TXC_RM_CUT_IF_LOST;
+    /* The recovery worker's items can be repeated, so they are also cut off if the server cannot be asked. */
+    txc_rm_cut_t when = worker->kind == WORKER_RECOVERY ? TXC_RM_CUT_UNLESS_WORKING : TXC_RM_CUT_IF_LOST;
     worker->is_interrupted = true;
     if (is_canceled && can_cut_off && clock_ms() >= canceled_ms + WORKER_OBEY_MS)
         s_call (worker, (call_t){.function = CUT_OFF, .when = TXC_RM_CUT_ALWAYS});
@@ -428,7 +429,7 @@ static bool s_reap (fiber_t **fiber_p)
 void worker_interrupt (worker_t *self)
 {
     canceler_t *canceler =
-        self->kind == WORKER_KEEPER ? &self->group->keeper_canceler : &self->group->canceler;
+        self->kind == WORKER_RECOVERY ? &self->group->recovery_worker_canceler : &self->group->canceler;
     if (!self->item || !self->conn || self->is_interrupted || !list_is_empty (&self->order))
         return;
     list_append (&canceler->orders, &self->order);
@@ -446,7 +447,7 @@ static void s_worker (void *arg)
             fiber_sleep();
             continue;
         }
-        (self->kind == WORKER_KEEPER ? s_keep : s_run) (self, self->item);
+        (self->kind == WORKER_RECOVERY ? s_keep : s_run) (self, self->item);
         s_await_canceler (self);
         /* A stack keeps every page that was ever used, so the fiber and its thread end with the connection.
          * The thread ends first.  The worker still has its item then, and so gets no other one meanwhile. */
@@ -459,7 +460,7 @@ static void s_worker (void *arg)
             return;
     }
     s_drop_connection (self);
-    s_disconnect (self, self->keeper.lost);
+    s_disconnect (self, self->recovery_worker.lost);
 }
 
 worker_t *worker_new (worker_group_t *group, worker_kind_t kind)
@@ -502,12 +503,12 @@ void worker_group_init (worker_group_t *self, const target_t *target, loop_t *lo
     self->outages = mem_calloc (s_n_outages (self), sizeof *self->outages);
     list_init (&self->workers);
     list_init (&self->canceler.orders);
-    list_init (&self->keeper_canceler.orders);
+    list_init (&self->recovery_worker_canceler.orders);
 }
 
 bool worker_group_stop (worker_group_t *self)
 {
-    bool have_ended = s_reap (&self->canceler.fiber) && s_reap (&self->keeper_canceler.fiber);
+    bool have_ended = s_reap (&self->canceler.fiber) && s_reap (&self->recovery_worker_canceler.fiber);
     self->stop = true;
     LIST_EACH (&self->workers, node) {
         worker_t *worker = CONTAINER (node, worker_t, owned);

@@ -18,13 +18,13 @@
 enum {
     WORKER_LOOK_MS = 10000,   /* after this time, the server is asked whether the item still runs */
     WORKER_OBEY_MS = 5000,    /* a connection is cut off if the item ignores a cancel for this long */
-    WORKER_EXAMINE_MS = 10000 /* how often the keeper examines the server's settings */
+    WORKER_EXAMINE_MS = 10000 /* how often the recovery worker examines the server's settings */
 };
 
 typedef enum worker_kind {
-    /* The keeper has the recovery account.  Its connection holds the agent's lock, and runs RECOVER, SCAN and
-     * SWEEP. */
-    WORKER_KEEPER,
+    /* The recovery worker has the recovery account.  Its connection holds the agent's lock, and runs RECOVER,
+     * SCAN and SWEEP. */
+    WORKER_RECOVERY,
     /* A service worker (not to be confused with a resource manager that is a service) has the recovery
      * account, and never runs a statement of an application.  So its items never wait behind statements that
      * wait for locks. */
@@ -63,7 +63,8 @@ typedef struct worker_group {
      */
     outage_t *outages;
     canceler_t canceler;
-    canceler_t keeper_canceler; /* separate, because its orders take long while the database is away */
+    canceler_t
+        recovery_worker_canceler; /* separate, because its orders take long while the database is away */
 } worker_group_t;
 
 typedef struct worker {
@@ -86,7 +87,7 @@ typedef struct worker {
 
     txc_rm_conn_t *conn;
     uint64_t session;     /* the server's number for conn; 0: none */
-    uint64_t lock;        /* the lock that conn holds (keeper), or has seen on its server; 0: none */
+    uint64_t lock;        /* the lock that conn holds (recovery worker), or has seen on its server; 0: none */
     uint64_t sender;      /* the client for which a branch worker has opened conn */
     uint32_t seen_losses; /* the group's losses when conn was last known to work */
     uint64_t used_ms;     /* when conn was last used */
@@ -94,7 +95,7 @@ typedef struct worker {
         txc_rm_conn_t *lost;     /* its last connection, whose session may still hold the lock */
         bool work_account_works; /* the server has once accepted the work account */
         uint64_t examine_ms;     /* when it examines the server next */
-    } keeper;
+    } recovery_worker;
 } worker_t;
 
 void worker_group_init (worker_group_t *self, const target_t *target, loop_t *loop);

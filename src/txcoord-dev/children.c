@@ -21,7 +21,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txcoord-dev/dev.h"
 
 enum { DAEMONS_MAX = 3, WATCH_MS = 100, STOP_MS = 15000, LINE_SIZE = 4096, LAST_LINES = 10 };

@@ -11,10 +11,10 @@
 
 #include <txcoord/txc_rm.h>
 
-#include "daemon/program.h"
-#include "daemon/system.h"
-#include "tools/admin.h"
-#include "tools/cluster.h"
+#include "os/program.h"
+#include "os/system.h"
+#include "admin/admin.h"
+#include "admin/cluster.h"
 #include "txcoord-dev/dev.h"
 
 enum {
@@ -103,7 +103,7 @@ static json_t *s_ask (const instance_t *self, const char *command)
 {
     errinfo_t error;
     json_t *request = json_pack ("{s:s, s:s}", "command", command, "agent", AGENT_NAME);
-    json_t *answer = tool_admin_ask (self->endpoint, request, ASK_MS, &error);
+    json_t *answer = admin_ask (self->endpoint, request, ASK_MS, &error);
     json_decref (request);
     return answer;
 }
@@ -114,9 +114,9 @@ static bool s_is_served (const instance_t *self, const database_t *database, cha
 {
     json_t *status = s_ask (self, "status");
     const json_t *rm = cluster_find_rm (status, database->name);
-    bool is_served = tool_admin_bool (rm, "up") && cluster_has_standing (rm, "accepted");
-    bool is_registered = *tool_admin_text (rm, "endpoint") != '\0';
-    snprintf (error, TEXT_MAX + 1, "%s", is_registered ? tool_admin_text (rm, "error") : "");
+    bool is_served = admin_bool (rm, "up") && cluster_has_rm_state (rm, "accepted");
+    bool is_registered = *admin_text (rm, "endpoint") != '\0';
+    snprintf (error, TEXT_MAX + 1, "%s", is_registered ? admin_text (rm, "error") : "");
     json_decref (status);
     return is_served;
 }
@@ -125,7 +125,7 @@ static bool s_is_served (const instance_t *self, const database_t *database, cha
 static void s_release_forgotten (const instance_t *self)
 {
     json_t *status = s_ask (self, "status");
-    if (json_array_size (tool_admin_list (status, "rms")) > self->n_databases)
+    if (json_array_size (admin_list (status, "rms")) > self->n_databases)
         json_decref (s_ask (self, "agent-forget"));
     json_decref (status);
 }
@@ -206,16 +206,16 @@ bool daemons_examine (const instance_t *self)
     json_t *report = children_ask (argv), *check;
     size_t index, n_problems = 0;
     bool has_failed = false;
-    json_array_foreach (tool_admin_list (report, "checks"), index, check)
+    json_array_foreach (admin_list (report, "checks"), index, check)
     {
-        const char *result = tool_admin_text (check, "result");
+        const char *result = admin_text (check, "result");
         if (strcmp (result, "warning") != 0 && strcmp (result, "failed") != 0)
             continue;
         has_failed |= strcmp (result, "failed") == 0;
-        printf ("%s%s: %s: %s\n", n_problems++ ? "" : "\n", result, tool_admin_text (check, "subject"),
-                tool_admin_text (check, "text"));
-        printf ("  consequence: %s\n  remedy: %s\n", tool_admin_text (check, "consequence"),
-                tool_admin_text (check, "remedy"));
+        printf ("%s%s: %s: %s\n", n_problems++ ? "" : "\n", result, admin_text (check, "subject"),
+                admin_text (check, "text"));
+        printf ("  consequence: %s\n  remedy: %s\n", admin_text (check, "consequence"),
+                admin_text (check, "remedy"));
     }
     if (!report)
         dev_say ("txctl doctor could not check the databases");

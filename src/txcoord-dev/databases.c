@@ -22,8 +22,8 @@
 #include "base/id.h"
 #include "plugin/module.h"
 #include "plugin/setup.h"
-#include "tools/admin.h"
-#include "tools/terminal.h"
+#include "admin/admin.h"
+#include "cli/terminal.h"
 #include "txcoord-dev/dev.h"
 
 static bool s_is_postgresql (const database_t *database)
@@ -80,7 +80,7 @@ static json_t *s_options (const database_t *database)
     if (!s_is_postgresql (database))
         return json_incref (database->settings);
     json_t *options = json_object();
-    char *from = text_of ("%s", tool_admin_text (database->settings, "conninfo"));
+    char *from = text_of ("%s", admin_text (database->settings, "conninfo"));
     for (char *equals; (equals = strchr (from, '='));) {
         const char *key = from, *value = equals + 1;
         char *to = equals + 1;
@@ -96,8 +96,7 @@ static json_t *s_options (const database_t *database)
 static const char *s_option (const database_t *database, const char *key, const char *fallback)
 {
     json_t *options = s_options (database);
-    const char *value =
-        *tool_admin_text (options, key) ? text_of ("%s", tool_admin_text (options, key)) : fallback;
+    const char *value = *admin_text (options, key) ? text_of ("%s", admin_text (options, key)) : fallback;
     json_decref (options);
     return value;
 }

@@ -19,11 +19,11 @@
 
 #include "base/check.h"
 #include "base/id.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "plugin/setup.h"
-#include "secret/secret.h"
-#include "tools/admin.h"
-#include "tools/file.h"
+#include "os/secret.h"
+#include "admin/admin.h"
+#include "os/file.h"
 #include "txcoord-dev/dev.h"
 
 enum {
@@ -267,7 +267,7 @@ static const char *s_section (const database_t *database)
     json_t *setting;
     json_object_foreach (database->settings, key, setting)
     {
-        text = text_of ("%s%s", text, s_line (2, key, tool_admin_text (database->settings, key)));
+        text = text_of ("%s%s", text, s_line (2, key, admin_text (database->settings, key)));
     }
     /* In MariaDB, the work account has the whole database, and so the tables of the markers, too. */
     return text_of ("%s"

@@ -6,5 +6,5 @@ src_txcoord_dev_txcoord_dev_SOURCES = \
 	src/txcoord-dev/directory.c src/txcoord-dev/text.c src/txcoord-dev/txcoord-dev.c src/txcoord-dev/welcome.c
 src_txcoord_dev_txcoord_dev_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 src_txcoord_dev_txcoord_dev_LDADD = src/plugin/libplugin.la \
-	src/tools/libtools.la src/libtxcoord/libclient.la src/daemon/libdaemon.la src/log/liblog.la \
+	src/admin/libadmin.la src/libtxcoord/libclient.la $(program_libs) src/log/liblog.la \
 	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(JANSSON_LIBS)

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "daemon/system.h"
-#include "daemon/usage.h"
+#include "os/system.h"
+#include "cli/usage.h"
 #include "txcoord-dev/dev.h"
 
 static const char s_usage[] =

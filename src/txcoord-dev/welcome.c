@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "daemon/program.h"
+#include "os/program.h"
 #include "txcoord-dev/dev.h"
 
 /* The example leaves out the databases of earlier starts, unless there are no others. */

@@ -3,7 +3,7 @@
  *
  *   txcoord.c         command line, start and end, exit codes
  *   coord_config.c    the configuration's keys, the crash points
- *   coord_log.c       core's entries in the durable log; snapshots
+ *   coord_log.c       core's entries in the durable log; checkpoints
  *   coord_peers.c     the other replicas, and the connections to them
  *   coord_loop.c      the main loop: passes events to the core, and carries out its updates
  *   coord_report.c    reports to the system log and to the service manager
@@ -24,8 +24,8 @@
 #include "core/coordinator/replica.h"
 #include "daemon/options.h"
 #include "log/log.h"
-#include "listen/activity.h"
-#include "listen/own_key.h"
+#include "daemon/activity.h"
+#include "daemon/own_key.h"
 #include "net/net.h"
 
 /* A log entry that the core has produced, and does not yet know to be durable. */
@@ -101,11 +101,11 @@ typedef struct coord {
         uint32_t replica;
     } last_add; /* the last member-add that this replica has proposed */
     uint64_t advertise_due_ms;
-    uint64_t snapshot_slot;   /* of the checkpoint that is under way */
-    uint64_t snapshot_size;   /* of the latest one */
-    uint64_t checkpoint_size; /* log/checkpoint_size */
-    bool checkpointing;       /* core has yet to be told that it is durable */
-    bool checkpoint_wanted;   /* the core has asked for a checkpoint */
+    uint64_t checkpoint_slot;        /* of the checkpoint that is under way */
+    uint64_t latest_checkpoint_size; /* of the latest one */
+    uint64_t checkpoint_size;        /* log/checkpoint_size */
+    bool checkpointing;              /* core has yet to be told that it is durable */
+    bool checkpoint_wanted;          /* the core has asked for a checkpoint */
     int signal_fd;
     uint64_t now_ms;
     uint64_t refused;     /* messages that core dropped */

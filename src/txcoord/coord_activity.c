@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txcoord/coord.h"
 
 /* A Commit record whose guard or condition fails is applied as an Abort.  The core shows that only after the

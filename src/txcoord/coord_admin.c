@@ -3,7 +3,7 @@
  *
  *   request                                                            answered by
  *   {"command": "status"}                                              any replica
- *   {"command": "activity"}                                            any replica (listen/activity.h)
+ *   {"command": "activity"}                                            any replica (daemon/activity.h)
  *   {"command": "member-list"}                                         any replica
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
@@ -52,7 +52,7 @@
 
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "net/roles.h"
 #include "txcoord/coord_answer.h"
 
@@ -67,27 +67,27 @@ static json_t *s_standbys (const coord_t *self, const char *rm)
     uint32_t count = replica_standbys (self->replica, rm, entries, AGENTS_MAX);
     for (uint32_t i = 0; i < count; i++)
         if (!entries[i].silent_ms)
-            json_array_append_new (list,
-                                   json_pack ("{s:s, s:s, s:b, s:s}", "agent", entries[i].agent, "endpoint",
-                                              entries[i].endpoint, "misconfigured",
-                                              entries[i].code == TXC_ECONFIG, "error", entries[i].trouble));
+            json_array_append_new (list, json_pack ("{s:s, s:s, s:b, s:s}", "agent", entries[i].agent,
+                                                    "endpoint", entries[i].endpoint, "misconfigured",
+                                                    entries[i].code == TXC_ECONFIG, "error",
+                                                    entries[i].last_error));
     return list;
 }
 
 static json_t *s_rm (const coord_t *self, const rm_entry_t *entry)
 {
-    static const char *const standings[] = {[STANDING_STANDBY] = "",
-                                            [STANDING_CHECKING] = "checking",
-                                            [STANDING_ACCEPTED] = "accepted",
-                                            [STANDING_REJECTED] = "rejected"};
+    static const char *const rm_states[] = {[RM_STATE_STANDBY] = "",
+                                            [RM_STATE_CHECKING] = "checking",
+                                            [RM_STATE_ACCEPTED] = "accepted",
+                                            [RM_STATE_REJECTED] = "rejected"};
     rm_view_t view;
     replica_rm (self->replica, entry->rm, &view);
     json_t *rm =
         json_pack ("{s:s, s:s, s:s, s:o, s:b, s:s, s:I, s:I}", "rm", entry->rm, "agent", entry->agent,
                    "endpoint", entry->endpoint, "incarnation", coord_answer_hex (entry->incarnation), "up",
-                   entry->up && !entry->silent_ms, "error", entry->trouble, "error_ms",
-                   (json_int_t) entry->trouble_ms, "silent_ms", (json_int_t) entry->silent_ms);
-    json_object_set_new (rm, "standing", json_string (standings[view.standing]));
+                   entry->up && !entry->silent_ms, "error", entry->last_error, "error_ms",
+                   (json_int_t) entry->last_error_ms, "silent_ms", (json_int_t) entry->silent_ms);
+    json_object_set_new (rm, "rm_state", json_string (rm_states[view.rm_state]));
     json_object_set_new (rm, "markers", json_boolean (entry->markers));
     json_object_set_new (rm, "gap", json_boolean (view.gap));
     json_object_set_new (rm, "swept_slot", coord_answer_u64 (view.swept_slot));
@@ -214,11 +214,11 @@ static bool s_count_waiting (void *arg, const acquisition_view_t *view)
 
 static json_t *s_names (const coord_t *self)
 {
-    names_server_counts_t server;
-    const names_t *names = replica_names (self->replica, &server);
-    names_counts_t counts = names_counts (names);
+    kv_server_counts_t server;
+    const kv_t *names = replica_kv (self->replica, &server);
+    kv_counts_t counts = kv_counts (names);
     s_waiting_t waiting = {.counted = ""};
-    names_each_acquisition (names, s_count_waiting, &waiting);
+    kv_each_acquisition (names, s_count_waiting, &waiting);
     return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "nodes", (json_int_t) counts.nodes, "locks",
                       (json_int_t) counts.locks, "lock_waiters", (json_int_t) waiting.acquisitions,
                       "locks_obstructed", (json_int_t) waiting.locks, "watches", (json_int_t) server.watches,
@@ -339,7 +339,7 @@ static json_t *s_branch (const gtx_branch_view_t *view)
                       coord_answer_hex (view->token), "state", view->state, "waits", waits, "reachable",
                       view->reachable, "heur", view->heur ? heur_name (view->heur) : "", "agent", view->agent,
                       "endpoint", view->endpoint, "silent_ms", (json_int_t) view->silent_ms, "error",
-                      view->trouble, "error_ms", (json_int_t) view->trouble_ms);
+                      view->last_error, "error_ms", (json_int_t) view->last_error_ms);
 }
 
 static json_t *s_transaction (const coord_t *self, const gtx_view_t *view)
@@ -587,7 +587,7 @@ static json_t *s_list_locks (const coord_t *self, const json_t *request)
                          .acquisitions = json_array(),
                          .obstructed = "",
                          .only_obstructed = json_is_true (json_object_get (request, "obstructed"))};
-    names_each_acquisition (replica_names (self->replica, NULL), s_add_acquisition, &queues);
+    kv_each_acquisition (replica_kv (self->replica, NULL), s_add_acquisition, &queues);
     return json_pack ("{s:b, s:o, s:o, s:b}", "ok", 1, "acquisitions", queues.acquisitions, "changes",
                       s_cache_waits (self), "truncated", queues.cut);
 }

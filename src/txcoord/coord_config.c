@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/coordinator/state/history.h"
-#include "listen/own_key.h"
+#include "daemon/own_key.h"
 #include "daemon/report.h"
 #include "net/endpoint.h"
 #include "txcoord/coord.h"
@@ -203,11 +203,11 @@ void coord_config_replica (const config_t *config, replica_config_t *settings)
     copy_text (settings->endpoint, sizeof settings->endpoint,
                s_advertised (config, s_find (settings->members, settings->n_members, settings->id)));
     settings->learn_direct = strcmp (config_string (config, "group/learn"), "direct") == 0;
-    /* Limit the history to a fifth of the log, which must hold two snapshots and the entries between them.
-     * The snapshot must also stay below SNAPSHOT_MAX, or other replicas could not receive it. */
+    /* Limit the history to a fifth of the log, which must hold two checkpoints and the entries between them.
+     * The checkpoint must also stay below CHECKPOINT_MAX, or other replicas could not receive it. */
     uint64_t fifth =
         (uint64_t) (config_int (config, "log/segment_size") * config_int (config, "log/max_segments")) / 5;
-    uint64_t most = SNAPSHOT_MAX / 10 * 9;
+    uint64_t most = CHECKPOINT_MAX / 10 * 9;
     settings->max_history = (fifth < most ? fifth : most) / sizeof (past_t);
 }
 
@@ -263,14 +263,14 @@ static const char *const s_entries[] = {RECORD_MAP (RECORD_NAME) "PROMISED", "LE
 
 static const char *const s_messages[] = {MESSAGES_OF_REPLICA, NULL};
 
-static const char *const s_snapshot[] = {"SNAPSHOT", NULL};
+static const char *const s_checkpoint[] = {"CHECKPOINT", NULL};
 
 const crash_set_t coord_crash_points[] = {
     {"append.before", s_entries},
     {"append.after", s_entries},
     {"send.before", s_messages},
     {"send.after", s_messages},
-    {"checkpoint.before", s_snapshot},
-    {"checkpoint.after", s_snapshot},
+    {"checkpoint.before", s_checkpoint},
+    {"checkpoint.after", s_checkpoint},
     {NULL, NULL},
 };

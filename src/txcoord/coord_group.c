@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txcoord/coord_answer.h"
 
 /* --- the group ---------------------------------------------------------------------------- */

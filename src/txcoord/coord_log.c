@@ -1,5 +1,4 @@
-/* Stores the core's entries and snapshots in the durable log (src/log).  A checkpoint of the log is one
- * snapshot. */
+/* Stores the core's entries and checkpoints in the durable log (src/log). */
 #include "config.h"
 
 #include <stdlib.h>
@@ -11,7 +10,7 @@
 #include "txcoord/coord.h"
 #include "wire/codec.h"
 
-enum { KIND_ENTRY = 3, KIND_SNAPSHOT = 4 };
+enum { KIND_ENTRY = 3, KIND_CHECKPOINT = 4 };
 
 /* --- the queue of entries that are not yet durable ---------------------------------- */
 
@@ -112,32 +111,32 @@ bool coord_log_next_durable (coord_t *self, uint64_t durable, uint64_t *number)
     return any;
 }
 
-/* --- snapshots --------------------------------------------------------------------- */
+/* --- checkpoints --------------------------------------------------------------------- */
 
 int coord_log_checkpoint (coord_t *self)
 {
     if (log_is_checkpointing (self->log))
         return TXC_PENDING;
     uint64_t slot;
-    parts_t parts = replica_snapshot (self->replica, &slot);
+    parts_t parts = replica_checkpoint (self->replica, &slot);
     size_t size = parts.size;
-    /* The snapshot covers every entry that the core has produced, including the queued ones.  The log keeps
-     * the queued entries all the same: they are the only copy until the snapshot is durable, and the core
-     * still waits to hear that they are durable.  Replaying them after the snapshot does no harm. */
+    /* The checkpoint covers every entry that the core has produced, including the queued ones.  The log keeps
+     * the queued entries all the same: they are the only copy until the checkpoint is durable, and the core
+     * still waits to hear that they are durable.  Replaying them after the checkpoint does no harm. */
     const coord_entry_t *first = self->queue.count ? s_at (&self->queue, 0) : NULL;
     uint64_t keep = first && first->lsn ? first->lsn : log_next (self->log);
-    crash_point ("checkpoint.before", "SNAPSHOT");
-    int rc = log_checkpoint (self->log, KIND_SNAPSHOT, &parts, keep);
+    crash_point ("checkpoint.before", "CHECKPOINT");
+    int rc = log_checkpoint (self->log, KIND_CHECKPOINT, &parts, keep);
     if (rc) {
         parts_clear (&parts);
         return rc;
     }
     self->checkpointing = true;
     self->checkpoint_wanted = false;
-    self->snapshot_slot = slot;
-    self->snapshot_size = size;
-    crash_point ("checkpoint.after", "SNAPSHOT");
-    report_line (REPORT_DEBUG, NULL, "snapshot of %zu bytes at slot %llu", size, (unsigned long long) slot);
+    self->checkpoint_slot = slot;
+    self->latest_checkpoint_size = size;
+    crash_point ("checkpoint.after", "CHECKPOINT");
+    report_line (REPORT_DEBUG, NULL, "checkpoint of %zu bytes at slot %llu", size, (unsigned long long) slot);
     return TXC_OK;
 }
 
@@ -146,7 +145,7 @@ bool coord_log_checkpointed (coord_t *self, uint64_t *slot)
     if (!self->checkpointing || log_is_checkpointing (self->log) || log_error (self->log, NULL))
         return false;
     self->checkpointing = false;
-    *slot = self->snapshot_slot;
+    *slot = self->checkpoint_slot;
     return true;
 }
 
@@ -164,7 +163,7 @@ static int s_replay_entry (void *arg, uint64_t lsn, uint32_t kind, const void *b
     s_replay_t *replay = arg;
     entry_t entry;
     replay->entries++;
-    if (kind == KIND_SNAPSHOT)
+    if (kind == KIND_CHECKPOINT)
         return replica_restore (replay->replica, bytes, size);
     if (kind != KIND_ENTRY || !entry_unpack (bytes, size, &entry))
         return TXC_ECORRUPT;

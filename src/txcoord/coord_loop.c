@@ -11,8 +11,8 @@
 #include "core/paxos/paxos.h"
 #include "daemon/notify.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
-#include "listen/resources.h"
+#include "os/system.h"
+#include "daemon/resources.h"
 #include "txcoord/coord.h"
 #include "wire/codec.h"
 
@@ -25,8 +25,8 @@ static bool s_is_for_replica (uint64_t route)
     return route >> 63 && route != ROUTE_ALL;
 }
 
-/* Appends the entries and then sends the messages, as core/common/update.h requires.  No message of an update
- * depends on an entry of the same update, so the messages need not wait for the disk. */
+/* Appends the entries and then sends the messages, as core/protocol/update.h requires.  No message of an
+ * update depends on an entry of the same update, so the messages need not wait for the disk. */
 void coord_carry_out (coord_t *self)
 {
     const update_t *update = &self->update;
@@ -49,7 +49,7 @@ void coord_carry_out (coord_t *self)
     if (update->checkpoint) {
         self->checkpoint_wanted = true;
         report_line (REPORT_NOTICE, NULL,
-                     "this replica was far behind, and has received a snapshot from another replica");
+                     "this replica was far behind, and has received a checkpoint from another replica");
     }
     update_clear (&self->update);
 }
@@ -182,9 +182,9 @@ static int s_check_log (coord_t *self, errinfo_t *error)
         coord_step (self, &(event_t){.type = EVENT_SPACE, .low = low});
     }
     uint64_t slot, limit = self->checkpoint_size;
-    /* Wait until the log is twice as large as the last snapshot, so that a checkpoint frees more than it
+    /* Wait until the log is twice as large as the last checkpoint, so that a checkpoint frees more than it
      * writes. */
-    limit = limit > 2 * self->snapshot_size ? limit : 2 * self->snapshot_size;
+    limit = limit > 2 * self->latest_checkpoint_size ? limit : 2 * self->checkpoint_size;
     if (coord_log_checkpointed (self, &slot))
         coord_step (self, &(event_t){.type = EVENT_CHECKPOINTED, .slot = slot});
     bool due = (low && log_can_shrink (self->log)) || self->checkpoint_wanted || log_size (self->log) > limit;
@@ -193,7 +193,7 @@ static int s_check_log (coord_t *self, errinfo_t *error)
     if (rc == TXC_OK || rc == TXC_PENDING)
         return TXC_OK;
     int failed = log_error (self->log, error); /* prefer the log's own error, which names the file */
-    return failed ? failed : error_set (error, rc, "cannot write a snapshot: %s", txc_strerror (rc));
+    return failed ? failed : error_set (error, rc, "cannot write a checkpoint: %s", txc_strerror (rc));
 }
 
 /* Returns how long the loop may sleep if nothing arrives. */

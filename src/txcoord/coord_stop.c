@@ -9,7 +9,7 @@
 
 #include "daemon/notify.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txcoord/coord.h"
 
 enum { TRANSFER_MS = 1000 /* between attempts */ };

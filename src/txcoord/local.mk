@@ -9,5 +9,5 @@ src_txcoord_txcoord_SOURCES = \
 	src/txcoord/txcoord.c
 src_txcoord_txcoord_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 src_txcoord_txcoord_LDADD = \
-	src/listen/liblisten.la src/daemon/libdaemon.la src/net/libnet.la src/log/liblog.la src/wire/libwire.la \
+	src/daemon/libdaemon.la $(program_libs) src/net/libnet.la src/log/liblog.la src/wire/libwire.la \
 	src/core/libcore.la src/base/libbase.la $(JANSSON_LIBS)

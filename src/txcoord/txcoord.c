@@ -9,11 +9,11 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "listen/resources.h"
+#include "daemon/resources.h"
 #include "daemon/notify.h"
-#include "daemon/program.h"
+#include "os/program.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "net/endpoint.h"
 #include "txcoord/coord.h"
 #include "wire/codec.h"
@@ -92,7 +92,7 @@ static int s_open (coord_t *self, bool init, bool force, errinfo_t *error)
     return rc ? rc : s_listen (self, init || force, error);
 }
 
-/* Writes a last snapshot, which only makes the next start faster.  A failure loses nothing. */
+/* Writes a last checkpoint, which only makes the next start faster.  A failure loses nothing. */
 static void s_checkpoint (coord_t *self)
 {
     uint64_t end_ms = clock_ms() + CHECKPOINT_MS;
@@ -106,7 +106,7 @@ static void s_checkpoint (coord_t *self)
     } while (rc == TXC_PENDING && clock_ms() < end_ms);
     if (rc)
         report_line (REPORT_WARNING, NULL,
-                     "cannot write the last snapshot: %s; nothing is lost, but the next start takes longer",
+                     "cannot write the last checkpoint: %s; nothing is lost, but the next start takes longer",
                      txc_strerror (rc));
 }
 

@@ -7,9 +7,9 @@
 #include <jansson.h>
 #include <txcoord/txc_names.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 #include "plugin/setup.h"
-#include "tools/cluster.h"
+#include "admin/cluster.h"
 
 typedef enum ctl_status {
     CTL_OK = 0,
@@ -53,7 +53,7 @@ ctl_status_t ctl_ask (const ctl_options_t *options, json_t *request, json_t **an
 /* Returns the cluster that these options name. */
 cluster_t ctl_cluster (const ctl_options_t *options);
 
-/* The status for a code of tool_admin_ask or cluster.h; tells on stderr what went wrong. */
+/* The status for a code of admin_ask or cluster.h; tells on stderr what went wrong. */
 ctl_status_t ctl_told (int rc, const errinfo_t *error);
 
 /* Opens a session, which the caller must destroy.  NULL: txc_last_error says why. */

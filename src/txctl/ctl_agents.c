@@ -3,9 +3,9 @@
 
 #include <stdio.h>
 
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
+#include "admin/admin.h"
 
 /* --- telling ------------------------------------------------------------------ */
 
@@ -16,7 +16,7 @@ static void s_print_commands (const json_t *branches)
     json_t *branch;
     json_array_foreach (branches, index, branch)
     {
-        const char *command = tool_admin_text (branch, "command");
+        const char *command = admin_text (branch, "command");
         if (*command)
             printf ("%s    %s\n", n++ ? "" : "to end them by hand:\n", command);
     }
@@ -26,7 +26,7 @@ static void s_print_foreign (const json_t *answer)
 {
     static const ctl_column_t columns[] = {
         {"gtrid", "gtrid"}, {"rm", "rm"}, {"token", "token"}, {"found in", "database"}, {"age", "age_ms"}};
-    const json_t *foreign = tool_admin_list (answer, "foreign");
+    const json_t *foreign = admin_list (answer, "foreign");
     if (json_array_size (foreign) == 0)
         return;
     puts ("These branches of another cluster are prepared, and hold locks. This cluster never ends them. If "
@@ -40,7 +40,7 @@ void ctl_print_branches (const json_t *answer)
 {
     static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"rm", "rm"},        {"agent", "endpoint"},
                                            {"state", "state"}, {"for", "waits_ms"}, {"waits for", "waits"}};
-    const json_t *branches = tool_admin_list (answer, "branches");
+    const json_t *branches = admin_list (answer, "branches");
     if (json_array_size (branches) > 0)
         ctl_print_list (branches, columns, sizeof columns / sizeof *columns);
     s_print_commands (branches);
@@ -51,9 +51,9 @@ static void s_print_silent (const json_t *answer)
 {
     size_t index;
     json_t *agent;
-    json_array_foreach (tool_admin_list (answer, "silent"), index, agent)
+    json_array_foreach (admin_list (answer, "silent"), index, agent)
     {
-        const char *name = tool_admin_text (agent, "agent"), *endpoint = tool_admin_text (agent, "endpoint");
+        const char *name = admin_text (agent, "agent"), *endpoint = admin_text (agent, "endpoint");
         printf ("%s %s%s%s: its databases may have branches in doubt. Start it, or another agent for these "
                 "databases. If the agent and its databases are gone for good:\n"
                 "    txctl agent forget %s\n",
@@ -64,13 +64,12 @@ static void s_print_silent (const json_t *answer)
 
 static void s_print_rejected (const json_t *answer)
 {
-    const json_t *rejected = tool_admin_list (answer, "rejected");
+    const json_t *rejected = admin_list (answer, "rejected");
     size_t index;
     json_t *rm;
     json_array_foreach (rejected, index, rm)
     {
-        printf ("%s rejects the coordinator's log: %s\n", tool_admin_text (rm, "rm"),
-                tool_admin_text (rm, "error"));
+        printf ("%s rejects the coordinator's log: %s\n", admin_text (rm, "rm"), admin_text (rm, "error"));
     }
     if (json_array_size (rejected) > 0)
         puts ("The log was probably restored from an older copy. \"txctl lost RM\" lists the commits that "
@@ -84,12 +83,11 @@ static void s_print_unserved (const json_t *answer)
 {
     size_t index;
     json_t *rm;
-    json_array_foreach (tool_admin_list (answer, "unserved"), index, rm)
+    json_array_foreach (admin_list (answer, "unserved"), index, rm)
     {
-        const char *error = tool_admin_text (rm, "error"), *agent = tool_admin_text (rm, "agent");
-        printf ("%s is not served by %s, and may have more branches in doubt: %s\n",
-                tool_admin_text (rm, "rm"), *agent ? agent : "this agent",
-                *error ? error : "the agent has not searched it yet");
+        const char *error = admin_text (rm, "error"), *agent = admin_text (rm, "agent");
+        printf ("%s is not served by %s, and may have more branches in doubt: %s\n", admin_text (rm, "rm"),
+                *agent ? agent : "this agent", *error ? error : "the agent has not searched it yet");
     }
 }
 
@@ -99,7 +97,7 @@ void ctl_print_agents (const json_t *answer)
     s_print_silent (answer);
     s_print_rejected (answer);
     s_print_unserved (answer);
-    const char *awaited = tool_admin_text (answer, "awaited_rms");
+    const char *awaited = admin_text (answer, "awaited_rms");
     if (*awaited)
         printf ("branches from before the last start of the coordinator or change of leader wait until the "
                 "log is "
@@ -116,8 +114,8 @@ int ctl_tell_branches (const ctl_options_t *options, const char *gtrid)
     json_t *answer = json_object();
     int count = -1, rc = cluster_add_branches (&cluster, CLUSTER_EVERY, gtrid, 0, answer, &error);
     if (ctl_told (rc, &error) == CTL_OK) {
-        count = (int) (json_array_size (tool_admin_list (answer, "branches")) +
-                       json_array_size (tool_admin_list (answer, "foreign")));
+        count = (int) (json_array_size (admin_list (answer, "branches")) +
+                       json_array_size (admin_list (answer, "foreign")));
         if (options->json)
             ctl_print_json (answer);
         else if (count > 0)

@@ -13,9 +13,9 @@
 
 #include <txcoord/txcoord.h>
 
-#include "daemon/system.h"
-#include "tools/admin.h"
-#include "tools/terminal.h"
+#include "os/system.h"
+#include "admin/admin.h"
+#include "cli/terminal.h"
 #include "txctl/ctl.h"
 #include "txctl/dumper.h"
 #include "txctl/files.h"
@@ -52,9 +52,9 @@ static ctl_status_t s_ask_leader (const s_backup_t *self, json_t **answer)
 static long long s_swept_slot (const json_t *leader, const char *name)
 {
     const json_t *rm = cluster_find_rm (leader, name);
-    if (!tool_admin_bool (rm, "up"))
+    if (!admin_bool (rm, "up"))
         return 0;
-    return tool_admin_bool (rm, "markers") ? tool_admin_int (rm, "swept_slot") : -1;
+    return admin_bool (rm, "markers") ? admin_int (rm, "swept_slot") : -1;
 }
 
 static ctl_status_t s_begin (s_backup_t *self, const char *command)
@@ -109,9 +109,9 @@ static json_t *s_not_included (const json_t *leader, const json_t *databases)
 {
     json_t *names = json_array(), *rm;
     size_t index;
-    json_array_foreach (tool_admin_list (leader, "rms"), index, rm)
+    json_array_foreach (admin_list (leader, "rms"), index, rm)
     {
-        const char *name = tool_admin_text (rm, "rm");
+        const char *name = admin_text (rm, "rm");
         if (json_object_get (databases, name))
             continue;
         json_array_append_new (names, json_string (name));
@@ -134,10 +134,10 @@ static ctl_status_t s_describe (s_backup_t *self, const char *name)
     char now[32];
     struct tm parts;
     strftime (now, sizeof now, "%Y-%m-%dT%H:%M:%SZ", gmtime_r (&(time_t){time (NULL)}, &parts));
-    self->point = json_pack ("{s:s, s:s, s:s, s:I, s:o, s:o}", "name", name, "time", now, "cluster",
-                             tool_admin_text (leader, "cluster"), "slot",
-                             (json_int_t) tool_admin_int (leader, "applied_slot"), "databases", databases,
-                             "not_included", s_not_included (leader, databases));
+    self->point =
+        json_pack ("{s:s, s:s, s:s, s:I, s:o, s:o}", "name", name, "time", now, "cluster",
+                   admin_text (leader, "cluster"), "slot", (json_int_t) admin_int (leader, "applied_slot"),
+                   "databases", databases, "not_included", s_not_included (leader, databases));
     json_decref (leader);
     if (self->point)
         return CTL_OK;
@@ -151,7 +151,7 @@ static bool s_await_sweep (const s_backup_t *self, const char *rm, uint64_t unti
     for (json_t *leader; s_ask_leader (self, &leader) == CTL_OK; poll (NULL, 0, PROGRESS_MS)) {
         long long slot = s_swept_slot (leader, rm);
         json_decref (leader);
-        if (slot < 0 || slot > tool_admin_int (self->point, "slot"))
+        if (slot < 0 || slot > admin_int (self->point, "slot"))
             return true;
         if (clock_ms() >= until_ms)
             break;
@@ -186,8 +186,8 @@ static bool s_has_positions (const json_t *point)
     json_t *database;
     json_object_foreach (json_object_get (point, "databases"), rm, database)
     {
-        bool is_mysql = strcmp (tool_admin_text (database, "kind"), "mysql") == 0;
-        if (!*tool_admin_text (database, "position"))
+        bool is_mysql = strcmp (admin_text (database, "kind"), "mysql") == 0;
+        if (!*admin_text (database, "position"))
             return ctl_refuse ("%s has no position in a binary log, so it cannot be restored to a point: "
                                "enable %s, or use txctl dump",
                                rm, is_mysql ? "log_bin and gtid_mode" : "log_bin");
@@ -207,7 +207,7 @@ static void s_warn_of_keyless_tables (const s_backup_t *self)
     json_object_foreach (json_object_get (self->point, "databases"), rm, database)
     {
         txc_result_t *tables = NULL;
-        if (strcmp (tool_admin_text (database, "kind"), "postgresql") == 0 ||
+        if (strcmp (admin_text (database, "kind"), "postgresql") == 0 ||
             txc_tx_exec (self->tx, rm, sql, 0, NULL, &tables) != TXC_OK)
             continue; /* the point is valid also without this advice */
         for (int i = 0; i < txc_result_rows (tables); i++)
@@ -331,7 +331,7 @@ static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
     if (!dumper_ask (dumper, *sql, &has_lock))
         return CTL_REFUSED;
     const json_t *position = json_object_get (json_object_get (self->point, "databases"), view.rm);
-    const char *database = tool_admin_text (position, "database");
+    const char *database = admin_text (position, "database");
     if (has_lock && strcmp (database, view.database) == 0)
         return CTL_OK;
     ctl_refuse (
@@ -452,7 +452,7 @@ static void s_print_files (const s_backup_t *self, const char *directory)
         printf ("%s: %.1f MB in %s\n", view.rm, s_megabytes (view.bytes), view.path);
     }
     printf ("the dump in %s is complete: it shows these databases at %s\n", directory,
-            tool_admin_text (self->point, "time"));
+            admin_text (self->point, "time"));
 }
 
 ctl_status_t ctl_dump (const ctl_options_t *options, int n, char **words)

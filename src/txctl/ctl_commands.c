@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "tools/endpoint.h"
+#include "admin/endpoint.h"
 
 #define LOCAL    true
 #define REMOTE   false

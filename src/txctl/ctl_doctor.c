@@ -1,12 +1,12 @@
-/* ctl_doctor.c - doctor: prints the checks of tools/doctor.h. */
+/* ctl_doctor.c - doctor: prints the checks of admin/doctor.h. */
 #include "config.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "tools/admin.h"
-#include "tools/doctor.h"
-#include "tools/terminal.h"
+#include "admin/admin.h"
+#include "admin/doctor.h"
+#include "cli/terminal.h"
 #include "txctl/ctl.h"
 
 static void s_print (const json_t *report)
@@ -14,22 +14,22 @@ static void s_print (const json_t *report)
     static const char *const details[] = {"consequence", "remedy"};
     size_t index;
     json_t *one;
-    json_array_foreach (tool_admin_list (report, "checks"), index, one)
+    json_array_foreach (admin_list (report, "checks"), index, one)
     {
-        const char *result = tool_admin_text (one, "result");
+        const char *result = admin_text (one, "result");
         tool_colour_t colour = strcmp (result, "ok") == 0        ? TOOL_GREEN
                                : strcmp (result, "failed") == 0  ? TOOL_RED
                                : strcmp (result, "warning") == 0 ? TOOL_YELLOW
                                                                  : TOOL_PLAIN;
         printf ("%s%-8s%s  %s: %s: %s\n", tool_colour (stdout, colour), result,
-                tool_colour (stdout, TOOL_PLAIN), tool_admin_text (one, "subject"),
-                tool_admin_text (one, "check"), tool_admin_text (one, "text"));
+                tool_colour (stdout, TOOL_PLAIN), admin_text (one, "subject"), admin_text (one, "check"),
+                admin_text (one, "text"));
         for (size_t i = 0; i < sizeof details / sizeof *details; i++)
-            if (*tool_admin_text (one, details[i]))
-                printf ("%14s%s: %s\n", "", details[i], tool_admin_text (one, details[i]));
+            if (*admin_text (one, details[i]))
+                printf ("%14s%s: %s\n", "", details[i], admin_text (one, details[i]));
     }
     printf ("\n%zu checks; failed: %lld, warnings: %lld, accepted: %lld\n\n",
-            json_array_size (tool_admin_list (report, "checks")), doctor_count (report, "failed"),
+            json_array_size (admin_list (report, "checks")), doctor_count (report, "failed"),
             doctor_count (report, "warning"), doctor_count (report, "accepted"));
     const char *rm;
     json_object_foreach (json_object_get (report, "failover"), rm, one)
@@ -53,7 +53,7 @@ ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)
         ctl_print_json (report);
     else
         s_print (report);
-    bool is_healthy = tool_admin_bool (report, "healthy");
+    bool is_healthy = admin_bool (report, "healthy");
     json_decref (report);
     return is_healthy ? CTL_OK : CTL_FOUND;
 }

@@ -7,7 +7,7 @@
 
 #include "log/log_dump.h"
 #include "txctl/ctl.h"
-#include "tools/dump.h"
+#include "txctl/log_json.h"
 
 typedef struct s_dump {
     const ctl_options_t *options;

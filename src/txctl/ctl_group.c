@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
+#include "admin/admin.h"
 
 enum { REPLICA_MAX = 255 };
 
@@ -56,11 +56,9 @@ static void s_append (json_t *list, const json_t *replicas, bool joining)
     json_t *replica;
     json_array_foreach (replicas, index, replica)
     {
-        const char *role = joining                               ? "asks to join"
-                           : tool_admin_bool (replica, "leader") ? "leader"
-                                                                 : "member";
+        const char *role = joining ? "asks to join" : admin_bool (replica, "leader") ? "leader" : "member";
         json_object_set_new (replica, "role", json_string (role));
-        if (tool_admin_bool (replica, "self"))
+        if (admin_bool (replica, "self"))
             json_object_set_new (replica, "heard_ms", json_integer (0));
         json_array_append (list, replica);
     }
@@ -79,10 +77,10 @@ static ctl_status_t s_list (const ctl_options_t *options)
         return status;
     if (!options->json) {
         json_t *list = json_array();
-        s_append (list, tool_admin_list (answer, "members"), false);
-        s_append (list, tool_admin_list (answer, "joining"), true);
+        s_append (list, admin_list (answer, "members"), false);
+        s_append (list, admin_list (answer, "joining"), true);
         ctl_print_list (list, columns, sizeof columns / sizeof *columns);
-        printf ("as seen by replica %lld\n", tool_admin_int (answer, "replica"));
+        printf ("as seen by replica %lld\n", admin_int (answer, "replica"));
         json_decref (list);
     }
     json_decref (answer);

@@ -5,21 +5,21 @@
 #include <string.h>
 
 #include "base/duration.h"
-#include "tools/admin.h"
-#include "tools/terminal.h"
+#include "admin/admin.h"
+#include "cli/terminal.h"
 #include "txctl/ctl.h"
-#include "tools/health.h"
+#include "admin/health.h"
 
 enum { PROBLEM_LINES = 5, NAMES_SHOWN = 4 }; /* with the verdict and four lines of summary: ten lines */
 
 static bool s_is_agent (const json_t *status)
 {
-    return strcmp (tool_admin_text (status, "role"), "txagent") == 0;
+    return strcmp (admin_text (status, "role"), "txagent") == 0;
 }
 
 static bool s_has_state (const json_t *object, const char *state)
 {
-    return strcmp (tool_admin_text (object, "state"), state) == 0;
+    return strcmp (admin_text (object, "state"), state) == 0;
 }
 
 /* --- problems ---------------------------------------------------------------------- */
@@ -27,8 +27,8 @@ static bool s_has_state (const json_t *object, const char *state)
 /* Returns the finding as one line. */
 static json_t *s_problem (const json_t *finding)
 {
-    const char *subject = tool_admin_text (finding, "subject"), *text = tool_admin_text (finding, "text"),
-               *remedy = tool_admin_text (finding, "remedy");
+    const char *subject = admin_text (finding, "subject"), *text = admin_text (finding, "text"),
+               *remedy = admin_text (finding, "remedy");
     if (strcmp (subject, "cluster") == 0)
         return json_sprintf ("%s; %s", text, remedy);
     return json_sprintf ("%s: %s; %s", subject, text, remedy);
@@ -57,34 +57,33 @@ static void s_print_agent (const json_t *status)
 {
     const json_t *counters = json_object_get (status, "counters");
     s_print_label ("agent", TOOL_BOLD);
-    printf ("%s, version %s; coordinator %s\n", tool_admin_text (status, "name"),
-            tool_admin_text (status, "version"), tool_admin_text (status, "coordinator"));
+    printf ("%s, version %s; coordinator %s\n", admin_text (status, "name"), admin_text (status, "version"),
+            admin_text (status, "coordinator"));
     s_print_label ("branches", TOOL_BOLD);
-    printf ("%lld active, %lld prepared; %lld committed, %lld rolled back\n",
-            tool_admin_int (counters, "active"), tool_admin_int (counters, "prepared"),
-            tool_admin_int (counters, "commits"), tool_admin_int (counters, "rollbacks"));
+    printf ("%lld active, %lld prepared; %lld committed, %lld rolled back\n", admin_int (counters, "active"),
+            admin_int (counters, "prepared"), admin_int (counters, "commits"),
+            admin_int (counters, "rollbacks"));
 }
 
 /* Prints nothing until somebody has asked for a snapshot. */
 static void s_print_snapshots (const json_t *snapshots)
 {
-    long long whole = tool_admin_int (snapshots, "whole"), voided = tool_admin_int (snapshots, "void"),
-              readers = tool_admin_int (snapshots, "readers"), pauses = tool_admin_int (snapshots, "pauses");
+    long long whole = admin_int (snapshots, "whole"), voided = admin_int (snapshots, "void"),
+              readers = admin_int (snapshots, "readers"), pauses = admin_int (snapshots, "pauses");
     char total[DURATION_SIZE], longest[DURATION_SIZE];
     if (whole + voided + readers + pauses == 0)
         return;
     s_print_label ("snapshots", TOOL_BOLD);
     printf ("%lld taken, %lld tried again, %lld waiting; commits paused for %s, at most %s at a time\n",
-            whole, voided, readers,
-            duration_format ((uint64_t) tool_admin_int (snapshots, "paused_ms"), total),
-            duration_format ((uint64_t) tool_admin_int (snapshots, "longest_pause_ms"), longest));
+            whole, voided, readers, duration_format ((uint64_t) admin_int (snapshots, "paused_ms"), total),
+            duration_format ((uint64_t) admin_int (snapshots, "longest_pause_ms"), longest));
 }
 
 static void s_print_coordinator (const json_t *status)
 {
-    const json_t *replicas = tool_admin_list (status, "replicas"),
+    const json_t *replicas = admin_list (status, "replicas"),
                  *counters = json_object_get (status, "counters");
-    size_t n_members = json_array_size (tool_admin_list (status, "members"));
+    size_t n_members = json_array_size (admin_list (status, "members"));
     s_print_label ("coordinator", TOOL_BOLD);
     if (cluster_leader (status))
         printf ("replica %lld leads; ", cluster_leader (status));
@@ -94,42 +93,41 @@ static void s_print_coordinator (const json_t *status)
         printf ("only 1 of %zu replicas was asked; ", n_members);
     if (n_members == 2) /* as between txctl replace and txctl member add */
         fputs ("a group of 2 survives no failure; ", stdout);
-    printf ("version %s\n", tool_admin_text (status, "version"));
+    printf ("version %s\n", admin_text (status, "version"));
     s_print_label ("transactions", TOOL_BOLD);
-    printf ("%lld running; decided: %lld commits, %lld rollbacks\n", tool_admin_int (status, "transactions"),
-            tool_admin_int (counters, "commits"), tool_admin_int (counters, "aborts"));
+    printf ("%lld running; decided: %lld commits, %lld rollbacks\n", admin_int (status, "transactions"),
+            admin_int (counters, "commits"), admin_int (counters, "aborts"));
 }
 
 static size_t s_count_unaccepted (const json_t *warnings)
 {
     size_t n = 0;
     for (size_t i = 0; i < json_array_size (warnings); i++)
-        n += strcmp (tool_admin_text (json_array_get (warnings, i), "result"), "accepted") != 0;
+        n += strcmp (admin_text (json_array_get (warnings, i), "result"), "accepted") != 0;
     return n;
 }
 
 static void s_print_databases (const json_t *status)
 {
-    const json_t *rms = tool_admin_list (status, "rms");
+    const json_t *rms = admin_list (status, "rms");
     size_t index, n = json_array_size (rms), up = 0, warnings = 0, shown = 0;
     json_t *rm;
     json_array_foreach (rms, index, rm)
     {
         up += s_has_state (rm, "up");
-        warnings += s_count_unaccepted (tool_admin_list (rm, "warnings"));
+        warnings += s_count_unaccepted (admin_list (rm, "warnings"));
     }
     s_print_label ("databases", TOOL_BOLD);
     if (n > 0)
         printf ("%zu of %zu up", up, n);
-    else if (cluster_leader (status) &&
-             (tool_admin_bool (status, "leading") || tool_admin_list (status, "replicas")))
+    else if (cluster_leader (status) && (admin_bool (status, "leading") || admin_list (status, "replicas")))
         fputs ("none: no agent has registered a database", stdout);
     else
         fputs ("not known: only the leader knows them", stdout);
     json_array_foreach (rms, index, rm)
     {
         if (s_has_state (rm, "up") && shown++ < NAMES_SHOWN)
-            printf ("%s%s", shown == 1 ? ": " : ", ", tool_admin_text (rm, "rm"));
+            printf ("%s%s", shown == 1 ? ": " : ", ", admin_text (rm, "rm"));
     }
     puts (shown > NAMES_SHOWN ? ", ..." : "");
     if (warnings == 0)
@@ -140,7 +138,7 @@ static void s_print_databases (const json_t *status)
 
 void ctl_health_print (const json_t *status, bool all)
 {
-    const json_t *problems = tool_admin_list (status, "problems");
+    const json_t *problems = admin_list (status, "problems");
     size_t n = json_array_size (problems), shown = all || n <= PROBLEM_LINES ? n : PROBLEM_LINES - 1;
     fputs (tool_colour (stdout, n ? TOOL_RED : TOOL_GREEN), stdout);
     if (n == 0)

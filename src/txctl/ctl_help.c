@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "daemon/usage.h"
-#include "tools/terminal.h"
+#include "cli/usage.h"
+#include "cli/terminal.h"
 #include "txctl/ctl_commands.h"
 
 enum { SYNOPSIS_SIZE = 80, HELP_COLUMN = 32 };

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "txctl/ctl.h"
-#include "tools/admin.h"
-#include "tools/history.h"
+#include "admin/admin.h"
+#include "txctl/log_history.h"
 
 static void s_note (void *arg, const char *text)
 {
@@ -20,12 +20,11 @@ static void s_print_parties (const json_t *line)
     json_t *party;
     const json_t *parties = json_object_get (line, "branches");
     const json_t *members = json_object_get (line, "members");
-    json_array_foreach ((json_t *) (uintptr_t) parties, i, party)
-        printf (" %s", tool_admin_text (party, "rm"));
+    json_array_foreach ((json_t *) (uintptr_t) parties, i, party) printf (" %s", admin_text (party, "rm"));
     json_array_foreach ((json_t *) (uintptr_t) members, i, party)
-        printf (" %lld", tool_admin_int (party, "replica"));
-    if (*tool_admin_text (line, "rm"))
-        printf (" %s %s", tool_admin_text (line, "rm"), tool_admin_text (line, "heur"));
+        printf (" %lld", admin_int (party, "replica"));
+    if (*admin_text (line, "rm"))
+        printf (" %s %s", admin_text (line, "rm"), admin_text (line, "heur"));
 }
 
 static void s_print_names (const json_t *line)
@@ -37,11 +36,11 @@ static void s_print_names (const json_t *line)
         printf ("session %llx", (unsigned long long) json_integer_value (session));
     json_array_foreach (items, i, item)
     {
-        printf (" [%s%s%s]", tool_admin_text (item, "kind"), *tool_admin_text (item, "name") ? " " : "",
-                tool_admin_text (item, "name"));
+        printf (" [%s%s%s]", admin_text (item, "kind"), *admin_text (item, "name") ? " " : "",
+                admin_text (item, "name"));
     }
-    if (*tool_admin_text (line, "refused"))
-        printf (" refused: %s", tool_admin_text (line, "refused"));
+    if (*admin_text (line, "refused"))
+        printf (" refused: %s", admin_text (line, "refused"));
 }
 
 static void s_print (const ctl_options_t *options, const json_t *line)
@@ -51,9 +50,8 @@ static void s_print (const ctl_options_t *options, const json_t *line)
         putchar ('\n');
         return;
     }
-    printf ("%-30s %10lld  %-8s  %-9s  %s", tool_admin_text (line, "stamp"), tool_admin_int (line, "slot"),
-            tool_admin_text (line, "origin"), tool_admin_text (line, "type"),
-            tool_admin_text (line, "gtrid"));
+    printf ("%-30s %10lld  %-8s  %-9s  %s", admin_text (line, "stamp"), admin_int (line, "slot"),
+            admin_text (line, "origin"), admin_text (line, "type"), admin_text (line, "gtrid"));
     s_print_parties (line);
     s_print_names (line);
     putchar ('\n');

@@ -15,7 +15,7 @@
 
 #include "base/id.h"
 #include "base/mem.h"
-#include "tools/output.h"
+#include "cli/output.h"
 #include "txctl/ctl.h"
 #include "txctl/init.h"
 

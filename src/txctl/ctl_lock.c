@@ -6,17 +6,17 @@
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
+#include "admin/admin.h"
 
 static bool s_is (const json_t *acquisition, const char *key, const char *value)
 {
-    return strcmp (tool_admin_text (acquisition, key), value) == 0;
+    return strcmp (admin_text (acquisition, key), value) == 0;
 }
 
 /* The requests that wait in the same queue, behind this place of the list. */
 static size_t s_count_waiters (const json_t *acquisitions, size_t index)
 {
-    const char *lock = tool_admin_text (json_array_get (acquisitions, index), "lock");
+    const char *lock = admin_text (json_array_get (acquisitions, index), "lock");
     size_t n = 0;
     while (s_is (json_array_get (acquisitions, ++index), "lock", lock))
         n += s_is (json_array_get (acquisitions, index), "state", "waits");
@@ -28,14 +28,14 @@ static void s_print_transaction (const json_t *transaction)
     char age[DURATION_SIZE];
     size_t index;
     json_t *branch;
-    printf ("    %-14s%s, %s, %s old\n", "the oldest:", tool_admin_text (transaction, "gtrid"),
-            tool_admin_text (transaction, "state"),
-            duration_format ((uint64_t) tool_admin_int (transaction, "age_ms"), age));
-    json_array_foreach (tool_admin_list (transaction, "branches"), index, branch)
+    printf ("    %-14s%s, %s, %s old\n", "the oldest:", admin_text (transaction, "gtrid"),
+            admin_text (transaction, "state"),
+            duration_format ((uint64_t) admin_int (transaction, "age_ms"), age));
+    json_array_foreach (admin_list (transaction, "branches"), index, branch)
     {
-        if (*tool_admin_text (branch, "waits"))
-            printf ("    %-14s%s: %s\n", "it waits for:", tool_admin_text (branch, "rm"),
-                    tool_admin_text (branch, "waits"));
+        if (*admin_text (branch, "waits"))
+            printf ("    %-14s%s: %s\n", "it waits for:", admin_text (branch, "rm"),
+                    admin_text (branch, "waits"));
     }
 }
 
@@ -49,12 +49,12 @@ void ctl_print_obstructed (const json_t *acquisitions)
             continue;
         printf ("\nlock %s is released, but waits for the end of %lld guarded transactions; %zu requests "
                 "wait for it\n",
-                tool_admin_text (one, "lock"), tool_admin_int (one, "transactions"),
+                admin_text (one, "lock"), admin_int (one, "transactions"),
                 s_count_waiters (acquisitions, index));
         if (json_object_get (one, "oldest"))
             s_print_transaction (json_object_get (one, "oldest"));
         printf ("    %-14slet them end (txctl in-doubt); the last resort is txctl lock break %s\n",
-                "remedy:", tool_admin_text (one, "lock"));
+                "remedy:", admin_text (one, "lock"));
     }
 }
 
@@ -68,10 +68,10 @@ static ctl_status_t s_list (const ctl_options_t *options)
     if (status != CTL_OK)
         return status;
     if (!options->json) {
-        const json_t *acquisitions = tool_admin_list (answer, "acquisitions");
+        const json_t *acquisitions = admin_list (answer, "acquisitions");
         ctl_print_list (acquisitions, columns, sizeof columns / sizeof *columns);
         printf ("%zu acquisitions%s\n", json_array_size (acquisitions),
-                tool_admin_bool (answer, "truncated") ? "; there are more, which are not listed" : "");
+                admin_bool (answer, "truncated") ? "; there are more, which are not listed" : "");
         ctl_print_obstructed (acquisitions);
     }
     json_decref (answer);
@@ -88,7 +88,7 @@ static ctl_status_t s_break (const ctl_options_t *options, const char *name)
         return CTL_USAGE;
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:s, s:s}", "command", "lock-break", "lock", name, "operator", who);
-    json_t *answer = tool_admin_ask (options->endpoints, request, options->timeout_ms, &error);
+    json_t *answer = admin_ask (options->endpoints, request, options->timeout_ms, &error);
     json_decref (request);
     int rc = answer ? TXC_OK : error.code;
     ctl_status_t status = ctl_told (rc, &error);
@@ -97,7 +97,7 @@ static ctl_status_t s_break (const ctl_options_t *options, const char *name)
     else if (answer && options->json)
         ctl_print_json (answer);
     else if (answer)
-        puts (tool_admin_text (answer, "text"));
+        puts (admin_text (answer, "text"));
     json_decref (answer);
     return status;
 }

@@ -27,8 +27,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "daemon/system.h"
-#include "tools/terminal.h"
+#include "os/system.h"
+#include "cli/terminal.h"
 #include "txctl/ctl.h"
 
 enum {

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
+#include "admin/admin.h"
 
 /* --- asking -------------------------------------------------------------------- */
 
@@ -21,7 +21,7 @@ static ctl_status_t s_find_agent (const ctl_options_t *options, const char *rm, 
     json_decref (request);
     if (status != CTL_OK)
         return status;
-    const char *found = tool_admin_text (cluster_find_rm (answer, rm), "endpoint");
+    const char *found = admin_text (cluster_find_rm (answer, rm), "endpoint");
     if (*found)
         *endpoint = mem_strdup (found);
     else {
@@ -40,7 +40,7 @@ static ctl_status_t s_repair (const ctl_options_t *agent, const char *rm, long l
     json_t *answer,
         *request = json_pack ("{s:s, s:s, s:s}", "command", "repaired", "rm", rm, "operator", who);
     ctl_status_t status = ctl_ask (agent, request, &answer);
-    *deleted = tool_admin_int (answer, "deleted");
+    *deleted = admin_int (answer, "deleted");
     if (status == CTL_OK && !agent->json)
         printf ("deleted %lld %s from the list of %s\n", *deleted, *deleted == 1 ? "entry" : "entries", rm);
     json_decref (request);
@@ -58,7 +58,7 @@ static ctl_status_t s_look (const ctl_options_t *agent, const char *rm, json_t *
                                      (json_int_t) (clock_ms() - since_ms));
         ctl_status_t status = ctl_ask (agent, request, answer);
         json_decref (request);
-        if (status != CTL_OK || !tool_admin_bool (*answer, "looking") || !cluster_wait (&cluster, since_ms))
+        if (status != CTL_OK || !admin_bool (*answer, "looking") || !cluster_wait (&cluster, since_ms))
             return status;
         json_decref (*answer);
     }
@@ -71,10 +71,10 @@ static json_t *s_certainly_lost (const json_t *answer)
 {
     json_t *set = json_object(), *one;
     size_t index;
-    json_array_foreach (tool_admin_list (answer, "lost"), index, one)
+    json_array_foreach (admin_list (answer, "lost"), index, one)
     {
-        if (!tool_admin_bool (one, "unsure"))
-            json_object_set_new (set, tool_admin_text (one, "gtrid"), json_true());
+        if (!admin_bool (one, "unsure"))
+            json_object_set_new (set, admin_text (one, "gtrid"), json_true());
     }
     return set;
 }
@@ -82,12 +82,12 @@ static json_t *s_certainly_lost (const json_t *answer)
 /* Returns how many gtrids of the set are also on the list of rm, an element of the leader's "rms". */
 static size_t s_count_shared (const ctl_options_t *options, const json_t *rm, json_t *set)
 {
-    if (!tool_admin_bool (rm, "up"))
+    if (!admin_bool (rm, "up"))
         return 0;
     ctl_options_t agent = *options;
-    agent.endpoints = mem_strdup (tool_admin_text (rm, "endpoint"));
+    agent.endpoints = mem_strdup (admin_text (rm, "endpoint"));
     json_t *answer = NULL, *value;
-    s_look (&agent, tool_admin_text (rm, "rm"), &answer); /* without an answer, the list is empty */
+    s_look (&agent, admin_text (rm, "rm"), &answer); /* without an answer, the list is empty */
     free (agent.endpoints);
     json_t *theirs = s_certainly_lost (answer);
     const char *gtrid;
@@ -110,15 +110,15 @@ static void s_print_other_parts (const ctl_options_t *options, const json_t *ans
     json_t *leader = options->agent ? NULL : cluster_ask (&cluster, "agents", NULL, &error);
     json_t *set = s_certainly_lost (answer), *rm;
     size_t index, n_others = 0, n_equal = 0;
-    json_array_foreach (tool_admin_list (leader, "rms"), index, rm)
+    json_array_foreach (admin_list (leader, "rms"), index, rm)
     {
-        if (strcmp (tool_admin_text (rm, "rm"), tool_admin_text (answer, "rm")) == 0)
+        if (strcmp (admin_text (rm, "rm"), admin_text (answer, "rm")) == 0)
             continue;
         size_t n = s_count_shared (options, rm, set);
         if (n > 0)
-            printf ("%zu of them %s also lost in %s\n", n, n == 1 ? "is" : "are", tool_admin_text (rm, "rm"));
+            printf ("%zu of them %s also lost in %s\n", n, n == 1 ? "is" : "are", admin_text (rm, "rm"));
         n_others++;
-        n_equal += (long long) n == tool_admin_int (answer, "n_lost");
+        n_equal += (long long) n == admin_int (answer, "n_lost");
     }
     if (n_others > 0 && n_equal == n_others)
         puts ("they are lost everywhere, as after a restore of all databases to one point: nothing is torn");
@@ -133,16 +133,16 @@ static void s_print_other_parts (const ctl_options_t *options, const json_t *ans
 /* Returns why more commits may be lost than the agent lists, or NULL if the list is complete. */
 static const char *s_why_incomplete (const json_t *answer)
 {
-    if (cluster_has_standing (answer, "rejected"))
+    if (cluster_has_rm_state (answer, "rejected"))
         return "the database rejects the coordinator's log, so it is not compared with the log before txctl "
                "accept-log";
-    if (!tool_admin_bool (answer, "served"))
+    if (!admin_bool (answer, "served"))
         return "the agent does not serve the database now";
-    if (tool_admin_bool (answer, "looking"))
+    if (admin_bool (answer, "looking"))
         return "the agent has not finished comparing the database with the log; try again";
-    if (tool_admin_bool (answer, "truncated"))
+    if (admin_bool (answer, "truncated"))
         return "the database has more markers than the agent reads at once; repair these first";
-    if (tool_admin_bool (answer, "gap"))
+    if (admin_bool (answer, "gap"))
         return "the database was restored from a copy that is older than the log's history "
                "(transaction/keep); "
                "compare the databases";
@@ -155,24 +155,23 @@ static void s_add_lines (json_t *lines, const json_t *list, const char *what)
     json_t *one;
     json_array_foreach (list, index, one)
     {
-        json_array_append_new (lines, json_pack ("{s:s, s:s, s:s}", "gtrid", tool_admin_text (one, "gtrid"),
-                                                 "token", tool_admin_text (one, "token"), "is",
-                                                 tool_admin_bool (one, "unsure") ? "perhaps lost" : what));
+        json_array_append_new (lines, json_pack ("{s:s, s:s, s:s}", "gtrid", admin_text (one, "gtrid"),
+                                                 "token", admin_text (one, "token"), "is",
+                                                 admin_bool (one, "unsure") ? "perhaps lost" : what));
     }
 }
 
 static long long s_count (const json_t *answer)
 {
-    return tool_admin_int (answer, "n_lost") + tool_admin_int (answer, "n_unsure") +
-           tool_admin_int (answer, "n_unlogged");
+    return admin_int (answer, "n_lost") + admin_int (answer, "n_unsure") + admin_int (answer, "n_unlogged");
 }
 
 static void s_print_table (const json_t *answer)
 {
     static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"token", "token"}, {"is", "is"}};
     json_t *lines = json_array();
-    s_add_lines (lines, tool_admin_list (answer, "lost"), "lost");
-    s_add_lines (lines, tool_admin_list (answer, "unlogged"), "committed here, but not in the log");
+    s_add_lines (lines, admin_list (answer, "lost"), "lost");
+    s_add_lines (lines, admin_list (answer, "unlogged"), "committed here, but not in the log");
     if (json_array_size (lines) > 0)
         ctl_print_list (lines, columns, sizeof columns / sizeof *columns);
     long long left_out = s_count (answer) - (long long) json_array_size (lines);
@@ -184,32 +183,32 @@ static void s_print_table (const json_t *answer)
 static void s_print (const ctl_options_t *options, const json_t *answer)
 {
     s_print_table (answer);
-    long long n_lost = tool_admin_int (answer, "n_lost");
+    long long n_lost = admin_int (answer, "n_lost");
     printf ("%lld committed %s lost in %s", n_lost, n_lost == 1 ? "transaction is" : "transactions are",
-            tool_admin_text (answer, "rm"));
-    if (tool_admin_int (answer, "n_unsure") > 0)
-        printf (", and %lld more may be lost", tool_admin_int (answer, "n_unsure"));
+            admin_text (answer, "rm"));
+    if (admin_int (answer, "n_unsure") > 0)
+        printf (", and %lld more may be lost", admin_int (answer, "n_unsure"));
     putchar ('\n');
     if (n_lost > 0)
         s_print_other_parts (options, answer);
-    if (tool_admin_int (answer, "n_unsure") > 0)
+    if (admin_int (answer, "n_unsure") > 0)
         puts ("the database may have the commits that are perhaps lost: they are older than its tables of "
               "txcoord, or than a txctl accept-log. Check the data before you enter them again");
-    if (tool_admin_int (answer, "n_unlogged") > 0)
+    if (admin_int (answer, "n_unlogged") > 0)
         printf (
             "%lld transactions are committed there, but the coordinator's log has no outcome for them: check "
             "their other databases\n",
-            tool_admin_int (answer, "n_unlogged"));
-    const char *why = s_why_incomplete (answer), *trouble = tool_admin_text (answer, "trouble");
+            admin_int (answer, "n_unlogged"));
+    const char *why = s_why_incomplete (answer), *last_error = admin_text (answer, "last_error");
     if (why)
         printf ("more transactions may be lost: %s\n", why);
-    if (why && *trouble)
-        printf ("the agent says: %s\n", trouble);
+    if (why && *last_error)
+        printf ("the agent says: %s\n", last_error);
 }
 
 static ctl_status_t s_tell (const ctl_options_t *options, const json_t *answer)
 {
-    bool has_markers = tool_admin_bool (answer, "markers");
+    bool has_markers = admin_bool (answer, "markers");
     if (options->json)
         ctl_print_json (answer);
     else if (has_markers)
@@ -219,7 +218,7 @@ static ctl_status_t s_tell (const ctl_options_t *options, const json_t *answer)
     fprintf (stderr,
              "txctl: %s has no commit markers, so txcoord cannot tell which commits it lacks: compare the "
              "databases\n",
-             tool_admin_text (answer, "rm"));
+             admin_text (answer, "rm"));
     return CTL_REFUSED;
 }
 

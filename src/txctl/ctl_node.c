@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tools/terminal.h"
+#include "cli/terminal.h"
 #include "txctl/ctl.h"
 
 /* --- output ------------------------------------------------------------------------- */

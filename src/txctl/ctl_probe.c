@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tools/admin.h"
+#include "admin/admin.h"
 #include "txctl/ctl.h"
 
 /* With several endpoints, a healthy daemon would answer in place of the one that is meant. */
@@ -26,7 +26,7 @@ ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words)
         return status;
     bool is_ready = json_is_null (json_object_get (answer, "not_ready"));
     if (!options->json)
-        printf ("%s%s\n", is_ready ? "ready" : "not ready: ", tool_admin_text (answer, "not_ready"));
+        printf ("%s%s\n", is_ready ? "ready" : "not ready: ", admin_text (answer, "not_ready"));
     json_decref (answer);
     return is_ready ? CTL_OK : CTL_FOUND;
 }

@@ -17,9 +17,9 @@
 #include <unistd.h>
 
 #include "net/keyring.h"
-#include "tools/admin.h"
-#include "tools/endpoint.h"
-#include "tools/output.h"
+#include "admin/admin.h"
+#include "admin/endpoint.h"
+#include "cli/output.h"
 #include "txctl/ctl.h"
 #include "txctl/files.h"
 
@@ -66,11 +66,11 @@ static ctl_status_t s_find_members (replacement_t *self, json_t *request)
     ctl_status_t status = ctl_ask (&self->options, request, &answer);
     if (status != CTL_OK)
         return status;
-    json_array_foreach (tool_admin_list (answer, "members"), i, member)
+    json_array_foreach (admin_list (answer, "members"), i, member)
     {
-        s_skip_number (self, tool_admin_int (member, "replica"));
-        if (strcmp (tool_admin_text (member, "endpoint"), self->endpoint) == 0)
-            self->old_number = tool_admin_int (member, "replica");
+        s_skip_number (self, admin_int (member, "replica"));
+        if (strcmp (admin_text (member, "endpoint"), self->endpoint) == 0)
+            self->old_number = admin_int (member, "replica");
         else
             json_array_append (self->others, member);
     }
@@ -84,7 +84,7 @@ static ctl_status_t s_check_who_runs (const replacement_t *self, const json_t *r
     size_t n_others = json_array_size (self->others), n_running = 0;
     json_t *all = json_copy (self->others);
     json_array_append_new (all, json_pack ("{s:s}", "endpoint", self->endpoint));
-    json_t *answers = tool_admin_ask_all (all, request, self->options.timeout_ms);
+    json_t *answers = admin_ask_all (all, request, self->options.timeout_ms);
     for (size_t i = 0; i < n_others; i++)
         n_running += json_is_object (json_array_get (answers, i));
     bool is_running = json_is_object (json_array_get (answers, n_others));
@@ -175,8 +175,8 @@ static void s_print_group (const replacement_t *self, FILE *out)
     fputs ("group\n    join = 1\n", out);
     json_array_foreach (self->others, i, member)
     {
-        fprintf (out, "    member = \"%lld %s\"\n", tool_admin_int (member, "replica"),
-                 tool_admin_text (member, "endpoint"));
+        fprintf (out, "    member = \"%lld %s\"\n", admin_int (member, "replica"),
+                 admin_text (member, "endpoint"));
     }
 }
 

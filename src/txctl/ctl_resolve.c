@@ -6,10 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/terminal.h"
+#include "cli/terminal.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
-#include "tools/endpoint.h"
+#include "admin/admin.h"
+#include "admin/endpoint.h"
 
 void ctl_operator (char *text, size_t size)
 {
@@ -53,7 +53,7 @@ ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
     if (options->json)
         ctl_print_json (answer);
     else
-        puts (*tool_admin_text (answer, "text") ? tool_admin_text (answer, "text") : "done");
+        puts (*admin_text (answer, "text") ? admin_text (answer, "text") : "done");
     json_decref (answer);
     return CTL_OK;
 }
@@ -66,18 +66,17 @@ static ctl_status_t s_resolve (const ctl_options_t *options, json_t *request)
     json_t *answer;
     ctl_status_t status = ctl_ask (options, request, &answer);
     if (status == CTL_REFUSED)
-        ctl_tell_branches (options, tool_admin_text (request, "gtrid"));
+        ctl_tell_branches (options, admin_text (request, "gtrid"));
     if (status != CTL_OK)
         return status;
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
-    int rc =
-        cluster_add_branches (&cluster, CLUSTER_OPEN, tool_admin_text (request, "gtrid"), 0, answer, &error);
+    int rc = cluster_add_branches (&cluster, CLUSTER_OPEN, admin_text (request, "gtrid"), 0, answer, &error);
     status = ctl_told (rc, &error);
     if (options->json)
         ctl_print_json (answer);
     else {
-        puts (tool_admin_text (answer, "text"));
+        puts (admin_text (answer, "text"));
         ctl_print_branches (answer);
     }
     json_decref (answer);
@@ -92,9 +91,9 @@ static bool s_is_against (const ctl_options_t *options, const char *gtrid, const
     errinfo_t error;
     char *endpoints = tool_endpoint_choose (options->coordinator, &error);
     json_t *request = json_pack ("{s:s, s:s}", "command", "show", "gtrid", gtrid);
-    json_t *answer = endpoints ? tool_admin_ask (endpoints, request, DECISION_MS, &error) : NULL;
-    const json_t *transaction = json_array_get (tool_admin_list (answer, "transactions"), 0);
-    const char *decision = tool_admin_text (transaction, "decision");
+    json_t *answer = endpoints ? admin_ask (endpoints, request, DECISION_MS, &error) : NULL;
+    const json_t *transaction = json_array_get (admin_list (answer, "transactions"), 0);
+    const char *decision = admin_text (transaction, "decision");
     bool against = *decision && strcmp (decision, verdict) != 0;
     if (against)
         fprintf (

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "tools/terminal.h"
+#include "cli/terminal.h"
 #include "txctl/ctl.h"
 
 ctl_status_t ctl_setup_database (setup_options_t *setup)

@@ -6,8 +6,8 @@
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
-#include "tools/table.h"
+#include "admin/admin.h"
+#include "cli/table.h"
 
 /* A value of any type as text. */
 static void s_add_value (tool_table_t *table, const json_t *value)
@@ -89,13 +89,13 @@ static void s_add_waits (tool_table_t *table, const json_t *transaction)
     char text[2048] = "";
     size_t index, size = 0;
     json_t *branch;
-    json_array_foreach (tool_admin_list (transaction, "branches"), index, branch)
+    json_array_foreach (admin_list (transaction, "branches"), index, branch)
     {
-        const char *waits = tool_admin_text (branch, "waits");
+        const char *waits = admin_text (branch, "waits");
         if (!*waits || size >= sizeof text)
             continue;
         size += (size_t) snprintf (text + size, sizeof text - size, "%s%s: %s", size ? "; " : "",
-                                   tool_admin_text (branch, "rm"), waits);
+                                   admin_text (branch, "rm"), waits);
     }
     tool_table_add (table, text);
 }
@@ -107,10 +107,9 @@ static void s_add_labels (const json_t *list)
     json_t *one;
     json_array_foreach (list, index, one)
     {
-        const char *label = tool_admin_text (one, "label");
+        const char *label = admin_text (one, "label");
         if (*label)
-            json_object_set_new (one, "client",
-                                 json_sprintf ("%s (%s)", tool_admin_text (one, "client"), label));
+            json_object_set_new (one, "client", json_sprintf ("%s (%s)", admin_text (one, "client"), label));
     }
 }
 
@@ -122,8 +121,8 @@ static void s_print_transactions (const json_t *answer)
     tool_table_t *table = s_table (columns, N);
     size_t index;
     json_t *transaction;
-    s_add_labels (tool_admin_list (answer, "transactions"));
-    json_array_foreach (tool_admin_list (answer, "transactions"), index, transaction)
+    s_add_labels (admin_list (answer, "transactions"));
+    json_array_foreach (admin_list (answer, "transactions"), index, transaction)
     {
         for (int i = 0; i < N - 1; i++)
             s_add (table, transaction, columns[i].key);
@@ -134,7 +133,7 @@ static void s_print_transactions (const json_t *answer)
 
 static size_t s_count (const json_t *answer, const char *key)
 {
-    return json_array_size (tool_admin_list (answer, key));
+    return json_array_size (admin_list (answer, key));
 }
 
 static void s_print_list (const json_t *answer)
@@ -148,17 +147,17 @@ static void s_print_list (const json_t *answer)
     printf ("%zu transactions are running\n", s_count (answer, "transactions"));
     if (s_count (answer, "open") > 0) {
         putchar ('\n');
-        s_add_labels (tool_admin_list (answer, "open"));
-        ctl_print_list (tool_admin_list (answer, "open"), columns, sizeof columns / sizeof *columns);
+        s_add_labels (admin_list (answer, "open"));
+        ctl_print_list (admin_list (answer, "open"), columns, sizeof columns / sizeof *columns);
     }
     printf ("%zu transactions are open: their commit was not requested yet, and they hold locks\n",
             s_count (answer, "open"));
     size_t index;
     json_t *agent;
-    json_array_foreach (tool_admin_list (answer, "silent"), index, agent)
+    json_array_foreach (admin_list (answer, "silent"), index, agent)
     {
-        printf ("%s does not answer%s: its open transactions are not listed\n",
-                tool_admin_text (agent, "agent"), cluster_key_hint (tool_admin_text (agent, "endpoint")));
+        printf ("%s does not answer%s: its open transactions are not listed\n", admin_text (agent, "agent"),
+                cluster_key_hint (admin_text (agent, "endpoint")));
     }
 }
 
@@ -186,7 +185,7 @@ static void s_leave_out_young (json_t *answer, uint32_t older_ms)
 {
     json_t *transactions = json_object_get (answer, "transactions");
     for (size_t i = json_array_size (transactions); i-- > 0;)
-        if (tool_admin_int (json_array_get (transactions, i), "age_ms") < older_ms)
+        if (admin_int (json_array_get (transactions, i), "age_ms") < older_ms)
             json_array_remove (transactions, i);
 }
 
@@ -227,16 +226,16 @@ ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words)
  * ones. */
 static void s_print_terminators (const json_t *transaction)
 {
-    long long majority = tool_admin_int (transaction, "majority");
+    long long majority = admin_int (transaction, "majority");
     size_t index;
     json_t *branch;
     if (majority <= 0)
         return;
     printf ("\nany %lld of its members can end it; connected: the coordinator's group", majority);
-    json_array_foreach (tool_admin_list (transaction, "branches"), index, branch)
+    json_array_foreach (admin_list (transaction, "branches"), index, branch)
     {
         if (json_is_true (json_object_get (branch, "reachable")))
-            printf (", %s", tool_admin_text (branch, "rm"));
+            printf (", %s", admin_text (branch, "rm"));
     }
     putchar ('\n');
 }
@@ -250,7 +249,7 @@ ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
         return CTL_OK; /* the transaction is still open, or is known only to agents */
     if (status != CTL_OK)
         return status;
-    const json_t *transaction = json_array_get (tool_admin_list (answer, "transactions"), 0);
+    const json_t *transaction = json_array_get (admin_list (answer, "transactions"), 0);
     if (!transaction) {
         fprintf (stderr,
                  "txctl: the coordinator does not know %s: its commit was not requested yet, or its outcome "
@@ -258,15 +257,15 @@ ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
                  words[0]);
         status = CTL_REFUSED;
     } else if (!options->json) {
-        printf ("gtrid    %s\n", tool_admin_text (transaction, "gtrid"));
-        if (*tool_admin_text (transaction, "label"))
-            printf ("name     %s\n", tool_admin_text (transaction, "label"));
-        printf ("mode     %s\n", tool_admin_text (transaction, "mode"));
-        printf ("state    %s\n", tool_admin_text (transaction, "state"));
-        printf ("outcome  %s\n", tool_admin_text (transaction, "outcome"));
+        printf ("gtrid    %s\n", admin_text (transaction, "gtrid"));
+        if (*admin_text (transaction, "label"))
+            printf ("name     %s\n", admin_text (transaction, "label"));
+        printf ("mode     %s\n", admin_text (transaction, "mode"));
+        printf ("state    %s\n", admin_text (transaction, "state"));
+        printf ("outcome  %s\n", admin_text (transaction, "outcome"));
         char age[DURATION_SIZE];
-        printf ("age      %s\n\n", duration_format ((uint64_t) tool_admin_int (transaction, "age_ms"), age));
-        ctl_print_list (tool_admin_list (transaction, "branches"), s_branch_columns, BRANCH_COLUMNS);
+        printf ("age      %s\n\n", duration_format ((uint64_t) admin_int (transaction, "age_ms"), age));
+        ctl_print_list (admin_list (transaction, "branches"), s_branch_columns, BRANCH_COLUMNS);
         s_print_terminators (transaction);
     }
     json_decref (answer);
@@ -306,7 +305,7 @@ ctl_status_t ctl_branches (const ctl_options_t *options, int n, char **words)
     if (status != CTL_OK)
         return status;
     if (!options->json) {
-        ctl_print_list (tool_admin_list (answer, "branches"), columns, n_columns);
+        ctl_print_list (admin_list (answer, "branches"), columns, n_columns);
         printf ("%zu branches\n", s_count (answer, "branches"));
         ctl_print_agents (answer);
     }

@@ -10,7 +10,7 @@
 #include "base/duration.h"
 #include "net/net.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
+#include "admin/admin.h"
 
 /* --- one daemon ------------------------------------------------------------------- */
 
@@ -41,19 +41,19 @@ static void s_print_members (const json_t *object, const char *prefix)
 /* Prints the facts about a resource manager that are neither problems nor in its line of the table. */
 static void s_print_notes (const json_t *rm)
 {
-    const char *name = tool_admin_text (rm, "rm");
+    const char *name = admin_text (rm, "rm");
     size_t index;
     json_t *agent, *warning;
-    json_array_foreach (tool_admin_list (rm, "warnings"), index, warning)
+    json_array_foreach (admin_list (rm, "warnings"), index, warning)
     {
-        printf ("%s: %s: %s: %s (see txctl doctor)\n", name, tool_admin_text (warning, "result"),
-                tool_admin_text (warning, "text"), tool_admin_text (warning, "consequence"));
+        printf ("%s: %s: %s: %s (see txctl doctor)\n", name, admin_text (warning, "result"),
+                admin_text (warning, "text"), admin_text (warning, "consequence"));
     }
-    json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
+    json_array_foreach (admin_list (rm, "standby"), index, agent)
     {
-        if (!tool_admin_bool (agent, "misconfigured"))
-            printf ("%s has the standby agent %s at %s\n", name, tool_admin_text (agent, "agent"),
-                    tool_admin_text (agent, "endpoint"));
+        if (!admin_bool (agent, "misconfigured"))
+            printf ("%s has the standby agent %s at %s\n", name, admin_text (agent, "agent"),
+                    admin_text (agent, "endpoint"));
     }
 }
 
@@ -61,7 +61,7 @@ static void s_print_rms (const json_t *answer)
 {
     static const ctl_column_t columns[] = {
         {"rm", "rm"}, {"agent", "agent"}, {"endpoint", "endpoint"}, {"state", "state"}};
-    const json_t *rms = tool_admin_list (answer, "rms");
+    const json_t *rms = admin_list (answer, "rms");
     size_t index;
     json_t *one;
     if (json_array_size (rms) > 0) {
@@ -80,7 +80,7 @@ static void s_print_rms (const json_t *answer)
  * error. */
 static void s_note (json_t *keyrings, const char *who, const json_t *answer, const char *error)
 {
-    if (*tool_admin_text (answer, "keyring"))
+    if (*admin_text (answer, "keyring"))
         json_object_set (keyrings, who, json_object_get (answer, "keyring"));
     else if (*error)
         fprintf (stderr, "txctl: %s cannot be asked: %s\n", who, error);
@@ -91,12 +91,12 @@ static void s_note_replicas (json_t *keyrings, const json_t *status)
     char who[32];
     size_t index;
     json_t *replica;
-    json_array_foreach (tool_admin_list (status, "replicas"), index, replica)
+    json_array_foreach (admin_list (status, "replicas"), index, replica)
     {
-        snprintf (who, sizeof who, "replica %lld", tool_admin_int (replica, "replica"));
-        s_note (keyrings, who, replica, tool_admin_text (replica, "error"));
+        snprintf (who, sizeof who, "replica %lld", admin_int (replica, "replica"));
+        s_note (keyrings, who, replica, admin_text (replica, "error"));
     }
-    if (!tool_admin_list (status, "replicas"))
+    if (!admin_list (status, "replicas"))
         s_note (keyrings, "the coordinator", status, "");
 }
 
@@ -107,8 +107,8 @@ static void s_note_agents (json_t *keyrings, const json_t *rms)
     size_t index;
     json_array_foreach (rms, index, rm)
     {
-        snprintf (who, sizeof who, "agent %s", tool_admin_text (rm, "agent"));
-        s_note (keyrings, who, rm, tool_admin_text (rm, "refusal"));
+        snprintf (who, sizeof who, "agent %s", admin_text (rm, "agent"));
+        s_note (keyrings, who, rm, admin_text (rm, "refusal"));
     }
 }
 
@@ -133,12 +133,12 @@ static size_t s_count (json_t *keyrings, const json_t *digest)
 /* Names those whose keyring is not the one that most have. */
 static void s_compare_keyrings (const json_t *status)
 {
-    if (strncmp (tool_admin_text (status, "keyring"), "none", 4) == 0)
+    if (strncmp (admin_text (status, "keyring"), "none", 4) == 0)
         return;
     json_t *keyrings = json_object(), *digest, *usual = NULL;
     const char *who;
     s_note_replicas (keyrings, status);
-    s_note_agents (keyrings, tool_admin_list (status, "rms"));
+    s_note_agents (keyrings, admin_list (status, "rms"));
     s_note_own (keyrings);
     json_object_foreach (keyrings, who, digest)
     {
@@ -165,10 +165,10 @@ static const char *s_refusal (const json_t *replicas)
     const char *refusal = NULL;
     json_array_foreach (replicas, index, replica)
     {
-        if (tool_admin_bool (replica, "leading"))
+        if (admin_bool (replica, "leading"))
             return NULL;
         if (json_object_get (replica, "error"))
-            refusal = tool_admin_text (replica, "error");
+            refusal = admin_text (replica, "error");
     }
     return refusal;
 }
@@ -180,9 +180,9 @@ static void s_print_details (const json_t *answer)
         {"slot", "applied_slot"}, {"lag", "lag"},           {"version", "version"}};
     putchar ('\n');
     s_print_members (answer, "");
-    if (json_array_size (tool_admin_list (answer, "replicas")) > 0) {
+    if (json_array_size (admin_list (answer, "replicas")) > 0) {
         putchar ('\n');
-        ctl_print_list (tool_admin_list (answer, "replicas"), replicas, sizeof replicas / sizeof *replicas);
+        ctl_print_list (admin_list (answer, "replicas"), replicas, sizeof replicas / sizeof *replicas);
     }
     s_print_rms (answer);
 }
@@ -191,7 +191,7 @@ static void s_print_details (const json_t *answer)
 static bool s_may_ask_others (const json_t *answer)
 {
     const char *key = getenv ("TXCOORD_KEY");
-    return (key && *key) || strncmp (tool_admin_text (answer, "keyring"), "none", 4) == 0;
+    return (key && *key) || strncmp (admin_text (answer, "keyring"), "none", 4) == 0;
 }
 
 ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
@@ -206,9 +206,9 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
     bool asks_others = s_may_ask_others (answer);
     if (!asks_others)
         fputs ("txctl: this shows one daemon: to ask the others, set TXCOORD_KEY to your key\n", stderr);
-    else if (json_array_size (tool_admin_list (answer, "members")) > 1)
+    else if (json_array_size (admin_list (answer, "members")) > 1)
         cluster_add_replicas (&cluster, answer);
-    const char *refusal = s_refusal (tool_admin_list (answer, "replicas"));
+    const char *refusal = s_refusal (admin_list (answer, "replicas"));
     if (refusal)
         fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
     if (asks_others && !options->agent) {

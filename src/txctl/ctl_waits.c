@@ -5,13 +5,13 @@
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
-#include "tools/admin.h"
+#include "admin/admin.h"
 
 static void s_print_party (const json_t *wait, const char *heading, const char *who, const char *client,
                            const char *is)
 {
-    const char *gtrid = tool_admin_text (wait, who), *name = tool_admin_text (wait, client);
-    const char *text = tool_admin_text (wait, is);
+    const char *gtrid = admin_text (wait, who), *name = admin_text (wait, client);
+    const char *text = admin_text (wait, is);
     printf ("    %-14s%s%s%s%s%s\n", heading, gtrid, *name ? " of " : "", name, *gtrid ? "; " : "",
             *text ? text : "a prepared branch");
 }
@@ -20,36 +20,36 @@ static void s_print (const json_t *answer)
 {
     size_t index;
     json_t *one;
-    json_array_foreach (tool_admin_list (answer, "waits"), index, one)
+    json_array_foreach (admin_list (answer, "waits"), index, one)
     {
         char text[DURATION_SIZE];
-        printf ("%s, for %s\n", tool_admin_text (one, "rm"),
-                duration_format ((uint64_t) tool_admin_int (one, "waits_ms"), text));
+        printf ("%s, for %s\n", admin_text (one, "rm"),
+                duration_format ((uint64_t) admin_int (one, "waits_ms"), text));
         s_print_party (one, "waits:", "waiter", "client", "waiter_is");
         s_print_party (one, "has the lock:", "blocker", "blocker_client", "blocker_is");
-        if (*tool_admin_text (one, "remedy"))
-            printf ("    %-14s%s\n", "remedy:", tool_admin_text (one, "remedy"));
+        if (*admin_text (one, "remedy"))
+            printf ("    %-14s%s\n", "remedy:", admin_text (one, "remedy"));
     }
-    printf ("%zu waits for locks\n", json_array_size (tool_admin_list (answer, "waits")));
-    json_array_foreach (tool_admin_list (answer, "unable"), index, one)
+    printf ("%zu waits for locks\n", json_array_size (admin_list (answer, "waits")));
+    json_array_foreach (admin_list (answer, "unable"), index, one)
     {
-        printf ("%s is not listed: %s\n", tool_admin_text (one, "rm"), tool_admin_text (one, "error"));
+        printf ("%s is not listed: %s\n", admin_text (one, "rm"), admin_text (one, "error"));
     }
-    json_array_foreach (tool_admin_list (answer, "silent"), index, one)
+    json_array_foreach (admin_list (answer, "silent"), index, one)
     {
-        printf ("%s does not answer%s: its databases are not listed\n", tool_admin_text (one, "agent"),
-                cluster_key_hint (tool_admin_text (one, "endpoint")));
+        printf ("%s does not answer%s: its databases are not listed\n", admin_text (one, "agent"),
+                cluster_key_hint (admin_text (one, "endpoint")));
     }
-    ctl_print_obstructed (tool_admin_list (answer, "acquisitions"));
-    json_array_foreach (tool_admin_list (answer, "changes"), index, one)
+    ctl_print_obstructed (admin_list (answer, "acquisitions"));
+    json_array_foreach (admin_list (answer, "changes"), index, one)
     {
         char left[DURATION_SIZE];
-        const char *gtrid = tool_admin_text (one, "gtrid");
+        const char *gtrid = admin_text (one, "gtrid");
         printf (
             "\na change of the node %s%s%s waits for a cache, for %s more at most\n    %-14s%s, session %s\n",
-            tool_admin_text (one, "node"), *gtrid ? " by " : "", gtrid,
-            duration_format ((uint64_t) tool_admin_int (one, "left_ms"), left),
-            "the cache of:", tool_admin_text (one, "client"), tool_admin_text (one, "session"));
+            admin_text (one, "node"), *gtrid ? " by " : "", gtrid,
+            duration_format ((uint64_t) admin_int (one, "left_ms"), left),
+            "the cache of:", admin_text (one, "client"), admin_text (one, "session"));
     }
 }
 
@@ -57,7 +57,7 @@ static void s_print (const json_t *answer)
 static int s_add_locks (const ctl_options_t *options, json_t *answer, errinfo_t *error)
 {
     json_t *request = json_pack ("{s:s, s:b}", "command", "lock-list", "obstructed", 1);
-    json_t *locks = tool_admin_ask (options->endpoints, request, options->timeout_ms, error);
+    json_t *locks = admin_ask (options->endpoints, request, options->timeout_ms, error);
     json_decref (request);
     if (!locks) /* an older coordinator knows neither the command nor locks */
         return error->code == TXC_EINVAL ? TXC_OK : error->code;

@@ -16,8 +16,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "secret/secret.h"
-#include "shared/my_url.h"
+#include "os/secret.h"
+#include "dialect/my_url.h"
 #include "txctl/ctl.h"
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };

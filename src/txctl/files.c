@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "tools/file.h"
+#include "os/file.h"
 #include "txctl/ctl.h"
 
 FILE *text_open (text_t *self)

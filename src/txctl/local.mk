@@ -6,12 +6,13 @@ src_txctl_txctl_SOURCES = src/txctl/txctl.c src/txctl/ctl.h src/txctl/ctl_agents
 	src/txctl/ctl_lock_run.c src/txctl/ctl_lost.c src/txctl/ctl_node.c src/txctl/ctl_probe.c src/txctl/ctl_setup.c \
 	src/txctl/ctl_resolve.c src/txctl/ctl_show.c src/txctl/ctl_status.c src/txctl/ctl_waits.c
 src_txctl_txctl_SOURCES += src/txctl/ctl_init.c src/txctl/ctl_replace.c src/txctl/files.c src/txctl/files.h \
+	src/txctl/log_history.c src/txctl/log_history.h src/txctl/log_json.c src/txctl/log_json.h \
 	src/txctl/init.h src/txctl/init_write.c
-src_txctl_txctl_SOURCES += src/txctl/ctl_backup.c src/txctl/dumper.c src/txctl/dumper.h plugins/shared/my_url.c
+src_txctl_txctl_SOURCES += src/txctl/ctl_backup.c src/txctl/dumper.c src/txctl/dumper.h src/dialect/my_url.c
 EXTRA_DIST += src/txctl/install.sh
 src/txctl/txctl-init_write.$(OBJEXT): src/txctl/install.sh
-src_txctl_txctl_CFLAGS = $(AM_CFLAGS) -I$(top_srcdir)/plugins -DINSTALL_SCRIPT='"$(srcdir)/src/txctl/install.sh"' $(JANSSON_CFLAGS)
+src_txctl_txctl_CFLAGS = $(AM_CFLAGS) -DINSTALL_SCRIPT='"$(srcdir)/src/txctl/install.sh"' $(JANSSON_CFLAGS)
 # With its own copy of the client library: txctl has the parts below that library anyway.
 src_txctl_txctl_LDADD = src/plugin/libplugin.la \
-	src/tools/libtools.la src/libtxcoord/libclient.la src/daemon/libdaemon.la src/log/liblog.la \
+	src/admin/libadmin.la src/libtxcoord/libclient.la $(program_libs) src/log/liblog.la \
 	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(JANSSON_LIBS)

@@ -10,13 +10,13 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "daemon/system.h"
-#include "daemon/usage.h"
-#include "daemon/value.h"
-#include "tools/admin.h"
-#include "tools/endpoint.h"
-#include "tools/output.h"
-#include "tools/terminal.h"
+#include "os/system.h"
+#include "cli/usage.h"
+#include "config/value.h"
+#include "admin/admin.h"
+#include "admin/endpoint.h"
+#include "cli/output.h"
+#include "cli/terminal.h"
 #include "txctl/ctl_commands.h"
 
 enum { TIMEOUT_MS = 5000, TIMEOUT_MAX_MS = 600000, OLDER_MS = 3000 };
@@ -43,7 +43,7 @@ ctl_status_t ctl_told (int rc, const errinfo_t *error)
 ctl_status_t ctl_ask (const ctl_options_t *options, json_t *request, json_t **answer)
 {
     errinfo_t error;
-    *answer = tool_admin_ask (options->endpoints, request, options->timeout_ms, &error);
+    *answer = admin_ask (options->endpoints, request, options->timeout_ms, &error);
     return ctl_told (*answer ? TXC_OK : error.code, &error);
 }
 

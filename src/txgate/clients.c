@@ -22,7 +22,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "txgate/api.h"
 
 enum {

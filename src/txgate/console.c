@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tools/admin.h"
-#include "tools/cluster.h"
-#include "tools/doctor.h"
-#include "tools/health.h"
+#include "admin/admin.h"
+#include "admin/cluster.h"
+#include "admin/doctor.h"
+#include "admin/health.h"
 
 enum {
     ASK_MS = 2000,      /* how long txgate looks for a coordinator */
@@ -61,15 +61,15 @@ static char *s_text (json_t *answer, size_t *size)
  * answers is the leader.  A single replica need not advertise an endpoint. */
 static const char *s_leader (const cluster_t *cluster, const json_t *status)
 {
-    const json_t *replicas = tool_admin_list (status, "replicas");
+    const json_t *replicas = admin_list (status, "replicas");
     if (json_array_size (replicas) < 2)
         return cluster->endpoints;
     size_t index;
     json_t *replica;
     json_array_foreach (replicas, index, replica)
     {
-        if (tool_admin_bool (replica, "leading"))
-            return tool_admin_text (replica, "endpoint");
+        if (admin_bool (replica, "leading"))
+            return admin_text (replica, "endpoint");
     }
     return NULL;
 }

@@ -8,12 +8,11 @@ src_txgate_txgate_SOURCES = src/txgate/txgate.c src/txgate/server.c src/txgate/s
 	src/txgate/framing.c src/txgate/framing.h src/txgate/tls.c src/txgate/tls.h \
 	src/txgate/console.c src/txgate/console.h src/txgate/metrics.c src/txgate/metrics.h \
 	src/txgate/api.c src/txgate/api.h src/txgate/clients.c src/txgate/own.c src/txgate/transactions.c src/txgate/values.c \
-	src/txgate/oneshot.c src/txgate/snapshot.c src/txgate/statement.c plugins/shared/my_sql.c plugins/shared/pg_sql.c
+	src/txgate/oneshot.c src/txgate/snapshot.c src/txgate/statement.c src/dialect/my_sql.c src/dialect/pg_sql.c
 CONSOLE = src/txgate/console/index.html src/txgate/console/console.css src/txgate/console/console.js \
 	src/txgate/openapi.json
 EXTRA_DIST += $(CONSOLE)
 src/txgate/txgate-console.$(OBJEXT): $(CONSOLE)
-src_txgate_txgate_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 src_txgate_txgate_CFLAGS = $(AM_CFLAGS) -DCONSOLE_DIRECTORY='"$(srcdir)/src/txgate/console"' $(MICROHTTPD_CFLAGS) $(JANSSON_CFLAGS)
-src_txgate_txgate_LDADD = src/tools/libtools.la src/libtxcoord/libtxcoord.la src/daemon/libdaemon.la \
+src_txgate_txgate_LDADD = src/admin/libadmin.la src/libtxcoord/libtxcoord.la src/daemon/libdaemon.la $(program_libs) \
 	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(MICROHTTPD_LIBS) $(JANSSON_LIBS)

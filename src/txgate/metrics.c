@@ -7,8 +7,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "tools/admin.h"
-#include "tools/cluster.h"
+#include "admin/admin.h"
+#include "admin/cluster.h"
 
 enum {
     ASK_MS = 2000,      /* for which a coordinator is looked for */
@@ -95,7 +95,7 @@ static json_t *s_ask (const char *endpoints, const char *command)
 {
     errinfo_t error;
     json_t *request = json_pack ("{s:s}", "command", command);
-    json_t *answer = tool_admin_ask (endpoints, request, ASK_MS, &error);
+    json_t *answer = admin_ask (endpoints, request, ASK_MS, &error);
     json_decref (request);
     return answer;
 }
@@ -104,7 +104,7 @@ static json_t *s_ask (const char *endpoints, const char *command)
 static json_t *s_ask_all (const json_t *list, const char *command)
 {
     json_t *request = json_pack ("{s:s}", "command", command);
-    json_t *answers = tool_admin_ask_all (list, request, OTHERS_MS);
+    json_t *answers = admin_ask_all (list, request, OTHERS_MS);
     json_decref (request);
     return answers;
 }
@@ -170,7 +170,7 @@ static json_t *s_print_replicas (FILE *out, const json_t *status)
          "messages_in", 1},
         {"txcoord_messages_refused_total", "counter", "Messages that the replica has refused.", "counters",
          "refused", 1}};
-    const json_t *members = tool_admin_list (status, "members");
+    const json_t *members = admin_list (status, "members");
     json_t *answers = s_ask_all (members, "status"), *present = s_present (answers);
     s_print_up (out, "txcoord_replica_up", "1: the replica answers.", members, "replica", "replica", answers);
     s_columns (out, present, "replica", "replica", COLUMNS (columns));
@@ -178,7 +178,7 @@ static json_t *s_print_replicas (FILE *out, const json_t *status)
     size_t index;
     json_array_foreach (present, index, answer)
     {
-        if (!leader && tool_admin_bool (answer, "leading") && tool_admin_bool (answer, "lease"))
+        if (!leader && admin_bool (answer, "leading") && admin_bool (answer, "lease"))
             leader = json_incref (answer);
     }
     json_decref (present);
@@ -210,11 +210,11 @@ static void s_print_transactions (FILE *out, const json_t *leader)
                         "Transactions that were decided in the log.", false};
     size_t index;
     json_t *mode;
-    json_array_foreach (tool_admin_list (leader, "modes"), index, mode)
+    json_array_foreach (admin_list (leader, "modes"), index, mode)
     {
-        const char *name = tool_admin_text (mode, "mode");
-        s_sample (&decided, "outcome", "committed", "mode", name, (double) tool_admin_int (mode, "commits"));
-        s_sample (&decided, "outcome", "rolled back", "mode", name, (double) tool_admin_int (mode, "aborts"));
+        const char *name = admin_text (mode, "mode");
+        s_sample (&decided, "outcome", "committed", "mode", name, (double) admin_int (mode, "commits"));
+        s_sample (&decided, "outcome", "rolled back", "mode", name, (double) admin_int (mode, "aborts"));
     }
     for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
         family_t family = {out, columns[i].name, columns[i].type, columns[i].help, false};
@@ -232,12 +232,12 @@ static void s_print_latencies (FILE *out, const json_t *leader)
         name, name);
     size_t index, i;
     json_t *latency, *count;
-    json_array_foreach (tool_admin_list (leader, "latencies"), index, latency)
+    json_array_foreach (admin_list (leader, "latencies"), index, latency)
     {
-        const char *phase = tool_admin_text (latency, "phase");
-        const json_t *bounds = tool_admin_list (latency, "bounds_ms");
+        const char *phase = admin_text (latency, "phase");
+        const json_t *bounds = admin_list (latency, "bounds_ms");
         long long sum = 0;
-        json_array_foreach (tool_admin_list (latency, "counts"), i, count)
+        json_array_foreach (admin_list (latency, "counts"), i, count)
         {
             const json_t *bound = json_array_get (bounds, i);
             sum += json_integer_value (count);
@@ -246,7 +246,7 @@ static void s_print_latencies (FILE *out, const json_t *leader)
             fprintf (out, "\"} %lld\n", sum);
         }
         fprintf (out, "%s_sum{phase=\"%s\"} %g\n%s_count{phase=\"%s\"} %lld\n", name, phase,
-                 (double) tool_admin_int (latency, "sum_ms") / 1000, name, phase, sum);
+                 (double) admin_int (latency, "sum_ms") / 1000, name, phase, sum);
     }
 }
 
@@ -255,7 +255,7 @@ static void s_print_refused (FILE *out, const json_t *leader)
     family_t family = {out, "txcoord_agents_refused", "gauge",
                        "Agents that run, and may not serve their databases.", false};
     s_sample (&family, NULL, NULL, NULL, NULL,
-              (double) json_array_size (tool_admin_list (leader, "refused_agents")));
+              (double) json_array_size (admin_list (leader, "refused_agents")));
 }
 
 static unsigned s_count_standbys (const json_t *rm)
@@ -263,9 +263,9 @@ static unsigned s_count_standbys (const json_t *rm)
     unsigned count = 0;
     size_t index;
     json_t *agent;
-    json_array_foreach (tool_admin_list (rm, "standby"), index, agent)
+    json_array_foreach (admin_list (rm, "standby"), index, agent)
     {
-        count += !tool_admin_bool (agent, "misconfigured");
+        count += !admin_bool (agent, "misconfigured");
     }
     return count;
 }
@@ -284,7 +284,7 @@ static void s_print_rms (FILE *out, const json_t *leader)
          "Commits whose markers the agent has not checked and deleted yet.", NULL, "unswept", 1},
         {"txcoord_rm_gap", "gauge",
          "1: the database was restored from a copy that is older than the log's history.", NULL, "gap", 1}};
-    const json_t *rms = tool_admin_list (leader, "rms");
+    const json_t *rms = admin_list (leader, "rms");
     s_columns (out, rms, "rm", "rm", COLUMNS (columns));
     family_t rejects = {out, "txcoord_rm_rejects_log", "gauge",
                         "1: the database shows commits that the coordinator's log lacks.", false};
@@ -294,12 +294,11 @@ static void s_print_rms (FILE *out, const json_t *leader)
     json_t *rm;
     json_array_foreach (rms, index, rm)
     {
-        s_sample (&rejects, "rm", tool_admin_text (rm, "rm"), NULL, NULL,
-                  cluster_has_standing (rm, "rejected"));
+        s_sample (&rejects, "rm", admin_text (rm, "rm"), NULL, NULL, cluster_has_rm_state (rm, "rejected"));
     }
     json_array_foreach (rms, index, rm)
     {
-        s_sample (&standby, "rm", tool_admin_text (rm, "rm"), NULL, NULL, s_count_standbys (rm));
+        s_sample (&standby, "rm", admin_text (rm, "rm"), NULL, NULL, s_count_standbys (rm));
     }
 }
 
@@ -311,11 +310,11 @@ static void s_print_warnings (FILE *out, const json_t *rms, bool accepted, const
     json_array_foreach (rms, index, rm)
     {
         unsigned count = 0;
-        json_array_foreach (tool_admin_list (rm, "warnings"), i, warning)
+        json_array_foreach (admin_list (rm, "warnings"), i, warning)
         {
-            count += (strcmp (tool_admin_text (warning, "result"), "accepted") == 0) == accepted;
+            count += (strcmp (admin_text (warning, "result"), "accepted") == 0) == accepted;
         }
-        s_sample (&family, "rm", tool_admin_text (rm, "rm"), NULL, NULL, count);
+        s_sample (&family, "rm", admin_text (rm, "rm"), NULL, NULL, count);
     }
 }
 
@@ -340,10 +339,10 @@ static void s_print_databases (FILE *out, const json_t *leader, const json_t *ag
     size_t index, i;
     json_array_foreach (agents, index, agent)
     {
-        json_array_foreach (tool_admin_list (agent, "rms"), i, rm)
+        json_array_foreach (admin_list (agent, "rms"), i, rm)
         {
-            const json_t *chosen = cluster_find_rm (leader, tool_admin_text (rm, "rm"));
-            if (strcmp (tool_admin_text (chosen, "agent"), tool_admin_text (agent, "name")) == 0)
+            const json_t *chosen = cluster_find_rm (leader, admin_text (rm, "rm"));
+            if (strcmp (admin_text (chosen, "agent"), admin_text (agent, "name")) == 0)
                 json_array_append (rms, rm);
         }
     }
@@ -365,7 +364,7 @@ static json_t *s_print_agents (FILE *out, const json_t *leader)
          "Branches that the agent has seen rolled back.", "counters", "rollbacks", 1},
         {"txcoord_agent_branches_active", "gauge", "Branches that have not voted.", "counters", "active", 1},
         {"txcoord_agent_branches_prepared", "gauge", "Branches that have voted.", "counters", "prepared", 1}};
-    const json_t *list = tool_admin_list (leader, "agents");
+    const json_t *list = admin_list (leader, "agents");
     json_t *answers = s_ask_all (list, "status"), *present = s_present (answers);
     s_print_up (out, "txcoord_agent_up", "1: the agent answers.", list, "agent", "agent", answers);
     s_columns (out, present, "agent", "name", COLUMNS (columns));
@@ -393,7 +392,7 @@ static json_t *s_branches_of (json_t *rms, const char *rm)
 
 static void s_raise (json_t *object, const char *key, long long value)
 {
-    if (value > tool_admin_int (object, key))
+    if (value > admin_int (object, key))
         json_object_set_new (object, key, json_integer (value));
 }
 
@@ -412,15 +411,14 @@ static void s_add_branches (json_t *rms, const json_t *answer)
 {
     size_t index;
     json_t *branch;
-    json_array_foreach (tool_admin_list (answer, "branches"), index, branch)
+    json_array_foreach (admin_list (answer, "branches"), index, branch)
     {
-        long long waits_ms = tool_admin_int (branch, "waits_ms");
-        bool active = strcmp (tool_admin_text (branch, "phase"), "active") == 0;
+        long long waits_ms = admin_int (branch, "waits_ms");
+        bool active = strcmp (admin_text (branch, "phase"), "active") == 0;
         if (active)
-            s_raise (s_branches_of (rms, tool_admin_text (branch, "rm")), "open_ms",
-                     tool_admin_int (branch, "age_ms"));
-        if (tool_admin_bool (branch, "quarantined") || (!active && waits_ms >= IN_DOUBT_MS))
-            s_add_in_doubt (rms, tool_admin_text (branch, "rm"), tool_admin_text (branch, "gtrid"), waits_ms);
+            s_raise (s_branches_of (rms, admin_text (branch, "rm")), "open_ms", admin_int (branch, "age_ms"));
+        if (admin_bool (branch, "quarantined") || (!active && waits_ms >= IN_DOUBT_MS))
+            s_add_in_doubt (rms, admin_text (branch, "rm"), admin_text (branch, "gtrid"), waits_ms);
     }
 }
 
@@ -429,16 +427,15 @@ static void s_add_transactions (json_t *rms, const json_t *answer)
 {
     size_t index, number;
     json_t *transaction, *branch;
-    json_array_foreach (tool_admin_list (answer, "transactions"), index, transaction)
+    json_array_foreach (admin_list (answer, "transactions"), index, transaction)
     {
-        long long age_ms = tool_admin_int (transaction, "age_ms");
+        long long age_ms = admin_int (transaction, "age_ms");
         if (age_ms < IN_DOUBT_MS)
             continue;
-        json_array_foreach (tool_admin_list (transaction, "branches"), number, branch)
+        json_array_foreach (admin_list (transaction, "branches"), number, branch)
         {
-            if (*tool_admin_text (branch, "waits"))
-                s_add_in_doubt (rms, tool_admin_text (branch, "rm"), tool_admin_text (transaction, "gtrid"),
-                                age_ms);
+            if (*admin_text (branch, "waits"))
+                s_add_in_doubt (rms, admin_text (branch, "rm"), admin_text (transaction, "gtrid"), age_ms);
         }
     }
 }
@@ -457,9 +454,9 @@ static void s_print_in_doubt (FILE *out, const char *endpoints, const json_t *le
     json_t *rms = json_object(), *list = json_array(), *one;
     size_t index;
     const char *name;
-    json_array_foreach (tool_admin_list (leader, "rms"), index, one)
+    json_array_foreach (admin_list (leader, "rms"), index, one)
     {
-        s_branches_of (rms, tool_admin_text (one, "rm"));
+        s_branches_of (rms, admin_text (one, "rm"));
     }
     json_array_foreach (answers, index, one)
     {
@@ -490,16 +487,16 @@ static void s_print_waits (FILE *out, const char *endpoints, const json_t *leade
     json_t *answer = json_object(), *list = json_array(), *rm, *wait;
     cluster_add_waits (&cluster, answer, &error);
     size_t index, i;
-    json_array_foreach (tool_admin_list (leader, "rms"), index, rm)
+    json_array_foreach (admin_list (leader, "rms"), index, rm)
     {
         long long n = 0;
-        json_t *one = json_pack ("{s:s, s:i}", "rm", tool_admin_text (rm, "rm"), "oldest_ms", 0);
-        json_array_foreach (tool_admin_list (answer, "waits"), i, wait)
+        json_t *one = json_pack ("{s:s, s:i}", "rm", admin_text (rm, "rm"), "oldest_ms", 0);
+        json_array_foreach (admin_list (answer, "waits"), i, wait)
         {
-            if (strcmp (tool_admin_text (wait, "rm"), tool_admin_text (rm, "rm")) != 0)
+            if (strcmp (admin_text (wait, "rm"), admin_text (rm, "rm")) != 0)
                 continue;
             n++;
-            s_raise (one, "oldest_ms", tool_admin_int (wait, "waits_ms"));
+            s_raise (one, "oldest_ms", admin_int (wait, "waits_ms"));
         }
         json_object_set_new (one, "n", json_integer (n));
         json_array_append_new (list, one);

@@ -16,8 +16,8 @@
 
 #include "base/id.h"
 #include "base/mem.h"
-#include "shared/my_sql.h"
-#include "shared/pg_sql.h"
+#include "dialect/my_sql.h"
+#include "dialect/pg_sql.h"
 #include "txgate/api.h"
 
 enum { LATE_S = 10 }; /* after the time-out the server ends the session of a program that has stopped */

@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "secret/secret.h"
+#include "os/secret.h"
 
 struct tls {
     _Atomic unsigned references;

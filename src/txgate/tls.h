@@ -7,7 +7,7 @@
 
 #include <gnutls/gnutls.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct tls tls_t;
 

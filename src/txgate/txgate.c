@@ -15,9 +15,9 @@
 
 #include "daemon/notify.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
-#include "daemon/usage.h"
-#include "tools/endpoint.h"
+#include "os/system.h"
+#include "cli/usage.h"
+#include "admin/endpoint.h"
 #include "txgate/api.h"
 #include "txgate/server.h"
 

@@ -10,6 +10,6 @@ src_txsql_libtxsql_la_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 bin_PROGRAMS += src/txsql/txsql
 src_txsql_txsql_SOURCES = src/txsql/txsql.c src/txsql/sql_prompt.c src/txsql/sql_prompt.h
 src_txsql_txsql_CFLAGS = $(AM_CFLAGS) $(LIBEDIT_CFLAGS)
-src_txsql_txsql_LDADD = src/txsql/libtxsql.la src/tools/libtools.la src/libtxcoord/libtxcoord.la \
-	src/daemon/libdaemon.la src/net/libnet.la src/wire/libwire.la \
+src_txsql_txsql_LDADD = src/txsql/libtxsql.la src/admin/libadmin.la src/libtxcoord/libtxcoord.la \
+	$(program_libs) src/net/libnet.la src/wire/libwire.la \
 	$(LIBEDIT_LIBS) $(JANSSON_LIBS)

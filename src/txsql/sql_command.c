@@ -9,10 +9,10 @@
 
 #include "base/bounds.h"
 #include "base/mem.h"
-#include "daemon/usage.h"
-#include "daemon/value.h"
-#include "tools/admin.h"
-#include "tools/terminal.h"
+#include "cli/usage.h"
+#include "config/value.h"
+#include "admin/admin.h"
+#include "cli/terminal.h"
 #include "txsql/sql_interrupt.h"
 
 enum { WORDS_MAX = 2 + BRANCHES_MAX, ADMIN_TIMEOUT_MS = 5000 };
@@ -280,7 +280,7 @@ static json_t *s_ask (sql_shell_t *shell, const char *command)
     errinfo_t error;
     json_t *request = json_pack ("{s:s}", "command", command);
     tool_progress_start ("asking the coordinator");
-    json_t *answer = tool_admin_ask (shell->endpoints, request, ADMIN_TIMEOUT_MS, &error);
+    json_t *answer = admin_ask (shell->endpoints, request, ADMIN_TIMEOUT_MS, &error);
     tool_progress_stop();
     json_decref (request);
     if (!answer)
@@ -301,11 +301,11 @@ static sql_status_t s_rms (sql_shell_t *shell, const s_words_t *words)
     tool_table_add (table, "state");
     size_t index;
     json_t *rm;
-    json_array_foreach (tool_admin_list (answer, "rms"), index, rm)
+    json_array_foreach (admin_list (answer, "rms"), index, rm)
     {
         for (size_t i = 0; i < 3; i++)
-            tool_table_add (table, tool_admin_text (rm, columns[i]));
-        tool_table_add (table, tool_admin_bool (rm, "up") ? "up" : "down");
+            tool_table_add (table, admin_text (rm, columns[i]));
+        tool_table_add (table, admin_bool (rm, "up") ? "up" : "down");
     }
     tool_table_print (table, shell->format, shell->null, shell->out);
     tool_table_destroy (&table);
@@ -327,9 +327,9 @@ static sql_status_t s_status (sql_shell_t *shell, const s_words_t *words)
     json_t *answer = s_ask (shell, "status");
     if (!answer)
         return SQL_FAILED;
-    fprintf (shell->out, "cluster      %s\n", tool_admin_text (answer, "cluster"));
-    fprintf (shell->out, "leading      %s\n", tool_admin_bool (answer, "leading") ? "yes" : "no");
-    fprintf (shell->out, "running      %lld\n", tool_admin_int (answer, "transactions"));
+    fprintf (shell->out, "cluster      %s\n", admin_text (answer, "cluster"));
+    fprintf (shell->out, "leading      %s\n", admin_bool (answer, "leading") ? "yes" : "no");
+    fprintf (shell->out, "running      %lld\n", admin_int (answer, "transactions"));
     json_decref (answer);
     return SQL_OK;
 }

@@ -10,7 +10,7 @@
 
 #include "base/bounds.h"
 #include "base/mem.h"
-#include "tools/terminal.h"
+#include "cli/terminal.h"
 #include "txsql/sql_command.h"
 #include "txsql/sql_interrupt.h"
 

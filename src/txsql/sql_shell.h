@@ -7,7 +7,7 @@
 
 #include <txcoord/txcoord.h>
 
-#include "tools/table.h"
+#include "cli/table.h"
 
 /* Exit statuses; of several that apply the highest counts. */
 typedef enum sql_status {

@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "daemon/system.h"
-#include "daemon/usage.h"
-#include "tools/endpoint.h"
-#include "tools/output.h"
-#include "tools/terminal.h"
+#include "os/system.h"
+#include "cli/usage.h"
+#include "admin/endpoint.h"
+#include "cli/output.h"
+#include "cli/terminal.h"
 #include "txsql/sql_interrupt.h"
 #include "txsql/sql_prompt.h"
 #include "txsql/sql_shell.h"

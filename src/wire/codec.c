@@ -36,7 +36,7 @@ static bool s_record_is_whole (const rec_t *record)
         return record->n_branches > 0;
     case REC_MEMBERS:
         return record->n_members > 0 || record->disk.number != 0;
-    case REC_NAMES:
+    case REC_KV:
         return record->n_items > 0;
     case REC_AGENT:
         return !record->agent.name[0] || record->agent.database != 0;
@@ -91,7 +91,7 @@ static bool s_journal_decode (const uint8_t *bytes, size_t size, jrec_t *record)
     const shape_t *shape = wire ? shape_of_journal ((unsigned) wire->kind) : NULL;
     if (!shape || !shape_check (shape, &wire->base, &list_size))
         return false;
-    memset (record, 0, offsetof (jrec_t, member.branches));
+    memset (record, 0, offsetof (jrec_t, participant.branches));
     return shape_load (shape, &wire->base, record, NULL);
 }
 

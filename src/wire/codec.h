@@ -8,9 +8,9 @@
 #ifndef WIRE_CODEC_H
 #define WIRE_CODEC_H
 
-#include "core/common/journal.h"
-#include "core/common/record.h"
-#include "core/common/update.h"
+#include "core/protocol/journal.h"
+#include "core/protocol/record.h"
+#include "core/protocol/update.h"
 
 extern const codec_t record_codec;
 extern const journal_codec_t journal_codec;

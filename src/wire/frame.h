@@ -12,7 +12,7 @@
 
 #include <stddef.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 enum {
     FRAME_MESSAGES_MAX = 1024,  /* messages of one frame */

@@ -11,7 +11,7 @@ src_wire_libwire_la_SOURCES = \
 	src/wire/values.c src/wire/values.h
 nodist_src_wire_libwire_la_SOURCES = src/wire/txcoord.pb-c.c src/wire/txcoord.pb-c.h
 src_wire_libwire_la_CFLAGS = $(AM_CFLAGS) $(PROTOBUF_C_CFLAGS)
-src_wire_libwire_la_LIBADD = src/core/common/libcommon.la src/base/libbase.la $(PROTOBUF_C_LIBS)
+src_wire_libwire_la_LIBADD = src/core/protocol/libprotocol.la src/base/libbase.la $(PROTOBUF_C_LIBS)
 
 BUILT_SOURCES += src/wire/txcoord.pb-c.c src/wire/txcoord.pb-c.h
 CLEANFILES += src/wire/txcoord.pb-c.c src/wire/txcoord.pb-c.h

@@ -29,8 +29,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_TEXT (endpoint, endpoint, ENDPOINT_MAX, ENDPOINT)},
        {SHAPE_BOOL (up, up)},
        {SHAPE_BOOL (last_resource, last_resource)},
-       {SHAPE_TEXT (trouble, trouble, TEXT_MAX, TEXT)},
-       {SHAPE_U64 (trouble_ms, trouble_ms)},
+       {SHAPE_TEXT (last_error, last_error, TEXT_MAX, TEXT)},
+       {SHAPE_U64 (last_error_ms, last_error_ms)},
        {SHAPE_U64 (database, database)},
        {SHAPE_BOOL (markers, markers)},
        {SHAPE_BOOL (ends_sessions, ends_sessions)},
@@ -61,7 +61,7 @@ SHAPE (s_branch_ref_t, branch_ref,
        {SHAPE_U64 (lock, lock)},
        {SHAPE_BOOL (marked, marked)},
        {SHAPE_TEXT (endpoint, endpoint, ENDPOINT_MAX, ENDPOINT)},
-       {SHAPE_BOOL (owned, owned)},
+       {SHAPE_BOOL (with_library, with_library)},
        {SHAPE_BOOL (read_only, read_only)})
 #undef WIRE
 #undef CORE
@@ -179,7 +179,7 @@ SHAPE (s_commit, commit,
        {SHAPE_FLAG (TELL_CLIENT, commit.tell_client)},
        {SHAPE_BORROWED_LIST (branches, commit.branches, commit.n_branches, BRANCHES_MAX, branch_ref_t)},
        {SHAPE_TEXT (label, commit.label, LABEL_MAX, PRINTABLE)},
-       {SHAPE_BODY (NAME_ITEMS_MAX)})
+       {SHAPE_BODY (KV_ITEMS_MAX)})
 #undef WIRE
 #undef CORE
 
@@ -196,7 +196,7 @@ SHAPE (s_rollback, rollback,
 SHAPE (s_outcome_query, outcome_query,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_U64 (question, outcome_query.question)},
-       {SHAPE_BOOL (several, outcome_query.several)})
+       {SHAPE_BOOL (multi_branch, outcome_query.multi_branch)})
 #undef WIRE
 #undef CORE
 
@@ -601,34 +601,34 @@ SHAPE (s_chosen, chosen,
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__SnapshotFetch
+#define WIRE Txcoord__CheckpointFetch
 #define CORE msg_t
-SHAPE (s_snapshot_fetch, snapshot_fetch,
+SHAPE (s_checkpoint_fetch, checkpoint_fetch,
        {SHAPE_U64 (cluster, paxos.cluster)},
        {SHAPE_U32 (replica, paxos.replica), .required = true},
-       {SHAPE_U64 (slot, paxos.snapshot.slot)},
+       {SHAPE_U64 (slot, paxos.checkpoint.slot)},
        {SHAPE_U64 (chosen_slot, paxos.chosen_slot)},
        {SHAPE_U64 (settings, paxos.settings)},
        {SHAPE_U64 (disk, paxos.disk)},
        {SHAPE_U64 (your_disk, paxos.your_disk)},
-       {SHAPE_U64 (offset, paxos.snapshot.offset)})
+       {SHAPE_U64 (offset, paxos.checkpoint.offset)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__Snapshot
+#define WIRE Txcoord__Checkpoint
 #define CORE msg_t
-SHAPE (s_snapshot, snapshot,
+SHAPE (s_checkpoint, checkpoint,
        {SHAPE_U64 (cluster, paxos.cluster)},
        {SHAPE_BODY (BODY_MAX)},
        {SHAPE_U32 (replica, paxos.replica), .required = true},
-       {SHAPE_U64 (slot, paxos.snapshot.slot)},
+       {SHAPE_U64 (slot, paxos.checkpoint.slot)},
        {SHAPE_U64 (chosen_slot, paxos.chosen_slot)},
        {SHAPE_U64 (settings, paxos.settings)},
        {SHAPE_U64 (disk, paxos.disk)},
        {SHAPE_U64 (your_disk, paxos.your_disk)},
-       {SHAPE_U64 (offset, paxos.snapshot.offset)},
-       {SHAPE_U64 (size, paxos.snapshot.size)},
-       {SHAPE_U64 (digest, paxos.snapshot.digest)})
+       {SHAPE_U64 (offset, paxos.checkpoint.offset)},
+       {SHAPE_U64 (size, paxos.checkpoint.size)},
+       {SHAPE_U64 (digest, paxos.checkpoint.digest)})
 #undef WIRE
 #undef CORE
 
@@ -678,27 +678,27 @@ SHAPE (s_terminate, terminate,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_U64 (token, token)},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_ENUM (vote, member.vote, 0, 4)},
-       {SHAPE_BORROWED_LIST (branches, member.branches, member.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, member.journal)},
-       {SHAPE_U64 (number, member.number)})
+       {SHAPE_ENUM (vote, participant.vote, 0, 4)},
+       {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
+       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (number, participant.number)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__MemberState
+#define WIRE Txcoord__ParticipantState
 #define CORE msg_t
-SHAPE (s_member_state, member_state,
+SHAPE (s_participant_state, participant_state,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_U64 (token, token)},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_FLAG (FINAL, member.final)},
-       {SHAPE_ENUM (vote, member.vote, 0, 4)},
-       {SHAPE_BORROWED_LIST (branches, member.branches, member.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, member.journal)},
-       {SHAPE_U64 (number, member.number)},
-       {SHAPE_U64 (elected, member.elected)},
-       {SHAPE_U64 (attempt, member.attempt)})
+       {SHAPE_FLAG (FINAL, participant.final)},
+       {SHAPE_ENUM (vote, participant.vote, 0, 4)},
+       {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
+       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (number, participant.number)},
+       {SHAPE_U64 (elected, participant.elected)},
+       {SHAPE_U64 (attempt, participant.attempt)})
 #undef WIRE
 #undef CORE
 
@@ -709,10 +709,10 @@ SHAPE (s_pre_decide, pre_decide,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_U64 (token, token)},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_ENUM (vote, member.vote, 0, 4)},
-       {SHAPE_BORROWED_LIST (branches, member.branches, member.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, member.journal)},
-       {SHAPE_U64 (number, member.number)})
+       {SHAPE_ENUM (vote, participant.vote, 0, 4)},
+       {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
+       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (number, participant.number)})
 #undef WIRE
 #undef CORE
 
@@ -723,10 +723,10 @@ SHAPE (s_pre_decided, pre_decided,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_U64 (token, token)},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_ENUM (vote, member.vote, 0, 4)},
-       {SHAPE_U64 (journal, member.journal)},
-       {SHAPE_U64 (number, member.number)},
-       {SHAPE_U64 (elected, member.elected)})
+       {SHAPE_ENUM (vote, participant.vote, 0, 4)},
+       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (number, participant.number)},
+       {SHAPE_U64 (elected, participant.elected)})
 #undef WIRE
 #undef CORE
 
@@ -737,9 +737,9 @@ SHAPE (s_decided, decided,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_U64 (token, token)},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_ENUM (vote, member.vote, 0, 4)},
-       {SHAPE_BORROWED_LIST (branches, member.branches, member.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, member.journal)})
+       {SHAPE_ENUM (vote, participant.vote, 0, 4)},
+       {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
+       {SHAPE_U64 (journal, participant.journal)})
 #undef WIRE
 #undef CORE
 
@@ -765,71 +765,71 @@ SHAPE (s_deadlock, deadlock,
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__NamesChange
+#define WIRE Txcoord__KvChange
 #define CORE msg_t
-SHAPE (s_names_change, names_change,
-       {SHAPE_U64 (session, names_change.session)},
-       {SHAPE_U64 (cluster, names_change.cluster)},
-       {SHAPE_BODY (NAME_ITEMS_MAX)},
-       {SHAPE_U64 (number, names_change.number)},
-       {SHAPE_U64 (sent_ms, names_change.sent_ms)},
-       {SHAPE_U64 (low, names_change.low)})
+SHAPE (s_kv_change, kv_change,
+       {SHAPE_U64 (session, kv_change.session)},
+       {SHAPE_U64 (cluster, kv_change.cluster)},
+       {SHAPE_BODY (KV_ITEMS_MAX)},
+       {SHAPE_U64 (number, kv_change.number)},
+       {SHAPE_U64 (sent_ms, kv_change.sent_ms)},
+       {SHAPE_U64 (low, kv_change.low)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__NamesRead
+#define WIRE Txcoord__KvRead
 #define CORE msg_t
-SHAPE (s_names_read, names_read,
-       {SHAPE_U64 (session, names_read.session)},
-       {SHAPE_U64 (cluster, names_read.cluster)},
-       {SHAPE_U64 (number, names_read.number)},
-       {SHAPE_U64 (sent_ms, names_read.sent_ms)},
-       {SHAPE_ENUM (what, names_read.what, 1, 4)},
-       {SHAPE_TEXT (name, names_read.name, NODE_NAME_MAX, ENDPOINT)},
-       {SHAPE_U64 (after, names_read.after)},
-       {SHAPE_BOOL (keep, names_read.keep)},
-       {SHAPE_BOOL (again, names_read.again)})
+SHAPE (s_kv_read, kv_read,
+       {SHAPE_U64 (session, kv_read.session)},
+       {SHAPE_U64 (cluster, kv_read.cluster)},
+       {SHAPE_U64 (number, kv_read.number)},
+       {SHAPE_U64 (sent_ms, kv_read.sent_ms)},
+       {SHAPE_ENUM (what, kv_read.what, 1, 4)},
+       {SHAPE_TEXT (name, kv_read.name, NODE_NAME_MAX, ENDPOINT)},
+       {SHAPE_U64 (after, kv_read.after)},
+       {SHAPE_BOOL (keep, kv_read.keep)},
+       {SHAPE_BOOL (again, kv_read.again)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__NamesReply
+#define WIRE Txcoord__KvReply
 #define CORE msg_t
-SHAPE (s_names_reply, names_reply,
+SHAPE (s_kv_reply, kv_reply,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_I32 (code, names_reply.code)},
-       {SHAPE_U64 (session, names_reply.session)},
+       {SHAPE_I32 (code, kv_reply.code)},
+       {SHAPE_U64 (session, kv_reply.session)},
        {SHAPE_BODY (BODY_MAX)},
-       {SHAPE_U32 (lease_ms, names_reply.lease_ms)},
-       {SHAPE_U64 (number, names_reply.number)},
-       {SHAPE_U64 (sent_ms, names_reply.sent_ms)},
-       {SHAPE_U64 (position, names_reply.position)},
-       {SHAPE_BOOL (keep, names_reply.keep)},
-       {SHAPE_U64 (invalidated, names_reply.invalidated)})
+       {SHAPE_U32 (lease_ms, kv_reply.lease_ms)},
+       {SHAPE_U64 (number, kv_reply.number)},
+       {SHAPE_U64 (sent_ms, kv_reply.sent_ms)},
+       {SHAPE_U64 (position, kv_reply.position)},
+       {SHAPE_BOOL (keep, kv_reply.keep)},
+       {SHAPE_U64 (invalidated, kv_reply.invalidated)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__NamesRenew
+#define WIRE Txcoord__KvRenew
 #define CORE msg_t
-SHAPE (s_names_renew, names_renew,
+SHAPE (s_kv_renew, kv_renew,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_U64 (session, names_renew.session)},
-       {SHAPE_U64 (cluster, names_renew.cluster)},
-       {SHAPE_U64 (sent_ms, names_renew.sent_ms)},
-       {SHAPE_U64 (invalidated, names_renew.invalidated)})
+       {SHAPE_U64 (session, kv_renew.session)},
+       {SHAPE_U64 (cluster, kv_renew.cluster)},
+       {SHAPE_U64 (sent_ms, kv_renew.sent_ms)},
+       {SHAPE_U64 (invalidated, kv_renew.invalidated)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__NamesRenewed
+#define WIRE Txcoord__KvRenewed
 #define CORE msg_t
-SHAPE (s_names_renewed, names_renewed,
+SHAPE (s_kv_renewed, kv_renewed,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_I32 (code, names_renewed.code)},
-       {SHAPE_U64 (session, names_renewed.session)},
+       {SHAPE_I32 (code, kv_renewed.code)},
+       {SHAPE_U64 (session, kv_renewed.session)},
        {SHAPE_BODY (BODY_MAX)},
-       {SHAPE_U32 (lease_ms, names_renewed.lease_ms)},
-       {SHAPE_U64 (sent_ms, names_renewed.sent_ms)},
-       {SHAPE_U64 (invalidated, names_renewed.invalidated)},
-       {SHAPE_BOOL (drop_all, names_renewed.drop_all)})
+       {SHAPE_U32 (lease_ms, kv_renewed.lease_ms)},
+       {SHAPE_U64 (sent_ms, kv_renewed.sent_ms)},
+       {SHAPE_U64 (invalidated, kv_renewed.invalidated)},
+       {SHAPE_BOOL (drop_all, kv_renewed.drop_all)})
 #undef WIRE
 #undef CORE
 
@@ -843,7 +843,7 @@ SHAPE (s_sweep, sweep,
        {SHAPE_U64 (lock, sweep.lock)},
        {SHAPE_SUB (from, sweep.from, cursor_t)},
        {SHAPE_SUB (to, sweep.to, cursor_t)},
-       {SHAPE_ENUM (standing, sweep.standing, 0, 3)},
+       {SHAPE_ENUM (rm_state, sweep.rm_state, 0, 3)},
        {SHAPE_BOOL (has_markers, sweep.has_markers)},
        {SHAPE_BOOL (more, sweep.more)},
        {SHAPE_U64 (era, sweep.era)})
@@ -925,25 +925,25 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_PAXOS_GRANT] = &s_grant,
     [MSG_PAXOS_FETCH] = &s_fetch,
     [MSG_PAXOS_CHOSEN] = &s_chosen,
-    [MSG_PAXOS_SNAPSHOT_FETCH] = &s_snapshot_fetch,
-    [MSG_PAXOS_SNAPSHOT] = &s_snapshot,
+    [MSG_PAXOS_CHECKPOINT_FETCH] = &s_checkpoint_fetch,
+    [MSG_PAXOS_CHECKPOINT] = &s_checkpoint,
     [MSG_PAXOS_TRANSFER] = &s_transfer,
     [MSG_PAXOS_JOIN] = &s_join,
-    [MSG_OWNER_DONE] = &s_phase2_done,
+    [MSG_ENLISTED_DONE] = &s_phase2_done,
     [MSG_SWEEP_REQUEST] = &s_sweep_request,
     [MSG_TERMINATE] = &s_terminate,
-    [MSG_MEMBER_STATE] = &s_member_state,
+    [MSG_PARTICIPANT_STATE] = &s_participant_state,
     [MSG_PRE_DECIDE] = &s_pre_decide,
     [MSG_PRE_DECIDED] = &s_pre_decided,
     [MSG_DECIDED] = &s_decided,
     [MSG_LOCK_WAITS] = &s_lock_waits,
     [MSG_DEADLOCK] = &s_deadlock,
     [MSG_DECISION] = &s_outcome,
-    [MSG_NAMES_CHANGE] = &s_names_change,
-    [MSG_NAMES_READ] = &s_names_read,
-    [MSG_NAMES_REPLY] = &s_names_reply,
-    [MSG_NAMES_RENEW] = &s_names_renew,
-    [MSG_NAMES_RENEWED] = &s_names_renewed,
+    [MSG_KV_CHANGE] = &s_kv_change,
+    [MSG_KV_READ] = &s_kv_read,
+    [MSG_KV_REPLY] = &s_kv_reply,
+    [MSG_KV_RENEW] = &s_kv_renew,
+    [MSG_KV_RENEWED] = &s_kv_renewed,
     [MSG_SWEEP] = &s_sweep,
     [MSG_ROLLBACK_NOTICE] = &s_rollback_notice,
     [MSG_CUT_OPEN] = &s_cut,

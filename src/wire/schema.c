@@ -1,7 +1,7 @@
 /* The correspondence of core's structures and txcoord.proto, field by field, with the bounds of each. */
 #include "wire/shape.h"
 
-#include "core/common/markers.h"
+#include "core/protocol/markers.h"
 #include "wire/frame.h"
 #include "wire/txcoord.pb-c.h"
 
@@ -84,9 +84,9 @@ const shape_t *shape_of_message (unsigned type)
 #define SESSION(needed)  {SHAPE_U64 (session, session), .required = (needed)}
 #define OWN_BRANCHES     {SHAPE_LIST (branches, branches, n_branches, BRANCHES_MAX, branch_ref_t)}
 #define OWN_MEMBERS      {SHAPE_LIST (members, members, n_members, REPLICAS_MAX, member_t)}
-#define ITEMS            {FIELD (BYTES, items, BYTES, items, NAME_ITEMS_MAX),                                \
-                          .count = OFFSET (CORE, n_items, 4), .max = NAME_ITEMS_MAX},                        \
-                         {SHAPE_U32 (quota, quota)}, {SHAPE_U32 (max_names, max_names)}
+#define ITEMS            {FIELD (BYTES, items, BYTES, items, KV_ITEMS_MAX),                                \
+                          .count = OFFSET (CORE, n_items, 4), .max = KV_ITEMS_MAX},                        \
+                         {SHAPE_U32 (quota, quota)}, {SHAPE_U32 (max_kv, max_kv)}
 #define KIND             {SHAPE_ENUM (kind, kind, 1, JOURNAL_KINDS - 1)} /* of a journal's entry */
 /* clang-format on */
 SHAPE (s_rec_empty, record, HEAD)
@@ -105,11 +105,11 @@ SHAPE (s_rec_session_open, record, HEAD, SESSION (false), U64 (nonce), U64 (owne
 #define PART session_close.
 SHAPE (s_rec_session_close, record, HEAD, SESSION (true), U64 (slot))
 #undef PART
-#define PART mark.
-SHAPE (s_rec_mark, record, HEAD, SESSION (true), U64 (low), U64 (known), BOOL (unsure))
+#define PART low_water.
+SHAPE (s_rec_low_water, record, HEAD, SESSION (true), U64 (low), U64 (known), BOOL (unsure))
 #undef PART
 #define PART abort.
-SHAPE (s_rec_abort, record, HEAD, GTRID, BOOL (several), OWN_BRANCHES)
+SHAPE (s_rec_abort, record, HEAD, GTRID, BOOL (multi_branch), OWN_BRANCHES)
 #undef PART
 #define PART end.
 SHAPE (s_rec_end, record, HEAD, GTRID, U32 (marked), U64 (slot))
@@ -117,8 +117,8 @@ SHAPE (s_rec_end, record, HEAD, GTRID, U32 (marked), U64 (slot))
 #define PART heuristic.
 SHAPE (s_rec_heuristic, record, HEAD, BRANCH, HEUR, BOOL (unseen), U32 (marked), TEXT (text, TEXT_MAX))
 #undef PART
-#define PART member.
-SHAPE (s_rec_member, record, HEAD, GTRID, ID (number), VOTE (vote), OWN_BRANCHES)
+#define PART participant.
+SHAPE (s_rec_participant, record, HEAD, GTRID, ID (number), VOTE (vote), OWN_BRANCHES)
 #undef PART
 #define PART age.
 SHAPE (s_rec_age, record, HEAD, U64 (max_history))
@@ -129,8 +129,8 @@ SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot))
 #define PART agent.
 SHAPE (s_rec_agent, record, HEAD, RM, NO_NAME (name), U64 (database), U64 (slot))
 #undef PART
-#define PART names.
-SHAPE (s_rec_names, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (lease_ms), ITEMS)
+#define PART kv.
+SHAPE (s_rec_kv, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (lease_ms), ITEMS)
 #undef PART
 #undef WIRE
 #undef CORE
@@ -143,19 +143,19 @@ static const shape_t *const s_records[REC_TYPES] = {
     [REC_COMMIT] = &s_rec_commit,
     [REC_ABORT] = &s_rec_abort,
     [REC_END] = &s_rec_end,
-    [REC_MARK] = &s_rec_mark,
+    [REC_LOW_WATER] = &s_rec_low_water,
     [REC_HEURISTIC] = &s_rec_heuristic,
     [REC_SWEPT] = &s_rec_swept,
     [REC_MEMBERS] = &s_rec_disk,
     [REC_NOOP] = &s_rec_empty,
     [REC_VOTE] = &s_rec_branch,
-    [REC_ELECTED] = &s_rec_member,
-    [REC_PRE_DECIDED] = &s_rec_member,
+    [REC_ELECTED] = &s_rec_participant,
+    [REC_PRE_DECIDED] = &s_rec_participant,
     [REC_INTENT] = &s_rec_branch,
     [REC_AGE] = &s_rec_age,
     [REC_LOSS] = &s_rec_empty,
     [REC_AGENT] = &s_rec_agent,
-    [REC_NAMES] = &s_rec_names,
+    [REC_KV] = &s_rec_kv,
     [REC_LAPSE] = &s_rec_lapse,
 };
 
@@ -171,9 +171,10 @@ SHAPE (s_journal_end, journal_entry, KIND, BRANCH)
 #define PART birth.
 SHAPE (s_journal_birth, journal_entry, KIND, U32 (number), U64 (answers))
 #undef PART
-#define PART member.
-SHAPE (s_journal_member, journal_entry, KIND, BRANCH, U64 (answers), {SHAPE_SUB (epoch, PART epoch, epoch_t)},
-       U64 (elected), U64 (attempt), VOTE (vote), VOTE (final), BOOL (read_only), BOOL (refused),
+#define PART participant.
+SHAPE (s_journal_participant, journal_entry, KIND, BRANCH, U64 (answers),
+       {SHAPE_SUB (epoch, PART epoch, epoch_t)}, U64 (elected), U64 (attempt), VOTE (vote), VOTE (final),
+       BOOL (read_only), BOOL (refused),
        {SHAPE_LIST (branches, PART branches, PART n_branches, BRANCHES_MAX, branch_ref_t)})
 #undef PART
 #define PART heuristic.
@@ -183,8 +184,8 @@ SHAPE (s_journal_heuristic, journal_entry, KIND, BRANCH, BOOL (commit), HEUR)
 #undef CORE
 
 static const shape_t *const s_journal[] = {
-    [JOURNAL_BIRTH] = &s_journal_birth,       [JOURNAL_MEMBER] = &s_journal_member,
-    [JOURNAL_MEMBER_END] = &s_journal_end,    [JOURNAL_HEURISTIC] = &s_journal_heuristic,
+    [JOURNAL_BIRTH] = &s_journal_birth,         [JOURNAL_PARTICIPANT] = &s_journal_participant,
+    [JOURNAL_PARTICIPANT_END] = &s_journal_end, [JOURNAL_HEURISTIC] = &s_journal_heuristic,
     [JOURNAL_HEURISTIC_END] = &s_journal_end,
 };
 _Static_assert(sizeof s_journal / sizeof *s_journal == JOURNAL_KINDS, "every kind of entry has its shape");

@@ -15,9 +15,9 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "core/common/journal.h"
-#include "core/common/message.h"
-#include "core/common/record.h"
+#include "core/protocol/journal.h"
+#include "core/protocol/message.h"
+#include "core/protocol/record.h"
 #include "wire/arena.h"
 
 typedef enum field_kind {

@@ -24,7 +24,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "core/common/record.h"
+#include "core/protocol/record.h"
 #include "net/net.h"
 
 enum {

@@ -54,7 +54,7 @@ static void s_commit (rec_t *record, uint64_t session, uint64_t n)
 
 static void s_mark (uint64_t session, uint64_t low)
 {
-    s_apply (&(rec_t){.type = REC_MARK, .session = session, .mark.low = low});
+    s_apply (&(rec_t){.type = REC_LOW_WATER, .session = session, .low_water.low = low});
 }
 
 /* A sixtieth of the load. */

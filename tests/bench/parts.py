@@ -24,7 +24,7 @@ WARM_UP = 0.3  # of the measured time
 DELAY_MS = 1
 IN_FLIGHT = 1024  # decisions
 READERS = ("0", "1", "10", "100", "hostile")  # snapshots a second
-PAUSE_LIMIT_MS = 50  # the default of cut/pause
+PAUSE_LIMIT_MS = 50  # the default of snapshot/pause
 
 # The agent's default is a sweep each second.  A short round would then often end before it has paid for its markers.
 SWEEP_MS = 250
@@ -65,7 +65,7 @@ class Bank(Bench):
             bench_tables(cluster, database)
         own_accounts(cluster)
         cluster.start_daemons()
-        poll(lambda: sum(rm["up"] and rm["standing"] == "accepted" for rm in cluster.rms().values()) == 2 * pairs, 120,
+        poll(lambda: sum(rm["up"] and rm["rm_state"] == "accepted" for rm in cluster.rms().values()) == 2 * pairs, 120,
              "all databases are served")
 
     def daemons(self, prefix):

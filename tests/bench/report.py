@@ -190,7 +190,7 @@ def snapshots(figures):
             wrap("A snapshot of several databases needs a moment in which no commit runs, so the leader pauses commits for it. Here "
                  f"{counted(figures.row('snapshots/0')['clients'])} make one-shot transfers as fast as they can, while readers take snapshots "
                  "of both databases. The hostile reader stays silent in each pause, and asks for the next one at once. The leader counts "
-                 f"the pauses in whole milliseconds. Their limit, `cut/pause`, is {parts.PAUSE_LIMIT_MS} ms. A pause lasts longer only if the "
+                 f"the pauses in whole milliseconds. Their limit, `snapshot/pause`, is {parts.PAUSE_LIMIT_MS} ms. A pause lasts longer only if the "
                  "leader does not get the processor in time."),
             table(["Readers", "Snapshots/s", "Mean time of a snapshot", "Share of time paused", "Mean pause", "Longest pause",
                    "Transfers/s (slowest to fastest round)"], map(line, parts.READERS))]

@@ -21,7 +21,7 @@
 
 #include <txcoord/txcoord.h>
 
-/* SILENCE_US lies between the default of cut/pause and the end of the rest after such a pause. */
+/* SILENCE_US lies between the default of snapshot/pause and the end of the rest after such a pause. */
 enum { THREADS_MAX = 100, RATE_OF_THREAD = 10, SILENCE_US = 100000, SECOND_US = 1000000 };
 
 static txc_client_t *s_client;

@@ -8,7 +8,7 @@
  */
 #include "base/check.h"
 #include "base/id.h"
-#include "core/common/markers.h"
+#include "core/protocol/markers.h"
 #include "core/paxos/paxos.h"
 #include "wire/frame.h"
 #include "../unit/core/core_world.h"
@@ -34,28 +34,30 @@ static bool s_one_in (liar_t *self, uint64_t n)
 static void s_use_names (liar_t *self, msg_t *lie)
 {
     gtrid_t gtrid = world_gtrid (&s_world, self->tx);
-    uint64_t number = random_next (&self->random) % 8,
-             known = s_world.last[MSG_NAMES_REPLY].names_reply.position;
+    uint64_t number = random_next (&self->random) % 8, known = s_world.last[MSG_KV_REPLY].kv_reply.position;
     const char *name = s_one_in (self, 2) ? "/a" : "/b";
     buffer_t items = {0};
-    name_items_add (&items, 1 + random_next (&self->random) % NAME_BREAK, name,
-                    s_one_in (self, 2) ? known : number - 1, "x", 1);
-    if (lie->type == MSG_NAMES_CHANGE)
-        *lie = (msg_t){
-            .type = lie->type,
-            .names_change = {gtrid.session, gtrid.cluster, lie->names_change.number % 8, number / 4, 1}};
-    if (lie->type == MSG_NAMES_READ) {
-        lie->names_read.session = gtrid.session;
-        lie->names_read.cluster = gtrid.cluster;
-        lie->names_read.number = number;
-        lie->names_read.after = known;
-        strcpy (lie->names_read.name, name);
+    kv_items_add (&items, 1 + random_next (&self->random) % NAME_BREAK, name,
+                  s_one_in (self, 2) ? known : number - 1, "x", 1);
+    if (lie->type == MSG_KV_CHANGE)
+        *lie = (msg_t){.type = lie->type,
+                       .kv_change = {.session = gtrid.session,
+                                     .cluster = gtrid.cluster,
+                                     .number = lie->kv_change.number % 8,
+                                     .low = number / 4,
+                                     .sent_ms = 1}};
+    if (lie->type == MSG_KV_READ) {
+        lie->kv_read.session = gtrid.session;
+        lie->kv_read.cluster = gtrid.cluster;
+        lie->kv_read.number = number;
+        lie->kv_read.after = known;
+        strcpy (lie->kv_read.name, name);
     }
-    if (lie->type == MSG_NAMES_RENEW) {
-        lie->names_renew.session = gtrid.session;
-        lie->names_renew.cluster = gtrid.cluster;
+    if (lie->type == MSG_KV_RENEW) {
+        lie->kv_renew.session = gtrid.session;
+        lie->kv_renew.cluster = gtrid.cluster;
     }
-    lie->body = name_items_finish (&items);
+    lie->body = kv_items_finish (&items);
 }
 
 /* The leader ignores what an agent says under another lock, and lists of markers that are not valid. */
@@ -97,8 +99,7 @@ static void s_visit (void *arg, const msg_t *message)
         lie.vote.lock = self->lock;
     if (lie.type == MSG_PHASE2_DONE && !s_one_in (self, 4))
         lie.phase2_done.lock = self->lock;
-    bool has_names =
-        (lie.type >= MSG_NAMES_CHANGE && lie.type <= MSG_NAMES_RENEWED) || lie.type == MSG_COMMIT;
+    bool has_names = (lie.type >= MSG_KV_CHANGE && lie.type <= MSG_KV_RENEWED) || lie.type == MSG_COMMIT;
     bool has_markers = lie.type == MSG_SWEEP_REQUEST || lie.type == MSG_SWEEP;
     if (has_names && !s_one_in (self, 4))
         s_use_names (self, &lie);

@@ -8,7 +8,7 @@
 
 static bool s_is_refused (const char *sql, size_t size)
 {
-    my_verdict_t verdict = my_screen (sql, size);
+    my_verdict_t verdict = my_sql_filter (sql, size);
     ASSERT ((verdict.why != NULL) == (verdict.kind == MY_REFUSED));
     return verdict.kind == MY_REFUSED;
 }

@@ -6,7 +6,7 @@
  */
 #include "base/blob.h"
 #include "base/check.h"
-#include "core/common/markers.h"
+#include "core/protocol/markers.h"
 #include "core/paxos/values.h"
 #include "wire/codec.h"
 #include "wire/frame.h"

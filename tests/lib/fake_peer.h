@@ -13,7 +13,7 @@
 
 #include <stdbool.h>
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct fake_peer fake_peer_t;
 

@@ -176,7 +176,7 @@ class Group:
         """What txctl history makes of the logs of the replicas that run."""
         folders = [self.log(number) for number in self.running()]
 
-        def read():  # a replica may take a snapshot just then, and use files again
+        def read():  # a replica may take a checkpoint just then, and use files again
             read.code, read.out, read.said = self.cluster.tool("txctl", "--json", "history", *folders)
             return "TXC_ENOTREADY" not in read.said
 

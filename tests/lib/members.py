@@ -42,7 +42,7 @@ def _asks(cluster, kind):
     """Whether that agent stands as the terminator for all that has voted there, and has asked the other members."""
     branches = cluster.ask_agent(kind, "branches").get("branches", ())
     voted = [branch["waits"] for branch in branches if branch["vote"] in VOTED]
-    return bool(voted) and set(voted) == {"a majority of the members that it asks"}
+    return bool(voted) and set(voted) == {"a majority of the participants that it asks"}
 
 
 def _processes(cluster, name):
@@ -113,7 +113,7 @@ def alone(bank, name, point, rng, asks):
     before = rng.choice(("work.after.PREPARE", pre_commit))
     before = {"PRE_DECIDED": "work.after.PREPARE", "ROLLBACK": "work.after.PREPARE", "COMMIT": pre_commit}.get(
         point.rpartition(".")[2], before)
-    count = rng.randint(1, 3) if point.endswith("MEMBER") else 1
+    count = rng.randint(1, 3) if point.endswith("PARTICIPANT") else 1
     _arm(cluster, name, "--stop-at", f"{before}:{rng.randint(1, 10)}", "--crash-at", f"{point}:{count}")
     bank.start_load()
     try:
@@ -195,12 +195,12 @@ def _alone(asks):
 # victims, points, what happens, whether the load alone brings the victim there as well
 SITUATIONS = (
     ("agent_*", ("send.*.TERMINATE", "send.*.PRE_DECIDE", "send.*.DECIDED"), "terminator", _alone(True), False),
-    ("agent_*", ("journal.*.MEMBER", "work.*.COMMIT", "work.*.ROLLBACK"), "terminator", _alone(True), True),
-    ("agent_*", ("send.*.MEMBER_STATE",), "member", _alone(False), False),
-    ("agent_*", ("journal.*.MEMBER", "send.*.PRE_DECIDED"), "member", _alone(False), True),
+    ("agent_*", ("journal.*.PARTICIPANT", "work.*.COMMIT", "work.*.ROLLBACK"), "terminator", _alone(True), True),
+    ("agent_*", ("send.*.PARTICIPANT_STATE",), "member", _alone(False), False),
+    ("agent_*", ("journal.*.PARTICIPANT", "send.*.PRE_DECIDED"), "member", _alone(False), True),
     ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.TERMINATE"), "leads anew", leads_anew, False),
     ("txcoord", ("send.*.PRE_DECIDE",), "leads anew", leads_anew, True),
-    ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.MEMBER_STATE", "send.*.PRE_DECIDED"), "is asked",
+    ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.PARTICIPANT_STATE", "send.*.PRE_DECIDED"), "is asked",
      is_asked, False),
     ("txcoord", ("send.*.DECIDED",), "knows", knows, False))
 

@@ -15,7 +15,7 @@
 #include "base/hash.h"
 #include "base/id.h"
 #include "base/list.h"
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 #include "mutant.h"
 #include "sim_waiver.h"
 
@@ -207,7 +207,7 @@ struct sim {
     list_t tx_list;            /* the same, in order of birth */
     struct sim_group *group;   /* the combined state of the replicas' disks (sim_group.h) */
     struct sim_reflog *reflog; /* the harness's reading of the chosen log */
-    struct sim_names *names;   /* NULL without --names */
+    struct sim_kv *names;      /* NULL without --names */
     uint64_t cluster;          /* the cluster id in the coordinator's log; 0: not formatted yet */
     uint64_t statements;       /* numbers of statements, unique in the world */
 
@@ -252,7 +252,7 @@ void sim_proc_begin (sim_t *sim, sim_proc_t *proc);
 extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
 extern bool sim_services;     /* some resource managers are services */
-extern bool sim_with_names;   /* applications also use nodes and locks */
+extern bool sim_with_kv;      /* applications also use nodes and locks */
 extern bool sim_readers;      /* applications also read snapshots of several databases */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
 extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */

@@ -57,7 +57,8 @@ static void s_send_to_peer (sim_t *sim, sim_agent_t *self, const char *endpoint,
             sim_net_send (sim, &self->proc, &sim->agents[i]->proc, message);
 }
 
-/* The order that common/update.h prescribes: entries that are not forced, forced entries, work, messages. */
+/* The order that protocol/update.h prescribes: entries that are not forced, forced entries, work, messages.
+ */
 static void s_carry_out (sim_t *sim, sim_agent_t *self)
 {
     if (self->update.n_entries) {
@@ -95,7 +96,7 @@ static void s_trust_old_journal (sim_t *sim, const sim_agent_t *self)
     sim_trace (sim, self->proc.name, "cannot tell that its journal is an older copy");
     SIM_EACH_TX (tx, sim)
         SIM_EACH_BRANCH (branch, tx)
-            if (branch->holder == &self->proc && branch->member_durable)
+            if (branch->holder == &self->proc && branch->participant_durable)
                 tx->limit = SIM_WAIVER_OLD_JOURNAL;
 }
 
@@ -232,7 +233,7 @@ static uint64_t s_answers (const jrec_t *record)
 {
     if (record->kind == JOURNAL_BIRTH)
         return record->birth.answers;
-    return record->kind == JOURNAL_MEMBER ? record->member.answers : 0;
+    return record->kind == JOURNAL_PARTICIPANT ? record->participant.answers : 0;
 }
 
 static void s_seen (sim_t *sim, sim_proc_t *owner, const entry_t *entry)
@@ -243,8 +244,8 @@ static void s_seen (sim_t *sim, sim_proc_t *owner, const entry_t *entry)
         return;
     if (s_answers (&record) > self->answers)
         self->answers = s_answers (&record);
-    if (record.kind == JOURNAL_MEMBER)
-        sim_check_member (sim, &record);
+    if (record.kind == JOURNAL_PARTICIPANT)
+        sim_check_participant (sim, &record);
     if (record.kind == JOURNAL_HEURISTIC && record.heuristic.heur == HEUR_COMMITTED) {
         sim_branch_t *branch = sim_branch_find (sim, &record.gtrid, record.rm, record.token);
         if (branch)
@@ -298,7 +299,7 @@ void sim_agent_new (sim_t *sim, uint32_t index)
         .hello_ms = (uint32_t) sim_between (sim, 200, 1000),
         .inquiry_ms = (uint32_t) sim_between (sim, 200, 2000),
         .sweep_ms = (uint32_t) sim_between (sim, 200, 1000),
-        .owner_ms = (uint32_t) sim_between (sim, 500, 3000),
+        .enlisted_ms = (uint32_t) sim_between (sim, 500, 3000),
         .scan_ms = (uint32_t) sim_between (sim, 500, 5000),
         .retry_ms = (uint32_t) sim_between (sim, 10, 100),
         .timeout_ms = (uint32_t) sim_between (sim, 3000, 20000),
@@ -392,7 +393,7 @@ void sim_agent_lose_journal (sim_t *sim, sim_agent_t *self)
 static bool s_is_about (const entry_t *entry, const void *arg)
 {
     jrec_t record;
-    return journal_codec.decode (entry->bytes, entry->size, &record) && record.kind == JOURNAL_MEMBER &&
+    return journal_codec.decode (entry->bytes, entry->size, &record) && record.kind == JOURNAL_PARTICIPANT &&
            gtrid_equal (&record.gtrid, arg);
 }
 

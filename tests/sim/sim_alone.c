@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "core/agent/agent.h"
-#include "core/common/quorum.h"
+#include "core/protocol/quorum.h"
 #include "sim_trace.h"
 #include "wire/codec.h"
 
@@ -88,9 +88,10 @@ static void s_step (s_alone_t *self, s_peer_t *peer, agent_event_t event);
 /* If a message announces a final outcome, checks that no member has ended its branch differently. */
 static void s_check_word (s_alone_t *self, const msg_t *message)
 {
-    bool final = message->type == MSG_DECIDED || (message->type == MSG_MEMBER_STATE && message->member.final);
+    bool final = message->type == MSG_DECIDED ||
+                 (message->type == MSG_PARTICIPANT_STATE && message->participant.final);
     for (uint32_t i = 0; final && i < self->n; i++)
-        if (self->peers[i].ended && self->peers[i].ended != message->member.vote)
+        if (self->peers[i].ended && self->peers[i].ended != message->participant.vote)
             s_violation (self, "torn: one member has ended, another one tells the contrary");
 }
 
@@ -172,8 +173,8 @@ static void s_write (s_alone_t *self, s_peer_t *peer, const entry_t *entry)
     journal_codec.decode (entry->bytes, entry->size, &place->record);
     place->slot = entry->number;
     for (uint32_t i = 0; i < self->n; i++)
-        if (place->record.kind == JOURNAL_MEMBER && place->record.member.final && self->peers[i].ended &&
-            self->peers[i].ended != place->record.member.final)
+        if (place->record.kind == JOURNAL_PARTICIPANT && place->record.participant.final &&
+            self->peers[i].ended && self->peers[i].ended != place->record.participant.final)
             s_violation (self, "torn: one member has ended, the journal of another one says the contrary");
 }
 
@@ -287,7 +288,7 @@ static void s_take_part (s_alone_t *self, s_peer_t *peer)
         s_sync (self, peer);
     }
     s_tick (self, peer, 0);
-    msg_t sweep = {.type = MSG_SWEEP, .sweep = {.lock = peer->lock, .standing = STANDING_ACCEPTED}};
+    msg_t sweep = {.type = MSG_SWEEP, .sweep = {.lock = peer->lock, .rm_state = RM_STATE_ACCEPTED}};
     memcpy (sweep.rm, peer->config.rms[0].name, sizeof sweep.rm);
     s_tell (self, peer, sweep);
     msg_t exec = {.type = MSG_EXEC, .gtrid = self->gtrid, .exec = {.origin = 1, .seq = 1}};
@@ -322,8 +323,8 @@ static void s_vote (s_alone_t *self, s_peer_t *peer)
 static void s_precommit (s_alone_t *self, s_peer_t *peer)
 {
     msg_t message = {.type = MSG_PRE_DECIDE, .gtrid = self->gtrid, .token = peer->token};
-    message.member.number = NUMBER_FIRST;
-    message.member.vote = VOTE_YES;
+    message.participant.number = NUMBER_FIRST;
+    message.participant.vote = VOTE_YES;
     memcpy (message.rm, peer->config.rms[0].name, sizeof message.rm);
     if (self->trace)
         printf ("peer %u hears PreCommit\n", (unsigned) (peer - self->peers));

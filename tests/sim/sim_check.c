@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "core/common/numbers.h"
+#include "core/protocol/numbers.h"
 #include "sim_agent.h"
 #include "sim_coordinator.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
 
@@ -31,9 +31,9 @@ bool sim_check_is_listed (const sim_tx_t *tx, uint64_t token)
 static bool s_is_forgotten (const sim_t *sim, const sim_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_attempts; i++)
-        if (tx->attempts[i].members & 1)
+        if (tx->attempts[i].participants & 1)
             return false;
-    return (tx->n_members == 0 || tx->n_members == 2) &&
+    return (tx->n_participants == 0 || tx->n_participants == 2) &&
            sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
 }
 
@@ -43,8 +43,8 @@ bool sim_check_is_rolled_back (const sim_t *sim, const sim_tx_t *tx)
         return tx->logged == SIM_OUTCOME_ABORT;
     if (tx->final_no)
         return true;
-    bool has_members = tx->gtrid.mode == MODE_3PC && !tx->is_empty;
-    if (has_members) /* neither a session's end nor a mark decides for them */
+    bool has_participants = tx->gtrid.mode == MODE_3PC && !tx->is_empty;
+    if (has_participants) /* neither a session's end nor a mark decides for them */
         return sim_check_decided (tx) == VOTE_NO || !tx->commit_sent || s_is_forgotten (sim, tx);
     return sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED ||
            sim_reflog_skipped (sim->reflog, tx->gtrid.session) || sim_reflog_passed (sim->reflog, &tx->gtrid);
@@ -126,7 +126,7 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     }
     if (branch && branch->one_phase)
         return; /* the question is older than the commit, and nothing is left to roll back */
-    if (!sim_check_is_rolled_back (sim, tx) && tx->n_members) /* members decide without the log */
+    if (!sim_check_is_rolled_back (sim, tx) && tx->n_participants) /* members decide without the log */
         sim_contradiction (sim, tx, "rollback-sent-revocable",
                            "PHASE2_ROLLBACK of %s, which its members may commit", s_gtrid (&message->gtrid));
     else if (!sim_check_is_rolled_back (sim, tx))
@@ -224,13 +224,13 @@ static void s_group_speaks (sim_t *sim, const msg_t *message, const sim_tx_t *tx
 {
     bool found = tx->n_attempts == SIM_ATTEMPTS_MAX;
     for (uint32_t i = 0; i < tx->n_attempts; i++)
-        found |= tx->attempts[i].number == message->member.number &&
-                 tx->attempts[i].kind == message->member.vote && tx->attempts[i].members & 1;
-    bool own = message->type == MSG_TERMINATE || message->member.elected == message->member.number;
+        found |= tx->attempts[i].number == message->participant.number &&
+                 tx->attempts[i].kind == message->participant.vote && tx->attempts[i].participants & 1;
+    bool own = message->type == MSG_TERMINATE || message->participant.elected == message->participant.number;
     if (message->type == MSG_PRE_DECIDED && own && !found)
         sim_violation (sim, "pre-decided-not-durable", "the group says that it has pre-decided %s",
                        s_gtrid (&message->gtrid));
-    else if (message->type != MSG_PRE_DECIDED && own && tx->group_elected < message->member.number)
+    else if (message->type != MSG_PRE_DECIDED && own && tx->group_elected < message->participant.number)
         sim_violation (sim, "grant-not-durable", "the group grants a number for %s that its log does not",
                        s_gtrid (&message->gtrid));
 }
@@ -277,7 +277,7 @@ static bool s_has_defied_operator (const sim_t *sim)
  * of the journal is not forced. */
 static bool s_cannot_report (const sim_t *sim, const sim_branch_t *branch)
 {
-    bool has_crashed = branch->member_durable && branch->holder->powered_off_at >= branch->ended_at;
+    bool has_crashed = branch->participant_durable && branch->holder->powered_off_at >= branch->ended_at;
     return has_crashed || sim_check_is_away (sim, branch);
 }
 
@@ -336,15 +336,15 @@ static void s_served (sim_t *sim, const msg_t *message)
 static void s_sweep (sim_t *sim, const msg_t *message)
 {
     bool is_explained = sim_reflog_explains (sim->reflog, &message->sweep.from);
-    standing_t standing = (standing_t) message->sweep.standing;
-    if (!is_explained && (standing == STANDING_CHECKING || standing == STANDING_ACCEPTED))
+    rm_state_t rm_state = (rm_state_t) message->sweep.rm_state;
+    if (!is_explained && (rm_state == RM_STATE_CHECKING || rm_state == RM_STATE_ACCEPTED))
         sim_violation (sim, "lost-log-accepted", "%s is swept, the log lacks slot %" PRIu64 " of its cursor",
                        message->rm, message->sweep.from.slot);
-    if (standing == STANDING_CHECKING || standing == STANDING_ACCEPTED)
+    if (rm_state == RM_STATE_CHECKING || rm_state == RM_STATE_ACCEPTED)
         s_served (sim, message);
-    if (standing == STANDING_REJECTED && sim->rejection == SIM_WAIVER_NONE)
+    if (rm_state == RM_STATE_REJECTED && sim->rejection == SIM_WAIVER_NONE)
         sim->rejection = s_why_rejected (sim);
-    if (standing == STANDING_REJECTED && sim->rejection == SIM_WAIVER_NONE)
+    if (rm_state == RM_STATE_REJECTED && sim->rejection == SIM_WAIVER_NONE)
         sim_violation (sim, "needless-rejection", "%s rejects a log that has lost nothing", message->rm);
 }
 
@@ -384,12 +384,12 @@ void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, c
         s_phase2_rollback (sim, message, tx);
         break;
     case MSG_DECIDED:
-        if (tx->logged != (message->member.vote == VOTE_YES ? SIM_OUTCOME_COMMIT : SIM_OUTCOME_ABORT))
+        if (tx->logged != (message->participant.vote == VOTE_YES ? SIM_OUTCOME_COMMIT : SIM_OUTCOME_ABORT))
             sim_violation (sim, "decided-not-on-record", "%s is told decided, the log does not say so",
                            s_gtrid (&message->gtrid));
         break;
     case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
+    case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDED:
         s_group_speaks (sim, message, tx);
         break;
@@ -443,14 +443,14 @@ void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, c
 
 static void s_yes (sim_t *sim, const msg_t *message, bool marked, sim_branch_t *branch)
 {
-    bool is_member = message->gtrid.mode == MODE_3PC;
-    if (branch && is_member && !branch->member_durable)
+    bool is_participant = message->gtrid.mode == MODE_3PC;
+    if (branch && is_participant && !branch->participant_durable)
         sim_violation (sim, "vote-not-durable", "yes for %s, the journal does not say so",
                        sim_branch_name (branch));
-    if (branch && is_member && branch->voted_no)
+    if (branch && is_participant && branch->voted_no)
         sim_violation (sim, "yes-after-no", "yes for %s, which has refused to vote",
                        sim_branch_name (branch));
-    if (branch && is_member && !branch->wrote)
+    if (branch && is_participant && !branch->wrote)
         return; /* such a member has nothing to prepare */
     if (!branch || !(branch->rm->last ? branch->committed : branch->prepared_at != 0)) {
         sim_violation (sim, "yes-not-prepared", "yes for %s at %s, which was never prepared",
@@ -491,7 +491,7 @@ static void s_no (sim_t *sim, sim_tx_t *tx, sim_branch_t *branch)
         sim_contradiction (sim, tx, "no-after-yes", "final no for %s, which had voted",
                            sim_branch_name (branch));
     /* A member whose yes is in no journal is rolled back, whatever happens to its agent. */
-    bool can_commit = tx->gtrid.mode != MODE_3PC || branch->member_durable;
+    bool can_commit = tx->gtrid.mode != MODE_3PC || branch->participant_durable;
     if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && can_commit)
         sim_contradiction (sim, tx, "final-no-prepared", "final no for %s, which is prepared",
                            sim_branch_name (branch));
@@ -565,7 +565,7 @@ static void s_unvoted (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     sim_branch_t *branch = s_branch (sim, message);
     if (!branch)
         return;
-    if (!branch->member_durable)
+    if (!branch->participant_durable)
         tx->final_no = branch->voted_no = true;
     else if (!tx->had_end && !sim_check_is_rolled_back (sim, tx))
         sim_contradiction (sim, tx, "no-after-yes", "%s is called unvoted, a journal had its yes-vote",
@@ -575,7 +575,7 @@ static void s_unvoted (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 /* A member tells a final state only if a majority has it. */
 static void s_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
-    if (message->member.vote == VOTE_YES && sim_check_decided (tx) != VOTE_YES)
+    if (message->participant.vote == VOTE_YES && sim_check_decided (tx) != VOTE_YES)
         sim_contradiction (sim, tx, "commit-sent-undecided",
                            "COMMIT of %s leaves, no majority has pre-committed", s_gtrid (&message->gtrid));
 
@@ -585,7 +585,7 @@ static void s_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
      * An operator's rollback at the coordinator is an order for all branches that are left.  A member repeats
      * it, also if a crash has lost the End that followed. */
     bool has_ended = tx->had_end || tx->operated;
-    if (message->member.vote == VOTE_NO && !has_ended && !sim_check_is_rolled_back (sim, tx))
+    if (message->participant.vote == VOTE_NO && !has_ended && !sim_check_is_rolled_back (sim, tx))
         sim_contradiction (sim, tx, "abort-sent-undecided", "ABORT of %s leaves, it could still commit",
                            s_gtrid (&message->gtrid));
 }
@@ -596,7 +596,7 @@ static void s_refused (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     const sim_branch_t *branch = s_branch (sim, message);
     if (sim_check_is_rolled_back (sim, tx) || tx->had_end)
         return; /* after End nobody is in doubt, so the question is an old one */
-    if (!branch || branch->member_durable)
+    if (!branch || branch->participant_durable)
         sim_contradiction (sim, tx, "no-after-yes", "%s at %s refuses, a journal had its yes-vote",
                            s_gtrid (&message->gtrid), message->rm);
     tx->final_no = true;
@@ -605,7 +605,7 @@ static void s_refused (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 static void s_granted (sim_t *sim, const msg_t *message)
 {
     const sim_branch_t *branch = s_branch (sim, message);
-    if (branch && branch->granted < message->member.number)
+    if (branch && branch->granted < message->participant.number)
         sim_violation (sim, "grant-not-durable", "%s grants a number that is in no journal",
                        sim_branch_name (branch));
 }
@@ -615,9 +615,9 @@ static void s_pre_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     bool found = false;
     for (uint32_t i = 0; i < tx->n_attempts; i++)
-        found |=
-            tx->attempts[i].number == message->member.number && tx->attempts[i].kind == message->member.vote;
-    if (message->member.elected == message->member.number && !found)
+        found |= tx->attempts[i].number == message->participant.number &&
+                 tx->attempts[i].kind == message->participant.vote;
+    if (message->participant.elected == message->participant.number && !found)
         sim_violation (sim, "pre-decided-not-durable",
                        "%s is acknowledged as pre-decided, no journal says so", s_gtrid (&message->gtrid));
 }
@@ -647,10 +647,10 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
     case MSG_PRE_DECIDED:
         s_pre_decided (sim, message, tx);
         break;
-    case MSG_MEMBER_STATE:
-        if (message->member.final && message->member.vote == VOTE_NO)
+    case MSG_PARTICIPANT_STATE:
+        if (message->participant.final && message->participant.vote == VOTE_NO)
             s_refused (sim, message, tx);
-        if (!message->member.final && message->member.elected == message->member.number)
+        if (!message->participant.final && message->participant.elected == message->participant.number)
             s_granted (sim, message);
         break;
     case MSG_INQUIRY:
@@ -668,7 +668,7 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
 /* --- clients ---------------------------------------------------------------------- */
 
 /* The library repeats the votes of agents, and casts those of its enlisted branches. */
-static void s_owner_votes (sim_t *sim, const msg_t *message, const branch_ref_t *refs, uint32_t n)
+static void s_library_votes (sim_t *sim, const msg_t *message, const branch_ref_t *refs, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
         sim_branch_t *branch = sim_branch_find (sim, &message->gtrid, refs[i].rm, refs[i].token);
@@ -702,13 +702,13 @@ void sim_check_from_client (sim_t *sim, const msg_t *message)
             tx->commit_clock = message->clock;
         tx->commit_sent = true;
         tx->is_empty = message->commit.n_branches == 0;
-        s_owner_votes (sim, message, message->commit.branches, message->commit.n_branches);
+        s_library_votes (sim, message, message->commit.branches, message->commit.n_branches);
         break;
     case MSG_ROLLBACK:
-        s_owner_votes (sim, message, message->rollback.branches, message->rollback.n_branches);
+        s_library_votes (sim, message, message->rollback.branches, message->rollback.n_branches);
         tx->rollback_asked = true;
         break;
-    case MSG_OWNER_DONE:
+    case MSG_ENLISTED_DONE:
         s_phase2_done (sim, message);
         break;
     case MSG_BRANCH_COMMIT:
@@ -760,8 +760,8 @@ static void s_told_committed (sim_t *sim, const char *who, sim_tx_t *tx, sim_pro
         else
             s_said_committed (sim, branch, "completed-not-applied");
     }
-    if (tx->items_size && sim_names_are_checked (sim))
-        sim_names_check_committed (sim, tx);
+    if (tx->items_size && sim_kv_is_checked (sim))
+        sim_kv_check_committed (sim, tx);
     if (!tx->told_committed)
         tx->answered_at = sim->now;
     tx->told_committed = true;
@@ -796,7 +796,7 @@ static bool s_has_lost_report (const sim_branch_t *branch)
 static void s_told_against (sim_t *sim, const char *who, sim_branch_t *branch, sim_promise_t promise)
 {
     sim_tx_t *tx = branch->tx;
-    if (branch->by_owner)
+    if (branch->by_library)
         sim_waive (sim, tx, SIM_WAIVER_OWN_COMMIT);
     else if (branch->by_hand && !branch->marked)
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);

@@ -8,8 +8,8 @@
 #ifndef SIM_SIM_CHECK_H
 #define SIM_SIM_CHECK_H
 
-#include "core/common/journal.h"
-#include "core/common/update.h"
+#include "core/protocol/journal.h"
+#include "core/protocol/update.h"
 #include "core/coordinator/replica.h"
 #include "sim.h"
 #include "sim_truth.h"
@@ -59,10 +59,10 @@ void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int 
 /* A question that was asked at the time `since` gets this answer. */
 void sim_check_answer (sim_t *sim, const char *who, const sim_tx_t *tx, int code, uint64_t since);
 
-/* --- three-phase commit, sim_check_member.c */
+/* --- three-phase commit, sim_check_participant.c */
 
 /* A member's state has become durable: in an agent's journal, or (place 0) in the group's log. */
-void sim_check_member (sim_t *sim, const jrec_t *record);
+void sim_check_participant (sim_t *sim, const jrec_t *record);
 void sim_check_attempt (sim_t *sim, sim_tx_t *tx, uint32_t place, uint64_t number, uint8_t kind);
 
 /* Returns what the members have decided: VOTE_YES, VOTE_NO, or VOTE_NONE. */
@@ -76,8 +76,8 @@ bool sim_check_is_away (const sim_t *sim, const sim_branch_t *branch);
  * member was away.  Its peers have forgotten the transaction since, so the member takes it for aborted. */
 bool sim_check_has_missed_end (const sim_t *sim, const sim_branch_t *branch);
 
-/* True if a member of this three-phase commit, or the group, can have lost its promises. */
-bool sim_check_has_lost_members (const sim_t *sim, const sim_tx_t *tx);
+/* True if a participant of this three-phase commit, or the group, can have lost its promises. */
+bool sim_check_has_lost_participants (const sim_t *sim, const sim_tx_t *tx);
 
 /* --- what databases do, sim_check_branch.c */
 

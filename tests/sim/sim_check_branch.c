@@ -172,13 +172,13 @@ static void s_check_one_phase (sim_t *sim, const sim_branch_t *branch)
 static void s_check_second_phase (sim_t *sim, sim_branch_t *branch)
 {
     sim_tx_t *tx = branch->tx;
-    bool members_decided = sim_check_decided (tx) == VOTE_YES;
-    bool is_decided = members_decided || tx->logged == SIM_OUTCOME_COMMIT;
-    if (tx->n_members && !members_decided)
+    bool participants_decided = sim_check_decided (tx) == VOTE_YES;
+    bool is_decided = participants_decided || tx->logged == SIM_OUTCOME_COMMIT;
+    if (tx->n_participants && !participants_decided)
         sim_contradiction (sim, tx, "commit-undecided", "%s commits, no majority has pre-committed",
                            sim_branch_name (branch));
     /* A sweep tells an agent to commit, too: it lists the branches of commits that have ended. */
-    if (!branch->told_commit && !members_decided && !(branch->was_listed && branch->reappeared) &&
+    if (!branch->told_commit && !participants_decided && !(branch->was_listed && branch->reappeared) &&
         !tx->operated)
         sim_violation (sim, "commit-unasked", "%s commits, nobody decided so", sim_branch_name (branch));
     if (sim_tx_is_told_rolled_back (tx) && !tx->operated)

@@ -247,8 +247,9 @@ void sim_check_not_held (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
 {
     bool has_timed_out =
         message->outcome.code == TXC_ROLLED_BACK && message->error && message->error->code == TXC_ETIMEDOUT;
-    bool members_decide = tx->gtrid.mode == MODE_3PC; /* they abort if the leader is silent for too long */
-    if (has_timed_out && !members_decide && tx->held_by.round &&
+    bool participants_decide =
+        tx->gtrid.mode == MODE_3PC; /* they abort if the leader is silent for too long */
+    if (has_timed_out && !participants_decide && tx->held_by.round &&
         epoch_compare (tx->held_by, message->epoch) == 0)
         sim_violation (sim, "aborted-by-pause", "%s had all its votes, and has timed out", sim_tx_name (tx));
 }

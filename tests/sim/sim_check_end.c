@@ -82,7 +82,8 @@ static bool s_stays_pending (const sim_t *sim, const sim_tx_t *tx)
     SIM_EACH_BRANCH (branch, tx)
         if (s_has_work (branch))
             return false;
-    return sim_check_has_lost_members (sim, tx) || sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
+    return sim_check_has_lost_participants (sim, tx) ||
+           sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
 }
 
 /* True if the restored log lacks a record of this transaction, or of its session. */
@@ -153,7 +154,7 @@ static void s_surplus (sim_t *sim, sim_branch_t *branch)
     sim_tx_t *tx = branch->tx;
     if (tx->reported || branch->unlogged)
         sim->stats->tears_reported++;
-    else if (branch->by_owner)
+    else if (branch->by_library)
         sim_waive (sim, tx, SIM_WAIVER_OWN_COMMIT);
     else if (sim_branch_is_split (branch) && sim->restored) /* the database has rejected the log instead */
         sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);

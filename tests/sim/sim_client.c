@@ -10,7 +10,7 @@
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_net.h"
 #include "sim_trace.h"
 
@@ -64,8 +64,8 @@ static void s_complete (sim_t *sim, sim_client_t *self, const completion_t *comp
             sim_trace (sim, self->proc.name, "is told: %s %s -> %s %s", s_op_name (pending.op), gtrid,
                        txc_code_name (completion->code), completion->error.text);
         }
-        if (pending.op >= OP_NAMES_CHANGE && pending.op <= OP_TX_ITEM)
-            sim_names_completed (sim, self, &pending, completion);
+        if (pending.op >= OP_KV_CHANGE && pending.op <= OP_TX_ITEM)
+            sim_kv_completed (sim, self, &pending, completion);
         else if (pending.slot == SIM_SLOT_READER)
             sim_reader_completed (sim, self, &pending, completion);
         else
@@ -102,8 +102,8 @@ static void s_step (sim_t *sim, sim_client_t *self, session_event_t *event, uint
     update_clear (&update);
     update_fini (&self->spare);
     self->spare = update;
-    if (sim_names_are_checked (sim))
-        sim_names_check_holders (sim);
+    if (sim_kv_is_checked (sim))
+        sim_kv_check_holders (sim);
     if (self->proc.up)
         sim_proc_tick_at (sim, &self->proc, session_next_ms (self->core), s_on_tick);
 }
@@ -191,7 +191,7 @@ static void s_clear_slot (sim_slot_t *slot)
 
 static void s_forget (sim_t *sim, sim_client_t *self)
 {
-    sim_names_forget (sim, self);
+    sim_kv_forget (sim, self);
     sim_reader_forget (self);
     session_destroy (&self->core);
     self->n_pending = 0;
@@ -233,7 +233,7 @@ void sim_client_start (sim_t *sim, sim_client_t *self)
 static void s_on_renew (sim_t *sim, sim_event_t *event)
 {
     sim_client_t *self = sim->clients[event->owner->index];
-    sim_owner_lose (sim, self, NULL);
+    sim_enlisted_lose (sim, self, NULL);
     self->proc.up = false;
     s_forget (sim, self);
     sim_client_start (sim, self);
@@ -252,7 +252,7 @@ void sim_client_crash (sim_t *sim, sim_client_t *self)
     if (!self->proc.up)
         return;
     sim_trace (sim, self->proc.name, "crashes");
-    sim_owner_lose (sim, self, NULL);
+    sim_enlisted_lose (sim, self, NULL);
     sim_count (sim, SIM_FAULT_CLIENT_CRASH);
     self->proc.up = false;
     for (uint32_t i = 0; i < SIM_SLOTS; i++)

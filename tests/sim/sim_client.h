@@ -112,16 +112,16 @@ void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t slot);
 /* After this time, each application that has finished runs some more transactions. */
 void sim_workload_resume (sim_t *sim, uint64_t delay_us);
 
-/* --- connections of the application's own (sim_owner.c) */
+/* --- connections of the application's own (sim_enlisted.c) */
 
 /* Asks the library to enlist a connection for this statement, or to do so again with a newer lock. */
-void sim_owner_enlist (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
+void sim_enlisted_enlist (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
 /* Runs a statement.  The first one begins the branch. */
-void sim_owner_exec (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
+void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
 /* Does the work that the library lists. */
-void sim_owner_work (sim_t *sim, sim_client_t *self, uint32_t slot);
+void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t slot);
 /* Closes the connections of a slot's transaction, or with NULL all connections. */
-void sim_owner_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *slot);
+void sim_enlisted_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *slot);
 
 /* Its session is over: a new one, as a fresh process would. */
 void sim_client_renew (sim_t *sim, sim_client_t *self);

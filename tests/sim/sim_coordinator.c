@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "sim_check.h"
 #include "sim_group.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_net.h"
 #include "sim_trace.h"
 #include "wire/codec.h"
@@ -75,11 +75,11 @@ static int s_step (sim_t *sim, sim_coordinator_t *self, event_t *event)
     event->now_ms = sim_proc_ms (sim, &self->proc);
     event->wall_ms = 1700000000000 + sim->now / SIM_MS + self->wall_ahead_ms;
     self->awaited = !replica_is_accepted (self->core);
-    uint64_t waiting = sim->names ? sim_names_waiting (self) : 0;
+    uint64_t waiting = sim->names ? sim_kv_waiting (self) : 0;
     int rc = replica_step (self->core, event, &self->update);
     sim_group_stepped (sim, self);
-    if (sim_names_are_checked (sim))
-        sim_names_check_step (sim, self, event->message, waiting);
+    if (sim_kv_is_checked (sim))
+        sim_kv_check_step (sim, self, event->message, waiting);
     if (sim_readers)
         sim_check_pause (sim, self, event);
     self->checkpoint_wanted |= self->update.checkpoint;
@@ -203,7 +203,7 @@ static void s_on_again (sim_t *sim, sim_event_t *event)
     sim_trace (sim, leader->proc.name, "is asked for a number once more");
     sim_coordinator_receive (
         sim, leader,
-        &(msg_t){.type = MSG_TERMINATE, .gtrid = *gtrid, .member.number = event->a, .route = UINT8_MAX});
+        &(msg_t){.type = MSG_TERMINATE, .gtrid = *gtrid, .participant.number = event->a, .route = UINT8_MAX});
 }
 
 void sim_coordinator_ask_again (sim_t *sim, const gtrid_t *gtrid, uint64_t number)
@@ -294,7 +294,7 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
                        : 0,
         .heartbeat_ms = (uint32_t) sim_between (sim, 40, 150),
         .keep_bytes = sim_percent (sim, 60) ? sim_between (sim, 200, 4000) : 0,
-        .snapshot_chunk = (uint32_t) sim_between (sim, 300, 5000),
+        .checkpoint_chunk = (uint32_t) sim_between (sim, 300, 5000),
         .learn_direct = sim_percent (sim, 30),
         .clock_skew = sim_percent (sim, 33) ? 1000 : 50,
         .n_members = sim->n_founders,
@@ -304,8 +304,8 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
     /* A log that may be restored takes no checkpoint, so the replica must not ask for one. */
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP])
         self->config.keep_bytes = 0;
-    if (sim_with_names && sim_percent (sim, 20))
-        self->config.max_names = (uint32_t) sim_between (sim, 3, 8);
+    if (sim_with_kv && sim_percent (sim, 20))
+        self->config.max_kv = (uint32_t) sim_between (sim, 3, 8);
     if (sim_readers && sim_percent (sim, 85))
         self->config.cut_pause_ms = (uint32_t) sim_between (sim, 1, 2000 >> sim_below (sim, 8));
     self->config.election_ms = self->config.heartbeat_ms * (uint32_t) sim_between (sim, 4, 8);
@@ -402,7 +402,7 @@ void sim_coordinator_checkpoint (sim_t *sim, sim_coordinator_t *self)
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP])
         return; /* the copy is made from the entries themselves */
     uint64_t slot;
-    parts_t parts = replica_snapshot (self->core, &slot);
+    parts_t parts = replica_checkpoint (self->core, &slot);
     if (sim_log_checkpoint (self->log, parts, slot))
         self->checkpoint_wanted = false;
 }

@@ -12,7 +12,7 @@
 /* What the checker knows about a replica's pauses since it started.  Times are on the replica's clock. */
 typedef struct sim_pauses {
     uint64_t held;     /* commits, as the replica has counted them */
-    uint32_t limit_ms; /* cut/pause, or the longest pause that a reader has asked for */
+    uint32_t limit_ms; /* snapshot/pause, or the longest pause that a reader has asked for */
     bool lasts;        /* the last pause is not over */
     uint64_t began_ms; /* of the last pause */
     uint64_t seen_ms;  /* the last step after which it still lasted */

@@ -479,7 +479,7 @@ static void s_own_work (uint64_t tx)
     s_wait (WRITE);
     for (uint32_t i = 0; i < n; i++) {
         work_done_t done = {.op = work[i].op, .marked = true, .lock = work[i].lock};
-        s_session_step ((session_event_t){.op = OP_OWNED, .tx = tx, .rm = work[i].rm, .done = &done});
+        s_session_step ((session_event_t){.op = OP_WORK_DONE, .tx = tx, .rm = work[i].rm, .done = &done});
     }
 }
 

@@ -8,7 +8,7 @@
 #include "sim_log.h"
 #include "sim_loss.h"
 #include "sim_members.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_operator.h"
 #include "sim_reflog.h"
 #include "sim_restore.h"
@@ -257,9 +257,9 @@ void sim_faults_lapse (sim_t *sim, sim_proc_t *client)
 
 static void s_on_restart (sim_t *sim, sim_event_t *event);
 
-/* Everybody but the former leader has a snapshot that ends shortly behind the successor's barrier, and
+/* Everybody but the former leader has a checkpoint that ends shortly behind the successor's barrier, and
  * nothing else once it is restarted. */
-static void s_fall_back_on_snapshots (sim_t *sim, const sim_coordinator_t *former)
+static void s_fall_back_on_checkpoints (sim_t *sim, const sim_coordinator_t *former)
 {
     for (uint32_t i = 0; i < sim->n_replicas; i++) {
         sim_coordinator_t *replica = sim->coordinators[i];
@@ -292,7 +292,7 @@ static void s_on_successor (sim_t *sim, sim_event_t *event)
     for (uint32_t i = 0; i < sim->n_procs; i++)
         sim->cut[former->proc.number][i] = sim->cut[i][former->proc.number] = 0;
     if (sim_percent (sim, 40))
-        s_fall_back_on_snapshots (sim, former);
+        s_fall_back_on_checkpoints (sim, former);
     if (leader->proc.up)
         sim_coordinator_crash (sim, leader, sim_percent (sim, 50));
 }

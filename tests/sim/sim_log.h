@@ -8,7 +8,7 @@
 #define SIM_SIM_LOG_H
 
 #include "base/parts.h"
-#include "core/common/update.h"
+#include "core/protocol/update.h"
 #include "sim.h"
 
 typedef struct sim_log sim_log_t;

@@ -32,7 +32,7 @@ static bool s_can_spare (const sim_tx_t *tx, const sim_agent_t *agent)
         lost += s_is_held_by (branch, agent); /* those that have not voted yet are lost, too */
         all++;
     }
-    return 2 * lost < (tx->n_members ? tx->n_members : all) || lost == 0;
+    return 2 * lost < (tx->n_participants ? tx->n_participants : all) || lost == 0;
 }
 
 static bool s_may_lose (const sim_t *sim, const sim_agent_t *agent)
@@ -55,10 +55,11 @@ static const sim_branch_t *s_in_doubt (const sim_t *sim, const sim_agent_t *agen
             continue;
         LIST_EACH ((list_t *) &tx->branches, node) {
             const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
-            bool idle = branch->member_durable && !branch->wrote;
+            bool idle = branch->participant_durable && !branch->wrote;
             if (s_is_held_by (branch, agent))
-                told |= idle || (branch->member_durable && sim_branch_state (branch) == SIM_BRANCH_COMMITTED);
-            else if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && branch->member_durable)
+                told |= idle ||
+                        (branch->participant_durable && sim_branch_state (branch) == SIM_BRANCH_COMMITTED);
+            else if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && branch->participant_durable)
                 in_doubt = branch;
         }
         if (told && in_doubt)

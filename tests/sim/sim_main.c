@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/common/transitions.h"
+#include "core/protocol/transitions.h"
 #include "sim_alone.h"
 #include "sim_count.h"
 #include "sim.h"
@@ -141,7 +141,7 @@ static unsigned s_summary (const sim_stats_t *stats)
     if (sim_services)
         printf ("%" PRIu64 " tries, %" PRIu64 " refused after their deadline; %" PRIu64 " calls repeated\n",
                 stats->tries, stats->expired_tries, stats->repeated_calls);
-    if (sim_with_names)
+    if (sim_with_kv)
         printf ("%" PRIu64 " operations on names: %" PRIu64 " reads from a cache, %" PRIu64
                 " changes that waited for one, %" PRIu64 " locks (%" PRIu64 " broken); %" PRIu64
                 " commits with guards or nodes, %" PRIu64 " refused; %" PRIu64 " mishaps\n",
@@ -295,7 +295,7 @@ int main (int argc, char **argv)
             sim_services = true;
             break;
         case OPT_NAMES:
-            sim_with_names = true;
+            sim_with_kv = true;
             break;
         case OPT_READERS:
             sim_readers = true;
@@ -336,7 +336,7 @@ int main (int argc, char **argv)
     /* Other modes have fewer statements with a hint; without a group many faults have nothing to strike. */
     uint64_t enough = sim_mode == MODE_2PC ? SEEDS_FOR_COVERAGE : 10 * SEEDS_FOR_COVERAGE;
     bool covered =
-        missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile || sim_with_names;
+        missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile || sim_with_kv;
     if (!covered)
         printf ("%u kinds of faults never struck\n", missing);
     if (sim_stopped) {

@@ -7,7 +7,7 @@
 #include "sim_agent.h"
 #include "sim_client.h"
 #include "sim_coordinator.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_plots.h"
 #include "sim_trace.h"
 #include "wire/frame.h"
@@ -166,7 +166,7 @@ static void s_launch (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t rou
         delay += sim_percent (sim, 80) ? sim_between (sim, SIM_MS, 200 * SIM_MS)
                                        : sim_between (sim, SIM_S, 20 * SIM_S);
     if (sim->names)
-        delay += sim_names_mishap (sim, from, to, message);
+        delay += sim_kv_mishap (sim, from, to, message);
     uint64_t clogged = sim->clogged[from->number][to->number];
     /* Messages that a clogged link has held back arrive together, in order. */
     if (clogged > sim->now + delay)

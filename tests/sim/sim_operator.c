@@ -9,7 +9,8 @@
 enum {
     TRIES_MAX = 200,
     QUARANTINE_S = 20, /* after healing, the operator ends a branch that its agent says needs him */
-    MEMBER_S = 100 /* after healing, the operator ends a member of a three-phase commit that still waits */
+    /* after healing, the operator ends a participant of a three-phase commit that still waits */
+    PARTICIPANT_S = 100
 };
 
 static sim_coordinator_t *s_leader (const sim_t *sim)
@@ -81,7 +82,7 @@ static void s_meddle_with_undecided (sim_t *sim)
         sim_count (sim, SIM_FAULT_OPERATOR_TRANSACTION);
         /* The leader can be ahead of the log, and then takes the command as an answer for a branch. */
         tx->operated |=
-            s_has_last_resource (tx) || tx->logged == SIM_OUTCOME_COMMIT || tx->n_members || tx->limit;
+            s_has_last_resource (tx) || tx->logged == SIM_OUTCOME_COMMIT || tx->n_participants || tx->limit;
         sim_coordinator_resolve (sim, leader, &tx->gtrid, sim_percent (sim, 50));
         return;
     }
@@ -162,7 +163,7 @@ static void s_accept_log (sim_t *sim)
 }
 
 /* True if a standby has found this branch of a three-phase commit, and the log will never get an outcome.
- * Either no member has voted yes, or the members have decided after the group's horizon. */
+ * Either no participant has voted yes, or the participants have decided after the group's horizon. */
 static bool s_is_orphan (const sim_t *sim, const sim_branch_t *branch, const sim_agent_t *agent)
 {
     const sim_tx_t *tx = branch->tx;
@@ -174,7 +175,7 @@ static bool s_is_orphan (const sim_t *sim, const sim_branch_t *branch, const sim
     if (is_decided && sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session))
         return true;
     SIM_EACH_BRANCH (other, tx)
-        if (other->member_durable)
+        if (other->participant_durable)
             return false;
     return sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED;
 }
@@ -190,8 +191,8 @@ static sim_waiver_t s_reason (const sim_t *sim, const sim_branch_t *branch, cons
     bool is_unproved = !branch->rm->markers || branch->rm->primary->had_gap;
     if (is_quarantined && is_unproved && sim_reflog_has_forgotten (sim->reflog))
         return SIM_WAIVER_RESOLVED_FORGOTTEN;
-    bool has_waited = is_quarantined || sim->now > sim->healed_at + MEMBER_S * SIM_S;
-    if (has_waited && sim_check_has_lost_members (sim, tx))
+    bool has_waited = is_quarantined || sim->now > sim->healed_at + PARTICIPANT_S * SIM_S;
+    if (has_waited && sim_check_has_lost_participants (sim, tx))
         return SIM_WAIVER_RESOLVED_MEMBER;
     if (has_waited && s_is_orphan (sim, branch, agent))
         return SIM_WAIVER_RESOLVED_AT_STANDBY;

@@ -110,10 +110,11 @@ static void s_consider_abandoning (sim_t *sim, sim_tx_t *tx)
 
 /* The leader learns only that the members have begun to terminate, so it tries that, too.  The members cannot
  * decide in the first half of the plot. */
-static bool s_intercept_member (sim_t *sim, const sim_proc_t *to, const msg_t *message)
+static bool s_intercept_participant (sim_t *sim, const sim_proc_t *to, const msg_t *message)
 {
     uint64_t until = gtrid_is_none (&message->gtrid) ? 0 : sim_tx_get (sim, &message->gtrid)->abandoned_until;
-    bool is_refusal = message->type == MSG_PRE_DECIDED && message->member.elected > message->member.number;
+    bool is_refusal =
+        message->type == MSG_PRE_DECIDED && message->participant.elected > message->participant.number;
     if (sim->now >= until || is_refusal || message->type == MSG_TERMINATE)
         return false;
     if (to->kind == SIM_AGENT &&
@@ -275,7 +276,7 @@ bool sim_plots_intercept (sim_t *sim, const sim_proc_t *from, const sim_proc_t *
     if (message->type == MSG_PRE_DECIDE && from->kind == SIM_COORDINATOR)
         s_consider_abandoning (sim, sim_tx_get (sim, &message->gtrid));
     if (!sim->healed && from->kind == SIM_AGENT && to->kind != SIM_CLIENT)
-        return s_intercept_member (sim, to, message);
+        return s_intercept_participant (sim, to, message);
     const sim_proc_t *proc = from->kind == SIM_CLIENT ? from : to;
     if (sim->healed || proc->kind != SIM_CLIENT)
         return false;

@@ -78,7 +78,7 @@ static void s_ask (sim_t *sim, sim_client_t *client, uint32_t rms)
     session_event_t event = {.op = OP_SNAPSHOT, .rm = names, .timeout_ms = PATIENT_MS};
     if (rms == s_databases (sim) && (client->auditor || sim_percent (sim, 30)))
         event.rm = NULL;
-    if (sim_percent (sim, 15)) /* without keys, everybody may ask for a longer pause than cut/pause */
+    if (sim_percent (sim, 15)) /* without keys, everybody may ask for a longer pause than snapshot/pause */
         event.pause_ms = (uint32_t) sim_between (sim, 1, 2000 >> sim_below (sim, 8));
     self->own = sim_percent (sim, 40) ? rms & (uint32_t) sim_random (sim) : 0;
     if (self->plot.kind != SIM_PLOT_NONE) /* the plot can then put time between two snapshots */

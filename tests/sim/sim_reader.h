@@ -7,7 +7,7 @@
 #ifndef SIM_SIM_READER_H
 #define SIM_SIM_READER_H
 
-#include "core/common/update.h"
+#include "core/protocol/update.h"
 #include "sim.h"
 #include "sim_plots.h"
 

@@ -4,11 +4,11 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "core/common/quorum.h"
+#include "core/protocol/quorum.h"
 #include "core/coordinator/state/state.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 #include "sim_truth.h"
@@ -90,7 +90,7 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
                                             sim_reflog_passed (self, &tx->gtrid))))
         return; /* void */
     if (record->n_items && sim->names && !sim_hostile) {
-        tx->refused = sim_names_model_commit (&sim->names->model, sim, self->last_slot, record, tx);
+        tx->refused = sim_kv_model_commit (&sim->names->model, sim, self->last_slot, record, tx);
         sim->stats->guarded++;
         sim->stats->refused += tx->refused != TXC_OK;
     }
@@ -117,12 +117,12 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
 }
 
 /* A mark may pass what is decided only. */
-static void s_mark (sim_reflog_t *self, sim_t *sim, const rec_t *record)
+static void s_low_water (sim_reflog_t *self, sim_t *sim, const rec_t *record)
 {
     int i = s_find (self, record->session);
     if (i < 0)
         return;
-    uint64_t low = record->mark.low;
+    uint64_t low = record->low_water.low;
     LIST_EACH (&sim->tx_list, node) {
         sim_tx_t *tx = CONTAINER (node, sim_tx_t, list_node);
         if (tx->gtrid.session != record->session || tx->gtrid.n >= low)
@@ -155,7 +155,7 @@ static void s_loss (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t *
         close.epoch = record->epoch;
         close.session = self->sessions[i].number;
         if (sim->names && !sim_hostile)
-            sim_names_model_add (&sim->names->model, sim, slot, &close, NULL);
+            sim_kv_model_add (&sim->names->model, sim, slot, &close, NULL);
     }
 }
 
@@ -245,14 +245,14 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
         break;
     case REC_PRE_DECIDED: /* taken only under the number that was granted last */
         if (tx->logged == SIM_OUTCOME_NONE &&
-            record->member.number == (tx->group_elected ? tx->group_elected : NUMBER_FIRST))
-            sim_check_attempt (sim, tx, 0, record->member.number, record->member.vote);
+            record->participant.number == (tx->group_elected ? tx->group_elected : NUMBER_FIRST))
+            sim_check_attempt (sim, tx, 0, record->participant.number, record->participant.vote);
         break;
     case REC_ELECTED: /* behind an outcome, forgotten or not, the group grants nothing: is it so? */
         if (tx->logged != SIM_OUTCOME_NONE)
-            sim_coordinator_ask_again (sim, &tx->gtrid, record->member.number);
-        else if (record->member.number > tx->group_elected)
-            tx->group_elected = record->member.number;
+            sim_coordinator_ask_again (sim, &tx->gtrid, record->participant.number);
+        else if (record->participant.number > tx->group_elected)
+            tx->group_elected = record->participant.number;
         break;
     case REC_INTENT:
         session = s_find (self, record->gtrid.session);
@@ -277,8 +277,8 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
     case REC_AGE:
         self->ages++;
         break;
-    case REC_MARK:
-        s_mark (self, sim, record);
+    case REC_LOW_WATER:
+        s_low_water (self, sim, record);
         break;
     case REC_HEURISTIC:
         s_heuristic (sim, tx, record);
@@ -293,7 +293,7 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
         break;
     }
     if (sim->names && !sim_hostile)
-        sim_names_model_add (&sim->names->model, sim, slot, record, tx);
-    if (sim_names_are_checked (sim))
-        sim_names_check_record (sim, record, tx);
+        sim_kv_model_add (&sim->names->model, sim, slot, record, tx);
+    if (sim_kv_is_checked (sim))
+        sim_kv_check_record (sim, record, tx);
 }

@@ -9,7 +9,7 @@
 #ifndef SIM_SIM_REFLOG_H
 #define SIM_SIM_REFLOG_H
 
-#include "core/common/record.h"
+#include "core/protocol/record.h"
 #include "sim.h"
 
 enum { SIM_SESSIONS_MAX = 1024, SIM_BARRIERS_MAX = 1024 };

@@ -7,7 +7,7 @@
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_group.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_reflog.h"
 #include "sim_trace.h"
 
@@ -99,7 +99,7 @@ static void s_replace_disks (sim_t *sim, uint64_t at_us)
     sim->group = sim_group_new (sim->n_founders);
     sim_reflog_init (sim->reflog);
     if (sim->names)
-        sim_names_model_init (&sim->names->model);
+        sim_kv_model_init (&sim->names->model);
     s_read (sim, &backup);
     for (size_t i = 0; i < backup.n_entries; i++)
         free (backup.entries[i].entry.bytes);

@@ -18,7 +18,7 @@
 #ifndef SIM_SIM_RM_H
 #define SIM_SIM_RM_H
 
-#include "core/common/work.h"
+#include "core/protocol/work.h"
 #include "sim.h"
 #include "sim_truth.h"
 

@@ -1,7 +1,7 @@
 /*
  * A database's answers about the agent's lock, the marker table and the sessions of applications.
  *
- * A scan and a settle consist of several queries, in the order that core/common/work.h gives.  Anything can
+ * A scan and a settle consist of several queries, in the order that core/protocol/work.h gives.  Anything can
  * happen in the database between two of them.
  */
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* A database's answers to the requests about one branch (core/common/work.h). */
+/* A database's answers to the requests about one branch (core/protocol/work.h). */
 #include <string.h>
 
 #include "base/check.h"

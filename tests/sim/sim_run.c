@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/common/quorum.h"
+#include "core/protocol/quorum.h"
 #include "sim.h"
 #include "sim_agent.h"
 #include "sim_check.h"
@@ -15,7 +15,7 @@
 #include "sim_faults.h"
 #include "sim_group.h"
 #include "sim_members.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_operator.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
@@ -31,7 +31,7 @@ enum {
 };
 
 uint32_t sim_replicas;
-bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_names;
+bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
 bool sim_forgets, sim_readers;
 unsigned sim_mode = MODE_2PC;
 
@@ -80,8 +80,8 @@ static void s_build (sim_t *sim)
     sim_faults_draw (sim);
     sim->group = sim_group_new (sim->n_founders);
     sim->reflog = mem_calloc (1, sizeof *sim->reflog);
-    if (sim_with_names)
-        sim_names_new (sim);
+    if (sim_with_kv)
+        sim_kv_new (sim);
     for (uint32_t i = 0; i < sim->n_replicas; i++)
         sim_coordinator_new (sim, i);
     for (uint32_t i = 0; i < sim->n_rms; i++)
@@ -123,7 +123,7 @@ static bool s_clients_are_over (const sim_t *sim)
 {
     for (uint32_t i = 0; i < sim->n_clients; i++)
         if (!sim_client_is_over (sim->clients[i]) ||
-            (!sim->clients[i]->gone && !sim_names_is_over (sim, sim->clients[i])))
+            (!sim->clients[i]->gone && !sim_kv_is_over (sim, sim->clients[i])))
             return false;
     return true;
 }
@@ -148,7 +148,8 @@ static bool s_is_unlearned (const sim_t *sim, const sim_tx_t *tx)
     if (sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER)
         return false;
     return tx->logged == SIM_OUTCOME_NONE && sim_check_decided (tx) == VOTE_YES &&
-           !sim_check_has_lost_members (sim, tx) && !sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
+           !sim_check_has_lost_participants (sim, tx) &&
+           !sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session);
 }
 
 static const sim_tx_t *s_unended (const sim_t *sim)
@@ -165,10 +166,10 @@ static const sim_rm_t *s_unserved (const sim_t *sim)
     for (uint32_t i = 0; i < sim->n_rms; i++) {
         uint8_t place;
         const sim_agent_t *agent = sim_agent_serving (sim, sim->rms[i], &place);
-        database_view_t view = {.standing = STANDING_STANDBY};
+        database_view_t view = {.rm_state = RM_STATE_STANDBY};
         if (agent)
             agent_database (agent->core, place, &view);
-        if (view.standing != STANDING_ACCEPTED)
+        if (view.rm_state != RM_STATE_ACCEPTED)
             return sim->rms[i];
     }
     return NULL;
@@ -216,9 +217,9 @@ static const sim_rm_t *s_unrepaired (const sim_t *sim)
     return NULL;
 }
 
-static bool s_names_are_at_rest (const sim_t *sim)
+static bool s_kv_is_at_rest (const sim_t *sim)
 {
-    return !sim->names || sim_names_model_is_at_rest (&sim->names->model);
+    return !sim->names || sim_kv_model_is_at_rest (&sim->names->model);
 }
 
 static void s_explain_stuck (sim_t *sim)
@@ -250,7 +251,7 @@ static void s_explain_stuck (sim_t *sim)
     if (s_unswept (sim))
         sim_violation (sim, "marker-for-ever", "%s is not swept %u s after healing",
                        sim_branch_name (s_unswept (sim)), (unsigned) BOUND_S);
-    if (!s_names_are_at_rest (sim))
+    if (!s_kv_is_at_rest (sim))
         sim_violation (sim, "name-for-ever", "a lock or an ephemeral node is left %u s after healing",
                        (unsigned) BOUND_S);
     if (!sim_members_is_over (sim))
@@ -282,7 +283,7 @@ static bool s_run_until (sim_t *sim, uint64_t for_us, bool (*is_done) (const sim
 static bool s_is_at_rest (const sim_t *sim)
 {
     return s_clients_are_over (sim) && !s_unfinished (sim) && !s_unended (sim) && sim_members_is_over (sim) &&
-           s_names_are_at_rest (sim) && !s_unserved (sim) && !s_unswept (sim);
+           s_kv_is_at_rest (sim) && !s_unserved (sim) && !s_unswept (sim);
 }
 
 static bool s_is_audited (const sim_t *sim)
@@ -300,30 +301,30 @@ static bool s_never (const sim_t *sim)
 static bool s_is_waiting (const sim_branch_t *branch)
 {
     const sim_tx_t *tx = branch->tx;
-    bool needs_group = tx->gtrid.mode == MODE_3PC && tx->n_members == 2;
+    bool needs_group = tx->gtrid.mode == MODE_3PC && tx->n_participants == 2;
     return !branch->foreign && !needs_group && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
 }
 
 /* True if too few members are left for a majority, without the group and the members that are away. */
 static bool s_lacks_majority (const sim_t *sim, const sim_tx_t *tx)
 {
-    if (tx->n_members == 0)
+    if (tx->n_participants == 0)
         return false;
     uint32_t gone = 1;
     SIM_EACH_BRANCH (branch, tx)
         gone += sim_check_is_away (sim, branch);
-    return 2 * gone >= tx->n_members;
+    return 2 * gone >= tx->n_participants;
 }
 
 /* True if no member can end this branch.  A copy of the database has brought it back, or a standby lacks the
  * member's journal, or the group has released the member, or its vote has not reached the journal. */
-static bool s_has_no_member (const sim_t *sim, const sim_branch_t *branch)
+static bool s_has_no_participant (const sim_t *sim, const sim_branch_t *branch)
 {
     if (branch->tx->gtrid.mode != MODE_3PC)
         return false;
     const sim_tx_t *tx = branch->tx;
     bool is_released = tx->logged == SIM_OUTCOME_ABORT || tx->logged_end;
-    if (!branch->member_durable || is_released || s_lacks_majority (sim, tx))
+    if (!branch->participant_durable || is_released || s_lacks_majority (sim, tx))
         return true;
     return branch->reappeared || sim_check_is_away (sim, branch);
 }
@@ -332,7 +333,7 @@ static const sim_branch_t *s_abandoned (const sim_t *sim)
 {
     SIM_EACH_TX (tx, sim)
         SIM_EACH_BRANCH (branch, tx)
-            if (s_is_waiting (branch) && !s_has_no_member (sim, branch))
+            if (s_is_waiting (branch) && !s_has_no_participant (sim, branch))
                 return branch;
     return NULL;
 }
@@ -359,13 +360,13 @@ static bool s_is_attempting (const sim_t *sim)
         const uint32_t last = tx->n_attempts - 1;
         if (tx->n_attempts && tx->logged == SIM_OUTCOME_NONE &&
             tx->attempts[last].number == tx->group_elected && tx->attempts[last].number > NUMBER_FIRST &&
-            !(tx->attempts[last].members & 1) && sim_check_decided (tx) == VOTE_NONE)
+            !(tx->attempts[last].participants & 1) && sim_check_decided (tx) == VOTE_NONE)
             return true;
     }
     return false;
 }
 
-static void s_count_memberless (sim_t *sim)
+static void s_count_without_participant (sim_t *sim)
 {
     s_run_until (sim, BOUND_S * SIM_S, s_is_nothing_waiting);
     SIM_EACH_TX (tx, sim)
@@ -384,7 +385,7 @@ static void s_live_on (sim_t *sim)
     if (sim->violation)
         return;
     if (has_ended) {
-        s_count_memberless (sim);
+        s_count_without_participant (sim);
         return;
     }
     sim_violation (sim, "blocked", "%s waits for a group that is gone", sim_branch_name (s_abandoned (sim)));
@@ -575,7 +576,7 @@ static void s_live (sim_t *sim)
         s_come_to_rest (sim);
     if (sim->lied)
         sim_waive (sim, NULL, SIM_WAIVER_HOSTILE);
-    if (sim->names && !sim_hostile && !sim_names_are_checked (sim))
+    if (sim->names && !sim_hostile && !sim_kv_is_checked (sim))
         sim_waive (sim, NULL, SIM_WAIVER_NAMES_RESTORED);
 }
 

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/common/name_items.h"
-#include "core/common/work.h"
+#include "core/protocol/kv_items.h"
+#include "core/protocol/work.h"
 #include "core/paxos/paxos.h"
 
 /* Text that grows in a buffer of SIM_TEXT_MAX. */
@@ -56,7 +56,7 @@ static void s_add_branches (s_line_t *line, const branch_ref_t *branches, uint32
         s_add (line, " [%s/%04" PRIx64 " n=%u v=%s@%" PRIu64 " lock=%04" PRIx64 "%s%s]", branches[i].rm,
                branches[i].token & 0xffff, branches[i].count, vote_name (branches[i].vote),
                branches[i].vote_epoch.round, branches[i].lock & 0xffff, branches[i].marked ? " marked" : "",
-               branches[i].owned ? " owned" : "");
+               branches[i].with_library ? " owned" : "");
 }
 
 static void s_add_lock (s_line_t *line, uint64_t lock)
@@ -192,53 +192,51 @@ static void s_add_client (s_line_t *line, const msg_t *m)
     }
 }
 
-static void s_add_items (s_line_t *line, name_items_t items)
+static void s_add_items (s_line_t *line, kv_items_t items)
 {
     static const char *const kinds[] = {"",     "node",   "ephemeral", "delete", "check", "guard",
                                         "lock", "shared", "unlock",    "cache",  "break"};
-    for (name_item_t item; name_items_next (&items, &item);)
+    for (kv_item_t item; kv_items_next (&items, &item);)
         s_add (line, " [%s %s %" PRIx64 "]", kinds[item.kind], item.name, item.number);
 }
 
-static void s_add_names (s_line_t *line, const msg_t *m)
+static void s_add_kv (s_line_t *line, const msg_t *m)
 {
     switch (m->type) {
-    case MSG_NAMES_CHANGE:
-        s_add (line, " session=%" PRIx64 " #%" PRIx64 " low=%" PRIx64, m->names_change.session,
-               m->names_change.number, m->names_change.low);
+    case MSG_KV_CHANGE:
+        s_add (line, " session=%" PRIx64 " #%" PRIx64 " low=%" PRIx64, m->kv_change.session,
+               m->kv_change.number, m->kv_change.low);
         break;
-    case MSG_NAMES_READ:
-        s_add (line, " #%" PRIx64 " what=%u %s after=%" PRIx64, m->names_read.number, m->names_read.what,
-               m->names_read.name, m->names_read.after);
+    case MSG_KV_READ:
+        s_add (line, " #%" PRIx64 " what=%u %s after=%" PRIx64, m->kv_read.number, m->kv_read.what,
+               m->kv_read.name, m->kv_read.after);
         break;
-    case MSG_NAMES_REPLY:
-        s_add (line, " #%" PRIx64 " position=%" PRIx64 " lease=%u invalidated=%" PRIu64,
-               m->names_reply.number, m->names_reply.position, m->names_reply.lease_ms,
-               m->names_reply.invalidated);
-        s_add_bool (line, m->names_reply.keep, "keep");
-        s_add_code (line, m->names_reply.code);
+    case MSG_KV_REPLY:
+        s_add (line, " #%" PRIx64 " position=%" PRIx64 " lease=%u invalidated=%" PRIu64, m->kv_reply.number,
+               m->kv_reply.position, m->kv_reply.lease_ms, m->kv_reply.invalidated);
+        s_add_bool (line, m->kv_reply.keep, "keep");
+        s_add_code (line, m->kv_reply.code);
         break;
-    case MSG_NAMES_RENEW:
-        s_add (line, " session=%" PRIx64 " invalidated=%" PRIu64, m->names_renew.session,
-               m->names_renew.invalidated);
+    case MSG_KV_RENEW:
+        s_add (line, " session=%" PRIx64 " invalidated=%" PRIu64, m->kv_renew.session,
+               m->kv_renew.invalidated);
         break;
-    case MSG_NAMES_RENEWED:
-        s_add (line, " lease=%u invalidated=%" PRIu64, m->names_renewed.lease_ms,
-               m->names_renewed.invalidated);
-        s_add_code (line, m->names_renewed.code);
+    case MSG_KV_RENEWED:
+        s_add (line, " lease=%u invalidated=%" PRIu64, m->kv_renewed.lease_ms, m->kv_renewed.invalidated);
+        s_add_code (line, m->kv_renewed.code);
         break;
     case MSG_COMMIT:
         break;
     default:
         return;
     }
-    s_add_items (line, name_items_of (m->body));
+    s_add_items (line, kv_items_of (m->body));
 }
 
 /* Messages between agents and the leader. */
 static void s_add_agent (s_line_t *line, const msg_t *m)
 {
-    static const char *const standings[] = {"STANDBY", "CHECKING", "ACCEPTED", "REJECTED"};
+    static const char *const rm_states[] = {"STANDBY", "CHECKING", "ACCEPTED", "REJECTED"};
     switch (m->type) {
     case MSG_AGENT_HELLO:
         s_add (line, " inc=%04" PRIx64, m->agent_hello.incarnation & 0xffff);
@@ -255,7 +253,7 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add_markers (line, m->body);
         break;
     case MSG_SWEEP:
-        s_add (line, " %s", standings[m->sweep.standing & 3]);
+        s_add (line, " %s", rm_states[m->sweep.rm_state & 3]);
         s_add_lock (line, m->sweep.lock);
         s_add (line, " era=%" PRIu64, m->sweep.era);
         s_add_cursor (line, "from", &m->sweep.from);
@@ -281,7 +279,7 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add_bool (line, m->phase2.session_closed, "session-closed");
         break;
     case MSG_PHASE2_DONE:
-    case MSG_OWNER_DONE:
+    case MSG_ENLISTED_DONE:
         s_add_lock (line, m->phase2_done.lock);
         s_add (line, " outcome=%s", vote_name (m->phase2_done.outcome));
         s_add_heur (line, m->phase2_done.heur);
@@ -305,14 +303,14 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add_heur (line, m->ended.heur);
         break;
     case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
+    case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:
     case MSG_PRE_DECIDED:
     case MSG_DECIDED:
-        s_add (line, " number=%" PRIx64 " elected=%" PRIx64 " vote=%s", m->member.number, m->member.elected,
-               vote_name (m->member.vote));
-        s_add_bool (line, m->member.final, "final");
-        s_add_branches (line, m->member.branches, m->member.n_branches);
+        s_add (line, " number=%" PRIx64 " elected=%" PRIx64 " vote=%s", m->participant.number,
+               m->participant.elected, vote_name (m->participant.vote));
+        s_add_bool (line, m->participant.final, "final");
+        s_add_branches (line, m->participant.branches, m->participant.n_branches);
         break;
     default:
         break;
@@ -326,7 +324,7 @@ char *sim_show_message (const msg_t *m, char *text)
     s_add_gtrid (&line, &m->gtrid);
     s_add_branch (&line, m->rm, m->token);
     s_add_client (&line, m);
-    s_add_names (&line, m);
+    s_add_kv (&line, m);
     s_add_agent (&line, m);
     if (m->epoch.round)
         s_add (&line, " epoch=%" PRIu64, m->epoch.round);
@@ -347,10 +345,10 @@ char *sim_show_record (const rec_t *r, uint64_t slot, char *text)
     s_add_branch (&line, r->rm, r->token);
     if (r->session)
         s_add (&line, " session=%" PRIx64, r->session);
-    if (r->type == REC_MARK)
-        s_add (&line, " low=%" PRIu64, r->mark.low);
+    if (r->type == REC_LOW_WATER)
+        s_add (&line, " low=%" PRIu64, r->low_water.low);
     if (r->type == REC_ELECTED || r->type == REC_PRE_DECIDED)
-        s_add (&line, " number=%" PRIx64 " vote=%s", r->member.number, vote_name (r->member.vote));
+        s_add (&line, " number=%" PRIx64 " vote=%s", r->participant.number, vote_name (r->participant.vote));
     if (r->type == REC_AGENT)
         s_add (&line, " %s", r->agent.name);
     if (r->type == REC_END)
@@ -360,7 +358,7 @@ char *sim_show_record (const rec_t *r, uint64_t slot, char *text)
     s_add (&line, " epoch=%" PRIu64, r->epoch.round);
     for (uint32_t i = 0; i < r->n_branches; i++)
         s_add_branch (&line, r->branches[i].rm, r->branches[i].token);
-    s_add_items (&line, (name_items_t){r->items, r->n_items});
+    s_add_items (&line, (kv_items_t){r->items, r->n_items});
     return text;
 }
 
@@ -372,10 +370,10 @@ char *sim_show_journal (const jrec_t *r, char *text)
     s_add_branch (&line, r->rm, r->token);
     if (r->kind == JOURNAL_BIRTH)
         s_add (&line, " number=%x answers=%" PRIu64, r->birth.number, r->birth.answers);
-    if (r->kind == JOURNAL_MEMBER) {
-        s_add (&line, " elected=%" PRIx64 " attempt=%" PRIx64 " vote=%s final=%s", r->member.elected,
-               r->member.attempt, vote_name (r->member.vote), vote_name (r->member.final));
-        s_add_bool (&line, r->member.refused, "refused");
+    if (r->kind == JOURNAL_PARTICIPANT) {
+        s_add (&line, " elected=%" PRIx64 " attempt=%" PRIx64 " vote=%s final=%s", r->participant.elected,
+               r->participant.attempt, vote_name (r->participant.vote), vote_name (r->participant.final));
+        s_add_bool (&line, r->participant.refused, "refused");
     }
     if (r->kind == JOURNAL_HEURISTIC)
         s_add_heur (&line, r->heuristic.heur);

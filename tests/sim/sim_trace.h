@@ -4,8 +4,8 @@
 #ifndef SIM_SIM_TRACE_H
 #define SIM_SIM_TRACE_H
 
-#include "core/common/journal.h"
-#include "core/common/update.h"
+#include "core/protocol/journal.h"
+#include "core/protocol/update.h"
 #include "sim.h"
 
 /* Prints one line with the virtual time, the name of a process and a text, if sim->trace is set. */

@@ -101,7 +101,7 @@ struct sim_branch {
     bool one_phase;   /* the branch was committed in one phase */
     bool ended_by_op; /* a request ended it, not a crash or a lost session */
     bool by_hand;     /* a person has ended the branch, in the database or through the agent */
-    bool by_owner;    /* the application has committed the branch by its own SQL */
+    bool by_library;  /* the application has committed the branch by its own SQL */
     bool journaled;   /* the agent's journal says that an operator has committed the branch */
     bool unnamed;     /* its application has reset the session's name, by which PostgreSQL shows the branch */
     bool unserved;    /* prepared only on a server other than the accepted one */
@@ -114,7 +114,7 @@ struct sim_branch {
     /* Messages about the branch that have left their senders. */
     bool voted_yes, voted_read_only, voted_no;
     uint64_t granted;                /* 3pc: the highest number that its journal grants */
-    bool member_durable;             /* 3pc: its yes-vote is in the journal */
+    bool participant_durable;        /* 3pc: its yes-vote is in the journal */
     bool told_commit, told_rollback; /* by the coordinator */
     uint64_t ordered_at;             /* us; when a leader first sent PHASE2_COMMIT; 0: never */
     bool awaited;                    /* the library has sent its yes to the leader */
@@ -159,36 +159,36 @@ struct sim_tx {
     list_t branches;
     sim_issued_t issued[SIM_STATEMENTS_MAX];
     uint32_t n_issued;
-    bool planted;             /* not made by a client: foreign or forged */
-    bool operated;            /* an operator has answered for one of its branches at the coordinator */
-    bool by_hand;             /* a person has ended one of its branches */
-    bool own_commit;          /* the application has knowingly committed a branch by its own SQL */
-    bool reported;            /* a Heuristic record was chosen, even if the log has lost it since */
-    sim_waiver_t limit;       /* why the outcome can change, or SIM_WAIVER_NONE */
-    bool shown;               /* when the log was restored, a marker showed that it is committed */
-    uint64_t waived;          /* one bit for each waiver that was counted for it */
-    bool commit_sent;         /* a COMMIT message left a client */
-    bool is_empty;            /* its commit request has no branch, so a three-phase commit has no members */
-    uint64_t commit_clock;    /* the first one's stamp */
-    bool lease_over;          /* a leader has told an agent that its session's lease is over */
-    bool one_phase_sent;      /* a BRANCH_COMMIT left a client */
-    bool ap_rollback;         /* the AP rolled back */
-    bool rollback_asked;      /* the library has sent ROLLBACK to a replica */
-    bool final_no;            /* an agent's final no is out */
-    bool told_committed;      /* to any client */
-    bool told_rolled_back;    /* to an application */
-    bool rollback_sent;       /* the leader has told it to an agent */
-    uint64_t told_at;         /* us; when a replica first told its outcome on record; 0: not yet */
-    uint64_t answered_at;     /* us; when an application was first told "committed"; 0: never */
-    epoch_t held_by;          /* the last leader that had all its votes while commits paused */
-    uint64_t abandoned_until; /* us; until then a plot keeps the leader from hearing its members */
+    bool planted;          /* not made by a client: foreign or forged */
+    bool operated;         /* an operator has answered for one of its branches at the coordinator */
+    bool by_hand;          /* a person has ended one of its branches */
+    bool own_commit;       /* the application has knowingly committed a branch by its own SQL */
+    bool reported;         /* a Heuristic record was chosen, even if the log has lost it since */
+    sim_waiver_t limit;    /* why the outcome can change, or SIM_WAIVER_NONE */
+    bool shown;            /* when the log was restored, a marker showed that it is committed */
+    uint64_t waived;       /* one bit for each waiver that was counted for it */
+    bool commit_sent;      /* a COMMIT message left a client */
+    bool is_empty;         /* its commit request has no branch, so a three-phase commit has no participants */
+    uint64_t commit_clock; /* the first one's stamp */
+    bool lease_over;       /* a leader has told an agent that its session's lease is over */
+    bool one_phase_sent;   /* a BRANCH_COMMIT left a client */
+    bool ap_rollback;      /* the AP rolled back */
+    bool rollback_asked;   /* the library has sent ROLLBACK to a replica */
+    bool final_no;         /* an agent's final no is out */
+    bool told_committed;   /* to any client */
+    bool told_rolled_back; /* to an application */
+    bool rollback_sent;    /* the leader has told it to an agent */
+    uint64_t told_at;      /* us; when a replica first told its outcome on record; 0: not yet */
+    uint64_t answered_at;  /* us; when an application was first told "committed"; 0: never */
+    epoch_t held_by;       /* the last leader that had all its votes while commits paused */
+    uint64_t abandoned_until; /* us; until then a plot keeps the leader from hearing its participants */
     sim_cut_t cut;
-    /* Three-phase commit: the members and their durable attempts. */
-    uint32_t n_members; /* with the group; 0: not known yet */
+    /* Three-phase commit: the participants and their durable attempts. */
+    uint32_t n_participants; /* with the group; 0: not known yet */
     uint32_t n_attempts;
     uint64_t group_elected;
     struct {
-        uint64_t number, members; /* bit i: member i has taken it; 0: the group */
+        uint64_t number, participants; /* bit i: participant i has taken it; 0: the group */
         uint8_t kind;
     } attempts[SIM_ATTEMPTS_MAX];
     /* The outcome in the durable log, as sim_reflog.h reads it. */
@@ -204,7 +204,7 @@ struct sim_tx {
     uint64_t intended[BRANCHES_MAX];
     uint32_t n_listed; /* branches of the Commit record */
     uint64_t listed[BRANCHES_MAX];
-    /* guards and nodes (sim_names.h): */
+    /* guards and nodes (sim_kv.h): */
     size_t items_size;
     uint64_t guard;  /* a sequencer; 0: none */
     int refused;     /* why its Commit counts as an Abort */

@@ -9,7 +9,7 @@
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_client.h"
-#include "sim_names.h"
+#include "sim_kv.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
@@ -148,7 +148,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_tx_get (sim, &slot->gtrid);
     slot->state = SIM_SLOT_EXECUTING;
     if (sim->names)
-        sim_names_add_items (sim, self, index);
+        sim_kv_add_items (sim, self, index);
     if (self->proc.up)
         s_advance (sim, self, index);
 }
@@ -169,9 +169,9 @@ static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
     sim_slot_t *slot = &self->slots[index];
     slot->waiting++;
     if (slot->own[rm->proc.index].begun)
-        sim_owner_exec (sim, self, index, rm, issued);
+        sim_enlisted_exec (sim, self, index, rm, issued);
     else
-        sim_owner_enlist (sim, self, index, rm, issued);
+        sim_enlisted_enlist (sim, self, index, rm, issued);
 }
 
 void sim_client_ran (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t issued, bool ok)
@@ -200,7 +200,7 @@ static void s_enlisted (sim_t *sim, sim_client_t *self, const sim_pending_t *pen
         return;
     }
     slot->waiting++;
-    sim_owner_exec (sim, self, pending->slot, rm, pending->statement);
+    sim_enlisted_exec (sim, self, pending->slot, rm, pending->statement);
 }
 
 static void s_exec (sim_t *sim, sim_client_t *self, uint32_t index)
@@ -387,7 +387,7 @@ static void s_over (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = &self->slots[index];
     /* Close the connections that still have a branch of this transaction. */
-    sim_owner_lose (sim, self, slot);
+    sim_enlisted_lose (sim, self, slot);
     if (slot->tx) {
         session_event_t event = {.op = OP_FORGET, .tx = slot->tx};
         slot->tx = 0;
@@ -468,7 +468,7 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
     bool has_waited = pending->op != OP_OUTCOME && !slot->decision_logged;
     if (completion->code == SESSION_WORK) {
-        sim_owner_work (sim, self, index);
+        sim_enlisted_work (sim, self, index);
         return;
     }
     if (slot->failed && completion->code == TXC_OK && pending->op == OP_COMMIT)
@@ -586,7 +586,7 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         s_advance (sim, self, i);
     if (sim->names)
-        sim_names_start (sim, self);
+        sim_kv_start (sim, self);
     /* A restarted process queries the outcomes of some earlier transactions. */
     LIST_EACH (&sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
@@ -605,7 +605,7 @@ static bool s_is_undecidable (const sim_t *sim, uint64_t session)
 {
     SIM_EACH_TX (tx, sim) {
         bool is_waiting = tx->gtrid.session == session && tx->commit_sent && tx->logged == SIM_OUTCOME_NONE;
-        if (is_waiting && sim_check_has_lost_members (sim, tx))
+        if (is_waiting && sim_check_has_lost_participants (sim, tx))
             return true;
     }
     return false;
@@ -646,7 +646,7 @@ void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *
     sim_slot_t *slot =
         pending->slot < SIM_SLOTS || pending->op == OP_EXEC ? sim_client_slot (self, pending->slot) : NULL;
     if (slot && slot->waiting && pending->op != OP_BEGIN && pending->op != OP_FORGET &&
-        pending->op != OP_EXPORT && pending->op != OP_OWNED)
+        pending->op != OP_EXPORT && pending->op != OP_WORK_DONE)
         slot->waiting--;
     if (completion->code == TXC_ESESSION && !self->auditor)
         sim_client_renew (sim, self);

@@ -10,7 +10,7 @@ include tests/unit/libtxcoord-tx/local.mk
 include tests/unit/log/local.mk
 include tests/unit/net/local.mk
 include tests/unit/plugins/local.mk
-include tests/unit/tools/local.mk
+include tests/unit/admin/local.mk
 include tests/unit/txagent/local.mk
 include tests/unit/txcoord/local.mk
 include tests/unit/txsql/local.mk

@@ -1,5 +1,7 @@
 """Runs the scripts that check the whole tree, and shows that each finds a planted fault."""
 import os
+import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -27,6 +29,55 @@ def replace(path, old, new):
                                     "libtxcoord-tx/test_tx_symbols"])
 def test_the_script_passes(script):
     run(HERE / script)  # test_purity plants its own faults.
+
+
+@pytest.mark.quick
+def test_the_generated_files_are_up_to_date():
+    run(f"{TOP}/src/wire/generate", "--check")
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("field, complaint", [("uint64 extra = 99;", "is out of date"),
+                                              ("uint64 extra = 99;  // [absent]", "unknown annotation absent"),
+                                              ("bytes extra = 99;", "needs [max=...]")])
+def test_a_changed_schema_is_found(tmp_path, field, complaint):
+    for directory in "wire", "core/protocol":
+        shutil.copytree(Path(TOP, "src", directory), tmp_path / directory)
+    run("chmod", "-R", "u+w", tmp_path)  # The source tree of make distcheck is read-only.
+    run(tmp_path / "wire/generate", "--check")
+    replace(tmp_path / "wire/txcoord.proto", "message SessionClose {\n", f"message SessionClose {{\n  {field}\n")
+    assert complaint in run(tmp_path / "wire/generate", "--check", status=1)
+
+
+def strings_in_calls(code):
+    """Yields each string of C code, after the name of the innermost call around it."""
+    calls = [""]
+    for token in re.finditer(r"""/\*.*?\*/|'(?:\\.|[^'])'|"((?:\\.|[^"])*)"|\b(\w+) ?\(|[()]""", code, re.DOTALL):
+        if token[1] is not None:
+            yield calls[-1], token[1]
+        elif token[0].endswith("("):
+            calls.append(token[2] or calls[-1])
+        elif token[0] == ")":
+            calls.pop()
+
+
+def unwritten_keys(code):
+    """Returns the JSON keys that are read, but never written.  A reader takes an absent key for 0 or "", silently."""
+    strings = set(strings_in_calls(code))
+    read = {text for call, text in strings if re.fullmatch("admin_(text|int|bool|list)", call)}
+    written = {text for call, text in strings if re.fullmatch("json_pack|json_object_set(_new)?|s_set_epoch|setting", call)}
+    for columns in re.findall(r"names\[COLUMNS\] = \{.*?\}", code, re.DOTALL):  # A plugin's rows become JSON objects.
+        written.update(re.findall(r'"(\w+)"', columns))
+    return read - written
+
+
+@pytest.mark.quick
+def test_each_json_key_that_is_read_is_written():
+    files = [path for name in ("src", "plugins") for path in Path(TOP, name).rglob("*.[ch]")]
+    code = "".join(path.read_text(encoding="utf-8") for path in files)
+    assert unwritten_keys(code) == set()
+    assert unwritten_keys(code + 'admin_int (f (x), "planted"); json_object_get (x, "planted");') == {"planted"}
+    assert unwritten_keys(code.replace('"space_low",', '"renamed",')) == {"space_low"}
 
 
 def test_wrong_documentation_is_found(copy):

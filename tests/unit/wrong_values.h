@@ -8,7 +8,7 @@
 
 #include <unistd.h>
 
-#include "daemon/settings.h"
+#include "config/settings.h"
 
 /* Text that no key of this type takes; NULL: there is none. */
 static inline const char *wrong_value (const config_key_t *key, char room[32])

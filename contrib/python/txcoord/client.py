@@ -160,7 +160,7 @@ class Client:
 
         rms: the databases; none: all, or those of connections.  connections: the program's own, by resource manager; they read the
         snapshot until it ends.  during: is called in each attempt, while commits pause.  wait: seconds to try [30].  pause: the
-        longest pause of commits, in seconds [cut/pause].  timeout, name, traceparent: as for begin.
+        longest pause of commits, in seconds [snapshot/pause].  timeout, name, traceparent: as for begin.
         """
         snapshot = self._new_snapshot(rms, connections=connections, during=during, timeout=timeout, wait=wait, pause=pause, name=name,
                                       traceparent=traceparent)

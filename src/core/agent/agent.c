@@ -12,13 +12,13 @@
 #include "base/mem.h"
 #include "core/agent/context.h"
 #include "core/agent/database.h"
-#include "core/agent/leader.h"
+#include "core/agent/registration.h"
 #include "core/agent/open.h"
 #include "core/agent/resolve.h"
 #include "core/agent/db_sessions.h"
 #include "core/agent/three_phase/three_phase.h"
-#include "core/common/hlc.h"
-#include "core/common/numbers.h"
+#include "core/protocol/hlc.h"
+#include "core/protocol/numbers.h"
 
 #define AGENT_MAGIC 0x7c0a6e27u
 
@@ -45,7 +45,7 @@ static void s_apply_defaults (agent_config_t *settings)
 {
     AGENT_SETTINGS (SETTING_DEFAULT)
     s_default (&settings->retry_ms, 50);
-    s_default (&settings->owner_ms, 3000);
+    s_default (&settings->enlisted_ms, 3000);
     s_default (&settings->max_queued, 64);
     for (uint32_t i = 0; i < settings->n_rms; i++)
         s_default (&settings->rms[i].max_branches, 100);
@@ -280,9 +280,9 @@ static void s_pass_notes (agent_t *self)
 static bool s_note_obstacle (void *arg, const branch_view_t *view)
 {
     rm_entry_t *entry = &((rm_entry_t *) arg)[view->id.rm];
-    if (view->obstacle[0] && view->waits_ms >= entry->trouble_ms) {
-        copy_text (entry->trouble, sizeof entry->trouble, view->obstacle);
-        entry->trouble_ms = view->waits_ms;
+    if (view->obstacle[0] && view->waits_ms >= entry->last_error_ms) {
+        copy_text (entry->last_error, sizeof entry->last_error, view->obstacle);
+        entry->last_error_ms = view->waits_ms;
     }
     return true;
 }
@@ -362,12 +362,12 @@ static void s_commit_listed (agent_t *self, uint8_t rm, const blob_t *markers)
 static void s_sweep (agent_t *self, uint8_t rm, const msg_t *message)
 {
     const rm_facts_t *facts = &self->context.rms[rm];
-    uint8_t before = facts->standing;
+    uint8_t before = facts->rm_state;
     if (!database_sweep (self->databases[rm], message))
         return;
-    if (facts->standing == STANDING_CHECKING)
+    if (facts->rm_state == RM_STATE_CHECKING)
         s_commit_listed (self, rm, message->body);
-    if (facts->standing != before && context_serves (&self->context, rm))
+    if (facts->rm_state != before && context_serves (&self->context, rm))
         resolve_inquire_all (self->resolve, rm);
 }
 
@@ -405,16 +405,16 @@ static int s_from_client (agent_t *self, const msg_t *message)
     return TXC_EPERM;
 }
 
-static int s_from_member (agent_t *self, const msg_t *message)
+static int s_from_participant (agent_t *self, const msg_t *message)
 {
     if (message->gtrid.mode != MODE_3PC) {
-        context_drop (&self->context, message, "only three-phase commits have members");
+        context_drop (&self->context, message, "only three-phase commits have participants");
         return TXC_EPROTO;
     }
     bool is_from_group = message->epoch.round != 0;
     if (is_from_group && !registration_obeys (self->registration, message))
         return TXC_OK;
-    if (message->type != MSG_MEMBER_STATE && message->type != MSG_PRE_DECIDED)
+    if (message->type != MSG_PARTICIPANT_STATE && message->type != MSG_PRE_DECIDED)
         return s_rm_message (self, message);
     three_phase_answer (self->three_phase, message);
     return TXC_OK;
@@ -444,11 +444,11 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_DEADLOCK: /* A victim has not voted, so any leader may choose it. */
         return s_rm_message (self, message);
     case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
+    case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:
     case MSG_PRE_DECIDED:
     case MSG_DECIDED:
-        return s_from_member (self, message);
+        return s_from_participant (self, message);
     default:
         context_drop (&self->context, message, "agents do not take this message");
         return TXC_EPROTO;
@@ -466,7 +466,7 @@ static void s_scanned (agent_t *self, const work_done_t *done, bool is_first)
 
         /* Until a leader names the cluster, only the journal knows which branches are the agent's. */
         bool is_ours =
-            id.gtrid.cluster == self->context.cluster || three_phase_is_member (self->three_phase, &id);
+            id.gtrid.cluster == self->context.cluster || three_phase_is_participant (self->three_phase, &id);
         if (!is_ours || id.token == 0 || open_has (self->open, &id))
             continue;
         resolve_found (self->resolve, &id, found->age_ms, is_first);
@@ -477,9 +477,9 @@ static void s_scanned (agent_t *self, const work_done_t *done, bool is_first)
     db_sessions_scanned (self->sessions[rm], &done->scan);
 }
 
-/* The members of a three-phase commit can commit before the log hears of it.  The leader must know which
+/* The participants of a three-phase commit can commit before the log hears of it.  The leader must know which
  * markers are theirs, so that it waits for their outcome instead of taking its log for an older copy. */
-static void s_flag_markers_of_members (agent_t *self, work_done_t *done)
+static void s_flag_markers_of_participants (agent_t *self, work_done_t *done)
 {
     scan_t *scan = &done->scan;
     marker_t *markers = update_alloc (self->context.update, (scan->n_markers + 1) * sizeof *markers);
@@ -488,7 +488,7 @@ static void s_flag_markers_of_members (agent_t *self, work_done_t *done)
         *marker = scan->markers[i];
         branch_id_t id = {marker_gtrid (marker, done->id.gtrid.cluster), marker->token, done->id.rm};
         if (marker->kind == MARKER_COMMITTED && three_phase_reports_commit (self->three_phase, &id))
-            marker->kind = MARKER_MEMBER;
+            marker->kind = MARKER_PARTICIPANT;
     }
     scan->markers = markers;
 }
@@ -498,9 +498,9 @@ static void s_database_done (agent_t *self, const work_done_t *result)
     uint8_t rm = result->id.rm;
     const rm_facts_t *facts = &self->context.rms[rm];
     bool was_attached = facts->attached;
-    int trouble = facts->trouble.code;
+    int last_error = facts->last_error.code;
     work_done_t done = *result;
-    s_flag_markers_of_members (self, &done);
+    s_flag_markers_of_participants (self, &done);
 
     database_news_t news = database_work_done (self->databases[rm], &done);
     if (news == DATABASE_SCANNED || news == DATABASE_FIRST_SCAN)
@@ -511,7 +511,7 @@ static void s_database_done (agent_t *self, const work_done_t *result)
         s_abandon (self, rm, true);
     if (news == DATABASE_DETACHED)
         db_sessions_scanned (self->sessions[rm], NULL);
-    if (facts->attached != was_attached || facts->trouble.code != trouble)
+    if (facts->attached != was_attached || facts->last_error.code != last_error)
         registration_hurry (self->registration);
 }
 
@@ -627,7 +627,7 @@ static bool s_find_undecided (void *arg, const branch_view_t *view)
 
 static int s_repaired (agent_t *self, uint8_t rm)
 {
-    if (rm >= self->context.config.n_rms || self->context.rms[rm].standing != STANDING_ACCEPTED)
+    if (rm >= self->context.config.n_rms || self->context.rms[rm].rm_state != RM_STATE_ACCEPTED)
         return TXC_ENOTREADY;
 
     /* Once the gap is cleared, the leader rolls back the branches whose commits it may have forgotten.  These
@@ -763,7 +763,7 @@ typedef struct visitor {
     void *arg;
 } visitor_t;
 
-/* In a three-phase commit, only the member knows the reason why the branch waits. */
+/* In a three-phase commit, only the participant knows the reason why the branch waits. */
 static bool s_visit (void *arg, const branch_view_t *view)
 {
     const visitor_t *visitor = arg;

@@ -3,9 +3,9 @@
  * deterministic state machine.
  *
  * Statements, votes and decisions become work items for the resource managers
- * (common/work.h).  The agent never infers how a branch has ended: it asks the
- * database, whose markers tell (common/markers.h).  So it needs no disk, except
- * for three-phase commit (common/journal.h).
+ * (protocol/work.h).  The agent never infers how a branch has ended: it asks the
+ * database, whose markers tell (protocol/markers.h).  So it needs no disk, except
+ * for three-phase commit (protocol/journal.h).
  *
  * The agent consists of six machines, none of which knows another one:
  *
@@ -14,7 +14,7 @@
  *   open.h         open branches: statements, prepare, one-phase commit
  *   resolve.h      branches that may be prepared: carries out the decision
  *   db_sessions.h     database sessions: waits for locks, dead applications
- *   three_phase/   members of three-phase commits, and their journal
+ *   three_phase/   participants of three-phase commits, and their journal
  *
  * agent.c routes the events, and passes the results of one machine to the next.
  *
@@ -25,7 +25,7 @@
 
 #include "core/agent/settings.h"
 #include "core/agent/view.h"
-#include "core/common/update.h"
+#include "core/protocol/update.h"
 
 typedef struct agent agent_t;
 

@@ -9,7 +9,7 @@
 bool context_serves (const context_t *self, uint8_t rm)
 {
     const rm_facts_t *facts = &self->rms[rm];
-    return facts->standing == STANDING_CHECKING || facts->standing == STANDING_ACCEPTED;
+    return facts->rm_state == RM_STATE_CHECKING || facts->rm_state == RM_STATE_ACCEPTED;
 }
 
 basis_t context_basis (const context_t *self, uint8_t rm)

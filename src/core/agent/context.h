@@ -17,7 +17,7 @@
 #include "base/buffer.h"
 #include "base/list.h"
 #include "core/agent/settings.h"
-#include "core/common/update.h"
+#include "core/protocol/update.h"
 
 enum {
     INQUIRY_MAX_MS = 5000,   /* the longest pause between two questions about a branch in doubt */
@@ -44,23 +44,24 @@ static inline bool basis_equal (const basis_t *a, const basis_t *b)
 /* The facts about one resource manager. */
 typedef struct rm_facts {
     /* Written by database.c: */
-    bool attached;       /* the agent holds its lock there, and has searched for prepared branches */
-    bool scanning;       /* a running scan may still list branches that end meanwhile */
-    uint8_t standing;    /* standing_t */
-    uint64_t lock;       /* the lock that the agent has taken last; 0: none yet */
-    uint64_t swept_slot; /* the slot of the cursor, for INQUIRY; 0: the cursor proves nothing */
-    errinfo_t trouble;   /* why the database is not served or not swept; code TXC_OK: there is no trouble */
-    uint64_t era;        /* the highest one that the present leader has named */
-    basis_t listed;      /* of the scan that has listed the leftovers (database.h) */
-    gtrid_t leftover;    /* of a leftover that the last scan has still found; none: all have ended */
+    bool attached;        /* the agent holds its lock there, and has searched for prepared branches */
+    bool scanning;        /* a running scan may still list branches that end meanwhile */
+    uint8_t rm_state;     /* rm_state_t */
+    uint64_t lock;        /* the lock that the agent has taken last; 0: none yet */
+    uint64_t swept_slot;  /* the slot of the cursor, for INQUIRY; 0: the cursor proves nothing */
+    errinfo_t last_error; /* why the database is not served or not swept; code TXC_OK: no error */
+    uint64_t era;         /* the highest one that the present leader has named */
+    basis_t listed;       /* of the scan that has listed the leftovers (database.h) */
+    gtrid_t leftover;     /* of a leftover that the last scan has still found; none: all have ended */
     /* Written by resolve.c: */
     uint32_t n_prepared; /* the branches that this agent has run, and that may be prepared now */
 } rm_facts_t;
 
 typedef enum note_kind {
-    NOTE_REQUEST,  /* handle `request` now: it had to wait, or the members of a three-phase commit decided */
-    NOTE_REFUSAL,  /* the branch will never vote, so roll back any work that this incarnation has for it */
-    NOTE_VOTE,     /* answer the PREPARE in `request` */
+    NOTE_REQUEST, /* handle `request` now: it had to wait, or the participants of a three-phase commit decided
+                   */
+    NOTE_REFUSAL, /* the branch will never vote, so roll back any work that this incarnation has for it */
+    NOTE_VOTE,    /* answer the PREPARE in `request` */
     NOTE_HANDOVER, /* an open branch may be prepared now */
     NOTE_INQUIRY   /* send the INQUIRY in `request` */
 } note_kind_t;
@@ -110,7 +111,7 @@ typedef struct context {
 
     /* Facts written by three_phase/: */
     uint32_t birth;   /* the durable number of the journal; 0: there is none */
-    uint64_t answers; /* how many answers of members the journal has on disk */
+    uint64_t answers; /* how many answers of participants the journal has on disk */
 
     rm_facts_t rms[RMS_MAX];
 

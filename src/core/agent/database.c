@@ -14,7 +14,7 @@ enum {
     /* An agent that holds a lock and is not chosen may be connected to a former primary.  After this time it
      * gives the lock up and connects again, so that it follows the database's address. */
     STANDBY_RELEASE_MS = 10000,
-    UNSETTLED_LEAST_MS = 10, /* between two requests while the standing is STANDBY or CHECKING */
+    UNSETTLED_LEAST_MS = 10, /* between two requests while the rm_state is STANDBY or CHECKING */
     UNSETTLED_MOST_MS = 250,
     HURRIED_SCAN_MS = 50 /* between two scans while a snapshot waits for leftovers */
 };
@@ -60,8 +60,8 @@ struct database {
     uint64_t request_due_ms; /* of the next SWEEP_REQUEST */
     uint64_t markers_due_ms; /* from then on, the next complete sweep is followed by a scan of the markers */
     uint64_t requested_ms;   /* when the last request without markers was sent */
-    uint64_t standing_ms;    /* since when the leader has given the present standing; NEVER_MS: it has not */
-    uint64_t trouble_ms;     /* since when there is trouble */
+    uint64_t rm_state_ms;    /* since when the leader has given the present rm_state; NEVER_MS: it has not */
+    uint64_t last_error_ms;  /* since when there is an error */
     msg_t *order;            /* the leader's last answer, until it is carried out */
     findings_t findings;
     repair_t repair;
@@ -81,10 +81,10 @@ static void s_forget_repair (database_t *self)
 }
 
 /* The leader must judge this database anew. */
-static void s_lose_standing (database_t *self)
+static void s_lose_rm_state (database_t *self)
 {
-    self->facts->standing = STANDING_STANDBY;
-    self->standing_ms = NEVER_MS;
+    self->facts->rm_state = RM_STATE_STANDBY;
+    self->rm_state_ms = NEVER_MS;
     msg_destroy (&self->order);
     s_forget_findings (self);
     s_forget_repair (self);
@@ -99,13 +99,13 @@ database_t *database_new (context_t *context, uint8_t rm)
     self->rm = rm;
     self->state = DETACHED;
     self->scanned_ms = NEVER_MS;
-    s_lose_standing (self);
+    s_lose_rm_state (self);
     return self;
 }
 
 void database_destroy (database_t **self_p)
 {
-    s_lose_standing (*self_p);
+    s_lose_rm_state (*self_p);
     free ((*self_p)->leftovers.bytes);
     free (*self_p);
     *self_p = NULL;
@@ -131,18 +131,18 @@ static void s_set_cursor (database_t *self, const cursor_t *cursor)
     self->facts->swept_slot = is_reliable ? cursor->slot : 0;
 }
 
-/* error NULL: the trouble is over. */
-static void s_set_trouble (database_t *self, const errinfo_t *error)
+/* error NULL: clears the last error. */
+static void s_set_last_error (database_t *self, const errinfo_t *error)
 {
-    errinfo_t *trouble = &self->facts->trouble;
-    if (trouble->code == TXC_OK)
-        self->trouble_ms = self->context->now_ms;
+    errinfo_t *last_error = &self->facts->last_error;
+    if (last_error->code == TXC_OK)
+        self->last_error_ms = self->context->now_ms;
     if (!error)
-        *trouble = (errinfo_t){.code = TXC_OK};
+        *last_error = (errinfo_t){.code = TXC_OK};
     else if (error->code == TXC_OK || !error->text[0])
-        error_set (trouble, TXC_ERMFAIL, "%s", txc_strerror (TXC_ERMFAIL));
+        error_set (last_error, TXC_ERMFAIL, "%s", txc_strerror (TXC_ERMFAIL));
     else
-        *trouble = *error;
+        *last_error = *error;
 }
 
 /* --- starting work ------------------------------------------------------------------------------- */
@@ -256,14 +256,14 @@ static bool s_can_request (const database_t *self)
 static msg_t *s_request (database_t *self)
 {
     context_t *context = self->context;
-    uint8_t standing = self->facts->standing;
-    if (standing == STANDING_ACCEPTED || standing == STANDING_REJECTED)
+    uint8_t rm_state = self->facts->rm_state;
+    if (rm_state == RM_STATE_ACCEPTED || rm_state == RM_STATE_REJECTED)
         self->request_due_ms = context->now_ms + context->config.sweep_ms;
-    else if (self->standing_ms == NEVER_MS)
+    else if (self->rm_state_ms == NEVER_MS)
         self->request_due_ms = context->now_ms + UNSETTLED_MOST_MS;
     else
         self->request_due_ms =
-            context_again_ms (context, self->standing_ms, UNSETTLED_LEAST_MS, UNSETTLED_MOST_MS);
+            context_again_ms (context, self->rm_state_ms, UNSETTLED_LEAST_MS, UNSETTLED_MOST_MS);
 
     msg_t *request =
         context_message (context, MSG_SWEEP_REQUEST, ROUTE_LEADER, &(branch_id_t){.rm = self->rm});
@@ -286,7 +286,7 @@ static void s_order_done (database_t *self)
         self->findings.as_of_ms = self->requested_ms;
         return;
     }
-    bool leader_waits = self->facts->standing != STANDING_ACCEPTED;
+    bool leader_waits = self->facts->rm_state != RM_STATE_ACCEPTED;
     if (!had_markers && (leader_waits || self->markers_due_ms <= context->now_ms))
         s_scan (self, true);
 }
@@ -299,7 +299,7 @@ static void s_carry_out_order (database_t *self)
         msg_destroy (&self->order);
         return;
     }
-    if (order->sweep.standing == STANDING_REJECTED) {
+    if (order->sweep.rm_state == RM_STATE_REJECTED) {
         s_order_done (self);
         return;
     }
@@ -337,27 +337,27 @@ static void s_advance (database_t *self)
         s_scan (self, false);
 }
 
-static void s_take_standing (database_t *self, const msg_t *message)
+static void s_take_rm_state (database_t *self, const msg_t *message)
 {
     const context_t *context = self->context;
-    uint8_t standing = message->sweep.standing;
-    if (standing != self->facts->standing || self->standing_ms == NEVER_MS) {
-        if (self->facts->trouble.code == TXC_ELOGLOSS || self->facts->standing == STANDING_STANDBY)
-            s_set_trouble (self, NULL); /* The trouble was the reason for the previous standing. */
-        self->facts->standing = standing;
-        self->standing_ms = context->now_ms;
-        if (standing == STANDING_STANDBY) /* The leader may just be logging its choice of this agent. */
+    uint8_t rm_state = message->sweep.rm_state;
+    if (rm_state != self->facts->rm_state || self->rm_state_ms == NEVER_MS) {
+        if (self->facts->last_error.code == TXC_ELOGLOSS || self->facts->rm_state == RM_STATE_STANDBY)
+            s_set_last_error (self, NULL); /* The error was the reason for the previous rm_state. */
+        self->facts->rm_state = rm_state;
+        self->rm_state_ms = context->now_ms;
+        if (rm_state == RM_STATE_STANDBY) /* The leader may just be logging its choice of this agent. */
             self->request_due_ms = earlier_ms (self->request_due_ms, context->now_ms + UNSETTLED_LEAST_MS);
     }
-    if (standing == STANDING_REJECTED) {
+    if (rm_state == RM_STATE_REJECTED) {
         errinfo_t error;
         error_set (&error, TXC_ELOGLOSS, "%s",
                    message->error ? message->error->text : txc_strerror (TXC_ELOGLOSS));
-        s_set_trouble (self, &error);
-    } else if (standing == STANDING_STANDBY && message->error) {
+        s_set_last_error (self, &error);
+    } else if (rm_state == RM_STATE_STANDBY && message->error) {
         errinfo_t error;
         error_set (&error, TXC_ECONFIG, "%s", message->error->text);
-        s_set_trouble (self, &error);
+        s_set_last_error (self, &error);
     }
 }
 
@@ -369,16 +369,16 @@ bool database_sweep (database_t *self, const msg_t *message)
         context_drop (context, message, "the agent no longer holds the lock of this request");
         return false;
     }
-    if (message->sweep.standing > STANDING_REJECTED || !markers_are_valid (message->body)) {
+    if (message->sweep.rm_state > RM_STATE_REJECTED || !markers_are_valid (message->body)) {
         context_drop (context, message, "the standing or a marker is not valid");
         return false;
     }
 
-    s_take_standing (self, message);
+    s_take_rm_state (self, message);
     if (message->sweep.era > self->facts->era)
         self->facts->era = message->sweep.era;
-    if (message->sweep.standing == STANDING_STANDBY) {
-        if (self->state == IDLE && context->now_ms >= self->standing_ms + STANDBY_RELEASE_MS) {
+    if (message->sweep.rm_state == RM_STATE_STANDBY) {
+        if (self->state == IDLE && context->now_ms >= self->rm_state_ms + STANDBY_RELEASE_MS) {
             s_plan (self, RELEASING, WORK_RELEASE);
             s_submit (self, NULL);
         }
@@ -404,15 +404,15 @@ void database_new_leader (database_t *self, bool new_cluster)
 {
     uint64_t now_ms = self->context->now_ms;
     if (new_cluster) {
-        s_lose_standing (self);
+        s_lose_rm_state (self);
         s_set_cursor (self, &(cursor_t){.slot = 0});
         self->scan_due_ms = now_ms;
         self->facts->listed = (basis_t){.lock = 0};
     }
     self->facts->era = 0;
-    if (self->facts->standing == STANDING_ACCEPTED)
-        self->facts->standing = STANDING_CHECKING;
-    self->standing_ms = NEVER_MS;
+    if (self->facts->rm_state == RM_STATE_ACCEPTED)
+        self->facts->rm_state = RM_STATE_CHECKING;
+    self->rm_state_ms = NEVER_MS;
     self->request_due_ms = now_ms;
 }
 
@@ -424,13 +424,13 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error)
     bool is_outage = self->state == ATTACHING && self->facts->lock != 0;
     self->state = DETACHED;
     self->facts->attached = false;
-    s_lose_standing (self);
-    s_set_trouble (self, error);
+    s_lose_rm_state (self);
+    s_set_last_error (self, error);
 
     /* TXC_ERMFAIL makes new statements fail at once.  They wait instead while the database may still be
      * starting, and after one lost connection, until the agent has tried to connect again. */
-    if (!is_outage && self->facts->trouble.code == TXC_ERMFAIL)
-        self->facts->trouble.code = TXC_ENOTREADY;
+    if (!is_outage && self->facts->last_error.code == TXC_ERMFAIL)
+        self->facts->last_error.code = TXC_ENOTREADY;
     if (error->code == TXC_ELOCKED) {
         self->scan_due_ms = context->now_ms + STANDBY_POLL_MS;
         return DATABASE_TAKEN;
@@ -438,7 +438,7 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error)
 
     /* The time of the attempt counts as a part of the pause, because it may have waited for a vanished host.
      */
-    uint64_t again_ms = context_again_ms (context, self->trouble_ms, ATTACH_LEAST_MS, ATTACH_MOST_MS);
+    uint64_t again_ms = context_again_ms (context, self->last_error_ms, ATTACH_LEAST_MS, ATTACH_MOST_MS);
     self->scan_due_ms =
         later_ms (again_ms - (context->now_ms - self->scan_began_ms), context->now_ms + ATTACH_LEAST_MS);
     return DATABASE_DETACHED;
@@ -464,7 +464,7 @@ static void s_report_markers (database_t *self, const scan_t *scan)
         return;
     }
     request->body = s_select (scan->markers, scan->n_markers,
-                              KIND (MARKER_COMMITTED) | KIND (MARKER_MEMBER) | KIND (MARKER_ONE_PHASE));
+                              KIND (MARKER_COMMITTED) | KIND (MARKER_PARTICIPANT) | KIND (MARKER_ONE_PHASE));
 }
 
 static bool s_lists (const scan_t *scan, const found_t *branch)
@@ -508,7 +508,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         self->facts->attached = true;
         self->facts->lock = self->work.lock;
         self->gap_ms = context->now_ms;
-        s_set_trouble (self, NULL);
+        s_set_last_error (self, NULL);
     }
     self->state = IDLE;
     self->cluster = cluster;
@@ -541,12 +541,12 @@ static database_news_t s_swept (database_t *self, const work_done_t *done)
     if (done->status != WORK_OK) {
         /* RETRY: a listed branch is still prepared, or the cursor has moved.  The next scan finds either. */
         if (done->status != WORK_RETRY)
-            s_set_trouble (self, &done->error);
+            s_set_last_error (self, &done->error);
         msg_destroy (&self->order);
         return DATABASE_NO_NEWS;
     }
-    if (self->facts->standing != STANDING_REJECTED)
-        s_set_trouble (self, NULL);
+    if (self->facts->rm_state != RM_STATE_REJECTED)
+        s_set_last_error (self, NULL);
     s_set_cursor (self, &self->work.to);
     if (self->order)
         s_order_done (self);
@@ -617,7 +617,7 @@ static void s_release_markers (repair_t *repair, const blob_t *markers)
 
 void database_repaired (database_t *self)
 {
-    ASSERT (self->facts->standing == STANDING_ACCEPTED);
+    ASSERT (self->facts->rm_state == RM_STATE_ACCEPTED);
     if (!self->config->markers)
         return;
     self->repair.pending = true;
@@ -639,13 +639,13 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->no_snapshots = !self->config->snapshots;
     entry->up = facts->attached && !self->context->draining;
     entry->lock = facts->attached ? facts->lock : 0;
-    entry->code = !facts->attached && facts->trouble.code == TXC_ECONFIG ? TXC_ECONFIG : TXC_OK;
+    entry->code = !facts->attached && facts->last_error.code == TXC_ECONFIG ? TXC_ECONFIG : TXC_OK;
 
     /* If the database has rejected the log, the leader has the reason and says when the rejection is over. */
-    if (facts->trouble.code == TXC_OK || facts->trouble.code == TXC_ELOGLOSS)
+    if (facts->last_error.code == TXC_OK || facts->last_error.code == TXC_ELOGLOSS)
         return;
-    memcpy (entry->trouble, facts->trouble.text, sizeof entry->trouble);
-    entry->trouble_ms = self->context->now_ms - self->trouble_ms;
+    memcpy (entry->last_error, facts->last_error.text, sizeof entry->last_error);
+    entry->last_error_ms = self->context->now_ms - self->last_error_ms;
 }
 
 static uint64_t s_ago_ms (const database_t *self, uint64_t then_ms)
@@ -656,9 +656,9 @@ static uint64_t s_ago_ms (const database_t *self, uint64_t then_ms)
 void database_view (const database_t *self, database_view_t *view)
 {
     *view = (database_view_t){.attached = self->facts->attached,
-                              .locked_out = self->facts->trouble.code == TXC_ELOCKED,
-                              .standing = self->facts->standing,
-                              .trouble = self->facts->trouble.text,
+                              .locked_out = self->facts->last_error.code == TXC_ELOCKED,
+                              .rm_state = self->facts->rm_state,
+                              .last_error = self->facts->last_error.text,
                               .cursor = self->cursor,
                               .gap_ms = s_ago_ms (self, self->gap_ms),
                               .scanned_ms = s_ago_ms (self, self->scanned_ms),

@@ -15,7 +15,7 @@
  *   releasing   The leader has chosen another agent, so the lock is given up.
  *
  * Every second, the machine sends the cursor to the leader.  The leader answers
- * with the agent's standing, and with the commits that have ended since.  The
+ * with the agent's rm_state, and with the commits that have ended since.  The
  * sweep deletes their markers, and writes a marker "lost" for each missing one.
  * A restored database has an older cursor, so its commits are checked again.
  *
@@ -74,7 +74,7 @@ void database_hurry (database_t *self);
 /* Deletes the markers that an operator was shown, and clears the gap.  The database must be ACCEPTED. */
 void database_repaired (database_t *self);
 
-/* Fills in what a heartbeat says about the resource manager.  Without trouble, entry->trouble stays as it is.
+/* Fills in what a heartbeat says about the resource manager.  Only an error changes entry->last_error.
  */
 void database_describe (const database_t *self, rm_entry_t *entry);
 

@@ -6,7 +6,7 @@
  * the machine ends its database session, so that its locks are released.
  *
  * The machine also asks the database for its lock waits, and reports them to the leader,
- * which finds the deadlocks across databases (coordinator/deadlock.c).  It asks
+ * which finds the deadlocks across databases (coordinator/tables/deadlock.c).  It asks
  * when one of the agent's statements takes long.  It also asks four times a
  * second, because it does not see the statements of enlisted branches.
  *

@@ -8,7 +8,7 @@
 #include "base/heap.h"
 #include "base/mem.h"
 #include "core/agent/statements.h"
-#include "core/common/transitions.h"
+#include "core/protocol/transitions.h"
 
 #define BRANCH_MAGIC 0x7c0b4a9cu
 
@@ -64,8 +64,8 @@ typedef struct client {
     hash_node_t node;
     uint64_t sender; /* the key that owns the session (msg_t.sender) */
     uint64_t floor;  /* branches below this n have been forgotten, so they must not begin again */
-    /* The latest low-water mark, and who has sent it.  The mark shuts out only this sender's late statements,
-     * because a process that has joined a transaction can send a wrong one. */
+    /* The latest low-water mark, and who has sent it.  The low-water mark shuts out only this sender's late
+     * statements, because a process that has joined a transaction can send a wrong one. */
     uint64_t low, low_route;
     list_t branches;
 } client_t;
@@ -196,8 +196,8 @@ static bool s_has_ended (const branch_t *branch)
     return branch->state >= COMMITTED;
 }
 
-/* The floor follows the branches that are really forgotten, and not the mark that a client claims.  So a
- * wrong mark cannot shut out the later transactions of its session. */
+/* The floor follows the branches that are really forgotten, and not the low-water mark that a client claims.
+ * So a wrong low-water mark cannot shut out the later transactions of its session. */
 static void s_forget (open_t *self, branch_t *branch)
 {
     ASSERT (s_has_ended (branch));
@@ -259,7 +259,7 @@ static void s_move (open_t *self, branch_t *branch, state_t to)
 }
 
 /* Notes why the branch must not commit.  The first reason counts. */
-static void s_blame (open_t *self, branch_t *branch, const errinfo_t *error)
+static void s_set_reason (open_t *self, branch_t *branch, const errinfo_t *error)
 {
     if (branch->error)
         return;
@@ -420,7 +420,7 @@ static void s_give_up (open_t *self, branch_t *branch, const errinfo_t *error)
 {
     ASSERT (branch->state < COMMITTING);
     bool is_canceled = branch->error != NULL;
-    s_blame (self, branch, error);
+    s_set_reason (self, branch, error);
     if (branch->state == ACTIVE || branch->state == READ_ONLY) {
         s_roll_back (self, branch);
         return;
@@ -509,14 +509,15 @@ static int s_check_is_ready (const open_t *self, const branch_id_t *id, errinfo_
 {
     const context_t *context = self->context;
     const rm_facts_t *facts = &context->rms[id->rm];
-    if (facts->standing == STANDING_REJECTED)
-        return error_set (error, TXC_ELOGLOSS, "%s", facts->trouble.text);
-    if (!facts->attached && facts->trouble.code == TXC_ECONFIG)
-        return error_set (error, TXC_ECONFIG, "the agent may not use its database: %s", facts->trouble.text);
-    if (!facts->attached && facts->trouble.code == TXC_ERMFAIL)
-        return error_set (error, TXC_ERMFAIL, "%s", facts->trouble.text);
-    if (!facts->attached && facts->trouble.code != TXC_OK)
-        return error_set (error, TXC_ENOTREADY, "%s", facts->trouble.text);
+    if (facts->rm_state == RM_STATE_REJECTED)
+        return error_set (error, TXC_ELOGLOSS, "%s", facts->last_error.text);
+    if (!facts->attached && facts->last_error.code == TXC_ECONFIG)
+        return error_set (error, TXC_ECONFIG, "the agent may not use its database: %s",
+                          facts->last_error.text);
+    if (!facts->attached && facts->last_error.code == TXC_ERMFAIL)
+        return error_set (error, TXC_ERMFAIL, "%s", facts->last_error.text);
+    if (!facts->attached && facts->last_error.code != TXC_OK)
+        return error_set (error, TXC_ENOTREADY, "%s", facts->last_error.text);
     if (!context->registered)
         return error_set (error, TXC_ENOTREADY, "the agent has not reached its coordinator yet");
     if (id->gtrid.cluster != context->cluster)
@@ -539,7 +540,7 @@ static int s_check_no_leftovers (const open_t *self, uint8_t rm, errinfo_t *erro
     const rm_facts_t *facts = &context->rms[rm];
     basis_t basis = context_basis (context, rm);
     char gtrid[GTRID_MAX + 1];
-    if (!context->registered || facts->standing != STANDING_ACCEPTED || !basis_equal (&basis, &facts->listed))
+    if (!context->registered || facts->rm_state != RM_STATE_ACCEPTED || !basis_equal (&basis, &facts->listed))
         return error_set (error, TXC_ENOTREADY,
                           "the agent has not yet checked its database after a failover or a new leader");
     if (!gtrid_is_none (&facts->leftover))
@@ -568,8 +569,8 @@ static int s_check_step (const open_t *self, const branch_id_t *id, const branch
     return TXC_OK;
 }
 
-/* The token of a three-phase commit begins with the journal's number.  So a member can tell later whether
- * this journal has all answers that were given for the branch. */
+/* The token of a three-phase commit begins with the journal's number.  So a participant can tell later
+ * whether this journal has all answers that were given for the branch. */
 static uint64_t s_draw_token (context_t *context, const gtrid_t *gtrid)
 {
     uint64_t token = context_draw (context);
@@ -626,8 +627,8 @@ static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
 {
     context_t *context = self->context;
 
-    /* A member of a three-phase commit needs the leader's request, which names the other members.  A last
-     * resource must wait for all other votes. */
+    /* A participant of a three-phase commit needs the leader's request, which names the other participants.
+     * A last resource must wait for all other votes. */
     const agent_rm_t *rm = &context->config.rms[branch->id.rm];
     bool may_vote_early = branch->id.gtrid.mode != MODE_3PC && !rm->last_resource && !rm->prepares_late;
     branch_statement_t *statement = statements_add (
@@ -705,7 +706,7 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
 static void s_prepare_lost (open_t *self, branch_t *branch, const errinfo_t *error)
 {
     if (!self->context->config.rms[branch->id.rm].last_resource)
-        s_blame (self, branch, error);
+        s_set_reason (self, branch, error);
     s_hand_over (self, branch, 0);
 }
 
@@ -733,7 +734,7 @@ static void s_prepare_done (open_t *self, branch_t *branch, work_status_t status
         s_resume_requests (self, branch);
         break;
     case WORK_ROLLED_BACK:
-        s_blame (self, branch, &done->error);
+        s_set_reason (self, branch, &done->error);
         s_end (self, branch, ROLLED_BACK);
         break;
     default:
@@ -745,7 +746,7 @@ static void s_prepare_done (open_t *self, branch_t *branch, work_status_t status
 static void s_statement_failed (open_t *self, branch_t *branch, branch_statement_t *statement,
                                 const work_done_t *done)
 {
-    s_blame (self, branch, &done->error);
+    s_set_reason (self, branch, &done->error);
     statement_finish (statement, NULL, branch->error);
     s_reply (self, branch, statement);
     if (branch->pinned)
@@ -762,7 +763,7 @@ static void s_last_statement_done (open_t *self, branch_t *branch, branch_statem
 {
     work_status_t status = (work_status_t) done->prepare_status;
     if (status == WORK_ROLLED_BACK) {
-        s_blame (self, branch, &done->error);
+        s_set_reason (self, branch, &done->error);
         errinfo_t error = *branch->error;
         error.code = TXC_EBRANCH;
         statement_finish (statement, NULL, &error);
@@ -794,7 +795,7 @@ static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done
     if (!branch->pinned) {
         errinfo_t error;
         error_set (&error, TXC_ERMFAIL, "the connection to the database was lost");
-        s_blame (self, branch, &error);
+        s_set_reason (self, branch, &error);
     }
     if (branch->error) {
         s_roll_back (self, branch);
@@ -810,7 +811,7 @@ static void s_one_phase_done (open_t *self, branch_t *branch, const work_done_t 
     if (done->status == WORK_OK)
         s_end (self, branch, COMMITTED);
     else if (done->status == WORK_ROLLED_BACK) {
-        s_blame (self, branch, &done->error);
+        s_set_reason (self, branch, &done->error);
         s_end (self, branch, ROLLED_BACK);
     } else
         s_hand_over (self, branch, 0);

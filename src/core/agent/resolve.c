@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "base/heap.h"
 #include "base/mem.h"
-#include "core/common/transitions.h"
+#include "core/protocol/transitions.h"
 
 #define BRANCH_MAGIC 0x7c0b5e50u
 
@@ -299,7 +299,7 @@ static void s_answer_one_phase (resolve_t *self, const branch_t *branch, answer_
     }
 
     /* A restored log may call a session open whose markers have been swept since. */
-    if (context->rms[branch->id.rm].standing != STANDING_ACCEPTED) {
+    if (context->rms[branch->id.rm].rm_state != RM_STATE_ACCEPTED) {
         context_drop (context, request, "the database has not accepted the leader's log yet");
         return;
     }
@@ -495,8 +495,8 @@ static heur_t s_end_of (const branch_t *branch, answer_t answer)
     if (answer == ANSWER_NEVER && branch->marked)
         return HEUR_ROLLED_BACK;
 
-    /* The members of a three-phase commit have decided without telling the log whether this branch wrote.  So
-     * it is either lost, or it had only read. */
+    /* The participants of a three-phase commit have decided without telling the log whether this branch
+     * wrote.  So it is either lost, or it had only read. */
     bool may_have_written = branch->id.gtrid.mode == MODE_3PC && !branch->read_only;
     if (answer == ANSWER_NEVER && may_have_written && branch->verdict.outcome == VOTE_YES)
         return HEUR_HAZARD;
@@ -613,8 +613,8 @@ static void s_finished (resolve_t *self, branch_t *branch, const work_done_t *do
         context->commits += commit;
         context->rollbacks += !commit;
 
-        /* A decision that was learned from the members of a three-phase commit does not say who has a marker.
-         * But an agent has prepared this branch, and agents always insert one. */
+        /* A decision that was learned from the participants of a three-phase commit does not say who has a
+         * marker. But an agent has prepared this branch, and agents always insert one. */
         branch->marked |= branch->id.gtrid.mode == MODE_3PC && s_rm (self, branch)->markers;
         s_conclude (self, branch, commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK, done->lock);
         break;
@@ -861,7 +861,7 @@ static void s_set_verdict (resolve_t *self, branch_t *branch, bool commit)
     const context_t *context = self->context;
     INVARIANT (!s_is_decided (branch));
     branch->verdict.outcome = commit ? VOTE_YES : VOTE_NO;
-    branch->verdict.end_session_ms = context->now_ms + context->config.owner_ms;
+    branch->verdict.end_session_ms = context->now_ms + context->config.enlisted_ms;
     branch->since_ms = context->now_ms;
     if (branch->request && branch->request->type == MSG_PREPARE)
         msg_destroy (&branch->request);
@@ -1074,7 +1074,7 @@ uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender)
 static const char *s_doubt_waits (const resolve_t *self, const branch_t *branch)
 {
     const context_t *context = self->context;
-    if (context->rms[branch->id.rm].standing == STANDING_REJECTED)
+    if (context->rms[branch->id.rm].rm_state == RM_STATE_REJECTED)
         return "an operator: its database rejects the coordinator's log";
     if (branch->state == QUARANTINED)
         return "an operator";
@@ -1114,7 +1114,7 @@ static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t
         view->vote = VOTE_YES;
     }
     if (!facts->attached)
-        view->obstacle = facts->trouble.text;
+        view->obstacle = facts->last_error.text;
     else if (!branch->obstacle && view->waits_ms >= DATABASE_SLOW_MS)
         view->obstacle = DATABASE_IS_SLOW;
 }

@@ -61,7 +61,7 @@ void resolve_found (resolve_t *self, const branch_id_t *id, uint64_t age_ms, boo
 void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms);
 
 /* Treats a branch in doubt like one that another incarnation has run.  In a three-phase commit, such a branch
- * cannot become a member. */
+ * cannot become a participant. */
 void resolve_disown (resolve_t *self, const branch_id_t *id);
 
 /* Leaves the branches of this resource manager to another agent, or to an operator if the cluster has

@@ -5,7 +5,7 @@
 #define CORE_AGENT_SETTINGS_H
 
 #include "base/setting.h"
-#include "core/common/journal.h"
+#include "core/protocol/journal.h"
 
 /* A resource manager that the agent serves. */
 typedef struct agent_rm {
@@ -53,9 +53,9 @@ typedef struct agent_config {
     agent_rm_t rms[RMS_MAX];
     /* For the following settings, 0 means the default value: that of the table, or the one in brackets. */
     AGENT_SETTINGS (SETTING_FIELD)
-    uint32_t retry_ms;   /* until work that was refused for now is first repeated [50]; the pause doubles */
-    uint32_t owner_ms;   /* how long a living application may hold a decided branch in its session [3,000] */
-    uint32_t max_queued; /* statements that wait at one branch [64] */
+    uint32_t retry_ms;    /* until work that was refused for now is first repeated [50]; the pause doubles */
+    uint32_t enlisted_ms; /* how long a living application may hold a decided branch in its session [3,000] */
+    uint32_t max_queued;  /* statements that wait at one branch [64] */
 } agent_config_t;
 
 #endif

@@ -6,7 +6,7 @@
 #ifndef CORE_AGENT_VIEW_H
 #define CORE_AGENT_VIEW_H
 
-#include "core/common/work.h"
+#include "core/protocol/work.h"
 
 /* The state of a branch, as operators see it. */
 typedef enum branch_phase {
@@ -43,17 +43,17 @@ typedef bool (branch_visit_fn) (void *arg, const branch_view_t *view);
 enum { LOST_LISTED_MAX = 20000 };
 
 typedef struct database_view {
-    bool attached;       /* the agent holds its lock there, and has searched for prepared branches */
-    bool locked_out;     /* the database answers, but another agent holds the lock */
-    uint8_t standing;    /* standing_t */
-    const char *trouble; /* why the database is not served or not swept, or "" */
+    bool attached;          /* the agent holds its lock there, and has searched for prepared branches */
+    bool locked_out;        /* the database answers, but another agent holds the lock */
+    uint8_t rm_state;       /* rm_state_t */
+    const char *last_error; /* why the database is not served or not swept, or "" */
     cursor_t cursor;
     uint64_t
         gap_ms; /* if the cursor has a gap: how long ago the agent has found it, under its present lock */
     uint64_t scanned_ms; /* how long ago the last complete scan began; UINT64_MAX: there was none */
     /* how long ago the sweep began that the following lists rest on; UINT64_MAX: there was none */
     uint64_t swept_ms;
-    const blob_t *lost;     /* markers of the kinds LOST and UNSURE (common/markers.h) */
+    const blob_t *lost;     /* markers of the kinds LOST and UNSURE (protocol/markers.h) */
     const blob_t *unlogged; /* markers of commits for which the coordinator's log has no outcome */
     bool truncated;         /* the database has more markers than one scan reads */
 } database_view_t;

@@ -8,8 +8,8 @@
 
 #include "base/heap.h"
 #include "core/client/events.h"
-#include "core/common/leader.h"
-#include "core/common/retry.h"
+#include "core/protocol/leader.h"
+#include "core/protocol/retry.h"
 
 typedef struct client_context {
     session_config_t config;

@@ -5,9 +5,9 @@
 #ifndef CORE_CLIENT_EVENTS_H
 #define CORE_CLIENT_EVENTS_H
 
-#include "core/common/name_items.h"
-#include "core/common/update.h"
-#include "core/common/work.h"
+#include "core/protocol/kv_items.h"
+#include "core/protocol/update.h"
+#include "core/protocol/work.h"
 
 enum { SESSION_TIMEOUT_MS = 60000 }; /* the default time-out of a transaction */
 
@@ -53,14 +53,14 @@ typedef enum op {
     /* tx rm: adds a branch for the caller's own connection.  Completes when the directory says that the
      * resource manager is up.  The caller then reads session_enlistment, and begins the branch.  If the
      * agent's lock is not held in the database, the caller repeats ENLIST with this `lock`, which then
-     * completes when the directory has another one.  Any other failure to begin is reported with OWNED */
+     * completes when the directory has another one.  Any other failure to begin is reported with WORK_DONE */
     OP_ENLIST,
     /* tx rm done: the result of the work that session_work has listed.  Or done.op is WORK_EXEC: the branch
      * could not begin.  Completes at once */
-    OP_OWNED,
+    OP_WORK_DONE,
     /* item: a put or a delete -> number: the version.  Or a lock, with timeout_ms if it waits (UINT32_MAX:
      * for ever) -> number: its handle */
-    OP_NAMES_CHANGE,
+    OP_KV_CHANGE,
     OP_NODE_GET,     /* item: the name; flags(CACHED) -> body: the node, as an item; number: the position */
     OP_NODE_LIST,    /* item: the prefix -> likewise */
     OP_NODE_WATCH,   /* item: the prefix and the position; timeout_ms -> likewise */
@@ -93,16 +93,16 @@ typedef struct session_event {
     gtrid_t gtrid;
     const msg_t *message;
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
-    const work_done_t *done; /* OWNED: the result (session_work_t) */
-    const name_item_t *item; /* the caller has checked the item's name and the size of the data */
+    const work_done_t *done; /* WORK_DONE: the result (session_work_t) */
+    const kv_item_t *item;   /* the caller has checked the item's name and the size of the data */
     const errinfo_t *error;  /* SET_ROLLBACK_ONLY: the reason */
-    uint64_t lock;   /* the handle from NAMES_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
-    uint8_t seen;    /* lock_state_t */
-    uint64_t caller; /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
+    uint64_t lock;           /* the handle from KV_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
+    uint8_t seen;            /* lock_state_t */
+    uint64_t caller;         /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
 } session_event_t;
 
 /* COMMIT and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It does what
- * session_work lists, reports each result with OWNED, and then repeats COMMIT or ROLLBACK. */
+ * session_work lists, reports each result with WORK_DONE, and then repeats COMMIT or ROLLBACK. */
 enum { SESSION_WORK = 100 };
 
 /* The flags of SNAPSHOT.  With FLAG_POSITIONS the agents also read the positions of their databases' logs. */

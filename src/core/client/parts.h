@@ -15,7 +15,7 @@ typedef struct client_parts {
     struct client_directory *directory;
     struct lease *lease;
     struct queries *queries;
-    struct client_names *names;
+    struct client_kv *kv;
 } client_parts_t;
 
 #endif

@@ -11,14 +11,14 @@
 #include "core/client/protocols/commit.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
-#include "core/client/protocols/names.h"
+#include "core/client/protocols/kv.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/lease.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
-#include "core/common/hlc.h"
+#include "core/protocol/hlc.h"
 
 #define SESSION_MAGIC 0x7c05e551u
 
@@ -50,7 +50,7 @@ session_t *session_new (const session_config_t *config)
     parts->directory = client_directory_new (parts->context);
     parts->lease = lease_new (parts->context, parts->table, parts->directory);
     parts->queries = queries_new (parts->context, parts->table);
-    parts->names = client_names_new (parts->context, parts->lease);
+    parts->kv = client_kv_new (parts->context, parts->lease);
     return self;
 }
 
@@ -63,7 +63,7 @@ void session_destroy (session_t **self_p)
     MAGIC_CHECK (self, SESSION_MAGIC);
     TX_TABLE_EACH (self->parts.table, tx)
         client_snapshot_destroy (&tx->snapshot);
-    client_names_destroy (&self->parts.names);
+    client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
     lease_destroy (&self->parts.lease);
     client_directory_destroy (&self->parts.directory);
@@ -89,7 +89,7 @@ static void s_not_leader (client_parts_t *self, const msg_t *message)
     client_directory_hurry (self->directory, after_ms);
     client_commit_hurry (self, after_ms);
     queries_hurry (self->queries, after_ms);
-    client_names_hurry (self->names, after_ms);
+    client_kv_hurry (self->kv, after_ms);
 }
 
 static void s_fail_active (client_parts_t *self)
@@ -109,7 +109,7 @@ static void s_fail_active (client_parts_t *self)
 static void s_lost (client_parts_t *self)
 {
     if (lease_state (self->lease) != LEASE_CLOSING) { /* otherwise s_close has ended both */
-        client_names_end (self->names);
+        client_kv_end (self->kv);
         s_fail_active (self);
     }
     lease_lost (self->lease);
@@ -132,7 +132,7 @@ static void s_close (client_parts_t *self, const session_event_t *event)
     lease_close (self->lease, event);
     if (lease_state (self->lease) ==
         LEASE_CLOSING) /* in this step, before the leader can pass the locks on */
-        client_names_end (self->names);
+        client_kv_end (self->kv);
 }
 
 static void s_directory (client_parts_t *self, const msg_t *message)
@@ -189,11 +189,11 @@ static int s_message (client_parts_t *self, const msg_t *message)
     case MSG_CUT_CLOSED:
         s_advance (self, client_snapshot_reply (self, message));
         return TXC_OK;
-    case MSG_NAMES_REPLY:
-        client_names_reply (self->names, message);
+    case MSG_KV_REPLY:
+        client_kv_reply (self->kv, message);
         return TXC_OK;
-    case MSG_NAMES_RENEWED:
-        if (!client_names_renewed (self->names, message))
+    case MSG_KV_RENEWED:
+        if (!client_kv_renewed (self->kv, message))
             s_lost (self);
         return TXC_OK;
     case MSG_BRANCH_ENDED:
@@ -211,7 +211,7 @@ static void s_tick (client_parts_t *self)
     for (client_tx_t *tx; (tx = tx_table_take_due (self->table)) != NULL;)
         s_advance (self, exec_expire (self, tx));
     queries_tick (self->queries);
-    client_names_tick (self->names);
+    client_kv_tick (self->kv);
 }
 
 static int s_event (client_parts_t *self, const session_event_t *event, uint64_t *handle)
@@ -232,7 +232,7 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
     case OP_ENLIST:
         s_advance (self, exec_enlist (self, event));
         break;
-    case OP_OWNED:
+    case OP_WORK_DONE:
         operations_work_done (self, event);
         break;
     case OP_COMMIT:
@@ -265,14 +265,14 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
     case OP_REATTACH:
         join_reattach (self, event);
         break;
-    case OP_NAMES_CHANGE:
+    case OP_KV_CHANGE:
     case OP_NODE_GET:
     case OP_NODE_LIST:
     case OP_NODE_WATCH:
     case OP_LOCK_RELEASE:
     case OP_LOCK_AWAIT:
     case OP_INTERRUPT:
-        client_names_event (self->names, event);
+        client_kv_event (self->kv, event);
         break;
     case OP_TX_ITEM:
         operations_add_item (self, event);
@@ -319,7 +319,7 @@ uint64_t session_next_ms (const session_t *self)
     next = s_min (next, lease_next_ms (self->parts.lease));
     next = s_min (next, client_directory_next_ms (self->parts.directory));
     next = s_min (next, queries_next_ms (self->parts.queries));
-    return s_min (next, client_names_next_ms (self->parts.names));
+    return s_min (next, client_kv_next_ms (self->parts.kv));
 }
 
 /* --- questions ---------------------------------------------------------------------- */
@@ -413,10 +413,10 @@ const char *session_endpoint (const session_t *self, uint64_t route)
 
 lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms)
 {
-    return client_names_lock_state (self->parts.names, lock, now_ms);
+    return client_kv_lock_state (self->parts.kv, lock, now_ms);
 }
 
 uint64_t session_sequencer (const session_t *self, uint64_t lock)
 {
-    return client_names_sequencer (self->parts.names, lock);
+    return client_kv_sequencer (self->parts.kv, lock);
 }

@@ -38,11 +38,11 @@ const char *session_coordinator_nth (const session_t *self, uint32_t i);
 /* Returns the endpoint of a route from 1 on, or NULL.  Valid until the next step. */
 const char *session_endpoint (const session_t *self, uint64_t route);
 
-/* Returns the gtrid of an open transaction.  If tx is unknown, it is not valid. */
+/* Returns the gtrid of an open transaction.  The gtrid is not valid if tx is unknown. */
 gtrid_t session_gtrid (const session_t *self, uint64_t tx);
 
 /* Lists the caller's work on its enlisted branches, at most BRANCHES_MAX items.  An item stays in the list
- * until OWNED reports its result. */
+ * until WORK_DONE reports its result. */
 uint32_t session_work (const session_t *self, uint64_t tx, session_work_t *work);
 
 /* Returns the facts about a branch whose ENLIST has completed, or all 0 if there is no such branch. */
@@ -73,6 +73,7 @@ int session_progress (const session_t *self, uint64_t tx, const char *rm);
 
 /* The state of a lock at this time, which the caller has just read from the session's clock. */
 lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms);
+/* Returns the position at which the lock was granted.  0: the handle is unknown. */
 uint64_t session_sequencer (const session_t *self, uint64_t lock);
 
 typedef struct session_status {

@@ -25,10 +25,12 @@ typedef struct replica_context {
     rec_t scratch;      /* the record that is being built */
 } replica_context_t;
 
-/* Returns a record of this type to fill in, before context_propose.  All other fields are 0. */
+/* Returns a record of this type to fill in, before context_propose.  Only the fields before `branches` are
+ * cleared.  The next call overwrites the record. */
 rec_t *context_record (replica_context_t *self, rec_type_t type);
 
-/* Proposes the record, and returns the slot.  The record takes effect only when it is applied. */
+/* Proposes the record from context_record, and returns the slot.  The record takes effect only when it is
+ * applied.  For `forced`, see paxos_propose. */
 uint64_t context_propose (replica_context_t *self, const rec_t *record, bool forced);
 
 /* Drops a message without an answer, and reports why. */
@@ -44,7 +46,7 @@ msg_t *context_answer (replica_context_t *self, uint64_t route, const gtrid_t *g
 uint32_t context_members (replica_context_t *self, const member_t **copy_p);
 
 /* The message shows an epoch that this log does not have, so the replica must lead with a higher one.  This
- * destroys the leadership, so its functions must return at once. */
+ * can destroy the leadership, so the caller must return at once. */
 void context_campaign_above (replica_context_t *self, const msg_t *message, epoch_t epoch);
 
 #endif

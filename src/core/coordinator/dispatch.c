@@ -42,36 +42,34 @@ static void s_send_directory (leadership_t *self, uint64_t route)
     directory_send (self->directory, route, entries, count);
 }
 
-static void s_names_request (leadership_t *self, const msg_t *message)
+static void s_kv_request (leadership_t *self, const msg_t *message)
 {
-    ASSERT (message->type == MSG_NAMES_CHANGE || message->type == MSG_NAMES_READ ||
-            message->type == MSG_NAMES_RENEW);
-    const state_session_t *session = state_session (self->state, msg_names_session (message));
-    names_session_t state = NAMES_SESSION_OPEN;
-    if (!session || msg_names_cluster (message) != self->state->cluster)
-        state = NAMES_SESSION_UNKNOWN;
-    else if (session->closed || names_standing (self->state->names, session->number).lapsed)
-        state = NAMES_SESSION_CLOSED;
+    ASSERT (message->type == MSG_KV_CHANGE || message->type == MSG_KV_READ || message->type == MSG_KV_RENEW);
+    const state_session_t *session = state_session (self->state, msg_kv_session (message));
+    kv_session_t state = KV_SESSION_OPEN;
+    if (!session || msg_kv_cluster (message) != self->state->cluster)
+        state = KV_SESSION_UNKNOWN;
+    else if (session->closed || kv_session_info (self->state->kv, session->number).lapsed)
+        state = KV_SESSION_CLOSED;
     else if (sessions_lease_state (self->sessions, session) != LEASE_RUNNING)
-        state = NAMES_SESSION_ENDING;
+        state = KV_SESSION_ENDING;
     else
         sessions_renew (self->sessions, session);
-    names_server_message (self->names_server, message, state,
-                          self->context->space_low ? TXC_ENOSPACE : TXC_OK);
+    kv_server_message (self->kv_server, message, state, self->context->space_low ? TXC_ENOSPACE : TXC_OK);
 }
 
-/* How much the sender's journal has said for members of three-phase commits.  0: the message does not say. */
+/* How much the sender's journal has said for 3pc participants.  0: the message does not say. */
 static uint64_t s_journal_of (const msg_t *message)
 {
     switch (message->type) {
     case MSG_VOTE:
         return message->vote.journal;
     case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
+    case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:
     case MSG_PRE_DECIDED:
     case MSG_DECIDED:
-        return message->member.journal;
+        return message->participant.journal;
     default:
         return 0;
     }
@@ -84,7 +82,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         return TXC_EPERM;
     }
     uint64_t journal = s_journal_of (message);
-    if (protocol_of (self, &message->gtrid)->members_decide && journal)
+    if (protocol_of (self, &message->gtrid)->participants_decide && journal)
         agents_note_journal (self->agents, message, journal);
     switch (message->type) {
     case MSG_SESSION_OPEN:
@@ -108,10 +106,10 @@ int dispatch_message (leadership_t *self, const msg_t *message)
     case MSG_OUTCOME_QUERY:
         inquiry_from_client (self, message);
         return TXC_OK;
-    case MSG_NAMES_CHANGE:
-    case MSG_NAMES_READ:
-    case MSG_NAMES_RENEW:
-        s_names_request (self, message);
+    case MSG_KV_CHANGE:
+    case MSG_KV_READ:
+    case MSG_KV_RENEW:
+        s_kv_request (self, message);
         return TXC_OK;
     case MSG_CUT_OPEN:
     case MSG_CUT_CLOSE:
@@ -126,7 +124,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
     case MSG_PHASE2_DONE:
         reports_from_agent (self, message);
         return TXC_OK;
-    case MSG_OWNER_DONE:
+    case MSG_ENLISTED_DONE:
         reports_from_library (self, message);
         return TXC_OK;
     case MSG_SWEEP_REQUEST:
@@ -139,7 +137,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         deadlock_report (self->deadlock, message);
         return TXC_OK;
     case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
+    case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:
     case MSG_PRE_DECIDED:
     case MSG_DECIDED:
@@ -162,7 +160,7 @@ static void s_loss_applied (leadership_t *self)
         const state_session_t *session = CONTAINER (node, state_session_t, node);
         if (!session->closed)
             continue;
-        names_server_forget (self->names_server, session->number);
+        kv_server_forget (self->kv_server, session->number);
         votes_session_lost (self, session);
         sessions_tell_closed (self->sessions, session);
     }
@@ -229,6 +227,6 @@ void dispatch_record (leadership_t *self, uint64_t slot, const rec_t *record, bo
 {
     s_applied (self, slot, record, valid, session, outcome);
     if (valid && (record->type == REC_SESSION_CLOSE || record->type == REC_LAPSE))
-        names_server_forget (self->names_server, record->session);
-    names_server_applied (self->names_server, slot); /* watches are answered after the messages of a commit */
+        kv_server_forget (self->kv_server, record->session);
+    kv_server_applied (self->kv_server, slot); /* watches are answered after the messages of a commit */
 }

@@ -20,18 +20,17 @@ leadership_t *leadership_new (replica_context_t *context, struct agents *agents,
                            .cut = cut,
                            .two_phase = hooks->two_phase,
                            .three_phase = hooks->three_phase};
-    names_server_config_t config = {.epoch = context->epoch,
-                                    .lease_ms = context->config.lease_ms,
-                                    .clock_skew = context->config.clock_skew,
-                                    .arg = self,
-                                    .propose = hooks->propose_items};
+    kv_server_config_t config = {.epoch = context->epoch,
+                                 .lease_ms = context->config.lease_ms,
+                                 .clock_skew = context->config.clock_skew,
+                                 .arg = self,
+                                 .propose = hooks->propose_items};
     cut_reset (cut, context->epoch, context->now_ms);
     self->databases = databases_new (context, agents, cut);
     self->table = gtx_table_new (context, cut);
     self->directory = directory_new (context, agents, self->databases);
-    self->names_server = names_server_new (self->state->names, &config, context->update, context->now_ms);
-    self->sessions =
-        sessions_new (context, self->databases, self->table, self->directory, self->names_server);
+    self->kv_server = kv_server_new (self->state->kv, &config, context->update, context->now_ms);
+    self->sessions = sessions_new (context, self->databases, self->table, self->directory, self->kv_server);
     self->deadlock = deadlock_new (context, agents);
     self->read_index = read_index_new (context);
     return self;
@@ -46,7 +45,7 @@ void leadership_destroy (leadership_t **self_p)
     read_index_destroy (&self->read_index);
     deadlock_destroy (&self->deadlock);
     sessions_destroy (&self->sessions);
-    names_server_destroy (&self->names_server);
+    kv_server_destroy (&self->kv_server);
     directory_destroy (&self->directory);
     gtx_table_destroy (&self->table);
     databases_destroy (&self->databases);

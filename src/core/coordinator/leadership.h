@@ -11,7 +11,7 @@
 #define CORE_COORDINATOR_LEADERSHIP_H
 
 #include "core/coordinator/context.h"
-#include "core/names/server.h"
+#include "core/kv/server.h"
 
 typedef struct leadership {
     /* These belong to the replica, and outlive the leadership. */
@@ -25,7 +25,7 @@ typedef struct leadership {
     struct databases *databases;
     struct gtx_table *table;
     struct directory *directory;
-    names_server_t *names_server;
+    kv_server_t *kv_server;
     struct sessions *sessions;
     struct deadlock *deadlock;
     struct read_index *read_index;
@@ -34,7 +34,7 @@ typedef struct leadership {
 /* The functions of higher layers that lower ones call, and therefore must not name. */
 typedef struct leadership_hooks {
     const struct protocol *two_phase, *three_phase;
-    uint64_t (*propose_items) (void *leadership, const names_change_t *change);
+    uint64_t (*propose_items) (void *leadership, const kv_change_t *change);
 } leadership_hooks_t;
 
 leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct cut *cut,

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/common/hlc.h"
+#include "core/protocol/hlc.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/dispatch.h"
 #include "core/coordinator/handlers/operator.h"
@@ -50,8 +50,8 @@ static void s_apply_defaults (replica_config_t *settings)
         settings->max_history = 10000000;
     if (!settings->max_unswept)
         settings->max_unswept = 100000;
-    if (!settings->snapshot_chunk)
-        settings->snapshot_chunk = 256 << 10;
+    if (!settings->checkpoint_chunk)
+        settings->checkpoint_chunk = 256 << 10;
 }
 
 replica_t *replica_new (const replica_config_t *config)
@@ -132,7 +132,7 @@ static void s_age (replica_t *self)
     const state_t *state = &self->state;
     s_age_later (self, self->context.now_ms);
     databases_record_cursors (self->leadership->databases);
-    if (state->history.count == 0 && state->n_closed == 0 && !names_has_deletions (state->names))
+    if (state->history.count == 0 && state->n_closed == 0 && !kv_has_deletions (state->kv))
         return;
     rec_t *record = context_record (&self->context, REC_AGE);
     record->age.max_history = self->context.config.max_history;
@@ -189,7 +189,7 @@ static bool s_on_chosen (void *arg, uint64_t slot, uint8_t kind, const uint8_t *
     bool valid = state_apply (&self->state, slot, &record, bytes, size, &session, &outcome);
     if (valid && record.type == REC_COMMIT && !outcome->commit) { /* a guard or a comparison has failed */
         record.type = REC_ABORT;
-        record.abort.several = true;
+        record.abort.multi_branch = true;
         record.n_branches = 0;
     }
     s_see (self, record.clock);
@@ -246,7 +246,7 @@ static void s_on_save (void *arg, buffer_t *to, parts_t *parts)
     state_checkpoint (&self->state, to, parts);
 }
 
-/* Loads into a new state first, so that a damaged snapshot does not destroy the present one. */
+/* Loads into a new state first, so that a damaged checkpoint does not destroy the present one. */
 static int s_on_load (void *arg, uint64_t slot, const void *bytes, size_t size)
 {
     replica_t *self = arg;
@@ -279,7 +279,7 @@ static paxos_t *s_paxos_new (replica_t *self)
         .election_ms = c->election_ms,
         .clock_skew = c->clock_skew,
         .keep_bytes = c->keep_bytes,
-        .snapshot_chunk = c->snapshot_chunk,
+        .checkpoint_chunk = c->checkpoint_chunk,
         .learn_direct = c->learn_direct,
         .codec = c->codec,
     };
@@ -341,8 +341,8 @@ static int s_message (replica_t *self, const msg_t *message)
     /* A replica can propose safely even if it no longer leads.  But its answers are correct only if no other
      * replica leads. */
     bool answer = message->type != MSG_VOTE && message->type != MSG_PHASE2_DONE &&
-                  message->type != MSG_OWNER_DONE && message->type != MSG_LOCK_WAITS &&
-                  message->type != MSG_MEMBER_STATE && message->type != MSG_PRE_DECIDED;
+                  message->type != MSG_ENLISTED_DONE && message->type != MSG_LOCK_WAITS &&
+                  message->type != MSG_PARTICIPANT_STATE && message->type != MSG_PRE_DECIDED;
     if (answer && !paxos_has_lease (self->context.paxos))
         return read_index_add (self->leadership->read_index, message);
     return dispatch_message (self->leadership, message);
@@ -381,7 +381,7 @@ static void s_tick (replica_t *self)
         sessions_tick (self->leadership->sessions);
     if (self->age_due_ms <= self->context.now_ms)
         s_age (self);
-    names_server_tick (self->leadership->names_server);
+    kv_server_tick (self->leadership->kv_server);
 }
 
 /* The timestamp of a step.  The timestamps of other replicas are accepted without a check, because they are
@@ -418,7 +418,7 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     update->clock = s_clock (self, event->message);
     paxos_begin (self->context.paxos, update, self->context.now_ms);
     if (self->leadership)
-        names_server_begin (self->leadership->names_server, update, self->context.now_ms);
+        kv_server_begin (self->leadership->kv_server, update, self->context.now_ms);
     switch (event->type) {
     case EVENT_START:
         self->aged_ms = self->context.now_ms;
@@ -492,7 +492,7 @@ uint64_t replica_next_ms (const replica_t *self)
         return next;
     next = s_min (next, gtx_table_next_ms (self->leadership->table));
     next = s_min (next, sessions_next_ms (self->leadership->sessions));
-    next = s_min (next, names_server_next_ms (self->leadership->names_server));
+    next = s_min (next, kv_server_next_ms (self->leadership->kv_server));
     next = s_min (next, cut_next_ms (self->cut));
     return s_min (next, self->age_due_ms);
 }
@@ -502,9 +502,9 @@ replica_parts_t replica_parts (const replica_t *self)
     return (replica_parts_t){&self->context, self->agents, self->cut, self->leadership};
 }
 
-parts_t replica_snapshot (const replica_t *self, uint64_t *slot)
+parts_t replica_checkpoint (const replica_t *self, uint64_t *slot)
 {
     MAGIC_CHECK (self, REPLICA_MAGIC);
     *slot = self->state.applied_slot;
-    return paxos_snapshot (self->context.paxos);
+    return paxos_checkpoint (self->context.paxos);
 }

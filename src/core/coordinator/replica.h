@@ -23,11 +23,11 @@
 #define CORE_COORDINATOR_REPLICA_H
 
 #include "base/parts.h"
-#include "core/common/update.h"
+#include "core/protocol/update.h"
 #include "core/coordinator/settings.h"
 #include "core/coordinator/tables/cut.h"
 #include "core/coordinator/view.h"
-#include "core/names/server.h"
+#include "core/kv/server.h"
 
 typedef struct replica replica_t;
 
@@ -42,7 +42,7 @@ typedef enum event_type {
      * `route` */
     EVENT_RESOLVE,
     EVENT_DRAIN,         /* accept no new transactions, and let the running ones end */
-    EVENT_CHECKPOINTED,  /* the snapshot at slot is durable */
+    EVENT_CHECKPOINTED,  /* the checkpoint at slot is durable */
     EVENT_TRANSFER,      /* hand leadership over to `replica` (0: to any); TXC_ENOTLEADER, TXC_ENOTREADY */
     EVENT_MEMBER_ADD,    /* member: a running replica with a new log */
     EVENT_MEMBER_REMOVE, /* replica */
@@ -75,11 +75,12 @@ typedef struct event {
 replica_t *replica_new (const replica_config_t *config);
 void replica_destroy (replica_t **self_p);
 
-/* Loads a snapshot from replica_snapshot.  TXC_ECORRUPT if it is not valid. */
+/* Loads a checkpoint from replica_checkpoint.  TXC_ECORRUPT if it is not valid. */
 int replica_restore (replica_t *self, const void *bytes, size_t size);
 
-/* Replays one entry of the log after the snapshot, in the order in which they were written.  Entries that the
- * snapshot contains do no harm.  TXC_ECORRUPT: not a valid entry; TXC_ECONFIG: the log of another replica. */
+/* Replays one entry of the log after the checkpoint, in the order in which they were written.  Entries that
+ * the checkpoint contains do no harm.  TXC_ECORRUPT: not a valid entry; TXC_ECONFIG: the log of another
+ * replica. */
 int replica_replay (replica_t *self, const entry_t *entry);
 
 /* Call this after the replay, if an earlier version may have written the log.  TXC_ECONFIG, with *error: the
@@ -89,7 +90,8 @@ int replica_check_upgrade (const replica_t *self, errinfo_t *error);
 /* For an operator, when a majority of the group is lost for good.  Makes this replica a new group of one.
  * The group gets a new cluster id (config->new_cluster), so that lost replicas which come back stay outside.
  * It finishes the commits that it knows, but may lack decisions that somebody was told.  Call it after replay
- * and before START.  It takes effect when a snapshot is durable.  TXC_ENOTREADY: the log belongs to no group.
+ * and before START.  It takes effect when a checkpoint is durable.  TXC_ENOTREADY: the log belongs to no
+ * group.
  */
 int replica_force_new_group (replica_t *self, uint64_t *cluster);
 
@@ -100,9 +102,9 @@ int replica_step (replica_t *self, const event_t *event, update_t *update);
 uint64_t replica_next_ms (const replica_t *self);
 
 /* Returns the state as bytes.  Concatenated, they are the input of replica_restore.  The caller clears them,
- * and can read them in another thread.  The snapshot replaces every entry that any update has returned so
+ * and can read them in another thread.  The checkpoint replaces every entry that any update has returned so
  * far, durable or not, so the log can drop them.  *slot is the last applied slot. */
-parts_t replica_snapshot (const replica_t *self, uint64_t *slot);
+parts_t replica_checkpoint (const replica_t *self, uint64_t *slot);
 
 /* The parts of a replica, through which status.c and tests read it.  They are valid until the next step. */
 typedef struct replica_parts {
@@ -163,7 +165,7 @@ bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view
  * or NULL.  As long as there is one, "no record" proves nothing about transactions from before this
  * leadership. */
 const char *replica_awaited (const replica_t *self, uint32_t *i);
-/* Returns the next one, from *i on, that this leader has refused lately, or NULL. */
+/* Returns the next agent, from *i on, that this leader has refused lately, or NULL. */
 const refusal_t *replica_refusal (const replica_t *self, uint32_t *i);
 /* True if a resource manager is on record, and all of them have accepted this leader's log. */
 bool replica_is_accepted (const replica_t *self);
@@ -171,11 +173,12 @@ bool replica_is_accepted (const replica_t *self);
  * The endpoint is empty if the chosen agent was not heard since this replica started. */
 uint32_t replica_directory (const replica_t *self, rm_entry_t *entries, uint32_t max);
 
+/* Fills in the leader's view of this resource manager's database. */
 void replica_rm (const replica_t *self, const char *rm, rm_view_t *view);
 
 /* Lists the agents that offer this resource manager and are not chosen for it, at most max.  Returns their
  * number.  `up` says that the agent holds its lock.  If the agent has reached another database than the one
- * on record, `code` is TXC_ECONFIG, and `trouble` says so. */
+ * on record, `code` is TXC_ECONFIG, and `last_error` says so. */
 uint32_t replica_standbys (const replica_t *self, const char *rm, rm_entry_t *entries, uint32_t max);
 
 /* Lists every agent that is registered or on record: its name and endpoint.  The endpoint is empty if the
@@ -184,9 +187,9 @@ uint32_t replica_agents (const replica_t *self, rm_entry_t *entries, uint32_t ma
 
 /* Returns the applied nodes and locks, valid until the next step.  counts, unless NULL, receives what only a
  * leader has. */
-const names_t *replica_names (const replica_t *self, names_server_counts_t *counts);
+const kv_t *replica_kv (const replica_t *self, kv_server_counts_t *counts);
 
-/* As names_server_waits; 0 unless it leads. */
+/* As kv_server_waits; 0 unless the replica leads. */
 uint32_t replica_cache_waits (const replica_t *self, cache_wait_t *waits, uint32_t max);
 
 /* The process of an open session, as it names itself; "": not known yet.  Valid until the next step. */

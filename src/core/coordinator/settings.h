@@ -5,7 +5,7 @@
 #define CORE_COORDINATOR_SETTINGS_H
 
 #include "base/setting.h"
-#include "core/common/record.h"
+#include "core/protocol/record.h"
 
 enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
 
@@ -33,9 +33,9 @@ enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
     /* The limit for outcomes that somebody has not confirmed yet. */                                        \
     X (uint32_t, max_outcomes, "transaction/max_outcomes", INT, "1000000", 1000, 100000000)                  \
     /* The limit for nodes and acquisitions of locks together. */                                            \
-    X (uint32_t, max_names, "names/max", INT, "20000", 1, 200000)                                            \
+    X (uint32_t, max_kv, "names/max", INT, "20000", 1, 200000)                                            \
     /* The longest pause of commits for a cut.  0: no pause, unless an operator asks for one. */             \
-    X (uint32_t, cut_pause_ms, "cut/pause", DURATION, "50ms", 0, CUT_PAUSE_MAX_MS)                           \
+    X (uint32_t, cut_pause_ms, "snapshot/pause", DURATION, "50ms", 0, CUT_PAUSE_MAX_MS)                           \
     /* An unanswered message to an agent is repeated after this time, which then doubles. */                 \
     X (uint32_t, retry_ms, "agent/retry", DURATION, "100ms", 10, 60 * SECOND_MS)                             \
     /* The longest time between two such repetitions. */                                                     \
@@ -61,15 +61,16 @@ typedef struct replica_config {
     /* Optional.  The leader takes this lock, and perhaps others, from a session whose lease has ended. */
     void (*lock_lost) (const char *lock, uint64_t session, const char *client);
 
-    /* For the following numbers, 0 means the default: that of the table, or the one in brackets. */
+    /* For the following numbers, 0 means the default: that of the table, or the one in brackets.  A row
+     * whose least value is 0 keeps the 0. */
     REPLICA_SETTINGS (SETTING_FIELD)
     /* the largest number of entries in the history, which has one for each branch of a commit and one for
      * each rollback; the oldest are forgotten earlier [10,000,000] */
     uint64_t max_history;
     /* commits in a database are refused while so many of its entries are kept only for its sweep [100,000] */
     uint32_t max_unswept;
-    uint32_t snapshot_chunk; /* the part of a snapshot that one message carries, in bytes [262,144] */
-    bool learn_direct;       /* an acceptor reports accepted values to all replicas, not only to the leader */
+    uint32_t checkpoint_chunk; /* the part of a checkpoint that one message carries, in bytes [262,144] */
+    bool learn_direct; /* an acceptor reports accepted values to all replicas, not only to the leader */
 } replica_config_t;
 
 #endif

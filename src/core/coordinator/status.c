@@ -128,7 +128,7 @@ static void s_view_outcome (const replica_t *self, const outcome_t *outcome, gtx
                                   : outcome->commit ? "committed"
                                                     : "rolled back";
         view->branches[i].waits = view->branches[i].agent = view->branches[i].endpoint =
-            view->branches[i].trouble = "";
+            view->branches[i].last_error = "";
     }
 }
 
@@ -201,7 +201,7 @@ void replica_rm (const replica_t *self, const char *name, rm_view_t *view)
     }
     const state_t *state = s_state (self);
     const state_rm_t *rm = state_rm (state, name);
-    *view = (rm_view_t){.standing = STANDING_STANDBY, .why = ""};
+    *view = (rm_view_t){.rm_state = RM_STATE_STANDBY, .why = ""};
     if (rm) {
         view->swept_slot = history_rm (&state->history, rm->number)->swept_slot;
         view->unswept = history_count_unswept (&state->history, rm->number, view->swept_slot);
@@ -236,16 +236,16 @@ const char *replica_client (const replica_t *self, uint64_t session)
     return leadership ? sessions_client (leadership->sessions, session) : "";
 }
 
-const names_t *replica_names (const replica_t *self, names_server_counts_t *counts)
+const kv_t *replica_kv (const replica_t *self, kv_server_counts_t *counts)
 {
     const leadership_t *leadership = s_leadership (self);
     if (counts)
-        *counts = leadership ? names_server_counts (leadership->names_server) : (names_server_counts_t){0};
-    return s_state (self)->names;
+        *counts = leadership ? kv_server_counts (leadership->kv_server) : (kv_server_counts_t){0};
+    return s_state (self)->kv;
 }
 
 uint32_t replica_cache_waits (const replica_t *self, cache_wait_t *waits, uint32_t max)
 {
     const leadership_t *leadership = s_leadership (self);
-    return leadership ? names_server_waits (leadership->names_server, waits, max) : 0;
+    return leadership ? kv_server_waits (leadership->kv_server, waits, max) : 0;
 }

@@ -14,9 +14,9 @@ void gtx_branch_explain (const gtx_branch_view_t *view, char *text, size_t size)
     else if (view->silent_ms)
         snprintf (text, size, "%s: %s at %s has been unreachable for %s", view->waits, view->agent,
                   view->endpoint, duration_format (view->silent_ms, since));
-    else if (view->trouble[0])
+    else if (view->last_error[0])
         snprintf (text, size, "%s: %s at %s has reported for %s: %s", view->waits, view->agent,
-                  view->endpoint, duration_format (view->trouble_ms, since), view->trouble);
+                  view->endpoint, duration_format (view->last_error_ms, since), view->last_error);
     else
         snprintf (text, size, "%s, from %s at %s", view->waits, view->agent, view->endpoint);
 }

@@ -5,7 +5,7 @@
 #ifndef CORE_COORDINATOR_VIEW_H
 #define CORE_COORDINATOR_VIEW_H
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 /* How long commits took since they were requested, as a histogram. */
 typedef enum phase {
@@ -31,8 +31,8 @@ typedef struct gtx_branch_view {
     const char *agent, *endpoint; /* that serves it; "": none has registered */
     uint64_t silent_ms;           /* for how long this agent has been unreachable; 0: it is heard */
     /* The agent's error that keeps branches from ending ("": none), and how long the error has lasted. */
-    const char *trouble;
-    uint64_t trouble_ms;
+    const char *last_error;
+    uint64_t last_error_ms;
 } gtx_branch_view_t;
 
 /* Writes a text that says why the branch waits, and names the agent.  Writes "" if the branch does not
@@ -49,8 +49,8 @@ typedef struct gtx_view {
     int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
     uint32_t n_branches;
     gtx_branch_view_t branches[BRANCHES_MAX];
-    uint32_t majority; /* 3pc: how many of its members (the branches and the group) are needed to end it; 0:
-                          another mode, or decided */
+    uint32_t majority; /* 3pc: how many of its participants (the branches and the group) are needed to end it;
+                          0: another mode, or decided */
 } gtx_view_t;
 
 /* A running agent that the leader has refused, with the reason. */
@@ -62,7 +62,7 @@ typedef struct refusal {
 
 /* The leader's view of the database of a resource manager. */
 typedef struct rm_view {
-    uint8_t standing;    /* standing_t of the chosen agent; STANDBY: no agent serves the database now */
+    uint8_t rm_state;    /* rm_state_t of the chosen agent; STANDBY: no agent serves the database now */
     const char *why;     /* why the database has rejected the log, or ""; valid until the next step */
     bool gap;            /* the log has forgotten commits that were never checked in this database */
     uint64_t swept_slot; /* of the latest cursor that the leader knows */

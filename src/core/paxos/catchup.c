@@ -1,6 +1,6 @@
 /*
  * Catching up.  A replica gets missing values from any replica that has them.
- * If they are no longer kept, it gets a snapshot of the applied state in
+ * If they are no longer kept, it gets a checkpoint of the applied state in
  * chunks.
  *
  * Everything that is learned in this way is chosen, so it needs no ballot and
@@ -65,9 +65,9 @@ void paxos_fetch (paxos_t *self, uint32_t from)
     if (!peer || peer == self->peers)
         return;
     if (self->incoming.whole) {
-        msg_t *message = paxos_send (self, peer, MSG_PAXOS_SNAPSHOT_FETCH);
-        message->paxos.snapshot.slot = self->incoming.slot;
-        message->paxos.snapshot.offset = self->incoming.have;
+        msg_t *message = paxos_send (self, peer, MSG_PAXOS_CHECKPOINT_FETCH);
+        message->paxos.checkpoint.slot = self->incoming.slot;
+        message->paxos.checkpoint.offset = self->incoming.have;
     } else
         paxos_send (self, peer, MSG_PAXOS_FETCH)->paxos.fetch.from = self->chosen + 1;
 }
@@ -87,11 +87,11 @@ void paxos_hear_of (paxos_t *self, const paxos_peer_t *from, uint64_t slot)
  * ones. */
 static bool s_send_chunk (paxos_t *self, const paxos_peer_t *to, uint64_t offset)
 {
-    uint64_t place = offset / self->config.snapshot_chunk, size = self->outgoing.parts.size - offset;
-    if (offset % self->config.snapshot_chunk || place > self->outgoing.n_digests)
+    uint64_t place = offset / self->config.checkpoint_chunk, size = self->outgoing.parts.size - offset;
+    if (offset % self->config.checkpoint_chunk || place > self->outgoing.n_digests)
         return false;
-    if (size > self->config.snapshot_chunk)
-        size = self->config.snapshot_chunk;
+    if (size > self->config.checkpoint_chunk)
+        size = self->config.checkpoint_chunk;
     blob_t *body = blob_new (NULL, (size_t) size);
     ASSERT (body != NULL);
     parts_read (&self->outgoing.parts, (size_t) offset, blob_edit (body), (size_t) size);
@@ -99,11 +99,11 @@ static bool s_send_chunk (paxos_t *self, const paxos_peer_t *to, uint64_t offset
     if (place == self->outgoing.n_digests)
         digests[self->outgoing.n_digests++] =
             digest64 (place ? digests[place - 1] : 0, blob_data (body), (size_t) size);
-    msg_t *message = paxos_send (self, to, MSG_PAXOS_SNAPSHOT);
-    message->paxos.snapshot.slot = self->outgoing.slot;
-    message->paxos.snapshot.offset = offset;
-    message->paxos.snapshot.size = self->outgoing.parts.size;
-    message->paxos.snapshot.digest = digests[place];
+    msg_t *message = paxos_send (self, to, MSG_PAXOS_CHECKPOINT);
+    message->paxos.checkpoint.slot = self->outgoing.slot;
+    message->paxos.checkpoint.offset = offset;
+    message->paxos.checkpoint.size = self->outgoing.parts.size;
+    message->paxos.checkpoint.digest = digests[place];
     message->body = body;
     self->outgoing.sent_ms = self->now_ms;
     return true;
@@ -116,7 +116,7 @@ void paxos_outgoing_forget (paxos_t *self)
     memset (&self->outgoing, 0, sizeof self->outgoing);
 }
 
-/* The same snapshot is sent to all replicas, as long as the values after it are still kept. */
+/* The same checkpoint is sent to all replicas, as long as the values after it are still kept. */
 static bool s_outgoing_is_current (const paxos_t *self)
 {
     return self->outgoing.parts.n > 0 && self->outgoing.slot + 1 >= self->first;
@@ -126,12 +126,12 @@ void paxos_outgoing_trim (paxos_t *self)
 {
     if (self->outgoing.parts.n == 0 || s_outgoing_is_current (self))
         return;
-    /* An old snapshot is kept while a replica asks for its chunks, or a slow replica would never finish. */
+    /* An old checkpoint is kept while a replica asks for its chunks, or a slow replica would never finish. */
     if (self->now_ms > self->outgoing.sent_ms + 4 * (uint64_t) self->config.election_ms)
         paxos_outgoing_forget (self);
 }
 
-static void s_send_snapshot (paxos_t *self, const paxos_peer_t *to)
+static void s_send_checkpoint (paxos_t *self, const paxos_peer_t *to)
 {
     if (!s_outgoing_is_current (self)) {
         buffer_t state = {0};
@@ -140,7 +140,7 @@ static void s_send_snapshot (paxos_t *self, const paxos_peer_t *to)
         paxos_state_save (self, &state, &parts);
         self->outgoing.parts = paxos_join (&state, &parts);
         self->outgoing.slot = self->chosen;
-        self->outgoing.digests = mem_calloc (self->outgoing.parts.size / self->config.snapshot_chunk + 1,
+        self->outgoing.digests = mem_calloc (self->outgoing.parts.size / self->config.checkpoint_chunk + 1,
                                              sizeof *self->outgoing.digests);
     }
     s_send_chunk (self, to, 0);
@@ -154,7 +154,7 @@ int paxos_on_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         return update_refuse (self->update, message, TXC_ENOTREADY,
                               "the slot is not known to be chosen here");
     if (slot < self->first) {
-        s_send_snapshot (self, from);
+        s_send_checkpoint (self, from);
         return TXC_OK;
     }
     blob_t *body = paxos_pack (self, slot, self->chosen, false, &high);
@@ -185,15 +185,15 @@ int paxos_on_chosen (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     return TXC_OK;
 }
 
-/* --- snapshots --------------------------------------------------------------------------------- */
+/* --- checkpoints --------------------------------------------------------------------------------- */
 
-int paxos_on_snapshot_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *message)
+int paxos_on_checkpoint_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
-    ASSERT (message->type == MSG_PAXOS_SNAPSHOT_FETCH);
-    if (message->paxos.snapshot.slot != self->outgoing.slot ||
-        message->paxos.snapshot.offset >= self->outgoing.parts.size ||
-        !s_send_chunk (self, from, message->paxos.snapshot.offset))
-        s_send_snapshot (self, from); /* the requested snapshot is gone: send the current one */
+    ASSERT (message->type == MSG_PAXOS_CHECKPOINT_FETCH);
+    if (message->paxos.checkpoint.slot != self->outgoing.slot ||
+        message->paxos.checkpoint.offset >= self->outgoing.parts.size ||
+        !s_send_chunk (self, from, message->paxos.checkpoint.offset))
+        s_send_checkpoint (self, from); /* the requested checkpoint is gone: send the current one */
     return TXC_OK;
 }
 
@@ -203,8 +203,8 @@ static void s_forget_incoming (paxos_t *self)
     memset (&self->incoming, 0, sizeof self->incoming);
 }
 
-/* The snapshot is complete.  It replaces everything up to its slot.  Promises, and values that were accepted
- * for later slots, do not change. */
+/* The checkpoint is complete.  It replaces everything up to its slot.  Promises, and values that were
+ * accepted for later slots, do not change. */
 static int s_install (paxos_t *self)
 {
     int rc = paxos_state_load (self, &self->incoming.slot, blob_data (self->incoming.whole),
@@ -215,39 +215,39 @@ static int s_install (paxos_t *self)
         if (!self->voter && self->role > PAXOS_FOLLOWER)
             paxos_follow (
                 self,
-                0); /* this replica was a candidate, and the snapshot shows that it is no longer a member */
+                0); /* this replica was a candidate, and the checkpoint shows that it is no longer a member */
     }
     s_forget_incoming (self);
     return rc;
 }
 
-int paxos_on_snapshot (paxos_t *self, paxos_peer_t *from, const msg_t *message)
+int paxos_on_checkpoint (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
-    ASSERT (message->type == MSG_PAXOS_SNAPSHOT);
+    ASSERT (message->type == MSG_PAXOS_CHECKPOINT);
     size_t size = blob_size (message->body);
-    if (size == 0 || message->paxos.snapshot.size > SNAPSHOT_MAX ||
-        message->paxos.snapshot.offset > message->paxos.snapshot.size ||
-        size > message->paxos.snapshot.size - message->paxos.snapshot.offset)
-        return update_refuse (self->update, message, TXC_EPROTO, "a chunk that does not fit its snapshot");
-    if (self->role >= PAXOS_RECOVERING || message->paxos.snapshot.slot <= self->chosen)
-        return update_refuse (self->update, message, TXC_ESTALE, "the snapshot is not needed");
-    bool same = self->incoming.whole && self->incoming.slot == message->paxos.snapshot.slot &&
-                blob_size (self->incoming.whole) == message->paxos.snapshot.size;
-    if (message->paxos.snapshot.offset ==
-        0) { /* the snapshot may come from another leader, with the same data in another order */
+    if (size == 0 || message->paxos.checkpoint.size > CHECKPOINT_MAX ||
+        message->paxos.checkpoint.offset > message->paxos.checkpoint.size ||
+        size > message->paxos.checkpoint.size - message->paxos.checkpoint.offset)
+        return update_refuse (self->update, message, TXC_EPROTO, "a chunk that does not fit its checkpoint");
+    if (self->role >= PAXOS_RECOVERING || message->paxos.checkpoint.slot <= self->chosen)
+        return update_refuse (self->update, message, TXC_ESTALE, "the checkpoint is not needed");
+    bool same = self->incoming.whole && self->incoming.slot == message->paxos.checkpoint.slot &&
+                blob_size (self->incoming.whole) == message->paxos.checkpoint.size;
+    if (message->paxos.checkpoint.offset ==
+        0) { /* the checkpoint may come from another leader, with the same data in another order */
         s_forget_incoming (self);
-        self->incoming.whole = blob_new (NULL, (size_t) message->paxos.snapshot.size);
+        self->incoming.whole = blob_new (NULL, (size_t) message->paxos.checkpoint.size);
         if (!self->incoming.whole)
             return TXC_ENOMEM; /* the size comes from another replica, so it may be too large */
-        self->incoming.slot = message->paxos.snapshot.slot;
-    } else if (!same || message->paxos.snapshot.offset != self->incoming.have)
+        self->incoming.slot = message->paxos.checkpoint.slot;
+    } else if (!same || message->paxos.checkpoint.offset != self->incoming.have)
         return update_refuse (self->update, message, TXC_ESTALE, "not the next chunk");
     self->incoming.digest = digest64 (self->incoming.digest, blob_data (message->body), size);
-    if (self->incoming.digest != message->paxos.snapshot.digest) {
+    if (self->incoming.digest != message->paxos.checkpoint.digest) {
         s_forget_incoming (self);
         return update_refuse (self->update, message, TXC_ECORRUPT, "the digest is another one");
     }
-    memcpy (blob_edit (self->incoming.whole) + message->paxos.snapshot.offset, blob_data (message->body),
+    memcpy (blob_edit (self->incoming.whole) + message->paxos.checkpoint.offset, blob_data (message->body),
             size);
     self->incoming.have += size;
     if (self->incoming.have == blob_size (self->incoming.whole)) {

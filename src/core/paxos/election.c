@@ -233,7 +233,7 @@ int paxos_on_prevote (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_PREVOTE);
     paxos_hear_of (self, from, message->paxos.chosen_slot);
-    /* A candidate that still needs a snapshot is refused: it could not lead soon. */
+    /* A candidate that still needs a checkpoint is refused: it could not lead soon. */
     bool would = self->voter && message->paxos.prevote.from >= self->first &&
                  paxos_lease_allows (self, from, EPOCH_NONE);
     msg_t *reply = paxos_send (self, from, MSG_PAXOS_PREVOTED);

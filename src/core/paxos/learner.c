@@ -131,7 +131,7 @@ static void s_apply (paxos_t *self, paxos_slot_t *at)
     paxos_outgoing_trim (self);
 }
 
-/* Records which values are chosen, so that a restarted replica need not ask.  While a snapshot from another
+/* Records which values are chosen, so that a restarted replica need not ask.  While a checkpoint from another
  * replica is not on disk yet, nothing is recorded: the log may have other values for its slots, or none. */
 void paxos_hint (paxos_t *self, bool forced)
 {

@@ -353,7 +353,7 @@ int paxos_disk_replay (paxos_t *self, const entry_t *entry)
         return TXC_ECORRUPT;
     if (!paxos_is_of (self, record->disk.replica))
         return TXC_ECONFIG;
-    if (!self->disk) /* otherwise the snapshot has the right one */
+    if (!self->disk) /* otherwise the checkpoint has the right one */
         s_disk_take (self, record);
     return TXC_OK;
 }

@@ -332,7 +332,7 @@ static paxos_peer_t *s_sender (paxos_t *self, const msg_t *message)
  * vote. */
 static bool s_is_question (unsigned type)
 {
-    return type == MSG_PAXOS_FETCH || type == MSG_PAXOS_SNAPSHOT_FETCH || type == MSG_PAXOS_JOIN;
+    return type == MSG_PAXOS_FETCH || type == MSG_PAXOS_CHECKPOINT_FETCH || type == MSG_PAXOS_JOIN;
 }
 
 int paxos_message (paxos_t *self, const msg_t *message)
@@ -367,10 +367,10 @@ int paxos_message (paxos_t *self, const msg_t *message)
         return paxos_on_fetch (self, from, message);
     case MSG_PAXOS_CHOSEN:
         return paxos_on_chosen (self, from, message);
-    case MSG_PAXOS_SNAPSHOT_FETCH:
-        return paxos_on_snapshot_fetch (self, from, message);
-    case MSG_PAXOS_SNAPSHOT:
-        return paxos_on_snapshot (self, from, message);
+    case MSG_PAXOS_CHECKPOINT_FETCH:
+        return paxos_on_checkpoint_fetch (self, from, message);
+    case MSG_PAXOS_CHECKPOINT:
+        return paxos_on_checkpoint (self, from, message);
     case MSG_PAXOS_TRANSFER:
         return paxos_on_transfer (self, from, message);
     case MSG_PAXOS_JOIN:

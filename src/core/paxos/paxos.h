@@ -17,8 +17,8 @@
 
 #include "base/buffer.h"
 #include "base/parts.h"
-#include "core/common/record.h"
-#include "core/common/update.h"
+#include "core/protocol/record.h"
+#include "core/protocol/update.h"
 
 typedef struct paxos paxos_t;
 
@@ -32,7 +32,7 @@ typedef struct paxos_config {
     member_t members[REPLICAS_MAX];
     uint32_t heartbeat_ms, election_ms, lease_ms, clock_skew;
     uint64_t keep_bytes;
-    uint32_t snapshot_chunk;
+    uint32_t checkpoint_chunk;
     bool learn_direct;
     const codec_t *codec;
 } paxos_config_t;
@@ -61,12 +61,12 @@ paxos_t *paxos_new (const paxos_config_t *config, const paxos_hooks_t *hooks);
 void paxos_destroy (paxos_t **self_p);
 
 /* --- life: restore, replay, start; then every step of the owner is between begin and end. */
-parts_t paxos_snapshot (const paxos_t *self);
+parts_t paxos_checkpoint (const paxos_t *self);
 int paxos_restore (paxos_t *self, const void *bytes, size_t size);
 int paxos_replay (paxos_t *self, const entry_t *entry);
 /* Makes this replica a group of one, when the other members are lost.  All values that it accepted without a
- * gap count as chosen, and all others are dropped.  Call it after replay.  The next durable snapshot makes it
- * permanent. */
+ * gap count as chosen, and all others are dropped.  Call it after replay.  The next durable checkpoint makes
+ * it permanent. */
 void paxos_force_alone (paxos_t *self);
 void paxos_begin (paxos_t *self, update_t *update, uint64_t now_ms);
 /* more: other events may follow at once.  After them, the owner must send a tick at the time of

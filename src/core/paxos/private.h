@@ -7,9 +7,9 @@
  *   proposer.c  phase 1, the values that it finds, phase 2
  *   learner.c   which values are chosen, and when they are applied
  *   election.c  election, heartbeats, the lease
- *   catchup.c   chosen values and snapshots for replicas that are behind
+ *   catchup.c   chosen values and checkpoints for replicas that are behind
  *   members.c   the members of the group
- *   snapshot.c  the state of acceptor and learner as bytes
+ *   checkpoint.c  the state of acceptor and learner as bytes
  */
 #ifndef CORE_PAXOS_PRIVATE_H
 #define CORE_PAXOS_PRIVATE_H
@@ -189,8 +189,8 @@ struct paxos {
         size_t n_digests;
         uint64_t sent_ms; /* when a chunk was last sent */
     } outgoing;
-    uint64_t installed;    /* the slot of the last snapshot from another replica */
-    uint64_t checkpointed; /* the slot of the last durable snapshot */
+    uint64_t installed;    /* the slot of the last checkpoint from another replica */
+    uint64_t checkpointed; /* the slot of the last durable checkpoint */
     uint64_t join_due_ms;
     /* when this log entry is durable, everything up to this slot is durable */
     uint64_t mark_number, mark_slot;
@@ -276,11 +276,11 @@ void paxos_hear_of (paxos_t *self, const paxos_peer_t *from, uint64_t slot);
 void paxos_fetch (paxos_t *self, uint32_t from);
 int paxos_on_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 int paxos_on_chosen (paxos_t *self, paxos_peer_t *from, const msg_t *message);
-int paxos_on_snapshot_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *message);
-int paxos_on_snapshot (paxos_t *self, paxos_peer_t *from, const msg_t *message);
+int paxos_on_checkpoint_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *message);
+int paxos_on_checkpoint (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 void paxos_catchup_tick (paxos_t *self);
-void paxos_outgoing_forget (paxos_t *self); /* the snapshot that is sent to others */
-/* Frees the outgoing snapshot if it is too old to be offered to a replica, and none still fetches it. */
+void paxos_outgoing_forget (paxos_t *self); /* the checkpoint that is sent to others */
+/* Frees the outgoing checkpoint if it is too old to be offered to a replica, and none still fetches it. */
 void paxos_outgoing_trim (paxos_t *self);
 /* Packs the values from slot on into a body.  *high: the last slot in it (slot - 1: none).  accepted:
  * includes values that are accepted, but not known to be chosen. */

@@ -347,8 +347,8 @@ static bool s_is_silent (const paxos_t *self, const paxos_peer_t *peer)
     return peer->heard_ms + SILENT_HEARTBEATS * (uint64_t) self->config.heartbeat_ms < self->now_ms;
 }
 
-/* Nobody waits for a value that need not be forced (an End, a Mark).  It is sent together with the next one
- * that must be forced, or alone after a short time. */
+/* Nobody waits for a value that need not be forced (an End, a LowWater).  It is sent together with the next
+ * one that must be forced, or alone after a short time. */
 void paxos_unsent (paxos_t *self, bool forced)
 {
     if (self->unsent++ == 0)

@@ -8,7 +8,7 @@
 #ifndef CORE_PAXOS_VALUES_H
 #define CORE_PAXOS_VALUES_H
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct paxos_value {
     uint64_t slot;

@@ -107,7 +107,8 @@ typedef struct txc_statement {
 
 typedef struct txc_snapshot_options {
     uint32_t wait_ms; /* how long to try, within the transaction's time-out, in ms [30,000] */
-    /* the longest pause of commits, in ms [cut/pause]; only an operator's key may ask for more, up to 2,000
+    /* the longest pause of commits, in ms [snapshot/pause]; only an operator's key may ask for more, up to
+     * 2,000
      */
     uint32_t pause_ms;
     int during;    /* 1: the caller also takes snapshots of its own, see txc_tx_snapshot */

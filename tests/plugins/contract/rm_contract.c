@@ -17,7 +17,7 @@
 #include <xa.h>
 
 #include "../../unit/test.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "plugin/module.h"
 
 enum { WAIT_MS = 30000, CONNECTIONS = 8, MARKERS = 16 };
@@ -380,7 +380,7 @@ typedef struct running {
     atomic_bool has_ended;
 } running_t;
 
-static void *s_run_aside (void *arg)
+static void *s_run_on_side (void *arg)
 {
     running_t *self = arg;
     long value;
@@ -392,7 +392,7 @@ static void *s_run_aside (void *arg)
 static void s_launch (running_t *self, const branch_t *branch, const char *pattern)
 {
     *self = (running_t){.branch = branch, .pattern = pattern};
-    assert_int_equal (pthread_create (&self->thread, NULL, s_run_aside, self), 0);
+    assert_int_equal (pthread_create (&self->thread, NULL, s_run_on_side, self), 0);
 }
 
 static int s_setup (void **state)

@@ -6,7 +6,7 @@
 
 #include "my_fixture.h"
 
-#include "libtxcoord/enlisted.h"
+#include "libtxcoord/enlist/enlisted.h"
 
 /* An application with a branch.  It has no default database. */
 typedef struct s_app {
@@ -16,7 +16,7 @@ typedef struct s_app {
     int requests; /* of the last script */
 } s_app_t;
 
-static greetings_t *s_greetings;
+static session_cache_t *s_greetings;
 
 static int s_failed (void *arg)
 {
@@ -61,7 +61,7 @@ static void s_name (s_app_t *app, MYSQL *my)
                      .lock = FX_LOCK,
                      .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
                      .markers = true,
-                     .greetings = s_greetings};
+                     .session_cache = s_greetings};
     snprintf (app->enlisted.name, sizeof app->enlisted.name, "'%s','%s',%d", xid->gtrid, xid->bqual,
               xid->format_id);
 }
@@ -514,8 +514,8 @@ int my_enlisted_tests (void)
         cmocka_unit_test_setup (session_is_not_taken_for_gone_without_the_privilege, fx_fresh),
         cmocka_unit_test_setup (procedure_or_idle_limit_takes_the_place_of_the_privilege, fx_fresh),
     };
-    s_greetings = greetings_new();
+    s_greetings = session_cache_new();
     int failed = cmocka_run_group_tests_name ("enlisted branches", tests, fx_setup, fx_teardown);
-    greetings_destroy (&s_greetings);
+    session_cache_destroy (&s_greetings);
     return failed;
 }

@@ -13,8 +13,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "libtxcoord/enlisted.h"
-#include "shared/pg_sql.h"
+#include "libtxcoord/enlist/enlisted.h"
+#include "dialect/pg_sql.h"
 
 /* An application's connection, with its current branch. */
 typedef struct app {
@@ -28,11 +28,11 @@ typedef struct app {
     enlisted_t enlisted;
 } app_t;
 
-static greetings_t *s_greetings;
+static session_cache_t *s_greetings;
 
 static int s_setup (void **state)
 {
-    s_greetings = greetings_new();
+    s_greetings = session_cache_new();
     fresh_bank (state);
     if (admin_value ("SELECT to_regrole('shop')")[0])
         return 0;
@@ -44,7 +44,7 @@ static int s_setup (void **state)
 
 static int s_teardown (void **state)
 {
-    greetings_destroy (&s_greetings);
+    session_cache_destroy (&s_greetings);
     return nothing_left (state);
 }
 
@@ -134,7 +134,7 @@ static work_status_t s_try_begin (app_t *app)
         .rm = "bank_pg",
         .driver = {.dialect = TXC_DIALECT_POSTGRESQL, .several = app->several, .session = s_session},
         .arg = app,
-        .greetings = s_greetings,
+        .session_cache = s_greetings,
         .key = app->id.xid.key,
         .lock = AGENT_LOCK,
         .database = (uint64_t) atoll (admin_value (app->markers ? PG_SQL_DATABASE : PG_SQL_DATABASE_DIGEST)),
@@ -143,7 +143,7 @@ static work_status_t s_try_begin (app_t *app)
     snprintf (self->gid, sizeof self->gid, "%s:%s", app->id.gtrid, app->id.bqual);
     if (app->gid)
         copy_text (self->gid, sizeof self->gid, app->gid);
-    greeting_recall (self);
+    session_cache_recall (self);
     return s_script (app, SCRIPT_BEGIN, false);
 }
 

@@ -43,7 +43,7 @@ def register(daemon):
     """Returns an agent whose two resource managers, without markers, the leader has accepted."""
     def is_accepted(rm):
         sweep = agent.ask("sweep_request", "sweep", rm=rm, lock=LOCK)
-        return sweep.rm == rm and sweep.standing == daemon.proto.STANDING_ACCEPTED
+        return sweep.rm == rm and sweep.rm_state == daemon.proto.RM_STATE_ACCEPTED
 
     agent = daemon.connect()
     entries = [{"rm": rm, "endpoint": b"tcp://127.0.0.1:7411", "up": True, "lock": LOCK, "database": number}
@@ -218,6 +218,29 @@ def test_crash_points_around_a_session(daemon, point, is_durable):
     assert daemon.process.stop() == 0
 
 
+@pytest.mark.parametrize("point", ["send.before.BRANCH_ENDED", "send.after.BRANCH_ENDED"])
+def test_crash_points_in_the_answer_to_a_repeated_commit(daemon, point):
+    """The leader dies while it tells the client that one branch is committed.  The commit ends after a restart."""
+    def has_died():
+        client.say("commit", **commit)
+        return not daemon.process.running()
+
+    daemon.sections = INIT + LONG_LEASE
+    daemon.start(f"--crash-at={point}")
+    agent, client, commit = register(daemon), daemon.connect(), commit_of(daemon.open_session(7))
+    client.say("commit", **commit)
+    answer_both_branches(agent, "prepare", "vote", vote="VOTE_YES")
+    order = agent.receive("phase2_commit")
+    agent.say("phase2_done", gtrid=order.gtrid, rm=order.rm, token=order.token, epoch=order.epoch, lock=LOCK,
+              outcome="VOTE_YES")
+    poll(has_died, PATIENCE, "the leader reaches its crash point")
+    assert daemon.await_exit() == -signal.SIGKILL
+    daemon.start()
+    answer_both_branches(register(daemon), "phase2_commit", "phase2_done", outcome="VOTE_YES")
+    poll(lambda: not daemon.admin("in-doubt")["transactions"], PATIENCE, "the transaction ends")
+    assert daemon.ask("outcome_query", "outcome", gtrid=commit["gtrid"]).code == OK
+
+
 # --- peers and operators
 
 
@@ -232,22 +255,22 @@ def test_random_bytes_do_not_kill_it(running, rng):
 
 
 def test_an_operator_accepts_a_rejected_log(running):
-    def standing():
-        return running.admin("status")["rms"][0]["standing"]
+    def rm_state():
+        return running.admin("status")["rms"][0]["rm_state"]
 
     agent = register(running)
-    assert standing() == "accepted"
+    assert rm_state() == "accepted"
     assert running.admin("accept-log", operator="ann")["code"] == ENOTA
     # This log never had the cursor's epoch.
     request = {"rm": b"bank_a", "lock": LOCK, "cursor": {"epoch": {"round": 1, "replica": 7}, "slot": 99}}
     agent.say("sweep_request", **request)
     running.await_output("txctl accept-log")
-    assert standing() == "rejected"
+    assert rm_state() == "rejected"
     assert running.admin("accept-log", operator="ann")["ok"]
     running.await_output("operator ann accepts")
     agent = register(running)
     agent.ask("sweep_request", "sweep", **request)
-    assert standing() == "accepted"
+    assert rm_state() == "accepted"
 
 
 def test_what_operators_ask(running):
@@ -268,7 +291,7 @@ def test_what_operators_ask(running):
     assert running.admin("resolve", gtrid=gtrid, verdict="commit", operator="ann")["code"] == EPROTO
     assert running.admin("resolve", gtrid=gtrid, verdict="rollback", operator="ann")["ok"]
     kill_and_restart(running)  # The operator got an answer, so the rollback must survive a crash.
-    assert running.ask("outcome_query", "outcome", gtrid=commit["gtrid"], several=True).code == ROLLED_BACK
+    assert running.ask("outcome_query", "outcome", gtrid=commit["gtrid"], multi_branch=True).code == ROLLED_BACK
 
 
 def test_requests_that_make_no_sense(running):

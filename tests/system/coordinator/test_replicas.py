@@ -126,7 +126,7 @@ def test_a_minority_decides_nothing(group):
     assert group.session(9) > group.session(7)
 
 
-@pytest.mark.parametrize("setting", ["", "keep = 1K", "learn = direct"], ids=["by_values", "by_snapshot", "direct"])
+@pytest.mark.parametrize("setting", ["", "keep = 1K", "learn = direct"], ids=["by_values", "by_checkpoint", "direct"])
 def test_a_replica_catches_up_and_then_leads(group, setting):
     _, behind, _ = group.start(setting)
     behind.kill()
@@ -134,8 +134,8 @@ def test_a_replica_catches_up_and_then_leads(group, setting):
     behind.start()
     group.await_caught_up(behind)
     if setting == "keep = 1K":
-        behind.await_output("a snapshot from another replica")
-        behind.kill()  # The restart shows that the snapshot is on its disk.
+        behind.await_output("a checkpoint from another replica")
+        behind.kill()  # The restart shows that the checkpoint is on its disk.
         behind.start()
         group.await_caught_up(behind)
     await_state(behind, *MEMBER)

@@ -20,6 +20,7 @@ import pytest
 
 import matrix
 import members
+from bank import ACCOUNTS
 from cluster import Failure, poll
 from enlisted import is_stopped
 from matrix import conclude, count_hit, crash_points, matches
@@ -205,13 +206,16 @@ def what(point):
 
 # Points that one load passes only a few times: they are hit at the first pass.
 RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", "SESSION_ALIVE", "DIRECTORY_REPLY",
-        "AGENT_WELCOME", "AGE", "MARK", "ENDED", "ABORT", "HEURISTIC", "INQUIRY_PENDING", "ADMIN_REPLY", "ADMIN",
-        "SNAPSHOT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT", "SETTLE",
-        "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK"}
+        "AGENT_WELCOME", "AGE", "LOW_WATER", "ENDED", "ABORT", "HEURISTIC", "INQUIRY_PENDING", "ADMIN_REPLY", "ADMIN",
+        "CHECKPOINT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT", "SETTLE",
+        "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK", "LOCK_WAITS", "DEADLOCK", "KV",
+        "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED"}
 
-# Points that are reached only when something else goes wrong as well: what is killed for that.
+# Points that are reached only after another event, and the event that helper() causes for each.
 HELPED = {"SETTLE": "session", "AGENT_WELCOME": "agents",
-          "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor", "DIRECTORY_REPLY": "visitor"}
+          "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor", "DIRECTORY_REPLY": "visitor",
+          "LOCK_WAITS": "deadlock", "DEADLOCK": "deadlock", "KV": "lock", "KV_REPLY": "lock", "KV_RENEWED": "lock",
+          "CUT_READY": "snapshot", "CUT_CLOSED": "snapshot"}
 
 # Points that only a process passes that was started just then, the second time in the middle of commits.
 AT_START = {"RECOVER", "BARRIER"}
@@ -233,20 +237,19 @@ UNREACHABLE = {"*.FORMAT": "the group is formatted once",
                "send.*.PAXOS_*": "a group of one has nobody to send it to",
                "send.*.NOT_LEADER": "a group of one has no other leader",
                "append.*.LOSS": "only an older copy of the log causes it: test_old_logs.py",
-               "append.*.NAMES": "only locks and nodes need it: txsim --names",
-               "append.*.LAPSE": "only locks and nodes need it: txsim --names",
+               "append.*.LAPSE": "only an expired lease of locks and nodes needs it: txsim --names",
                "append.*.AGENT": "an agent is put on record once",
                "journal.*.HEURISTIC_END": "only an operator's resolution leads to it",
                "work.*.END_SESSION": "only an application that hangs needs it: test_enlist.py"}
-ONLY_3PC = ("*.TERMINATE", "*.MEMBER_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.MEMBER", "*.MEMBER_END",
-            "*.ELECTED", "*.BIRTH", "*.ENDED")
+ONLY_3PC = ("*.TERMINATE", "*.PARTICIPANT_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.PARTICIPANT",
+            "*.PARTICIPANT_END", "*.ELECTED", "*.BIRTH", "*.ENDED")
 
 
-def visit(cluster):
-    """Another application opens a session, looks where things are, and leaves.  Nobody waits for it."""
-    script = cluster.write("visit.sql", "\\begin 5s\n@bank_pg SELECT 1;\n\\rollback\n")
+def visit(cluster, *lines, program="txsql", arguments=()):
+    """Starts another application with these lines as its input.  Nobody waits for it."""
+    script = cluster.write(f"visit_{len(VISITORS)}.sql", "".join(f"{line}\n" for line in lines))
     with open(script, encoding="utf-8") as commands:
-        VISITORS.append(subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], stdin=commands,
+        VISITORS.append(subprocess.Popen([cluster.program(program), "-C", cluster.endpoint, *arguments], stdin=commands,
                                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=cluster.environment()))
 
 
@@ -260,7 +263,16 @@ def helper(bank, name, point, rng):
     kind = HELPED.get(what(point))
     cluster = bank.cluster
     if kind == "visitor":  # somebody else comes and goes
-        visit(cluster)
+        visit(cluster, r"\begin 5s", "@bank_pg SELECT 1;", r"\rollback")
+    elif kind == "deadlock":  # The load does not use this account, so it goes on meanwhile.
+        insert = f"INSERT INTO acct (id, bal) VALUES ({ACCOUNTS + 1 + len(VISITORS)}, 0);"
+        for first, second in ("@bank_pg", "@bank_my"), ("@bank_my", "@bank_pg"):
+            visit(cluster, r"\begin 5s", f"{first} {insert}", "@bank_pg SELECT pg_sleep(0.5);", f"{second} {insert}",
+                  r"\rollback")
+    elif kind == "lock":
+        visit(cluster, program="txctl", arguments=("lock", "run", f"/visit/{rng.getrandbits(32)}", "sleep", "3"))
+    elif kind == "snapshot":
+        visit(cluster, r"\snapshot 5s bank_pg bank_my", r"\commit")
     elif kind == "agents":
         cluster.processes["agent_pg"].kill()
         cluster.restart("agent_pg")
@@ -312,6 +324,8 @@ class Variant:
 
     def reaches(self, victim, point):
         absent = [*UNREACHABLE, "append.*.VOTE"]  # Only version 0.3 wrote votes.
+        if victim == "txcoord":  # The agents send it, unless a commit is repeated or a library fails: test_daemon.py.
+            absent += ["send.*.BRANCH_ENDED"]
         if self.mode != "3pc":
             absent += ONLY_3PC
         if self.load == "executed":
@@ -339,8 +353,8 @@ class Variant:
 
 VARIANTS = {
     "2pc": Variant(("*",)),
-    "3pc": Variant(("*-journal.after.MEMBER", "*-append.after.ELECTED", "*-send.before.TERMINATE",
-                    "*-send.before.MEMBER_STATE", "*-send.before.*DECIDE*"), mode="3pc"),
+    "3pc": Variant(("*-journal.after.PARTICIPANT", "*-append.after.ELECTED", "*-send.before.TERMINATE",
+                    "*-send.before.PARTICIPANT_STATE", "*-send.before.*DECIDE*"), mode="3pc"),
     "last": Variant(("*.INTENT", "*-work.*.PREPARE"), last_resource=True),
     "mixed": Variant(("*-send.*.DECISION", "*-work.after.SWEEP"), load="mixed"),
     "mixed_last": Variant(load="mixed", last_resource=True),
@@ -359,7 +373,8 @@ def cases(name):
 
 def start(banks, name):
     variant = VARIANTS[name]
-    cluster = banks.cluster(settings={"log": matrix.SMALL_LOG, "lease": "3s", "last_resource": variant.last_resource})
+    cluster = banks.cluster(settings={"log": matrix.SMALL_LOG, "lease": "3s", "last_resource": variant.last_resource,
+                                      "txcoord": "snapshot\n    pause = 2s"})  # Commits are slow on a busy machine.
     return matrix.start_bank(cluster, variant.mode, variant.load)
 
 

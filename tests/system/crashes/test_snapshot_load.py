@@ -112,7 +112,7 @@ def test_no_snapshot_is_wrong_or_stale(variant, rounds, seed):
         rounds = min(rounds, 6)
     readers, reads = (32, 2500) if rounds else (6, 50)
     # On an overloaded machine, commits can take longer than the default pause.  No snapshot would then succeed.
-    settings = {"last_resource": variant == "last_resource", "txcoord": "" if rounds else "cut\n    pause = 2s"}
+    settings = {"last_resource": variant == "last_resource", "txcoord": "" if rounds else "snapshot\n    pause = 2s"}
     chance, writers, kills, void = random.Random(seed), WRITERS[variant], collections.Counter(), 0
     with Cluster(settings=settings, replicas=3, network=Loopback(3)) as cluster:
         start(cluster, writers)

@@ -183,7 +183,7 @@ def test_a_node_changes_only_with_the_expected_version(cluster):
 
     def history():
         return [(line["items"][0]["kind"], line.get("refused")) for line in records(cluster, "history")
-                if line["type"] == "NAMES" and line["items"][0].get("name") == "/n/a"]
+                if line["type"] == "KV" and line["items"][0].get("name") == "/n/a"]
 
     poll(lambda: len(history()) >= 5, 30, "the leader has written the last change to its own log")
     assert history() == [("put", None), ("put", "TXC_ECONFLICT"), ("put", None),
@@ -360,7 +360,7 @@ def test_a_key_has_only_its_prefixes(cluster):
                        ("plain", "node get /shop/a"), ("shop", "lock list"), ("prometheus", "-y lock break /shop/a")):
         assert "TXC_EPERM" in txctl(cluster, *words.split(), who=who, status=2), f"{who} may not {words}"
     assert txctl(cluster, "node", "get", "/settings/a") == b"one", "nothing has changed"
-    for message in "NAMES_CHANGE", "NAMES_READ":
+    for message in "KV_CHANGE", "KV_READ":
         assert is_logged(cluster, f"refused {message} of client shop"), f"the refusal is logged: {message}"
 
 

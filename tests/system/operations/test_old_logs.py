@@ -50,12 +50,12 @@ def prepared(cluster):
     return cluster.postgres.prepared(), cluster.mariadb.prepared()
 
 
-def standing(cluster, kind):
-    return cluster.rms().get(f"bank_{kind}", {}).get("standing")
+def rm_state(cluster, kind):
+    return cluster.rms().get(f"bank_{kind}", {}).get("rm_state")
 
 
 def await_rejection(cluster):
-    poll(lambda: standing(cluster, "pg") == "rejected", 30, "PostgreSQL, which shows the commit, rejects the log")
+    poll(lambda: rm_state(cluster, "pg") == "rejected", 30, "PostgreSQL, which shows the commit, rejects the log")
 
 
 def snapshot(cluster, name="txcoord", folder="log"):
@@ -135,7 +135,7 @@ def test_a_log_that_lacks_one_decision_is_refused(cluster):
     time.sleep(BEYOND_LEASE)
     assert prepared(cluster) == (0, 1), \
         f"what was committed in PostgreSQL is not rolled back in MariaDB: prepared {prepared(cluster)}, balances {before}, then {balances(cluster)}"
-    assert standing(cluster, "pg") == "rejected", "the log stays rejected"
+    assert rm_state(cluster, "pg") == "rejected", "the log stays rejected"
     resolve(cluster)
     accept(cluster)
     whole(cluster, before)

@@ -337,7 +337,7 @@ def test_in_doubt_names_branches_of_another_cluster(cluster):
                           "-c", f"PREPARE TRANSACTION '{gtrid}:old_name.00000000000000a1'")
     code, said, _ = cluster.txctl("in-doubt")
     assert code == 3 and gtrid in said and "another cluster" in said, f"in-doubt names the branch at once: {code} {said}"
-    poll(lambda: "bank_pg has 1 prepared branches of another cluster" in cluster.txctl("status", "-v")[1], 30, "status tells it, too")
+    poll(lambda: "bank_pg: it has 1 prepared branches of another cluster" in cluster.txctl("status", "-v")[1], 30, "status tells it, too")
     commands = by_hand(said, "rollback")
     assert len(commands) == 1, f"one command ends it: {said}"
     code, out, err = cluster.txctl("--yes", *commands[0])
@@ -373,7 +373,7 @@ def test_a_standby_agent_puts_nothing_in_doubt(cluster):
     cluster.processes.pop("agent_spare").kill()
     code, said, _ = cluster.txctl("in-doubt")
     assert code == 0, f"nothing is in doubt without the standby: {said}"
-    poll(lambda: "agent_spare serves no database" in cluster.txctl("status", "-v")[1], 30, "status misses the standby")
+    poll(lambda: "agent_spare: it serves no database" in cluster.txctl("status", "-v")[1], 30, "status misses the standby")
     poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_spare")[0] == 0, 30, "the standby is forgotten")
 
 
@@ -396,7 +396,7 @@ def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster)
     code, said, _ = cluster.txctl("lost", "bank_pg")
     assert code == 3 and "1 committed transaction is lost" in said and "may be" not in said, f"and nothing else: {code} {said}"
     assert "perhaps" not in said, f"and has no doubt about it: {said}"
-    poll(lambda: "bank_pg lacks or may lack 1 committed" in cluster.txctl("status", "-v")[1], 30, "status knows it")
+    poll(lambda: "bank_pg: it lacks or may lack 1 committed" in cluster.txctl("status", "-v")[1], 30, "status knows it")
     assert "are still committed" in said and "torn" not in said, f"the operator is not reassured: {said}"
     assert cluster.txctl("lost", "bank_my")[0] == 0, "the other database lacks nothing"
     code, _, said = cluster.txctl("lost", "bank_pg", "repaired")
@@ -409,7 +409,7 @@ def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster)
 
 
 def rejects(cluster):
-    return all(rm["standing"] == "rejected" for rm in cluster.rms().values()) and len(cluster.rms()) == len(KINDS)
+    return all(rm["rm_state"] == "rejected" for rm in cluster.rms().values()) and len(cluster.rms()) == len(KINDS)
 
 
 def restore_an_old_log(cluster):

@@ -210,7 +210,8 @@ def old_branches_are_reported_and_ended(cluster, agents, account):
 
         for kind in cluster.agents:
             said = f"bank_{kind} has 2 prepared branches of another cluster"
-            poll(lambda said=said: said in cluster.txctl("status", "-v")[1], 30, f"txctl status says: {said}")
+            problem = said.replace(" has", ": it has")
+            poll(lambda problem=problem: problem in cluster.txctl("status", "-v")[1], 30, f"txctl status says: {problem}")
             poll(lambda said=said, kind=kind: said in cluster.tail(f"agent_{kind}", 20), 30, f"the agent's log says: {said}")
         code, said, _ = cluster.txctl("in-doubt")
         commands = re.findall(r"txctl (--agent .* resolve (\S+))", said)

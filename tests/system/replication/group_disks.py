@@ -41,7 +41,7 @@ ONE_SEGMENT = 3  # the replica whose disk has no room for a second one
 
 
 def a_disk_that_has_been_full_from_the_start(test):
-    """No snapshot can free anything there: that replica leads nobody, whatever it is told."""
+    """No checkpoint can free anything there: that replica leads nobody, whatever it is told."""
     test.group.ask("leader", "transfer", str(ONE_SEGMENT))
     test.happened()
     poll(lambda: not test.group.leads(ONE_SEGMENT), 30, "a leader without space hands over")

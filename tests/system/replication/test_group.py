@@ -330,7 +330,7 @@ WORLDS = {
     "networks": World(NETWORKS, network=lambda: network.Network(3), missing=network.missing),
     "delays": World(DELAYS, network=lambda: network.SlowNetwork(3), missing=network.missing),
     "bad_disks": World(group_disks.BAD, disks=lambda cluster: disks.Disks(cluster, small=False)),
-    # The log grows until the disk is full, without a snapshot before.
+    # The log grows until the disk is full, without a checkpoint before.
     "full_disks": World(group_disks.FULL, disks=lambda cluster: disks.Disks(cluster, small=True), missing=disks.missing,
                         checkpoint_size="32M"),
     "small_disk": World(group_disks.FULL_AT_FIRST, missing=disks.missing, segment_size=str(disks.SEGMENT),

@@ -25,17 +25,17 @@ FEW, FAR = 3, 150  # transfers; group/keep has room for some of them
 OF_A_GROUP = ("append.*.PROMISED", "append.*.LEARNED", "append.*.CHOSEN", "append.*.NOOP", "append.*.BARRIER",
               "append.*.COMMIT", "checkpoint.*", "send.*.PAXOS_*", "send.*.NOT_LEADER", "send.*.PHASE2_COMMIT", "send.*.SWEEP")
 
-# Not by chance: test_group.py has new members; a refusal takes two candidates at once; the bank's snapshots
+# Not by chance: test_group.py has new members; a refusal takes two candidates at once; the bank's checkpoints
 # have one chunk, so that no second one is asked for.
-ELSEWHERE = ("*.PAXOS_JOIN", "*.PAXOS_REJECT", "*.PAXOS_SNAPSHOT_FETCH", "*.NOOP")
+ELSEWHERE = ("*.PAXOS_JOIN", "*.PAXOS_REJECT", "*.PAXOS_CHECKPOINT_FETCH", "*.NOOP")
 
 OF_MODE = {"2pc": (), "3pc": ("send.*.PRE_DECIDE",)}
 
 # Of a leader that sleeps meanwhile, and has to lead still when it wakes up: with longer elections.
 PATIENT = ("send.*.DECIDED",)
 
-# Passed by a replica that is a few transfers behind, and by who leads it; who is further behind gets a snapshot.
-BEHIND = ("append.*.LEARNED", "send.*.PAXOS_FETCH", "send.*.PAXOS_CHOSEN", "send.*.PAXOS_SNAPSHOT")
+# Passed by a replica that is a few transfers behind, and by who leads it; who is further behind gets a checkpoint.
+BEHIND = ("append.*.LEARNED", "send.*.PAXOS_FETCH", "send.*.PAXOS_CHOSEN", "send.*.PAXOS_CHECKPOINT")
 
 
 class Cell:
@@ -102,7 +102,7 @@ class Behind(Cell):
 
     def run(self, row):
         cluster = self.bank.cluster
-        far = self.point.endswith("PAXOS_SNAPSHOT")
+        far = self.point.endswith("PAXOS_CHECKPOINT")
         tells = far or self.point.endswith("PAXOS_CHOSEN")
         late = self.other if tells else self.victim
         agent = self.rng.choice(("agent_pg", "agent_my"))

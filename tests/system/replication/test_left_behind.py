@@ -1,5 +1,5 @@
 """txctl history of a replica that led, whose last values nobody else has got, and that comes back so late that it is given a
-snapshot: what its log holds in their slots was never chosen.
+checkpoint: what its log holds in their slots was never chosen.
 """
 import subprocess
 
@@ -90,7 +90,7 @@ def test_values_that_were_never_chosen_are_no_history(cluster):
     transfers(cluster, 40)
     group.start(leader)
     group.await_caught_up(leader)
-    assert "a snapshot from another replica" in cluster.tail(group.name(leader), 1000), "it got a snapshot"
+    assert "a checkpoint from another replica" in cluster.tail(group.name(leader), 1000), "it got a checkpoint"
     transfers(cluster, 200)  # its log says again what is chosen
     seen = commits(cluster)
     assert len(seen) >= 200 and len(set(seen)) == len(seen), f"all that was committed, as far as the logs go back: {len(seen)}"

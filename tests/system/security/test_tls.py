@@ -71,7 +71,7 @@ def expect_refusals(cluster, cases):
         rms = cluster.ask_agent("many", "status").get("rms", [])
         connected = [rm["rm"] for rm in rms if rm["up"]]
         assert not connected, f"the agent refuses each: {connected}"
-        reasons.update({rm["rm"]: rm["last_error"] for rm in rms})
+        reasons.update({rm["rm"]: rm["connection_error"] for rm in rms})
         return rms and all(cases[name][1] in reason for name, reason in reasons.items())
 
     try:
@@ -227,7 +227,7 @@ def test_a_server_of_another_authority_is_refused(cluster):
     for kind in cluster.agents:
         def refused(kind=kind):
             rm = cluster.ask_agent(kind, "status").get("rms", [{"up": True}])[0]
-            return not rm["up"] and "certificate" in rm["last_error"].lower()
+            return not rm["up"] and "certificate" in rm["connection_error"].lower()
         poll(refused, 30, f"the agent of {kind} names the certificate")
 
 

@@ -162,7 +162,7 @@ def test_a_connection_without_tls(cluster):
 def test_an_old_prepared_branch(cluster):
     gid = "'txc-00000000deadbeef.7.1p:bank_pg.00000000000000a1'"
     with changed(cluster, "bank_pg", f"BEGIN; PREPARE TRANSACTION {gid}", f"ROLLBACK PREPARED {gid}"):
-        finds(cluster, "cluster prepared")
+        finds(cluster, "bank_pg prepared")
     finds(cluster)
 
 

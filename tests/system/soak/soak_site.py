@@ -142,7 +142,7 @@ class MariaDbPair:
 class Site(Cluster):
     """Everything that a daemon keeps has a limit that it reaches early in the run.
 
-    The time-outs have their defaults.  Only cut/pause is longer, because commits on a busy machine take more than 50 ms."""
+    The time-outs have their defaults.  Only snapshot/pause is longer, because commits on a busy machine take more than 50 ms."""
 
     def __init__(self, directory, keep):
         """directory: for the logs.  keep: seconds for which outcomes are kept."""
@@ -150,7 +150,7 @@ class Site(Cluster):
         settings = {"lease": "10s", "heartbeat": "1s", "inquiry": "2s", "scan": "10s", "connections": 32, "mariadb": SMALL,
                     "postgres": ["max_wal_size=128MB", "autovacuum_naptime=10s"], "group": "keep = 256K",
                     "log": "    segment_size = 1M\n    checkpoint_size = 1M", "agent": f"    max_ended = {ENDED}",
-                    "txcoord": f"transaction\n    keep = {keep}s\ncut\n    pause = 1s"}
+                    "txcoord": f"transaction\n    keep = {keep}s\nsnapshot\n    pause = 1s"}
         super().__init__(agents=tuple(AGENTS), settings=settings, replicas=len(REPLICAS), network=KeyedNetwork())
         # With this variable, glibc fills each new block at once.  Without it, a page of a block counts only from its
         # first use: a leaked buffer would hardly show, and an old buffer would seem to grow.

@@ -412,7 +412,7 @@ def test_status_says_in_ten_lines_whether_all_is_well():
 
         follower = cluster.group.followers()[0]
         cluster.group.kill(follower)
-        status("--json", "--timeout", "1s", code=3, having=f"replica {follower} does not answer")
+        status("--json", "--timeout", "1s", code=3, having=f"replica {follower}: it does not answer")
     assert run("txctl", "status", "-C", NOBODY, "--timeout", "10ms").returncode == 1
 
 

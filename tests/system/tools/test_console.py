@@ -4,6 +4,7 @@ in doubt, and with a replica down.
 The pictures of all pages are left in tests/system/tools/console.png/ there.
 """
 import html
+import json
 import os
 import re
 import shutil
@@ -24,6 +25,7 @@ PICTURES = os.path.abspath("tests/system/tools/console.png")
 PAGES = ("cluster", "transactions", "doubt", "waits")
 WIDE, PHONE = (1280, 1000), (420, 1400)
 UPDATE = "UPDATE acct SET bal = bal + 1 WHERE id = {}"
+AGE = r"for [\w. ]+, since [\d:]+"
 
 
 class Browser:
@@ -189,10 +191,37 @@ def test_a_branch_of_another_cluster(cluster, browser):
     cluster.postgres.psql("-c", f"ROLLBACK PREPARED '{gid}'")
 
 
+def test_status_doctor_and_the_console_show_the_same_findings(cluster, browser):
+    def ask(command):
+        """Returns the answer without durations, because they grow between two questions."""
+        return json.loads(re.sub(AGE, "for long", cluster.txctl("--json", "--timeout", "2s", command)[1]))
+
+    def both_problems():
+        problems = ask("status").get("problems", [])
+        return [line.partition(":")[0] for line in problems] == subjects and "unreachable" in problems[1] and problems
+
+    follower = cluster.group.followers()[0]
+    subjects = [f"replica {follower}", "bank_my"]
+    cluster.group.kill(follower)
+    cluster.processes["agent_my"].kill()
+    try:
+        problems = poll(both_problems, 60, "status names the replica and the database")
+        findings = [one for one in ask("doctor")["checks"] if one["subject"] in subjects and one["result"] != "ok"]
+        assert [f"{one['subject']}: {one['text']}; {one['remedy']}" for one in findings] == problems
+        cards = [f"{one['subject']}: {one['text']} Consequence: {one['consequence']}. Remedy: {one['remedy']}."
+                 for one in findings]
+        patterns = [AGE.join(map(re.escape, card.split("for long"))) for card in cards]
+        says(browser, "cluster", "broken-cluster", r"\b2 problems", *patterns)
+    finally:
+        cluster.restart(cluster.group.name(follower))
+        cluster.start_agent("my")
+    poll(lambda: cluster.txctl("status")[0] == 0, 60, "the cluster is healthy again")
+
+
 def test_a_replica_that_is_down(cluster, browser):
     leader = cluster.group.leader()
     follower = next(number for number in cluster.group.running() if number != leader)
     cluster.group.kill(follower)
-    says(browser, "cluster", "replica-cluster", f"Replica {follower} does not answer", f"txctl member remove {follower}")
+    says(browser, "cluster", "replica-cluster", f"replica {follower}: it does not answer", f"txctl member remove {follower}")
     cluster.group.kill(leader)
     says(browser, "cluster", "leaderless-cluster", "No leader serves the group", "txctl status")

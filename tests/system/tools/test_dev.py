@@ -190,7 +190,7 @@ def test_branches_of_a_deleted_directory_are_reported_and_can_be_ended(servers, 
     kill_with_prepared_branches(servers, start("--yes", servers.pg_url, servers.my_url).ready())
     shutil.rmtree(tmp_path / ".txcoord")
     dev = start("--yes", servers.pg_url, servers.my_url).ready()
-    assert "2 of other clusters are prepared" in dev.said() and "txctl in-doubt" in dev.said()
+    assert dev.said().count("it has 1 prepared branches of another cluster") == 2 and "txctl in-doubt" in dev.said()
     assert servers.prepared() == (1, 1), "only an operator may end them"
     advice = tool(dev, "txctl", "in-doubt").stdout
     for command in re.findall(r"txctl (.*resolve.*)", advice):

@@ -33,9 +33,9 @@ def says(cluster, name, text):
     poll(lambda: text in cluster.tail(name, 100), 30, f"{name} says '{text}'")
 
 
-def last_error(cluster, kind):
+def connection_error(cluster, kind):
     rms = cluster.ask_agent(kind, "status").get("rms")
-    return rms[0]["last_error"] if rms else ""
+    return rms[0]["connection_error"] if rms else ""
 
 
 def transfers_run(cluster):
@@ -48,10 +48,10 @@ def unreachable(cluster, kind, server):
     server.stop()
     code, _, said = cluster.txsql(READ[kind])
     assert code == 2 and "TXC_ERMFAIL" in said, f"a statement fails: {code} {said}"
-    poll(lambda: "connect" in last_error(cluster, kind), 30, "the agent's status tells why")
+    poll(lambda: "connect" in connection_error(cluster, kind), 30, "the agent's status tells why")
     server.start()
     poll(lambda: cluster.txsql(READ[kind])[0] == 0, 60, "statements run again")
-    poll(lambda: last_error(cluster, kind) == "", 60, "the agent's status tells of no error")
+    poll(lambda: connection_error(cluster, kind) == "", 60, "the agent's status tells of no error")
     transfers_run(cluster)
 
 
@@ -243,7 +243,7 @@ def test_postgresql_without_prepared_transactions(cluster):
     settings, cluster.postgres.settings = cluster.postgres.settings, [
         one.replace("max_prepared_transactions=300", "max_prepared_transactions=0") for one in cluster.postgres.settings]
     cluster.postgres.start()
-    poll(lambda: "max_prepared_transactions" in last_error(cluster, "pg"), 60, "the agent refuses the database")
+    poll(lambda: "max_prepared_transactions" in connection_error(cluster, "pg"), 60, "the agent refuses the database")
     before = cluster.postgres.rows("SELECT bal FROM acct WHERE id = 1")
     poll(lambda: "max_prepared_transactions is 0: set it" in cluster.txsql(*TRANSFER)[2], 30, "a commit tells why not")
     assert cluster.postgres.rows("SELECT bal FROM acct WHERE id = 1") == before, "nothing is committed"

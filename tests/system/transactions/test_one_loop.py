@@ -127,7 +127,7 @@ def gates(cluster):
     cluster.sections["both"] = sections
     cluster.settings["agent"] = "    branch_timeout = 600s"
     cluster.start_daemons()
-    poll(lambda: sum(rm["up"] and rm["standing"] == "accepted" for rm in cluster.rms().values()) == 2 + len(gates), 60,
+    poll(lambda: sum(rm["up"] and rm["rm_state"] == "accepted" for rm in cluster.rms().values()) == 2 + len(gates), 60,
          "all resource managers are up")
     yield gates
     assert cluster.processes.pop("agent_both").stop() == 0, "the agent ends in the ordinary way"

@@ -1,4 +1,4 @@
-"""What a release has written stays readable: its messages, its log with a snapshot, its journals, and its prepared branches.
+"""What a release has written stays readable: its messages, its log with a checkpoint, its journals, and its prepared branches.
 
 The files of each release are in tests/formats.  write_formats adds those of this release.
 """
@@ -24,6 +24,8 @@ ARCHIVES = sorted(glob.glob(os.path.join(RELEASES, "*.tar.xz")))
 REFUSED = os.path.join(RELEASES, "refused", "0.2.tar.xz")  # its format has no commit markers
 # Version 0.3 wrote these logs.  It was killed while a Paxos Commit had one of its two votes.
 UNDECIDED = [os.path.join(RELEASES, "refused", f"0.3-vote-in-{place}.tar.xz") for place in ("entry", "checkpoint")]
+# Version 0.3 printed other names for these types of entries.
+RENAMED = {"MARK": "LOW_WATER", "NAMES": "KV", "MEMBER": "PARTICIPANT", "MEMBER_END": "PARTICIPANT_END"}
 
 
 @contextlib.contextmanager
@@ -140,6 +142,7 @@ def test_only_numbers_and_types_are_compared(tmp_path, old, new, is_compatible):
 
 def test_entries_are_read_as_they_were_written(cluster, expected):
     for log, entries in expected["dumps"].items():
+        entries = [entry | {"type": RENAMED.get(entry["type"], entry["type"])} for entry in entries]
         assert entries and is_part_of(entries, dump(cluster, log)), f"{log} has the same entries"
 
 

@@ -1,13 +1,13 @@
 /*
  * core_database.h - a database in memory, for the unit tests of an agent's core.
  *
- * It carries out work items (core/common/work.h) as a correct plugin would.  The
+ * It carries out work items (core/protocol/work.h) as a correct plugin would.  The
  * struct has no pointers, so an assignment makes a backup or restores one.
  */
 #ifndef UNIT_CORE_DATABASE_H
 #define UNIT_CORE_DATABASE_H
 
-#include "core/common/work.h"
+#include "core/protocol/work.h"
 
 enum { DB_ROWS = 256 };
 

@@ -38,10 +38,10 @@ static void s_post (world_t *self, int to, const msg_t *message)
     s_trace (self, "", msg_name (message->type));
     self->last[message->type] = *message;
     msg_strip (&self->last[message->type]);
-    if (message->type == MSG_TERMINATE || message->type == MSG_MEMBER_STATE)
+    if (message->type == MSG_TERMINATE || message->type == MSG_PARTICIPANT_STATE)
         for (uint32_t i = 0; i < WORLD_RMS; i++)
-            self->last_members[message->type][i] =
-                i < message->member.n_branches ? message->member.branches[i] : (branch_ref_t){0};
+            self->last_participants[message->type][i] =
+                i < message->participant.n_branches ? message->participant.branches[i] : (branch_ref_t){0};
     if (message->type == self->drop || message->type == self->drop_too) {
         self->dropped++;
         return;
@@ -134,11 +134,11 @@ void world_lose_log (world_t *self)
         world_pass (self, 100);
     world_restore_log (self, size);
     rm_view_t view = {0};
-    for (int i = 0; i < 50 && view.standing != STANDING_REJECTED; i++) {
+    for (int i = 0; i < 50 && view.rm_state != RM_STATE_REJECTED; i++) {
         world_pass (self, 100);
         replica_rm (self->replica, s_rms[0], &view);
     }
-    ASSERT (view.standing == STANDING_REJECTED);
+    ASSERT (view.rm_state == RM_STATE_REJECTED);
     world_replica_event (self, (event_t){.type = EVENT_ACCEPT_LOG});
 }
 

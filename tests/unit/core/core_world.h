@@ -51,8 +51,8 @@ typedef struct world {
     replica_config_t limits; /* of the replica; 0: the defaults */
     /* The latest message of each type, including lost messages. The pointers in them are not valid. */
     msg_t last[MSG_TYPES];
-    /* The branches that the latest TERMINATE or MEMBER_STATE lists.  Unused places are zero. */
-    branch_ref_t last_members[MSG_TYPES][WORLD_RMS];
+    /* The branches that the latest TERMINATE or PARTICIPANT_STATE lists.  Unused places are zero. */
+    branch_ref_t last_participants[MSG_TYPES][WORLD_RMS];
     char trace[WORLD_TRACE]; /* messages, records and work, a word each */
 } world_t;
 

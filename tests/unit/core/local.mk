@@ -17,7 +17,7 @@ tests_unit_core_test_core_LDADD = $(core_ldadd)
 
 include tests/unit/core/agent/local.mk
 include tests/unit/core/client/local.mk
-include tests/unit/core/common/local.mk
+include tests/unit/core/protocol/local.mk
 include tests/unit/core/coordinator/local.mk
-include tests/unit/core/names/local.mk
+include tests/unit/core/kv/local.mk
 include tests/unit/core/paxos/local.mk

@@ -235,14 +235,14 @@ static void cause_of_a_slow_commit_reaches_the_application (void **state)
     uint64_t commit = world_do (world, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 12000});
     world_pass (world, 13000);
     assert_int_equal (replica_directory (world->replica, entries, WORLD_RMS), WORLD_RMS);
-    assert_string_equal (entries[0].trouble, "");
-    assert_non_null (strstr (entries[1].trouble, "has not answered"));
+    assert_string_equal (entries[0].last_error, "");
+    assert_non_null (strstr (entries[1].last_error, "has not answered"));
     assert_int_equal (world->codes[commit], TXC_UNKNOWN);
     assert_non_null (strstr (world->errors[commit].text, "has not answered"));
     world_answer (world, WORK_OK);
     world_pass (world, 5000);
     replica_directory (world->replica, entries, WORLD_RMS);
-    assert_string_equal (entries[1].trouble, "");
+    assert_string_equal (entries[1].last_error, "");
 }
 
 static void abandoned_transaction_is_rolled_back_by_the_agent (void **state)

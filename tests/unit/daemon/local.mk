@@ -5,8 +5,8 @@ endif
 
 tests_unit_daemon_test_config_SOURCES = tests/unit/daemon/test_config.c
 tests_unit_daemon_test_config_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_daemon_test_config_LDADD = src/daemon/libdaemon.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
+tests_unit_daemon_test_config_LDADD = src/daemon/libdaemon.la $(program_libs) src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
 
 tests_unit_daemon_test_daemon_SOURCES = tests/unit/daemon/test_daemon.c
 tests_unit_daemon_test_daemon_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_daemon_test_daemon_LDADD = src/daemon/libdaemon.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
+tests_unit_daemon_test_daemon_LDADD = src/daemon/libdaemon.la $(program_libs) src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)

@@ -14,8 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "daemon/settings.h"
-#include "daemon/value.h"
+#include "config/settings.h"
+#include "config/value.h"
 
 static const config_key_t s_keys[] = {
     {"server/listen", KEY_ENDPOINT, KEY_REQUIRED | KEY_REPEATABLE, NULL, 0, 0, "say where"},

@@ -25,7 +25,7 @@
 #include "daemon/crash.h"
 #include "daemon/notify.h"
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 
 /* --- the service manager -------------------------------------------------------- */
 
@@ -85,8 +85,10 @@ static void test_notify_never_waits (void **state)
     snprintf (name, sizeof name, "@txc-deaf-%d", (int) getpid());
     int fd = s_manager (name);
     bool refused = false;
+    alarm (10); /* A call that waits fails the test, instead of hanging it. */
     for (int i = 0; i < 10000 && !refused; i++)
         refused = !notify ("WATCHDOG=1");
+    alarm (0);
     assert_true (refused);
     close (fd);
     unsetenv ("NOTIFY_SOCKET");

@@ -29,7 +29,6 @@ tests_unit_libtxcoord_test_client_script_my_LDADD = src/libtxcoord/libclient.la 
 	$(CMOCKA_LIBS)
 
 tests_unit_libtxcoord_test_client_script_pg_SOURCES = tests/unit/libtxcoord/test_client_script_pg.c tests/unit/test.h
-tests_unit_libtxcoord_test_client_script_pg_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 tests_unit_libtxcoord_test_client_script_pg_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_libtxcoord_test_client_script_pg_LDADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la \
 	$(CMOCKA_LIBS)
@@ -54,7 +53,7 @@ tests_unit_libtxcoord_test_client_leader_LDADD = $(tests_unit_libtxcoord_test_cl
 
 tests_unit_libtxcoord_test_client_pieces_SOURCES = tests/unit/libtxcoord/test_client_pieces.c
 tests_unit_libtxcoord_test_client_pieces_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_libtxcoord_test_client_pieces_LDADD = src/libtxcoord/libclient.la src/tools/libtools.la src/daemon/libdaemon.la \
+tests_unit_libtxcoord_test_client_pieces_LDADD = src/libtxcoord/libclient.la src/admin/libadmin.la src/daemon/libdaemon.la $(program_libs) \
 	src/net/libnet.la src/wire/libwire.la src/base/libbase.la $(JANSSON_LIBS) $(CMOCKA_LIBS)
 
 tests_unit_libtxcoord_test_xa_calls_SOURCES = tests/unit/libtxcoord/test_xa_calls.c

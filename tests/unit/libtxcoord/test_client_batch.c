@@ -18,18 +18,18 @@ static const txc_tx_options_t s_batch = {.timeout_ms = LATE_MS, .batch = 1};
 
 /* --- the rules -------------------------------------------------------------------- */
 
-static batch_member_t s_member (void)
+static batch_call_t s_member (void)
 {
-    return (batch_member_t){
+    return (batch_call_t){
         .options = &s_batch, .n_rms = 2, .rms = s_rms, .n_statements = 2, .size = 100, .deadline_ms = 1000};
 }
 
 /* Lets n members arrive at the time 0, and runs all batches at now_ms.  Returns their sizes, as "1 3 2". */
-static const char *s_sizes (int n, batch_member_t *members, uint64_t now_ms)
+static const char *s_sizes (int n, batch_call_t *members, uint64_t now_ms)
 {
     static char text[256];
     batches_t batches;
-    batch_member_t *batch[BATCH_MEMBERS], *leader = members;
+    batch_call_t *batch[BATCH_CALLS], *leader = members;
     batches_init (&batches);
     batches_arrive (&batches, leader, 0);
     int size = sprintf (text, "%d", batches_gather (&batches, leader, 0, batch));
@@ -45,7 +45,7 @@ static const char *s_sizes (int n, batch_member_t *members, uint64_t now_ms)
 static void test_a_batch_has_limits (void **state)
 {
     (void) state;
-    batch_member_t members[40];
+    batch_call_t members[40];
     for (int i = 0; i < 40; i++)
         members[i] = s_member();
     assert_string_equal (s_sizes (1, members, 0), "1");
@@ -63,10 +63,10 @@ static void test_a_batch_has_limits (void **state)
     assert_string_equal (s_sizes (6, members, 10), "1 1 3 1");
 }
 
-static bool s_meet (batch_member_t other)
+static bool s_meet (batch_call_t other)
 {
     batches_t batches;
-    batch_member_t first = s_member();
+    batch_call_t first = s_member();
     batches_init (&batches);
     batches_arrive (&batches, &first, 0);
     batches_arrive (&batches, &other, 0);
@@ -89,7 +89,7 @@ static void test_only_equal_kinds_meet (void **state)
     options[5].name = "other";
     options[6].traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     options[7].ordered = 1;
-    batch_member_t other = s_member();
+    batch_call_t other = s_member();
     for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
         other.options = &options[i];
         assert_int_equal (s_meet (other), i == 0);
@@ -106,8 +106,8 @@ static void test_a_slow_batch_loses_the_turn (void **state)
 {
     (void) state;
     batches_t batches;
-    batch_member_t members[] = {s_member(), s_member(), s_member(), s_member(), s_member()},
-                   *batch[BATCH_MEMBERS];
+    batch_call_t members[] = {s_member(), s_member(), s_member(), s_member(), s_member()},
+                 *batch[BATCH_CALLS];
     members[3].deadline_ms = 20;
     batches_init (&batches);
     for (int i = 0; i < 4; i++)
@@ -132,17 +132,17 @@ static void test_batches_overlap_only_if_waiting_gains_nothing (void **state)
     for (txc_isolation_t level = TXC_ISOLATION_DEFAULT; level <= TXC_ISOLATION_SERIALIZABLE; level++) {
         bool has_snapshot = level >= TXC_ISOLATION_REPEATABLE_READ;
         txc_tx_options_t options = {.isolation = level};
-        batch_member_t members[1 + BATCH_MEMBERS];
+        batch_call_t members[1 + BATCH_CALLS];
         batches_t batches;
         batches_init (&batches);
-        for (int i = 0; i <= BATCH_MEMBERS; i++) {
+        for (int i = 0; i <= BATCH_CALLS; i++) {
             members[i] = s_member();
             members[i].options = &options;
             batches_arrive (&batches, &members[i], 0);
-            assert_int_equal (batch_may_overlap (members, 0), !has_snapshot && i == BATCH_MEMBERS);
+            assert_int_equal (batch_may_overlap (members, 0), !has_snapshot && i == BATCH_CALLS);
             assert_int_equal (batch_may_overlap (members, BATCH_SLOW_MS), !has_snapshot);
         }
-        for (batch_member_t *leader = members; leader;)
+        for (batch_call_t *leader = members; leader;)
             leader = batches_pass (&batches, leader, 0);
     }
 }
@@ -255,7 +255,7 @@ static void s_caller_fini (caller_t *self, int outcome)
 
 /* The test plays a leader that keeps the turn of this kind for as long as the test likes. */
 typedef struct turn {
-    batch_member_t member;
+    batch_call_t member;
     engine_t *engine;
 } turn_t;
 
@@ -275,14 +275,14 @@ static void s_take_turn (turn_t *self, const txc_tx_options_t *options, uint32_t
     *self = (turn_t){s_member(), client_engine (s_client)};
     self->member.options = options;
     s_lock (self)->patience_ms = patience;
-    batches_arrive (&self->engine->batches, &self->member, pump_now_ms());
+    batches_arrive (&self->engine->batches, &self->member, runner_now_ms());
     s_unlock (self);
 }
 
 /* Returns the member whose thread must now be woken to lead, or NULL. */
-static batch_member_t *s_drop_turn (turn_t *self)
+static batch_call_t *s_drop_turn (turn_t *self)
 {
-    batch_member_t *next = batches_pass (s_lock (self), &self->member, pump_now_ms());
+    batch_call_t *next = batches_pass (s_lock (self), &self->member, runner_now_ms());
     s_unlock (self);
     engine_unref (&self->engine);
     return next;
@@ -333,7 +333,7 @@ static void s_assert_shared (int outcome)
     }
 }
 
-static void test_members_share_a_commit_and_get_their_own_results (void **state)
+static void test_calls_share_a_commit_and_get_their_own_results (void **state)
 {
     (void) state;
     s_assert_shared (TXC_OK);
@@ -362,7 +362,7 @@ static void test_each_runs_alone_once_after_a_rollback (void **state)
 }
 
 /* One member may wait for a lock until the batch's time-out.  The others then need time to run alone. */
-static void test_a_batch_leaves_its_members_half_of_their_time (void **state)
+static void test_a_batch_leaves_its_calls_half_of_their_time (void **state)
 {
     (void) state;
     s_assert_shared (TXC_OK);
@@ -579,10 +579,10 @@ int main (void)
                                        cmocka_unit_test (test_batches_overlap_only_if_waiting_gains_nothing),
                                        cmocka_unit_test (test_only_plain_statements_are_admitted),
                                        cmocka_unit_test (test_only_a_rollback_runs_again),
-                                       WITH_PEER (test_members_share_a_commit_and_get_their_own_results),
+                                       WITH_PEER (test_calls_share_a_commit_and_get_their_own_results),
                                        WITH_PEER (test_nothing_runs_again_after_an_unknown_outcome),
                                        WITH_PEER (test_each_runs_alone_once_after_a_rollback),
-                                       WITH_PEER (test_a_batch_leaves_its_members_half_of_their_time),
+                                       WITH_PEER (test_a_batch_leaves_its_calls_half_of_their_time),
                                        WITH_PEER (test_another_key_shares_no_batch),
                                        WITH_PEER (test_a_blocked_batch_holds_nobody_for_long),
                                        WITH_PEER (test_many_threads),

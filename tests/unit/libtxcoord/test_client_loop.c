@@ -182,7 +182,7 @@ const char *link_refusal (const link_t *self, const char *leader)
     return NULL;
 }
 
-const char *link_trouble (const link_t *self)
+const char *link_last_error (const link_t *self)
 {
     (void) self;
     return "";
@@ -272,7 +272,7 @@ static void s_start (uint64_t tick_ms)
     s_link = s_link_new();
     s_session = mem_calloc (1, sizeof *s_session);
     s_session->tick_ms = tick_ms;
-    s_session->next_ms = tick_ms ? pump_now_ms() + tick_ms : UINT64_MAX;
+    s_session->next_ms = tick_ms ? runner_now_ms() + tick_ms : UINT64_MAX;
     errinfo_t error;
     assert_int_equal (loop_init (&s_loop, s_session, s_link, &error), TXC_OK);
 }

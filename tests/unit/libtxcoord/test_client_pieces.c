@@ -11,9 +11,9 @@
 
 #include <txcoord/txcoord.h>
 
-#include "libtxcoord/enlisted.h"
+#include "libtxcoord/enlist/enlisted.h"
 #include "libtxcoord/ticket.h"
-#include "tools/table.h"
+#include "cli/table.h"
 
 static void test_ticket_round_trip (void **state)
 {

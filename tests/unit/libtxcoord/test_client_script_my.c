@@ -4,7 +4,7 @@
 
 #include <pthread.h>
 
-#include "libtxcoord/enlisted.h"
+#include "libtxcoord/enlist/enlisted.h"
 
 #define XID       "X'67',X'62',1"
 #define START     "XA START " XID
@@ -18,7 +18,7 @@
 #define CHANGE    "CALL `bank`.txcoord_one_phase("
 #define JOINED    "BEGIN NOT ATOMIC "
 
-static greetings_t *s_greetings;
+static session_cache_t *s_greetings;
 
 /* Each branch has a database of its own, which the client does not remember yet. */
 static enlisted_t s_new (void)
@@ -31,7 +31,7 @@ static enlisted_t s_new (void)
                         .lock = 77,
                         .database = ++database,
                         .markers = true,
-                        .greetings = s_greetings};
+                        .session_cache = s_greetings};
 }
 
 static void s_run (enlisted_t *self, int op, bool prepared)
@@ -384,8 +384,8 @@ int main (void)
         cmocka_unit_test (lost_connection_is_never_an_outcome),
         cmocka_unit_test (unread_result_is_no_lost_connection),
     };
-    s_greetings = greetings_new();
+    s_greetings = session_cache_new();
     int failed = cmocka_run_group_tests (tests, NULL, NULL);
-    greetings_destroy (&s_greetings);
+    session_cache_destroy (&s_greetings);
     return failed;
 }

@@ -5,8 +5,8 @@
 #include "../test.h"
 
 #include "base/mem.h"
-#include "libtxcoord/enlisted.h"
-#include "shared/pg_sql.h"
+#include "libtxcoord/enlist/enlisted.h"
+#include "dialect/pg_sql.h"
 
 static const txc_sql_reply_t s_lost = {.lost = 1}, s_wrote = {.n_values = 1, .values = {"t"}};
 

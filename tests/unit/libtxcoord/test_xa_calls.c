@@ -7,7 +7,7 @@
 #include <dlfcn.h>
 #include <xa.h>
 
-#include "libtxcoord/enlist_xa.h"
+#include "libtxcoord/enlist/enlist_xa.h"
 #include "scripted_xa.h"
 #include "../test.h"
 

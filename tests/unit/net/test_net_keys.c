@@ -18,7 +18,7 @@
 #include <zmq.h>
 
 #include "base/mem.h"
-#include "core/common/name_items.h"
+#include "core/protocol/kv_items.h"
 #include "net/net.h"
 #include "net/roles.h"
 
@@ -186,14 +186,14 @@ static void test_a_stranger_is_refused_until_its_key_is_known (void **state)
     uint64_t route = net_connect (client, endpoint, NULL);
     assert_false (s_ask (self, client, route, 1, 300));
     assert_int_equal (self->messages, 0);
-    assert_non_null (strstr (net_trouble (client), "refuses the key"));
+    assert_non_null (strstr (net_last_error (client), "refuses the key"));
     s_write (self, "%s replica 1 at=%s\n%s client shop\n", self->server.public_key, endpoint,
              self->client.public_key);
     s_reload (self);
     assert_true (s_ask (self, client, route, 2, PATIENCE_MS)); /* ZeroMQ alone would never try again */
-    for (uint64_t end_ms = s_now_ms() + PATIENCE_MS; *net_trouble (client) && s_now_ms() < end_ms;)
+    for (uint64_t end_ms = s_now_ms() + PATIENCE_MS; *net_last_error (client) && s_now_ms() < end_ms;)
         net_flush (client);
-    assert_string_equal (net_trouble (client), "");
+    assert_string_equal (net_last_error (client), "");
     net_destroy (&client);
 }
 
@@ -463,7 +463,7 @@ static void test_agents_speak_for_their_own (void **state)
     assert_false (s_may (ROLE_AGENT, ROLE_REPLICA, &(msg_t){.type = MSG_SWEEP_REQUEST, .rm = "other"}));
     assert_true (s_may (ROLE_AGENT, ROLE_REPLICA, &(msg_t){.type = MSG_SWEEP_REQUEST, .rm = "mine"}));
     assert_false (s_may (ROLE_AGENT, ROLE_AGENT, &(msg_t){.type = MSG_SWEEP, .rm = "mine"}));
-    assert_false (s_may (ROLE_CLIENT, ROLE_REPLICA, &(msg_t){.type = MSG_OWNER_DONE, .rm = "other"}));
+    assert_false (s_may (ROLE_CLIENT, ROLE_REPLICA, &(msg_t){.type = MSG_ENLISTED_DONE, .rm = "other"}));
     rm_entry_t entry = {.rm = "mine", .endpoint = "tcp://a:1"};
     msg_t hello = {.type = MSG_AGENT_HELLO, .agent_hello = {.agent = "2", .n_entries = 1, .entries = &entry}};
     assert_true (s_may (ROLE_AGENT, ROLE_REPLICA, &hello));
@@ -502,13 +502,13 @@ static void test_a_cut_needs_a_grant_for_each_database (void **state)
 }
 
 /* The item is the second one of its message, behind one that the sender may use. */
-static bool s_denies (const principal_t *sender, msg_type_t type, name_item_kind_t kind, const char *name)
+static bool s_denies (const principal_t *sender, msg_type_t type, kv_item_kind_t kind, const char *name)
 {
     buffer_t items = {0};
     if (*sender->names)
-        name_items_add (&items, NAME_CHECK, "/mine/first", 1, NULL, 0);
-    name_items_add (&items, kind, name, 1, NULL, 0);
-    msg_t message = {.type = (uint8_t) type, .body = name_items_finish (&items)};
+        kv_items_add (&items, NAME_CHECK, "/mine/first", 1, NULL, 0);
+    kv_items_add (&items, kind, name, 1, NULL, 0);
+    msg_t message = {.type = (uint8_t) type, .body = kv_items_finish (&items)};
     bool denied = role_denies_names (sender, &message);
     blob_destroy (&message.body);
     return denied;
@@ -521,18 +521,18 @@ static void test_each_item_needs_its_right (void **state)
     const principal_t shop = {.names = names, .readable = readable},
                       reader = {.names = none, .readable = readable},
                       plain = {.names = none, .readable = none};
-    static const msg_type_t types[] = {MSG_NAMES_CHANGE, MSG_COMMIT};
+    static const msg_type_t types[] = {MSG_KV_CHANGE, MSG_COMMIT};
     for (size_t i = 0; i < sizeof types / sizeof *types; i++)
-        for (name_item_kind_t kind = NAME_NODE; kind <= NAME_LOCK_SHARED; kind++) {
+        for (kv_item_kind_t kind = NAME_NODE; kind <= NAME_LOCK_SHARED; kind++) {
             assert_false (s_denies (&shop, types[i], kind, "/mine/a"));
             assert_int_equal (s_denies (&shop, types[i], kind, "/read/a"), kind != NAME_CHECK);
             assert_true (s_denies (&shop, types[i], kind, "/other"));
             assert_true (s_denies (&plain, types[i], kind, "/mine/a"));
         }
-    assert_false (s_denies (&shop, MSG_NAMES_CHANGE, NAME_UNLOCK, "/other"));
-    assert_true (s_denies (&plain, MSG_NAMES_CHANGE, NAME_UNLOCK, "/other"));
-    assert_false (s_denies (&reader, MSG_NAMES_CHANGE, NAME_CACHE, "/"));
-    assert_true (s_denies (&plain, MSG_NAMES_CHANGE, NAME_CACHE, "/"));
+    assert_false (s_denies (&shop, MSG_KV_CHANGE, NAME_UNLOCK, "/other"));
+    assert_true (s_denies (&plain, MSG_KV_CHANGE, NAME_UNLOCK, "/other"));
+    assert_false (s_denies (&reader, MSG_KV_CHANGE, NAME_CACHE, "/"));
+    assert_true (s_denies (&plain, MSG_KV_CHANGE, NAME_CACHE, "/"));
     assert_true (s_denies (&shop, MSG_COMMIT, NAME_UNLOCK, "/other"));
     assert_true (s_denies (&reader, MSG_COMMIT, NAME_CACHE, "/other"));
     assert_false (role_denies_names (&plain, &(msg_t){.type = MSG_COMMIT}));
@@ -550,8 +550,8 @@ static void test_a_read_needs_its_whole_prefix (void **state)
     static const uint8_t reads[] = {READ_NODE, READ_LIST, READ_WATCH, READ_LOCK};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         for (size_t j = 0; j < sizeof reads; j++) {
-            msg_t message = {.type = MSG_NAMES_READ, .names_read.what = reads[j]};
-            copy_text (message.names_read.name, sizeof message.names_read.name, cases[i].name);
+            msg_t message = {.type = MSG_KV_READ, .kv_read.what = reads[j]};
+            copy_text (message.kv_read.name, sizeof message.kv_read.name, cases[i].name);
             /* READ_LOCK asks for a request of the session itself, not for a name. */
             assert_int_equal (role_denies_names (&shop, &message), cases[i].denied && reads[j] != READ_LOCK);
         }

@@ -4,14 +4,14 @@ check_PROGRAMS += tests/unit/plugins/test_xa_codes
 endif
 if HAVE_CMOCKA
 if HAVE_MYSQL
-check_PROGRAMS += tests/unit/plugins/test_mysql_screen
+check_PROGRAMS += tests/unit/plugins/test_mysql_sql_filter
 endif
 endif
 
-tests_unit_plugins_test_mysql_screen_SOURCES = tests/unit/plugins/test_mysql_screen.c plugins/mysql/screen.c
-tests_unit_plugins_test_mysql_screen_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
-tests_unit_plugins_test_mysql_screen_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(MYSQL_CFLAGS)
-tests_unit_plugins_test_mysql_screen_LDADD = $(CMOCKA_LIBS)
+tests_unit_plugins_test_mysql_sql_filter_SOURCES = tests/unit/plugins/test_mysql_sql_filter.c plugins/mysql/sql_filter.c
+tests_unit_plugins_test_mysql_sql_filter_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
+tests_unit_plugins_test_mysql_sql_filter_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(MYSQL_CFLAGS)
+tests_unit_plugins_test_mysql_sql_filter_LDADD = $(CMOCKA_LIBS)
 
 tests_unit_plugins_test_xa_codes_SOURCES = tests/unit/plugins/test_xa_codes.c
 tests_unit_plugins_test_xa_codes_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib -I$(top_srcdir)/plugins/xa

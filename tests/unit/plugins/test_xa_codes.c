@@ -13,7 +13,7 @@
 
 #include "scripted_xa.h"
 #include "../test.h"
-#include "xa_code.h"
+#include "dialect/xa_code.h"
 
 /* --- the table, written down a second time ---------------------------------------------- */
 

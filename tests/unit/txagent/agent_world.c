@@ -16,7 +16,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "wire/rows.h"
 #include "wire/statement.h"
 
@@ -30,7 +30,7 @@ void world_open (world_t *self, world_config_t config)
     self->cluster = WORLD_CLUSTER;
     self->mode = MODE_2PC;
     self->epoch = (epoch_t){1, 1};
-    self->standing = STANDING_ACCEPTED;
+    self->rm_state = RM_STATE_ACCEPTED;
     self->net = net_new (NULL);
     errinfo_t error;
     assert_int_equal (net_bind (self->net, "tcp://127.0.0.1:*", true, &error), TXC_OK);
@@ -148,7 +148,7 @@ msg_t world_sweep (const msg_t *request, epoch_t epoch)
     msg_t sweep = {.type = MSG_SWEEP,
                    .epoch = epoch,
                    .sweep = {.lock = request->sweep_request.lock,
-                             .standing = STANDING_ACCEPTED,
+                             .rm_state = RM_STATE_ACCEPTED,
                              .from = request->sweep_request.cursor,
                              .to = request->sweep_request.cursor,
                              .has_markers = request->sweep_request.has_markers}};
@@ -161,8 +161,8 @@ static void s_answer_sweep (world_t *self, const msg_t *request)
 {
     static const errinfo_t rejection = {.code = TXC_ELOGLOSS, .text = "the test says so"};
     msg_t sweep = world_sweep (request, self->epoch);
-    sweep.sweep.standing = self->standing;
-    sweep.error = self->standing == STANDING_REJECTED ? &rejection : NULL;
+    sweep.sweep.rm_state = self->rm_state;
+    sweep.error = self->rm_state == RM_STATE_REJECTED ? &rejection : NULL;
     if (sweep.sweep.from.slot < self->to.slot) {
         sweep.sweep.to.slot = self->to.slot;
         sweep.sweep.to.gap = self->to.gap;
@@ -171,7 +171,7 @@ static void s_answer_sweep (world_t *self, const msg_t *request)
     world_to_agent (self, &sweep);
     blob_destroy (&sweep.body);
     if (self->entry.up && sweep.sweep.lock == self->entry.lock)
-        self->is_chosen = self->standing == STANDING_ACCEPTED;
+        self->is_chosen = self->rm_state == RM_STATE_ACCEPTED;
 }
 
 /* The coordinator welcomes every agent, and answers its votes and inquiries with the decision. */

@@ -7,7 +7,7 @@
 
 #include <sys/types.h>
 
-#include "core/common/markers.h"
+#include "core/protocol/markers.h"
 #include "net/net.h"
 
 enum { WORLD_CLUSTER = 0x7ab, WORLD_SESSION = 5, WORLD_WAIT_MS = 60000 };
@@ -39,7 +39,7 @@ typedef struct world {
     member_t members[2];
     uint32_t n_members; /* of the group, in which this replica has the number 1 */
     uint8_t outcome;  /* for yes votes and inquiries: MSG_PHASE2_COMMIT, MSG_PHASE2_ROLLBACK, or 0 for none */
-    uint8_t standing; /* standing_t */
+    uint8_t rm_state; /* rm_state_t */
     cursor_t to;      /* the cursor after a sweep; its epoch is not used */
     marker_t due;     /* is swept while the agent's cursor is behind `to`; kind 0: none */
 } world_t;

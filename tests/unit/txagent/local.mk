@@ -8,7 +8,7 @@ endif
 tests_unit_txagent_test_agent_pool_SOURCES = tests/unit/txagent/test_agent_pool.c
 tests_unit_txagent_test_agent_pool_CPPFLAGS = $(tests_unit_lib_test_mem_rm_CPPFLAGS)
 tests_unit_txagent_test_agent_pool_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS)
-tests_unit_txagent_test_agent_pool_LDADD = src/txagent/libtxagent.la src/daemon/libdaemon.la src/wire/libwire.la \
+tests_unit_txagent_test_agent_pool_LDADD = src/txagent/libtxagent.la src/daemon/libdaemon.la $(program_libs) src/wire/libwire.la \
 	src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
 
 tests_unit_txagent_test_agent_daemon_SOURCES = tests/unit/txagent/test_agent_daemon.c \
@@ -16,7 +16,7 @@ tests_unit_txagent_test_agent_daemon_SOURCES = tests/unit/txagent/test_agent_dae
 tests_unit_txagent_test_agent_daemon_CPPFLAGS = $(tests_unit_lib_test_mem_rm_CPPFLAGS) \
 	-DTEST_BUILD='"$(abs_top_builddir)"'
 tests_unit_txagent_test_agent_daemon_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS) $(ZMQ_CFLAGS)
-tests_unit_txagent_test_agent_daemon_LDADD = src/daemon/libdaemon.la src/net/libnet.la src/wire/libwire.la \
+tests_unit_txagent_test_agent_daemon_LDADD = src/daemon/libdaemon.la $(program_libs) src/net/libnet.la src/wire/libwire.la \
 	src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS) $(ZMQ_LIBS)
 
 tests_unit_txagent_test_agent_leader_SOURCES = tests/unit/txagent/test_agent_leader.c \
@@ -29,7 +29,7 @@ tests_unit_txagent_test_agent_journal_SOURCES = tests/unit/txagent/test_agent_jo
 tests_unit_txagent_test_agent_journal_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib
 tests_unit_txagent_test_agent_journal_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS)
 tests_unit_txagent_test_agent_journal_LDADD = tests/lib/libfakedisk.la src/txagent/libtxagent.la \
-	src/daemon/libdaemon.la src/log/liblog.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la \
+	src/daemon/libdaemon.la $(program_libs) src/log/liblog.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la \
 	$(CMOCKA_LIBS)
 
 tests_unit_txagent_test_agent_config_SOURCES = tests/unit/txagent/test_agent_config.c tests/unit/wrong_values.h

@@ -8,7 +8,7 @@
 
 #include "daemon/report.h"
 #include "txagent/agentd.h"
-#include "txagent/served.h"
+#include "txagent/agentd_config.h"
 
 static const char *s_read (const char *name)
 {

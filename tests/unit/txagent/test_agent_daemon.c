@@ -20,7 +20,7 @@
 #include <cmocka.h>
 
 #include "agent_world.h"
-#include "daemon/system.h"
+#include "os/system.h"
 
 #define STATUS   "{\"command\":\"status\"}"
 #define BRANCHES "{\"command\":\"branches\"}"
@@ -323,11 +323,11 @@ static void test_a_rejected_log_is_told_once (void **state)
     world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
-    w.standing = STANDING_REJECTED;
-    world_await_answer (&w, STATUS, "\"standing\":\"rejected\",\"trouble\":\"the test says so\"");
+    w.rm_state = RM_STATE_REJECTED;
+    world_await_answer (&w, STATUS, "\"rm_state\":\"rejected\",\"last_error\":\"the test says so\"");
     assert_int_equal (world_begin (&w, 1, "nop")->exec_reply.code, TXC_ELOGLOSS);
-    w.standing = STANDING_ACCEPTED;
-    world_await_answer (&w, STATUS, "\"standing\":\"accepted\"");
+    w.rm_state = RM_STATE_ACCEPTED;
+    world_await_answer (&w, STATUS, "\"rm_state\":\"accepted\"");
     s_begin (&w, 2);
     assert_int_equal (world_logged (&w, "mem1 rejects the coordinator's log: the test says so"), 1);
     world_close (&w);

@@ -58,7 +58,7 @@ static void s_put (s_fixture_t *f)
     uint8_t bytes[100] = {0};
     struct pollfd fd = {.fd = jfile_fd (f->journal), .events = POLLIN};
     entry_t entry = {
-        .kind = JOURNAL_MEMBER, .slot = ++f->slot, .forced = true, .size = sizeof bytes, .bytes = bytes};
+        .kind = JOURNAL_PARTICIPANT, .slot = ++f->slot, .forced = true, .size = sizeof bytes, .bytes = bytes};
     jfile_put (f->journal, &entry);
     jfile_flush (f->journal);
     while (jfile_durable (f->journal) < f->slot)

@@ -12,7 +12,7 @@
 
 #include "agent_world.h"
 #include "base/mem.h"
-#include "daemon/system.h"
+#include "os/system.h"
 
 /* The second replica; the first one is the world's. */
 typedef struct other {

@@ -17,7 +17,7 @@
 #include <cmocka.h>
 
 #include "daemon/report.h"
-#include "daemon/system.h"
+#include "os/system.h"
 #include "plugin/module.h"
 #include "txagent/pool.h"
 #include "txagent/waits.h"
@@ -383,7 +383,7 @@ static void test_unused_connections_are_closed (void **state)
     s_submit (&f, WORK_UNPIN, 2);
     assert_int_equal (s_connections_at (&f, began_ms + 59000), 4);
 
-    /* The keeper's connection stays, and so does that of the open branch. */
+    /* The recovery worker's connection stays, and so does that of the open branch. */
     assert_int_equal (s_connections_at (&f, clock_ms() + 60000), 2);
     assert_int_equal (s_run (&f, WORK_COMMIT_ONE_PHASE, 1), WORK_OK);
     s_submit (&f, WORK_UNPIN, 1);
@@ -518,7 +518,8 @@ static void test_nothing_runs_after_the_lock_is_released (void **state)
     s_open (&f, 1);
     s_prepare (&f, 1, "set x 5");
     assert_int_equal (s_run (&f, WORK_RELEASE, 0), WORK_OK);
-    assert_int_equal (s_run (&f, WORK_SCAN, 0), WORK_LOST); /* the keeper does not take the lock by itself */
+    assert_int_equal (s_run (&f, WORK_SCAN, 0),
+                      WORK_LOST); /* the recovery worker does not take the lock by itself */
     assert_int_equal (s_run (&f, WORK_COMMIT, 1), WORK_LOST);
     assert_int_equal (s_run (&f, WORK_SETTLE, 2), WORK_LOST); /* and not ABSENT */
     lock++;
@@ -549,8 +550,9 @@ static txc_rm_status_t s_ping_elsewhere (txc_rm_conn_t *conn, uint64_t held, txc
     return module.plugin->connection->ping (conn, held + 1, error);
 }
 
-/* The address has moved to another server, and the keeper's connection to the old one still works. */
-static void test_the_keeper_does_not_stay_at_a_server_that_nobody_reaches (void **state)
+/* The address has moved to another server, and the recovery worker's connection to the old one still works.
+ */
+static void test_the_recovery_worker_does_not_stay_at_a_server_that_nobody_reaches (void **state)
 {
     (void) state;
     fixture_t f;
@@ -1152,7 +1154,7 @@ int main (void)
         TEST (test_many_branches),
         TEST (test_nothing_runs_after_the_lock_is_released),
         TEST (test_a_branch_of_an_earlier_lock_does_not_commit),
-        TEST (test_the_keeper_does_not_stay_at_a_server_that_nobody_reaches),
+        TEST (test_the_recovery_worker_does_not_stay_at_a_server_that_nobody_reaches),
         TEST (test_commits_do_not_queue_for_the_service_connections),
         TEST (test_a_commit_goes_on_when_the_server_takes_no_more_work_connections),
         TEST (test_unpin_frees_a_prepared_branch_that_its_connection_holds),

@@ -7,5 +7,5 @@ tests_unit_txcoord_test_txcoord_SOURCES = tests/unit/txcoord/test_txcoord.c test
 	src/txcoord/coord.h src/txcoord/coord_config.c
 tests_unit_txcoord_test_txcoord_CPPFLAGS = $(AM_CPPFLAGS) -DTEST_SOURCES='"$(abs_top_srcdir)"'
 tests_unit_txcoord_test_txcoord_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_txcoord_test_txcoord_LDADD = src/listen/liblisten.la src/daemon/libdaemon.la src/net/libnet.la \
+tests_unit_txcoord_test_txcoord_LDADD = src/daemon/libdaemon.la $(program_libs) src/net/libnet.la \
 	src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)

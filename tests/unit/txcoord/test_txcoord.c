@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "daemon/value.h"
+#include "config/value.h"
 #include "txcoord/coord.h"
 #include "../wrong_values.h"
 

@@ -22,8 +22,8 @@ static void s_branches (rec_t *record, uint32_t least)
 static void s_items (rec_t *record)
 {
     record->quota = (uint32_t) wire_sample_u64();
-    record->max_names = (uint32_t) wire_sample_u64();
-    record->n_items = test_below (4) ? 1 + test_below (100) : NAME_ITEMS_MAX;
+    record->max_kv = (uint32_t) wire_sample_u64();
+    record->n_items = test_below (4) ? 1 + test_below (100) : KV_ITEMS_MAX;
     for (uint32_t i = 0; i < record->n_items; i++)
         record->items[i] = (uint8_t) test_random();
 }
@@ -62,11 +62,11 @@ static void s_record (rec_t *record, rec_type_t type)
         record->session = wire_sample_u64() | 1;
         record->session_close.slot = wire_sample_u64();
         break;
-    case REC_MARK:
+    case REC_LOW_WATER:
         record->session = wire_sample_u64() | 1;
-        record->mark.low = wire_sample_u64();
-        record->mark.known = wire_sample_u64();
-        record->mark.unsure = test_below (2);
+        record->low_water.low = wire_sample_u64();
+        record->low_water.known = wire_sample_u64();
+        record->low_water.unsure = test_below (2);
         break;
     case REC_COMMIT:
         wire_sample_gtrid (&record->gtrid);
@@ -75,7 +75,7 @@ static void s_record (rec_t *record, rec_type_t type)
         break;
     case REC_ABORT:
         wire_sample_gtrid (&record->gtrid);
-        record->abort.several = test_below (2);
+        record->abort.multi_branch = test_below (2);
         s_branches (record, 0);
         break;
     case REC_END:
@@ -98,8 +98,8 @@ static void s_record (rec_t *record, rec_type_t type)
     case REC_ELECTED:
     case REC_PRE_DECIDED:
         wire_sample_gtrid (&record->gtrid);
-        record->member.number = wire_sample_u64() | 1;
-        record->member.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+        record->participant.number = wire_sample_u64() | 1;
+        record->participant.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
         s_branches (record, 0);
         break;
     case REC_AGE:
@@ -115,11 +115,11 @@ static void s_record (rec_t *record, rec_type_t type)
         record->agent.database = wire_sample_u64() | 1;
         record->agent.slot = wire_sample_u64();
         break;
-    case REC_NAMES:
+    case REC_KV:
         record->session = wire_sample_u64();
-        record->names.number = wire_sample_u64();
-        record->names.low = wire_sample_u64();
-        record->names.lease_ms = (uint32_t) wire_sample_u64();
+        record->kv.number = wire_sample_u64();
+        record->kv.low = wire_sample_u64();
+        record->kv.lease_ms = (uint32_t) wire_sample_u64();
         s_items (record);
         break;
     case REC_LAPSE:
@@ -136,17 +136,17 @@ static void s_record (rec_t *record, rec_type_t type)
 
 static void s_member (jrec_t *entry)
 {
-    entry->member.answers = wire_sample_u64();
-    wire_sample_epoch (&entry->member.epoch);
-    entry->member.elected = wire_sample_u64();
-    entry->member.attempt = wire_sample_u64();
-    entry->member.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
-    entry->member.final = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
-    entry->member.read_only = test_below (2);
-    entry->member.refused = test_below (2);
-    entry->member.n_branches = test_below (BRANCHES_MAX + 1);
-    for (uint32_t i = 0; i < entry->member.n_branches; i++)
-        wire_sample_branch (&entry->member.branches[i]);
+    entry->participant.answers = wire_sample_u64();
+    wire_sample_epoch (&entry->participant.epoch);
+    entry->participant.elected = wire_sample_u64();
+    entry->participant.attempt = wire_sample_u64();
+    entry->participant.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+    entry->participant.final = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
+    entry->participant.read_only = test_below (2);
+    entry->participant.refused = test_below (2);
+    entry->participant.n_branches = test_below (BRANCHES_MAX + 1);
+    for (uint32_t i = 0; i < entry->participant.n_branches; i++)
+        wire_sample_branch (&entry->participant.branches[i]);
 }
 
 static void s_entry (jrec_t *entry, journal_kind_t kind)
@@ -161,7 +161,7 @@ static void s_entry (jrec_t *entry, journal_kind_t kind)
     wire_sample_gtrid (&entry->gtrid);
     wire_sample_name (entry->rm);
     entry->token = wire_sample_u64();
-    if (kind == JOURNAL_MEMBER)
+    if (kind == JOURNAL_PARTICIPANT)
         s_member (entry);
     if (kind == JOURNAL_HEURISTIC) {
         entry->heuristic.commit = test_below (2);
@@ -207,9 +207,9 @@ static void s_entries_survive_the_round_trip (void **state)
             size_t size = journal_codec.encode (&entry, bytes);
             assert_true (size > 0 && size <= RECORD_MAX);
             assert_true (journal_codec.decode (bytes, size, &back));
-            assert_memory_equal (&entry, &back, offsetof (jrec_t, member.branches));
-            assert_memory_equal (entry.member.branches, back.member.branches,
-                                 entry.member.n_branches * sizeof *entry.member.branches);
+            assert_memory_equal (&entry, &back, offsetof (jrec_t, participant.branches));
+            assert_memory_equal (entry.participant.branches, back.participant.branches,
+                                 entry.participant.n_branches * sizeof *entry.participant.branches);
         }
     }
 }
@@ -232,7 +232,7 @@ static void s_equal_records_have_equal_bytes (void **state)
         copy.time_ms = record.time_ms;
         copy.clock = record.clock;
         copy.quota = record.quota;
-        copy.max_names = record.max_names;
+        copy.max_kv = record.max_kv;
         copy.n_items = record.n_items;
         memcpy (copy.items, record.items, record.n_items);
         copy.gtrid.cluster = record.gtrid.cluster;
@@ -323,8 +323,8 @@ static void s_damaged_records_are_survived (void **state)
             if (record.n_branches > 2)
                 record.n_branches = 2;
             record.n_items = 20;
-            if (entry.member.n_branches > 2)
-                entry.member.n_branches = 2;
+            if (entry.participant.n_branches > 2)
+                entry.participant.n_branches = 2;
             size_t size =
                 journal ? journal_codec.encode (&entry, bytes) : record_codec.encode (&record, bytes);
             for (size_t cut = 0; cut < size; cut++)

@@ -2,7 +2,7 @@
 #include "../test.h"
 
 #include "base/version.h"
-#include "core/common/markers.h"
+#include "core/protocol/markers.h"
 #include "wire/frame.h"
 #include "wire/txcoord.pb-c.h"
 #include "wire_sample.h"
@@ -119,8 +119,8 @@ static void s_fill_required (msg_t *message)
         memcpy (message->agent_hello.agent, "a", 2);
     else if (message->type == MSG_DEADLOCK)
         message->deadlock.other = message->gtrid;
-    else if (message->type == MSG_NAMES_READ)
-        message->names_read.what = READ_NODE;
+    else if (message->type == MSG_KV_READ)
+        message->kv_read.what = READ_NODE;
     else if (message->type >= MSG_PAXOS_PREVOTE && message->type <= MSG_PAXOS_JOIN)
         message->paxos.replica = 1;
 }

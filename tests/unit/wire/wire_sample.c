@@ -105,7 +105,7 @@ void wire_sample_branch (branch_ref_t *branch)
     wire_sample_epoch (&branch->vote_epoch);
     branch->lock = s_u64();
     branch->marked = s_bool();
-    branch->owned = s_bool();
+    branch->with_library = s_bool();
     branch->read_only = s_bool();
     s_letters (branch->endpoint, 0, ENDPOINT_MAX, "tcp://[]0123456789abcdef.:*", 27);
 }
@@ -120,8 +120,8 @@ static void s_entry (rm_entry_t *entry)
     entry->incarnation = wire_sample_u64();
     entry->up = test_below (2);
     entry->last_resource = test_below (2);
-    wire_sample_text (entry->trouble, TEXT_MAX);
-    entry->trouble_ms = wire_sample_u64();
+    wire_sample_text (entry->last_error, TEXT_MAX);
+    entry->last_error_ms = wire_sample_u64();
     entry->markers = s_bool();
     entry->ends_sessions = s_bool();
     entry->no_snapshots = s_bool();
@@ -179,7 +179,7 @@ static blob_t *s_body (void)
 static blob_t *s_items (void)
 {
     blob_t *body;
-    while (blob_size (body = s_body()) > NAME_ITEMS_MAX)
+    while (blob_size (body = s_body()) > KV_ITEMS_MAX)
         blob_destroy (&body);
     return body;
 }
@@ -226,8 +226,8 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
     m->paxos.cluster = s_u64();
     m->paxos.settings = s_u64();
     m->paxos.chosen_slot = s_u64();
-    if (type != MSG_PAXOS_FETCH && type != MSG_PAXOS_CHOSEN && type != MSG_PAXOS_SNAPSHOT_FETCH &&
-        type != MSG_PAXOS_SNAPSHOT && type != MSG_PAXOS_JOIN)
+    if (type != MSG_PAXOS_FETCH && type != MSG_PAXOS_CHOSEN && type != MSG_PAXOS_CHECKPOINT_FETCH &&
+        type != MSG_PAXOS_CHECKPOINT && type != MSG_PAXOS_JOIN)
         wire_sample_epoch (&m->epoch);
     switch (type) {
     case MSG_PAXOS_PREVOTE:
@@ -261,14 +261,14 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
     case MSG_PAXOS_FETCH:
         m->paxos.fetch.from = s_u64();
         break;
-    case MSG_PAXOS_SNAPSHOT:
-        m->paxos.snapshot.size = s_u64();
-        m->paxos.snapshot.digest = s_u64();
+    case MSG_PAXOS_CHECKPOINT:
+        m->paxos.checkpoint.size = s_u64();
+        m->paxos.checkpoint.digest = s_u64();
         m->body = s_body();
         /* fall through */
-    case MSG_PAXOS_SNAPSHOT_FETCH:
-        m->paxos.snapshot.slot = s_u64();
-        m->paxos.snapshot.offset = s_u64();
+    case MSG_PAXOS_CHECKPOINT_FETCH:
+        m->paxos.checkpoint.slot = s_u64();
+        m->paxos.checkpoint.offset = s_u64();
         break;
     case MSG_PAXOS_JOIN:
         m->paxos.join.durable = s_u64();
@@ -355,7 +355,7 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         break;
     case MSG_OUTCOME_QUERY:
         m->outcome_query.question = s_u64();
-        m->outcome_query.several = s_bool();
+        m->outcome_query.multi_branch = s_bool();
         break;
     default: /* OUTCOME, DECISION */
         wire_sample_epoch (&m->epoch);
@@ -454,7 +454,7 @@ static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
         return;
     }
     m->sweep.lock = s_u64();
-    m->sweep.standing = s_below (STANDING_REJECTED + 1);
+    m->sweep.rm_state = s_below (RM_STATE_REJECTED + 1);
     wire_sample_cursor (&m->sweep.from);
     wire_sample_cursor (&m->sweep.to);
     m->sweep.more = s_bool();
@@ -493,7 +493,7 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         m->phase2.hurry = s_bool();
         break;
     case MSG_PHASE2_DONE:
-    case MSG_OWNER_DONE:
+    case MSG_ENLISTED_DONE:
         m->phase2_done.outcome = s_vote();
         m->phase2_done.heur = s_heur();
         m->phase2_done.client_told = s_bool();
@@ -527,18 +527,18 @@ static void s_fill_member (wire_sample_t *self, msg_type_t type)
     msg_t *m = &self->message;
     wire_sample_epoch (&m->epoch);
     s_branch (m);
-    m->member.vote = s_vote();
-    m->member.journal = s_u64();
+    m->participant.vote = s_vote();
+    m->participant.journal = s_u64();
     if (type != MSG_DECIDED)
-        m->member.number = s_u64();
-    if (type == MSG_MEMBER_STATE || type == MSG_PRE_DECIDED)
-        m->member.elected = s_u64();
-    if (type == MSG_MEMBER_STATE) {
-        m->member.attempt = s_u64();
-        m->member.final = s_bool();
+        m->participant.number = s_u64();
+    if (type == MSG_PARTICIPANT_STATE || type == MSG_PRE_DECIDED)
+        m->participant.elected = s_u64();
+    if (type == MSG_PARTICIPANT_STATE) {
+        m->participant.attempt = s_u64();
+        m->participant.final = s_bool();
     }
     if (type != MSG_PRE_DECIDED)
-        m->member.branches = s_branches (self, &m->member.n_branches);
+        m->participant.branches = s_branches (self, &m->participant.n_branches);
 }
 
 static void s_party (lock_party_t *party)
@@ -590,52 +590,52 @@ static void s_fill_cut (wire_sample_t *self, msg_type_t type)
 static void s_fill_names (wire_sample_t *self, msg_type_t type)
 {
     msg_t *m = &self->message;
-    if (type != MSG_NAMES_CHANGE && type != MSG_NAMES_READ)
+    if (type != MSG_KV_CHANGE && type != MSG_KV_READ)
         wire_sample_epoch (&m->epoch);
     switch (type) {
-    case MSG_NAMES_CHANGE:
-        m->names_change.session = s_u64();
-        m->names_change.cluster = s_u64();
-        m->names_change.number = s_u64();
-        m->names_change.low = s_u64();
-        m->names_change.sent_ms = s_u64();
+    case MSG_KV_CHANGE:
+        m->kv_change.session = s_u64();
+        m->kv_change.cluster = s_u64();
+        m->kv_change.number = s_u64();
+        m->kv_change.low = s_u64();
+        m->kv_change.sent_ms = s_u64();
         m->body = s_items();
         break;
-    case MSG_NAMES_READ:
-        m->names_read.session = s_u64();
-        m->names_read.cluster = s_u64();
-        m->names_read.number = s_u64();
-        m->names_read.sent_ms = s_u64();
-        m->names_read.after = s_u64();
-        m->names_read.what = READ_NODE + s_below (READ_LOCK);
-        m->names_read.keep = s_bool();
-        m->names_read.again = s_bool();
-        s_letters (m->names_read.name, 0, NODE_NAME_MAX, "/!~az09", 7);
+    case MSG_KV_READ:
+        m->kv_read.session = s_u64();
+        m->kv_read.cluster = s_u64();
+        m->kv_read.number = s_u64();
+        m->kv_read.sent_ms = s_u64();
+        m->kv_read.after = s_u64();
+        m->kv_read.what = READ_NODE + s_below (READ_LOCK);
+        m->kv_read.keep = s_bool();
+        m->kv_read.again = s_bool();
+        s_letters (m->kv_read.name, 0, NODE_NAME_MAX, "/!~az09", 7);
         break;
-    case MSG_NAMES_REPLY:
-        m->names_reply.session = s_u64();
-        m->names_reply.number = s_u64();
-        m->names_reply.code = s_i32();
-        m->names_reply.position = s_u64();
-        m->names_reply.sent_ms = s_u64();
-        m->names_reply.lease_ms = s_u32();
-        m->names_reply.keep = s_bool();
-        m->names_reply.invalidated = s_u64();
+    case MSG_KV_REPLY:
+        m->kv_reply.session = s_u64();
+        m->kv_reply.number = s_u64();
+        m->kv_reply.code = s_i32();
+        m->kv_reply.position = s_u64();
+        m->kv_reply.sent_ms = s_u64();
+        m->kv_reply.lease_ms = s_u32();
+        m->kv_reply.keep = s_bool();
+        m->kv_reply.invalidated = s_u64();
         m->body = s_body();
         break;
-    case MSG_NAMES_RENEW:
-        m->names_renew.session = s_u64();
-        m->names_renew.cluster = s_u64();
-        m->names_renew.sent_ms = s_u64();
-        m->names_renew.invalidated = s_u64();
+    case MSG_KV_RENEW:
+        m->kv_renew.session = s_u64();
+        m->kv_renew.cluster = s_u64();
+        m->kv_renew.sent_ms = s_u64();
+        m->kv_renew.invalidated = s_u64();
         break;
-    default: /* NAMES_RENEWED */
-        m->names_renewed.session = s_u64();
-        m->names_renewed.code = s_i32();
-        m->names_renewed.sent_ms = s_u64();
-        m->names_renewed.lease_ms = s_u32();
-        m->names_renewed.invalidated = s_u64();
-        m->names_renewed.drop_all = s_bool();
+    default: /* KV_RENEWED */
+        m->kv_renewed.session = s_u64();
+        m->kv_renewed.code = s_i32();
+        m->kv_renewed.sent_ms = s_u64();
+        m->kv_renewed.lease_ms = s_u32();
+        m->kv_renewed.invalidated = s_u64();
+        m->kv_renewed.drop_all = s_bool();
         m->body = s_body();
     }
 }
@@ -679,14 +679,14 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_PHASE2_COMMIT:
     case MSG_PHASE2_ROLLBACK:
     case MSG_PHASE2_DONE:
-    case MSG_OWNER_DONE:
+    case MSG_ENLISTED_DONE:
     case MSG_INQUIRY:
     case MSG_INQUIRY_PENDING:
     case MSG_ENDED:
         s_fill_phases (self, type);
         break;
     case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
+    case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:
     case MSG_PRE_DECIDED:
     case MSG_DECIDED:
@@ -721,7 +721,7 @@ void wire_sample_fill (wire_sample_t *self, msg_type_t type)
     message->clock = s_u64();
     if (type >= MSG_PAXOS_PREVOTE && type <= MSG_PAXOS_JOIN)
         s_fill_paxos (self, type);
-    else if (type >= MSG_NAMES_CHANGE && type <= MSG_NAMES_RENEWED)
+    else if (type >= MSG_KV_CHANGE && type <= MSG_KV_RENEWED)
         s_fill_names (self, type);
     else
         s_fill (self, type);
@@ -757,11 +757,11 @@ static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
         *n = m->prepare.n_branches;
         return m->prepare.branches;
     case MSG_TERMINATE:
-    case MSG_MEMBER_STATE:
+    case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:
     case MSG_DECIDED:
-        *n = m->member.n_branches;
-        return m->member.branches;
+        *n = m->participant.n_branches;
+        return m->participant.branches;
     case MSG_CUT_OPEN:
     case MSG_CUT_CLOSE:
         *n = m->cut.n_branches;
@@ -818,7 +818,7 @@ static void s_assert_branches_equal (const msg_t *a, const msg_t *b)
     assert_int_equal (n, m);
     for (uint32_t i = 0; i < n; i++, x++, y++) {
         assert_string_equal (x->rm, y->rm);
-        assert_true (x->lock == y->lock && x->marked == y->marked && x->owned == y->owned);
+        assert_true (x->lock == y->lock && x->marked == y->marked && x->with_library == y->with_library);
         assert_string_equal (x->endpoint, y->endpoint);
         assert_true (x->token == y->token && x->count == y->count && x->vote == y->vote);
         assert_int_equal (epoch_compare (x->vote_epoch, y->vote_epoch), 0);
@@ -834,9 +834,9 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
         assert_string_equal (x->rm, y->rm);
         assert_string_equal (x->agent, y->agent);
         assert_string_equal (x->endpoint, y->endpoint);
-        assert_string_equal (x->trouble, y->trouble);
+        assert_string_equal (x->last_error, y->last_error);
         assert_true (x->incarnation == y->incarnation && x->up == y->up &&
-                     x->last_resource == y->last_resource && x->trouble_ms == y->trouble_ms);
+                     x->last_resource == y->last_resource && x->last_error_ms == y->last_error_ms);
         assert_true (x->markers == y->markers && x->ends_sessions == y->ends_sessions && x->lock == y->lock);
         assert_true (x->database == y->database && x->foreign == y->foreign && x->code == y->code);
         assert_true (x->no_snapshots == y->no_snapshots);

@@ -4,8 +4,8 @@
 #ifndef UNIT_WIRE_SAMPLE_H
 #define UNIT_WIRE_SAMPLE_H
 
-#include "core/common/message.h"
-#include "core/common/record.h"
+#include "core/protocol/message.h"
+#include "core/protocol/record.h"
 
 /* A message with everything that it borrows. */
 typedef struct wire_sample {

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 
-enum { IDLE_MS = 60000 }; /* longer than any pause between two questions to a member */
+enum { IDLE_MS = 60000 }; /* longer than any pause between two questions to a participant */
 
 void peers_fini (peers_t *self)
 {

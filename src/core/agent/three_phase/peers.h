@@ -8,7 +8,7 @@
 #ifndef CORE_AGENT_THREE_PHASE_PEERS_H
 #define CORE_AGENT_THREE_PHASE_PEERS_H
 
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 typedef struct peer_agent {
     char endpoint[ENDPOINT_MAX + 1];

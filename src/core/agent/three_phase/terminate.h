@@ -1,31 +1,32 @@
 /*
- * terminate.h - a member as the terminator of its three-phase commit.  Only the
+ * terminate.h - a participant as the terminator of its three-phase commit.  Only the
  * files of this folder use it.
  *
- * The terminator follows E3PC (common/quorum.h).  It draws a number above all
- * that it knows, grants it to itself, and asks the other members for their
+ * The terminator follows E3PC (protocol/quorum.h).  It draws a number above all
+ * that it knows, grants it to itself, and asks the other participants for their
  * states.  With the states of a majority it attempts PreCommit or PreAbort.  When
- * a majority has accepted this, it tells all members, and then ends its own
+ * a majority has accepted this, it tells all participants, and then ends its own
  * branch.
  */
 #ifndef CORE_AGENT_THREE_PHASE_TERMINATE_H
 #define CORE_AGENT_THREE_PHASE_TERMINATE_H
 
-#include "core/agent/three_phase/member.h"
+#include "core/agent/three_phase/participant.h"
 
-/* Begins an election.  The member must not be writing, and not be decided. */
-void terminate_begin (members_t *members, agent_member_t *member);
+/* Begins an election.  The participant must not be writing, and not be decided. */
+void terminate_begin (participants_t *participants, agent_participant_t *participant);
 
 /* The terminator's own grant or attempt is durable. */
-void terminate_durable (members_t *members, agent_member_t *member, member_writing_t what);
+void terminate_durable (participants_t *participants, agent_participant_t *participant,
+                        participant_writing_t what);
 
-/* The timer of a member that is electing or attempting has expired. */
-void terminate_repeat (members_t *members, agent_member_t *member);
+/* The timer of a participant that is electing or attempting has expired. */
+void terminate_repeat (participants_t *participants, agent_participant_t *participant);
 
-/* Stops, because a terminator with a higher number exists.  The member may try again after a pause. */
-void terminate_yield (members_t *members, agent_member_t *member);
+/* Stops, because a terminator with a higher number exists.  The participant may try again after a pause. */
+void terminate_yield (participants_t *participants, agent_participant_t *participant);
 
-/* Takes MEMBER_STATE or PRE_DECIDED. */
-void terminate_answer (members_t *members, const msg_t *answer);
+/* Takes PARTICIPANT_STATE or PRE_DECIDED. */
+void terminate_answer (participants_t *participants, const msg_t *answer);
 
 #endif

@@ -64,7 +64,8 @@ static int s_commit_outcome (const client_tx_t *tx, int code)
         return TXC_UNKNOWN;
     if (code != TXC_FORGOTTEN || tx->decision == TXC_PENDING)
         return code;
-    /* The mark has passed the transaction.  All its branches have ended, but perhaps not as decided. */
+    /* The low-water mark has passed the transaction.  All its branches have ended, but perhaps not as
+     * decided. */
     return tx->decision == TXC_OK && tx->decision_logged ? TXC_OK : TXC_UNKNOWN;
 }
 
@@ -120,7 +121,7 @@ static void s_end_unknowable (client_parts_t *self, client_tx_t *tx)
  * The agent has found no marker of a one-phase commit.
  *
  * That proves a rollback only if the marker cannot have been swept.  The sweep
- * deletes it when the session is closed, or when its mark passes the transaction.
+ * deletes it when the session is closed, or when its low-water mark passes the transaction.
  * So the library now asks the leader, and believes the agent if neither has
  * happened by then.  Until that answer arrives, the agent is asked again.
  */

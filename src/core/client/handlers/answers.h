@@ -6,13 +6,15 @@
 
 #include "core/client/parts.h"
 
-/* The transaction is decided, but its branches may take long to end.  The session's mark can pass it now. */
+/* Takes DECISION: the transaction is decided, but its branches may take long to end.  The session's
+ * low-water mark can pass the transaction now. */
 void answers_decision (client_parts_t *self, const msg_t *message);
 
 /* Takes OUTCOME. */
 void answers_outcome (client_parts_t *self, const msg_t *message);
 
-/* The leader has answered a keepalive with a probe, and the session is open. */
+/* Takes SESSION_ALIVE of an open session.  Ends the one-phase commits whose agent has found no marker, and
+ * that wait for this answer (client_tx_t.probe). */
 void answers_probed (client_parts_t *self, const msg_t *message);
 
 /* Takes BRANCH_ENDED. */

@@ -45,7 +45,7 @@ void operations_add_item (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_TX_ITEM);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    const name_item_t *item = event->item;
+    const kv_item_t *item = event->item;
     errinfo_t error = {0};
     if (!tx || tx->state != CLIENT_TX_ACTIVE) {
         error_set (&error, TXC_EPROTO, "the transaction is over, or being ended");
@@ -57,13 +57,13 @@ void operations_add_item (client_parts_t *self, const session_event_t *event)
     else if (tx->gtrid.mode != MODE_2PC)
         error_set (&error, TXC_EMODE,
                    "guards and nodes need two-phase commit: begin the transaction with TXC_MODE_2PC");
-    else if (tx->items.size + name_item_size (item->name, item->size) > NAME_ITEMS_MAX)
+    else if (tx->items.size + kv_item_size (item->name, item->size) > KV_ITEMS_MAX)
         error_set (&error, TXC_ELIMIT, "the guards and nodes of one transaction can have %d bytes",
-                   NAME_ITEMS_MAX);
+                   KV_ITEMS_MAX);
     else if (tx->snapshot)
         error_set (&error, TXC_EPROTO, "a snapshot commits nothing, so it cannot have guards and nodes");
     else
-        name_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
+        kv_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
     if (error.code != TXC_OK) /* otherwise the transaction could commit without the guard */
         client_tx_set_reason (tx, error.code, &error, NULL);
     context_complete (self->context, event->operation, error.code, &error);
@@ -205,7 +205,7 @@ void operations_forget (client_parts_t *self, const session_event_t *event)
     context_complete (self->context, event->operation, tx ? TXC_OK : TXC_EPROTO, NULL);
     if (!tx)
         return;
-    tx->forgotten = true;
+    tx->released = true;
     if (tx->joined && tx->state == CLIENT_TX_ACTIVE) {
         /* The ticket does not go back, so the process that began the transaction can only roll it back. */
         exec_fail_all (self, tx, TXC_EBRANCH, NULL);
@@ -223,7 +223,7 @@ void operations_forget (client_parts_t *self, const session_event_t *event)
 
 void operations_work_done (client_parts_t *self, const session_event_t *event)
 {
-    ASSERT (event->op == OP_OWNED);
+    ASSERT (event->op == OP_WORK_DONE);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
     bool is_taken = branch && enlisted_take_result (self, tx, branch, event->done);

@@ -23,7 +23,7 @@ void operations_set_rollback_only (client_parts_t *self, const session_event_t *
 
 void operations_forget (client_parts_t *self, const session_event_t *event);
 
-/* Handles OP_OWNED. */
+/* Handles OP_WORK_DONE. */
 void operations_work_done (client_parts_t *self, const session_event_t *event);
 
 #endif

@@ -54,7 +54,7 @@ static client_tx_state_t s_state_of (int code)
 
 void client_commit_release (client_parts_t *self, client_tx_t *tx)
 {
-    if (!tx->forgotten || !client_tx_is_over (tx))
+    if (!tx->released || !client_tx_is_over (tx))
         return;
     queries_remember (self->queries, tx);
     client_tx_move (tx, CLIENT_TX_GONE);
@@ -191,9 +191,9 @@ static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
     message->rollback.n_branches = tx->n_branches;
 }
 
-/* True if a ROLLBACK could list more a moment later: the end of a branch that its owner is rolling back, the
- * token of a branch, or that a last statement has prepared its branch.  Without its token, a prepared branch
- * would stay until its agent asks. */
+/* True if a ROLLBACK could list more a moment later: the end of a branch that the library is rolling back,
+ * the token of a branch, or that a last statement has prepared its branch.  Without its token, a prepared
+ * branch would stay until its agent asks. */
 static bool s_is_gathering (const client_tx_t *tx)
 {
     if (tx->state != CLIENT_TX_ROLLING_BACK || tx->retry.tries > 0)
@@ -330,7 +330,7 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx)
     }
 }
 
-/* True if the time-out must end branches that the owner holds.  The thread that owns their connections may
+/* True if the time-out must end branches that the library holds.  The thread that owns their connections may
  * hang, while the library's own thread keeps the session alive.  Only the agent can then free their locks,
  * and it needs an Abort record for that. */
 static bool s_watches_deadline (const client_tx_t *tx)

@@ -36,11 +36,11 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx);
 void client_commit_enter (client_parts_t *self, client_tx_t *tx);
 
 /*
- * Follows the owner's work into the next state.
+ * Changes the transaction's state as its deadline and the states of its enlisted branches demand.
  *
  * The commit request waits for the answer of each prepare.  Otherwise the leader
  * would ask the agent about a slow one, and the agent could vote yes for a branch
- * that its owner then undoes, for example because a standby did not confirm it.
+ * that the library then undoes, for example because a standby did not confirm it.
  */
 void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx);
 

@@ -89,9 +89,9 @@ bool enlisted_needs_leader (const client_tx_t *tx)
 void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref)
 {
     ASSERT (branch->enlisted.state != ENLISTED_NONE);
-    /* A request has no field for a heuristic end.  For an owned branch the leader sends its decision at once,
-     * and the owner's answer reports that end. */
-    ref->owned = s_is_held (branch) || branch->enlisted.state == ENLISTED_HEURISTIC;
+    /* A request has no field for a heuristic end.  With `with_library` the leader sends its decision at once,
+     * and the library's answer reports that end. */
+    ref->with_library = s_is_held (branch) || branch->enlisted.state == ENLISTED_HEURISTIC;
     ref->vote = branch->enlisted.state == ENLISTED_ROLLED_BACK ? VOTE_NO : branch->ref.vote;
 }
 
@@ -138,7 +138,7 @@ int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error)
     /* The agent may have answered first, and cannot see the rollback of a branch without a marker. */
     if (code == TXC_OK && s_has_heur (tx, HEUR_ROLLED_BACK))
         return s_contradicted (error, "the outcome is commit, but a resource manager has rolled back");
-    /* A leader with a restored log can contradict the decision that the owner has carried out. */
+    /* A leader with a restored log can contradict the decision that the library has carried out. */
     if (code == TXC_OK && s_has_voter (tx, ENLISTED_ROLLED_BACK))
         return s_contradicted (error, "the outcome is commit, but an enlisted branch was rolled back before");
     if (code != TXC_ROLLED_BACK)
@@ -260,7 +260,7 @@ static bool s_is_end_awaited (const client_tx_t *tx)
 static void s_report (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
 {
     ASSERT (!s_is_held (branch));
-    msg_t *message = update_message (self->context->update, MSG_OWNER_DONE, ROUTE_LEADER);
+    msg_t *message = update_message (self->context->update, MSG_ENLISTED_DONE, ROUTE_LEADER);
     message->gtrid = tx->gtrid;
     message->epoch = client_directory_epoch (self->directory);
     message->token = branch->ref.token;
@@ -300,7 +300,7 @@ void enlisted_report_all (client_parts_t *self, const client_tx_t *tx)
             s_report (self, tx, &tx->branches[i]);
 }
 
-/* Ends the owner's part in a branch.  Before the decision the leader needs no report: the next request
+/* Ends the library's part in a branch.  Before the decision the leader needs no report: the next request
  * describes the branch, and the decision is answered with reports of all branches. */
 static void s_release (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
                        enlisted_state_t to)

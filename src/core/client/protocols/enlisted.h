@@ -1,27 +1,27 @@
 /*
  * enlisted.h - enlisted branches: branches on the application's own connections.
  *
- * The library is the owner of such a branch.  It draws the token, begins the
+ * The library runs such a branch.  It draws the token, begins the
  * branch, prepares it, votes for it, and ends it.  The agent knows nothing of
- * the branch until the leader asks it to end one that the owner could not end.
+ * the branch until the leader asks it to end one that the library could not end.
  *
  * The session never touches a connection.  It derives the next operation from
  * the states of the branch and of its transaction (session_work).  The caller
- * runs this operation, and its result (OP_OWNED) changes the branch's state.
+ * runs this operation, and its result (OP_WORK_DONE) changes the branch's state.
  *
  *   WAITING       The directory does not offer the resource manager yet, or
  *                 only with a lock that was not held.  Nothing has begun.
  *
- * The owner holds the branch, and the transaction cannot end:
+ * The library holds the branch, and the transaction cannot end:
  *
  *   OPEN          The caller begins the branch, and runs its statements.
  *   READ_ONLY     The branch has voted read-only, and is still open.
  *   PREPARED      The branch has voted yes.
  *
- * The branch has ended on the owner's connection:
+ * The branch has ended on the library's connection:
  *
- *   COMMITTED     The owner has committed it.
- *   ROLLED_BACK   The owner or the database has rolled it back, or it never began.
+ *   COMMITTED     The library has committed it.
+ *   ROLLED_BACK   The library or the database has rolled it back, or it never began.
  *   HEURISTIC     The application's own SQL or the resource manager has ended it,
  *                 and may have committed it.
  *
@@ -33,8 +33,8 @@
  *   MISSING       It was prepared, and somebody else has ended it.  Only its
  *                 marker tells how, so the outcome must come from the leader.
  *
- * The owner ends a prepared branch as the leader's first decision says.  Before
- * a commit request was sent, the owner may roll the branch back by itself.
+ * The library ends a prepared branch as the leader's first decision says.  Before
+ * a commit request was sent, the library may roll the branch back by itself.
  */
 #ifndef CORE_CLIENT_PROTOCOLS_ENLISTED_H
 #define CORE_CLIENT_PROTOCOLS_ENLISTED_H
@@ -42,16 +42,16 @@
 #include "core/client/parts.h"
 #include "core/client/tables/transaction.h"
 
-/* True if the owner holds a branch of the transaction. */
+/* True if the library holds a branch of the transaction. */
 bool enlisted_holds (const client_tx_t *tx);
 
 /* True if a branch was left to its agent, or has ended heuristically: the leader must hear of it. */
 bool enlisted_needs_leader (const client_tx_t *tx);
 
-/* Sets vote and owned of an enlisted branch, for a request to the leader. */
+/* Sets `vote` and `with_library` of an enlisted branch, for a request to the leader. */
 void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref);
 
-/* Returns the outcome for the application.  It differs from `code` if the owner has seen a branch end
+/* Returns the outcome for the application.  It differs from `code` if the library has seen a branch end
  * otherwise; then *error says why, unless it has a reason already. */
 int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error);
 
@@ -70,7 +70,7 @@ int enlisted_directory (client_parts_t *self, client_branch_t *branch, errinfo_t
 /* Completes the ENLIST of a waiting branch with this error. */
 void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error);
 
-/* Tells the leader of each branch that the owner no longer holds. */
+/* Tells the leader of each branch that the library no longer holds. */
 void enlisted_report_all (client_parts_t *self, const client_tx_t *tx);
 
 /* Leaves the prepared branches to their agents, because the leader has no decision for them. */
@@ -85,7 +85,7 @@ void enlisted_wake (client_parts_t *self, client_tx_t *tx);
 /* See session_work. */
 uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, session_work_t *work);
 
-/* OP_OWNED: takes the result of the caller's work.  False: this work was not requested. */
+/* OP_WORK_DONE: takes the result of the caller's work.  False: this work was not requested. */
 bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                            const work_done_t *done);
 

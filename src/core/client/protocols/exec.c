@@ -110,7 +110,7 @@ client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event)
         return NULL;
     client_statement_t *statement = client_tx_queue (tx, branch);
     statement->operation = event->operation;
-    /* In 3pc the prepare request names the members, so a branch cannot be prepared with its statement.  A
+    /* In 3pc the prepare request names the participants, so a branch cannot be prepared with its statement. A
      * snapshot is never prepared. */
     statement->flags = tx->gtrid.mode == MODE_3PC || tx->snapshot ? 0 : event->flags & FLAG_LAST;
     statement->body = blob_ref (event->body);

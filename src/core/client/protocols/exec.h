@@ -11,8 +11,7 @@
 #include "core/client/parts.h"
 #include "core/client/tables/transaction.h"
 
-/* Completes all statements, and an ENLIST that waits, with this error.  A snapshot that is not whole fails.
- */
+/* Like queues_fail, and also fails a snapshot that is not whole. */
 void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error);
 
 /* Handles OP_EXEC. */

@@ -123,7 +123,7 @@ static void s_ask (queries_t *self, query_t *query)
     message->gtrid = query->gtrid;
     message->outcome_query.question = query->question;
     /* With several branches, a missing record proves a rollback. */
-    message->outcome_query.several = tx && tx->n_branches >= 2;
+    message->outcome_query.multi_branch = tx && tx->n_branches >= 2;
 }
 
 void queries_begin (queries_t *self, const session_event_t *event)

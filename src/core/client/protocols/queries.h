@@ -20,6 +20,7 @@ void queries_answer_all (queries_t *self, const client_tx_t *tx);
 /* Takes an OUTCOME of a transaction that is not running in this process. */
 void queries_receive (queries_t *self, const msg_t *message);
 
+/* Repeats all questions at the latest after this time. */
 void queries_hurry (queries_t *self, uint64_t after_ms);
 
 /* Handles OP_OUTCOME. */

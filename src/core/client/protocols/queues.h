@@ -7,7 +7,7 @@
 #include "core/client/parts.h"
 #include "core/client/tables/transaction.h"
 
-/* The first statement of the queue has its answer. */
+/* Completes the first statement of the queue with this answer, and frees the statement. */
 void queues_answer_first (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error,
                           blob_t *body);
 

@@ -1,7 +1,7 @@
 /*
  * The cache of nodes.  An entry is used only within the cache's lease.  Before a
  * node changes, the leader waits until this cache has dropped it, or until this
- * lease is over (core/names/caches.c).
+ * lease is over (core/kv/caches.c).
  */
 #include <stdlib.h>
 #include <string.h>
@@ -74,31 +74,31 @@ bool client_cache_answer (const client_cache_t *self, const char *name, uint64_t
 
 void client_cache_fill (client_cache_t *self, const char *name, const msg_t *reply)
 {
-    ASSERT (reply->type == MSG_NAMES_REPLY);
+    ASSERT (reply->type == MSG_KV_REPLY);
     /* An invalidation that has overtaken the answer may have been about this node. */
-    if (!reply->names_reply.keep || epoch_compare (reply->epoch, self->epoch) != 0 ||
-        reply->names_reply.invalidated < self->invalidated)
+    if (!reply->kv_reply.keep || epoch_compare (reply->epoch, self->epoch) != 0 ||
+        reply->kv_reply.invalidated < self->invalidated)
         return;
     s_drop (self, s_find (self, name));
     cached_t *entry = mem_calloc (1, sizeof *entry + strlen (name) + 1);
     memcpy (entry->name, name, strlen (name));
     entry->body = blob_ref (reply->body);
-    entry->position = reply->names_reply.position;
+    entry->position = reply->kv_reply.position;
     hash_add (&self->entries, &entry->node, digest64 (0, name, strlen (name)));
 }
 
 bool client_cache_renewed (client_cache_t *self, const msg_t *message)
 {
-    ASSERT (message->type == MSG_NAMES_RENEWED && epoch_compare (message->epoch, self->epoch) == 0);
-    bool is_news = message->names_renewed.invalidated > self->invalidated;
-    name_items_t items = name_items_of (message->body);
-    for (name_item_t item; is_news && name_items_next (&items, &item);)
+    ASSERT (message->type == MSG_KV_RENEWED && epoch_compare (message->epoch, self->epoch) == 0);
+    bool is_news = message->kv_renewed.invalidated > self->invalidated;
+    kv_items_t items = kv_items_of (message->body);
+    for (kv_item_t item; is_news && kv_items_next (&items, &item);)
         s_drop (self, s_find (self, item.name));
-    if (is_news && (message->names_renewed.drop_all || items.left > 0))
+    if (is_news && (message->kv_renewed.drop_all || items.left > 0))
         s_drop_all (self);
     if (is_news)
-        self->invalidated = message->names_renewed.invalidated;
-    uint64_t until_ms = message->names_renewed.sent_ms + message->names_renewed.lease_ms;
+        self->invalidated = message->kv_renewed.invalidated;
+    uint64_t until_ms = message->kv_renewed.sent_ms + message->kv_renewed.lease_ms;
     if (self->until_ms < until_ms)
         self->until_ms = until_ms;
     return is_news;

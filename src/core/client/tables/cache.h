@@ -24,7 +24,7 @@ bool client_cache_answer (const client_cache_t *self, const char *name, uint64_t
                           uint64_t operation);
 /* Keeps an answer to a read of this node, if that is allowed. */
 void client_cache_fill (client_cache_t *self, const char *name, const msg_t *reply);
-/* Carries out a NAMES_RENEWED of its epoch.  True: it has new invalidations, which are to be acknowledged. */
+/* Carries out a KV_RENEWED of its epoch.  True: it has new invalidations, which are to be acknowledged. */
 bool client_cache_renewed (client_cache_t *self, const msg_t *message);
 
 #endif

@@ -48,7 +48,7 @@ epoch_t client_directory_epoch (const client_directory_t *self);
 /* Returns the entries of the latest directory, without those that only earlier ones had. */
 const rm_entry_t *client_directory_listed (const client_directory_t *self, uint32_t *count);
 
-/* Repeats an open request at the latest after this time. */
+/* Repeats an unanswered request at the latest after this time. */
 void client_directory_hurry (client_directory_t *self, uint64_t after_ms);
 
 void client_directory_tick (client_directory_t *self);

@@ -10,7 +10,10 @@
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
-enum { CLOSE_TRIES = 5 };
+enum {
+    CLOSE_TRIES = 5,
+    KEEPALIVES = 3 /* in the time of one lease */
+};
 
 struct lease {
     client_context_t *context;
@@ -85,7 +88,7 @@ uint64_t lease_next_n (lease_t *self)
 {
     if (self->next_n < self->low_water + WINDOW)
         return self->next_n++;
-    self->retry.due_ms = self->context->now_ms; /* tells the leader the new mark */
+    self->retry.due_ms = self->context->now_ms; /* tells the leader the new low-water mark */
     return 0;
 }
 
@@ -232,7 +235,7 @@ int lease_opened (lease_t *self, const msg_t *message)
     self->cluster = opened->cluster;
     self->lease_ms = opened->lease_ms ? opened->lease_ms : 10000;
     self->next_n = self->low_water = 1;
-    self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / 3};
+    self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
     client_directory_request (self->directory);
     lease_complete_open (self);
     return TXC_OK;
@@ -254,7 +257,7 @@ int lease_alive (lease_t *self, const msg_t *message)
         return alive->code;
     if (alive->directory != client_directory_version (self->directory))
         client_directory_request (self->directory);
-    self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / 3};
+    self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
     return alive->code;
 }
 

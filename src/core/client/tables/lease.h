@@ -44,7 +44,8 @@ void lease_note_low_water (lease_t *self, uint64_t session, uint64_t low);
 /* Returns the lowest n of this session whose transaction is neither decided nor ended. */
 uint64_t lease_low_water (const lease_t *self);
 
-/* Returns the mark for the agents.  They keep their answers for a branch until its transaction has ended. */
+/* Returns the low-water mark for the agents.  They keep their answers for a branch until its transaction has
+ * ended. */
 uint64_t lease_low_water_for_agents (const lease_t *self);
 
 /* Sends a keepalive now.  Returns a number: an answer with at least this probe was given after this call. */
@@ -72,7 +73,7 @@ int lease_alive (lease_t *self, const msg_t *message);
 /* Makes a keepalive due now, unless one is on its way. */
 void lease_renew_soon (lease_t *self);
 
-/* Repeats an open request at the latest after this time. */
+/* Repeats an unanswered request at the latest after this time. */
 void lease_hurry (lease_t *self, uint64_t after_ms);
 
 void lease_tick (lease_t *self);

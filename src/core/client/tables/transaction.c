@@ -30,7 +30,7 @@ const transitions_t *client_tx_transitions (void)
                                           [CLIENT_TX_ROLLED_BACK] = true,
                                           [CLIENT_TX_HEURISTIC] = true,
                                           [CLIENT_TX_LOST] = true},
-                [CLIENT_TX_ONE_PHASE] = {[CLIENT_TX_ROLLING_BACK] = true, /* its owner could not commit */
+                [CLIENT_TX_ONE_PHASE] = {[CLIENT_TX_ROLLING_BACK] = true, /* the library could not commit */
                                          [CLIENT_TX_COMMITTED] = true,
                                          [CLIENT_TX_ROLLED_BACK] = true,
                                          [CLIENT_TX_HEURISTIC] = true,
@@ -86,7 +86,7 @@ static void s_check (const client_tx_t *tx)
         INVARIANT (tx->joined && tx->code == TXC_PENDING && !client_tx_is_busy (tx));
         break;
     case CLIENT_TX_GONE:
-        ASSERT (tx->forgotten && !tx->operation);
+        ASSERT (tx->released && !tx->operation);
         break;
     default:
         break;

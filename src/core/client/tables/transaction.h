@@ -11,8 +11,8 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "core/client/events.h"
-#include "core/common/retry.h"
-#include "core/common/transitions.h"
+#include "core/protocol/retry.h"
+#include "core/protocol/transitions.h"
 
 /* protocols/enlisted.h explains these states. */
 /* clang-format off */
@@ -27,10 +27,10 @@
 typedef enum enlisted_state { ENLISTED_MAP (ENLISTED_ENUM) ENLISTED_STATES } enlisted_state_t;
 #undef ENLISTED_ENUM
 
-/* The owner's part of a branch.  Only enlisted.c changes it.  The vote is in the branch's branch_ref_t. */
+/* The library's part of a branch.  Only enlisted.c changes it.  The vote is in the branch's branch_ref_t. */
 typedef struct enlistment {
     uint8_t state;      /* enlisted_state_t */
-    uint8_t heur;       /* heur_t: how the branch has ended without the owner's order, if that is known */
+    uint8_t heur;       /* heur_t: how the branch has ended without the library's order, if that is known */
     uint64_t operation; /* WAITING: the caller's ENLIST */
     uint64_t since_ms;  /* WAITING: since when */
 
@@ -45,9 +45,9 @@ typedef struct enlistment {
 #define CLIENT_TX_MAP(X)                                                                                     \
     X (NEW, "new")                                                                                           \
     X (ACTIVE, "active")              /* statements can run */                                               \
-    X (PREPARING, "preparing")        /* the owner prepares its branches; no commit request was sent */      \
+    X (PREPARING, "preparing")        /* the library prepares its branches; no commit request was sent */      \
     X (COMMITTING, "committing")      /* the leader was asked to commit */                                   \
-    X (ONE_PHASE, "one-phase commit") /* the owner or the agent commits the only branch */           \
+    X (ONE_PHASE, "one-phase commit") /* the library or the agent commits the only branch */           \
     X (ROLLING_BACK, "rolling back")  /* no commit request was sent, and none will be */                     \
     X (COMMITTED, "committed")                                                                               \
     X (ROLLED_BACK, "rolled back")                                                                           \
@@ -125,7 +125,7 @@ typedef struct client_tx {
     uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
     char until[RM_NAME_MAX + 1]; /* the caller waits only for the commit of this branch; "": of all */
     bool decision_logged;        /* the caller waits for the decision only, not for the branches */
-    bool forgotten;              /* the application has released its handle */
+    bool released;               /* the application has released its handle */
     /* The request to the leader */
     bool by_leader; /* ROLLING_BACK: the rollback goes through the log */
     bool hurry;     /* the leader's DECISION has asked for prompt reports, because a reader waits for them */
@@ -136,8 +136,8 @@ typedef struct client_tx {
     epoch_t probe_epoch;
     /* The result.  Each of the three codes is TXC_PENDING until it is known, and then stays */
     bool rollback_only;
-    int decision;    /* TXC_OK or TXC_ROLLED_BACK: the leader's first decision, which the owner obeys */
-    int outcome;     /* the leader's final answer; the owner may still have to end its branches */
+    int decision;    /* TXC_OK or TXC_ROLLED_BACK: the leader's first decision, which the library obeys */
+    int outcome;     /* the leader's final answer; the library may still have to end its branches */
     int code;        /* the answer to the application */
     errinfo_t error; /* why the transaction did not commit */
     errinfo_t waits; /* why the answer is delayed, as the leader or an agent has said */

@@ -64,7 +64,7 @@ static bool s_repeated (leadership_t *self, const msg_t *message)
             s_tell_why (self, gtx);
         }
         phase2_take_enlisted (gtx, message->commit.branches, message->commit.n_branches);
-        if (gtx_is_owned (gtx))
+        if (gtx_is_with_library (gtx))
             replies_tell_decision (self, gtx);
         for (uint32_t i = 0; i < gtx->n_branches; i++)
             replies_tell_branch_ended (self, gtx, &gtx->branches[i]);
@@ -83,9 +83,9 @@ static bool s_repeated (leadership_t *self, const msg_t *message)
 }
 
 /* True if the branches of this commit request can decide without the group. */
-static bool s_has_members (const leadership_t *self, const msg_t *message)
+static bool s_has_participants (const leadership_t *self, const msg_t *message)
 {
-    return protocol_of (self, &message->gtrid)->members_decide && message->commit.n_branches > 0;
+    return protocol_of (self, &message->gtrid)->participants_decide && message->commit.n_branches > 0;
 }
 
 /* True if there is no reason to send this commit request: it has no branch, no item, and needs no record. */
@@ -94,11 +94,11 @@ static bool s_is_pointless (const msg_t *message)
     return message->commit.n_branches == 0 && !message->body && !message->gtrid.recorded;
 }
 
-/* The group may learn a three-phase commit from any agent before the request arrives.  A real member knows
- * the token of a branch that the request lists; an agent that lies cannot guess one. */
+/* The group may learn a three-phase commit from any agent before the request arrives.  A real participant
+ * knows the token of a branch that the request lists; an agent that lies cannot guess one. */
 static bool s_is_invented (const leadership_t *self, const msg_t *message)
 {
-    if (!s_has_members (self, message))
+    if (!s_has_participants (self, message))
         return false;
     const gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     decision_t decision;
@@ -184,8 +184,8 @@ static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
         s_refuse (self, message, TXC_EINVAL, MODE_REMOVED_TEXT);
     else if (s_is_pointless (message) || message->commit.n_branches > BRANCHES_MAX)
         s_refuse (self, message, TXC_EINVAL, "a commit names 1 to 32 branches");
-    else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > NAME_ITEMS_MAX ||
-                               !name_items_fit_commit (name_items_of (message->body))))
+    else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > KV_ITEMS_MAX ||
+                               !kv_items_fit_commit (kv_items_of (message->body))))
         s_refuse (self, message, TXC_EINVAL,
                   "only a two-phase commit carries items, and only guards and nodes");
     else if (self->context->space_low)
@@ -267,13 +267,13 @@ void commit_request (leadership_t *self, const msg_t *message)
     sessions_extend (self->sessions, session);
     uint64_t low = message->commit.low, n = message->gtrid.n;
     sessions_take_low_water (self->sessions, session, low < n ? low : n,
-                             false); /* no mark passes what is committed now */
+                             false); /* no low-water mark passes what is committed now */
     gtx_t *gtx = gtx_new (&message->gtrid, message->commit.n_branches, message->commit.branches,
                           self->context->now_ms);
     if (message->commit.label[0])
         gtx->label = mem_strdup (message->commit.label);
     gtx_table_add (self->table, gtx);
-    gtx->several = true; /* even with one branch: it can no longer commit in one phase */
+    gtx->multi_branch = true; /* even with one branch: it can no longer commit in one phase */
     gtx->route = message->route;
     gtx->decision_logged = message->commit.decision_logged;
     gtx->tell_client = message->commit.tell_client;

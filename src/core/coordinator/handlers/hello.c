@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/common/numbers.h"
+#include "core/protocol/numbers.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/tables/agents.h"

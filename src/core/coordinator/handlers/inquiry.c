@@ -145,7 +145,7 @@ static bool s_cannot_commit (const leadership_t *self, const msg_t *question)
     /* With only one branch, the group belongs to every majority.  It has granted nothing, and no longer will.
      */
     return question->inquiry.only && state_is_over (self->state, session, gtrid->n) &&
-           !state_is_member (self->state, gtrid);
+           !state_is_participant (self->state, gtrid);
 }
 
 /* The branch has ended, and its agent may forget it as soon as a heuristic end is recorded. */
@@ -227,7 +227,7 @@ static void s_answer_participant (leadership_t *self, const msg_t *question)
 
 static void s_answer_missing (leadership_t *self, const msg_t *question)
 {
-    bool has_participants = protocol_of (self, &question->gtrid)->members_decide;
+    bool has_participants = protocol_of (self, &question->gtrid)->participants_decide;
     evidence_t evidence = {
         .is_swept = s_is_swept (self, question),
         .is_young = question->inquiry.young && epoch_compare (question->epoch, self->context->epoch) == 0,
@@ -295,7 +295,7 @@ static int s_unrecorded (const leadership_t *self, const msg_t *message)
     case MISSING_UNCHECKED:
         return TXC_PENDING;
     case MISSING_ABORTED: /* a single branch may have committed in one phase */
-        return message->outcome_query.several || gtrid->recorded ? TXC_ROLLED_BACK : TXC_UNKNOWN;
+        return message->outcome_query.multi_branch || gtrid->recorded ? TXC_ROLLED_BACK : TXC_UNKNOWN;
     }
     NEVER();
 }
@@ -313,7 +313,7 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
         code = gtx->recovered ? replies_result (self, gtx, false) : TXC_PENDING;
     else if (decided) {
         code = decision.code;
-        if (code == TXC_ROLLED_BACK && !decision.several && !message->outcome_query.several &&
+        if (code == TXC_ROLLED_BACK && !decision.multi_branch && !message->outcome_query.multi_branch &&
             !message->gtrid.recorded)
             code = TXC_UNKNOWN;
     } else if (gtx && gtx->answer != TXC_PENDING)

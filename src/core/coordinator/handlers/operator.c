@@ -43,14 +43,14 @@ static void s_resolve_waiting (leadership_t *self, gtx_t *gtx, const resolution_
  * The operator says that the branch was committed by hand, and a Heuristic record then explains the marker.
  * False: no database has rejected the log for this transaction, or it can still be decided.
  *
- * A three-phase commit is refused, because its members may have committed it.  The record would let the
- * member with this marker forget its commit while the others still ask for it. */
+ * A three-phase commit is refused, because its participants may have committed it.  The record would let the
+ * participant with this marker forget its commit while the others still ask for it. */
 static bool s_resolve_unexplained (leadership_t *self, const resolution_t *request)
 {
     const state_session_t *session = state_session (self->state, request->gtrid.session);
     session_state_t state = state_of_session (self->state, request->gtrid.session);
     bool can_abort = state == SESSION_OPEN && request->gtrid.n >= session->low;
-    if (state == SESSION_NEVER || can_abort || protocol_of (self, &request->gtrid)->members_decide)
+    if (state == SESSION_NEVER || can_abort || protocol_of (self, &request->gtrid)->participants_decide)
         return false;
     char text[TEXT_MAX + 1];
     snprintf (text, sizeof text, "resolved by %s", request->text ? request->text : "operator");
@@ -68,8 +68,8 @@ static bool s_resolve_unexplained (leadership_t *self, const resolution_t *reque
 
 void operator_resolve (leadership_t *self, const resolution_t *request)
 {
-    static const char members_decide[] =
-        "a majority of the transaction's members decides, not the log; resolve "
+    static const char participants_decide[] =
+        "a majority of the transaction's participants decides, not the log; resolve "
         "single branches at their agents";
     gtx_t *gtx = gtx_table_find (self->table, &request->gtrid);
     decision_t decision;
@@ -90,7 +90,7 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
         s_resolved (self, request, TXC_OK,
                     "the branch that was committed by hand is being recorded as heuristic");
     else if (gtx && gtx->state != GTX_PREPARING)
-        s_resolved (self, request, TXC_EPROTO, members_decide);
+        s_resolved (self, request, TXC_EPROTO, participants_decide);
     else if (request->gtrid.cluster != self->state->cluster || !session || session->closed ||
              request->gtrid.n < session->low)
         s_resolved (
@@ -100,12 +100,12 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
         s_resolved (self, request, TXC_EPROTO,
                     "it cannot be committed: not every branch has voted yes; roll it back, or resolve single "
                     "branches at their agents");
-    else if (!gtx && protocol_of (self, &request->gtrid)->members_decide)
-        s_resolved (self, request, TXC_EPROTO, members_decide);
-    else if (protocol_of (self, &request->gtrid)->members_decide &&
+    else if (!gtx && protocol_of (self, &request->gtrid)->participants_decide)
+        s_resolved (self, request, TXC_EPROTO, participants_decide);
+    else if (protocol_of (self, &request->gtrid)->participants_decide &&
              !protocol_of (self, &gtx->gtrid)->may_abort_alone (self, gtx)) {
         protocol_of (self, &gtx->gtrid)->terminate (self, gtx);
-        s_resolved (self, request, TXC_EPROTO, members_decide);
+        s_resolved (self, request, TXC_EPROTO, participants_decide);
     } else {
         if (gtx)
             protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
@@ -154,12 +154,12 @@ int operator_break_lock (leadership_t *self, const char *lock)
 {
     if (!node_name_is_valid (lock))
         return TXC_EINVAL;
-    if (!names_is_obstructed (self->state->names, lock))
+    if (!kv_is_obstructed (self->state->kv, lock))
         return TXC_ENOTA;
     buffer_t items = {0};
-    name_items_add (&items, NAME_BREAK, lock, 0, NULL, 0);
-    names_change_t change = {.items = name_items_finish (&items)};
-    names_server_submit (self->names_server, &change);
+    kv_items_add (&items, NAME_BREAK, lock, 0, NULL, 0);
+    kv_change_t change = {.items = kv_items_finish (&items)};
+    kv_server_submit (self->kv_server, &change);
     blob_destroy (&change.items);
     return TXC_OK;
 }

@@ -21,7 +21,7 @@ static int s_check (const leadership_t *self, const msg_t *request, uint32_t *rm
                           duration_format (CUT_PAUSE_MAX_MS, text));
     if (request->cut.pause_ms > self->context->config.cut_pause_ms && !may_pause_longer)
         return error_set (error, TXC_EPERM,
-                          "only an operator's key may pause commits for more than %s (cut/pause)",
+                          "only an operator's key may pause commits for more than %s (snapshot/pause)",
                           duration_format (self->context->config.cut_pause_ms, text));
     for (uint32_t i = 0; i < request->cut.n_branches; i++) {
         const char *name = request->cut.branches[i].rm;

@@ -23,10 +23,10 @@ static bool s_awaits_report (const gtx_t *gtx, const msg_t *message)
     }
 }
 
-/* The agent (PHASE2_DONE) or the library (OWNER_DONE) reports how the branch has ended. */
+/* The agent (PHASE2_DONE) or the library (ENLISTED_DONE) reports how the branch has ended. */
 static void s_acknowledged (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, const msg_t *message)
 {
-    ASSERT (message->type == MSG_PHASE2_DONE || message->type == MSG_OWNER_DONE);
+    ASSERT (message->type == MSG_PHASE2_DONE || message->type == MSG_ENLISTED_DONE);
     if (branch->done || branch->heur || !s_awaits_report (gtx, message))
         return;
     branch->client_told = message->phase2_done.client_told;
@@ -54,16 +54,16 @@ void reports_from_agent (leadership_t *self, const msg_t *message)
     gtx_branch_t *branch = &gtx->branches[place];
     branch->ref.marked |= message->phase2_done.marked;
 
-    /* A member can report before this leader knows the decision.  Its marker shows that it had voted yes, so
-     * the answer to the application must wait until it reports again. */
-    if (protocol_of (self, &gtx->gtrid)->members_decide && message->phase2_done.marked)
+    /* A participant can report before this leader knows the decision.  Its marker shows that it had voted
+     * yes, so the answer to the application must wait until it reports again. */
+    if (protocol_of (self, &gtx->gtrid)->participants_decide && message->phase2_done.marked)
         branch->ref.vote = VOTE_YES;
     s_acknowledged (self, gtx, branch, message);
 }
 
 void reports_from_library (leadership_t *self, const msg_t *message)
 {
-    ASSERT (message->type == MSG_OWNER_DONE);
+    ASSERT (message->type == MSG_ENLISTED_DONE);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
     if (place < 0)

@@ -9,7 +9,7 @@
 /* Handles PHASE2_DONE. */
 void reports_from_agent (leadership_t *self, const msg_t *message);
 
-/* Handles OWNER_DONE: the library has ended an enlisted branch, or leaves it to the agent. */
+/* Handles ENLISTED_DONE: the library has ended an enlisted branch, or leaves it to the agent. */
 void reports_from_library (leadership_t *self, const msg_t *message);
 
 #endif

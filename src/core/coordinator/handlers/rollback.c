@@ -80,7 +80,7 @@ void rollback_request (leadership_t *self, const msg_t *message)
         if (gtx->state == GTX_ABORT_LOGGING || gtx->state == GTX_ABORTING)
             s_note_prepared (gtx, message);
         phase2_take_enlisted (gtx, message->rollback.branches, message->rollback.n_branches);
-        if (gtx_is_owned (gtx))
+        if (gtx_is_with_library (gtx))
             replies_tell_decision (self, gtx);
         if (gtx->state == GTX_PREPARING)
             protocol_of (self, &gtx->gtrid)->give_up (self, gtx);

@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/common/markers.h"
+#include "core/protocol/markers.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/handlers/verdict.h"
 #include "core/coordinator/handlers/votes.h"
@@ -165,7 +165,7 @@ static s_rows_t s_judge (const s_sweep_t *sweep)
     s_rows_t rows = {.rows = mem_calloc (markers_count (body) + 1, sizeof *rows.rows)};
     for (size_t i = 0; i < markers_count (body); i++) {
         marker_t marker = markers_at (body, i);
-        if (marker.kind == MARKER_COMMITTED || marker.kind == MARKER_MEMBER)
+        if (marker.kind == MARKER_COMMITTED || marker.kind == MARKER_PARTICIPANT)
             rows.rows[rows.count++].marker = marker;
     }
     if (rows.count == 0)
@@ -179,8 +179,8 @@ static s_rows_t s_judge (const s_sweep_t *sweep)
         row->verdict = row->is_due ? VERDICT_WAIT
                                    : (uint8_t) verdict_of_marker (sweep->leadership, &gtrid, sweep->rm->rm,
                                                                   row->marker.token, sweep->database->gap);
-        if (row->verdict == VERDICT_UNEXPLAINED && row->marker.kind == MARKER_MEMBER)
-            row->verdict = (uint8_t) verdict_of_member (sweep->leadership, &gtrid);
+        if (row->verdict == VERDICT_UNEXPLAINED && row->marker.kind == MARKER_PARTICIPANT)
+            row->verdict = (uint8_t) verdict_of_participant (sweep->leadership, &gtrid);
     }
     return rows;
 }
@@ -193,10 +193,10 @@ static void s_reject_for (s_sweep_t *sweep, const s_row_t *row)
     database->unexplained = s_gtrid_of (sweep, row);
     database->token = row->marker.token;
 
-    /* A member whose machine has crashed can have lost its final state, and must learn it again. */
+    /* A participant whose machine has crashed can have lost its final state, and must learn it again. */
     const char *advice =
         database->unexplained.mode == MODE_3PC
-            ? "Wait a minute for its members' report. If none comes"
+            ? "Wait a minute for its participants' report. If none comes"
             : "If that was done by hand, roll the rest back with txctl resolve. If the log is an older copy";
     error_set (&database->error, TXC_ELOGLOSS,
                "%s has committed %s, which the log lacks. %s, run txctl accept-log", sweep->rm->rm,
@@ -228,8 +228,9 @@ static void s_report (s_sweep_t *sweep, const s_rows_t *rows)
         marker_verdict_t verdict = row->verdict;
         if (verdict == VERDICT_UNEXPLAINED && is_accepted) /* the branch has committed after the check */
             verdict = verdict_presumed (sweep->leadership, &gtrid);
-        /* An operator may delete a listed marker, and the phase 2 after a member's report would miss it. */
-        bool is_reported = row->marker.kind == MARKER_MEMBER &&
+        /* An operator may delete a listed marker, and the phase 2 after a participant's report would miss it.
+         */
+        bool is_reported = row->marker.kind == MARKER_PARTICIPANT &&
                            sweep->leadership->three_phase->may_learn (sweep->leadership, &gtrid);
         if (verdict == VERDICT_UNEXPLAINED || (verdict == VERDICT_UNLOGGED && !is_reported))
             s_add (sweep, row->marker, MARKER_UNLOGGED);
@@ -267,13 +268,13 @@ static void s_take_markers (s_sweep_t *sweep)
 
 /* --- the request --------------------------------------------------------------------------- */
 
-static msg_t *s_reply (leadership_t *self, const msg_t *request, standing_t standing, const errinfo_t *error)
+static msg_t *s_reply (leadership_t *self, const msg_t *request, rm_state_t rm_state, const errinfo_t *error)
 {
     msg_t *reply = update_message (self->context->update, MSG_SWEEP, request->route);
     reply->epoch = self->context->epoch;
     memcpy (reply->rm, request->rm, sizeof reply->rm);
     reply->sweep.lock = request->sweep_request.lock;
-    reply->sweep.standing = (uint8_t) standing;
+    reply->sweep.rm_state = (uint8_t) rm_state;
     reply->sweep.era = cut_era (self->cut);
     reply->sweep.from = reply->sweep.to = request->sweep_request.cursor;
     if (error) {
@@ -304,7 +305,7 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
         s_list_due (sweep);
     if (has_markers && database->check == CHECK_PASSED && !sweep->more)
         s_list_one_phase (sweep);
-    msg_t *reply = s_reply (self, sweep->request, databases_standing (self->databases, sweep->rm->rm),
+    msg_t *reply = s_reply (self, sweep->request, databases_rm_state (self->databases, sweep->rm->rm),
                             is_rejected ? &database->error : NULL);
     if (!is_rejected)
         reply->sweep.to = sweep->to;
@@ -330,7 +331,7 @@ void sweep_request (leadership_t *self, const msg_t *request)
     }
     const known_agent_t *agent = agents_holder (self->agents, request->rm, request->sweep_request.lock);
     if (!agent) {
-        s_reply (self, request, STANDING_STANDBY, NULL);
+        s_reply (self, request, RM_STATE_STANDBY, NULL);
         return;
     }
     agents_heard (self->agents, agent->name);
@@ -339,7 +340,7 @@ void sweep_request (leadership_t *self, const msg_t *request)
     if (!rm || strcmp (rm->agent, agent->name) != 0 || rm->database != offer->database) {
         errinfo_t error;
         databases_consider (self->databases, agent);
-        s_reply (self, request, STANDING_STANDBY,
+        s_reply (self, request, RM_STATE_STANDBY,
                  agents_is_namesake (self->agents, agent, offer, &error) ? &error : NULL);
         return;
     }
@@ -347,7 +348,7 @@ void sweep_request (leadership_t *self, const msg_t *request)
         context_campaign_above (self->context, request, request->sweep_request.cursor.epoch);
         return;
     }
-    standing_t before = databases_standing (self->databases, rm->rm);
+    rm_state_t before = databases_rm_state (self->databases, rm->rm);
     s_sweep_t sweep = {.leadership = self,
                        .request = request,
                        .rm = rm,
@@ -356,11 +357,11 @@ void sweep_request (leadership_t *self, const msg_t *request)
     sweep.database->identity = offer->database;
     s_answer (&sweep, offer->markers);
     free (sweep.answer.bytes);
-    standing_t after = databases_standing (self->databases, rm->rm);
-    bool was_up = before == STANDING_CHECKING || before == STANDING_ACCEPTED;
-    if (after != before && !(was_up && after == STANDING_ACCEPTED))
+    rm_state_t after = databases_rm_state (self->databases, rm->rm);
+    bool was_up = before == RM_STATE_CHECKING || before == RM_STATE_ACCEPTED;
+    if (after != before && !(was_up && after == RM_STATE_ACCEPTED))
         sessions_announce_directory (self->sessions);
-    if (after != STANDING_ACCEPTED)
+    if (after != RM_STATE_ACCEPTED)
         return;
     if (after != before)
         votes_wake (self, rm->rm);

@@ -67,12 +67,13 @@ marker_verdict_t verdict_presumed (const leadership_t *self, const gtrid_t *gtri
         return VERDICT_UNLOGGED;
     if (state_intent (log, gtrid) || (state == SESSION_OPEN && gtrid->n >= session->low))
         return VERDICT_WAIT;
-    if (protocol_of (self, gtrid)->members_decide) /* the members may have committed it without the group */
+    if (protocol_of (self, gtrid)
+            ->participants_decide) /* the participants may have committed it without the group */
         return state_is_over (log, session, gtrid->n) ? VERDICT_UNLOGGED : VERDICT_WAIT;
     return databases_may_presume (self->databases, gtrid) ? VERDICT_HEURISTIC : VERDICT_UNLOGGED;
 }
 
-marker_verdict_t verdict_of_member (const leadership_t *self, const gtrid_t *gtrid)
+marker_verdict_t verdict_of_participant (const leadership_t *self, const gtrid_t *gtrid)
 {
     const state_t *log = self->state;
     if (state_of_session (log, gtrid->session) == SESSION_NEVER)

@@ -17,7 +17,7 @@ typedef enum marker_verdict {
     VERDICT_WAIT,       /* the protocol or a sweep will deal with the marker */
     VERDICT_HEURISTIC,  /* no sweep would delete the marker, so a Heuristic record must make it due */
     VERDICT_UNLOGGED,   /* the log has no outcome, and has a reason for that; an operator must look at it */
-    VERDICT_UNLEARNED,  /* the log must learn the commit from a member before the database accepts it */
+    VERDICT_UNLEARNED,  /* the log must learn the commit from a participant before the database accepts it */
     VERDICT_UNEXPLAINED /* the log has no outcome, so it may be an older copy */
 } marker_verdict_t;
 
@@ -29,10 +29,10 @@ marker_verdict_t verdict_of_marker (const leadership_t *self, const gtrid_t *gtr
  * so the verdict is WAIT while the transaction can still be decided. */
 marker_verdict_t verdict_presumed (const leadership_t *self, const gtrid_t *gtrid);
 
-/* Judges an unexplained marker of the kind MEMBER.  The members may have committed without the log, or the
- * log may have lost their Commit.  Either way, no low-water mark may count as sure before the log has
- * the outcome, because such a mark would roll back a branch that is still prepared.  If the log can no longer
- * learn the commit, operators must see the marker, because no sweep checks the other branches. */
-marker_verdict_t verdict_of_member (const leadership_t *self, const gtrid_t *gtrid);
+/* Judges an unexplained marker of the kind PARTICIPANT.  The participants may have committed without the log,
+ * or the log may have lost their Commit.  Either way, no low-water mark may count as sure before the log has
+ * the outcome, because such a low-water mark would roll back a branch that is still prepared.  If the log can
+ * no longer learn the commit, operators must see the marker, because no sweep checks the other branches. */
+marker_verdict_t verdict_of_participant (const leadership_t *self, const gtrid_t *gtrid);
 
 #endif

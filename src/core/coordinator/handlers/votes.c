@@ -16,7 +16,7 @@ enum { EXTENSIONS = 6 /* of the deadline, while a database that must accept the 
 
 void votes_go_on (leadership_t *self, gtx_t *gtx)
 {
-    /* Without a branch there are no members and no votes, so the record alone decides in every mode. */
+    /* Without a branch there are no participants and no votes, so the record alone decides in every mode. */
     const protocol_t *protocol = gtx->n_branches > 0 ? protocol_of (self, &gtx->gtrid) : self->two_phase;
     if (gtx_is_agreed (gtx))
         protocol->agreed (self, gtx);
@@ -89,7 +89,7 @@ void votes_receive (leadership_t *self, const msg_t *message)
     }
     gtx_branch_t *branch = &gtx->branches[place];
     const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
-    if (protocol->members_decide && message->vote.vote == VOTE_YES &&
+    if (protocol->participants_decide && message->vote.vote == VOTE_YES &&
         epoch_compare (message->vote.cast, self->context->epoch) != 0) {
         /* The branch is prepared, but it has voted for an earlier leader, which may have sent PreCommit. */
         branch->ref.vote = VOTE_YES;
@@ -160,8 +160,8 @@ void votes_timer (leadership_t *self, gtx_t *gtx)
     bool waits = gtx->state == GTX_PREPARING;
     if (waits && gtx->deadline_ms <= self->context->now_ms && !databases_may_abort (self->databases, gtx)) {
         gtx->deadline_ms = self->context->now_ms + self->context->config.retry_max_ms;
-        /* The client is told "unknown", so that its mark can pass the transaction.  The branches ask later,
-         * and wait until the missing database has accepted the log. */
+        /* The client is told "unknown", so that its low-water mark can pass the transaction.  The branches
+         * ask later, and wait until the missing database has accepted the log. */
         if (gtx->extended++ == EXTENSIONS && protocol_of (self, &gtx->gtrid)->may_be_unknown) {
             phase2_unknown (self, gtx);
             return;
@@ -182,7 +182,7 @@ void votes_session_closed (leadership_t *self, const state_session_t *session)
 {
     INVARIANT (session->closed);
     GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
-        if (protocol_of (self, &gtx->gtrid)->members_decide) {
+        if (protocol_of (self, &gtx->gtrid)->participants_decide) {
             if (gtx->state == GTX_PREPARING)
                 protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
         } else if (gtx->state == GTX_PREPARING && !databases_may_abort (self->databases, gtx)) {
@@ -203,8 +203,8 @@ void votes_session_lost (leadership_t *self, const state_session_t *session)
     GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
         if (gtx->state != GTX_PREPARING)
             continue;
-        /* Members end the transaction by themselves, and its client's next request is told "unknown". */
-        if (protocol_of (self, &gtx->gtrid)->members_decide)
+        /* Participants end the transaction by themselves, and its client's next request is told "unknown". */
+        if (protocol_of (self, &gtx->gtrid)->participants_decide)
             gtx_table_forget (self->table, gtx);
         else
             phase2_unknown (self, gtx);

@@ -70,10 +70,10 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
         return "";
     if (!agent)
         return "an agent that serves it: none has registered";
-    standing_t standing = databases_standing (self->databases, branch->ref.rm);
-    if (standing == STANDING_CHECKING)
+    rm_state_t rm_state = databases_rm_state (self->databases, branch->ref.rm);
+    if (rm_state == RM_STATE_CHECKING)
         return "its database to be compared with the coordinator's log";
-    if (standing == STANDING_REJECTED)
+    if (rm_state == RM_STATE_REJECTED)
         return "an operator, because its database has rejected the coordinator's log (see txctl status)";
     if (states)
         return "its state, for the group to terminate it";
@@ -86,7 +86,7 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
 static void s_view_agent (const leadership_t *self, const char *rm, gtx_branch_view_t *view)
 {
     const known_agent_t *agent = agents_of_rm (self->agents, rm);
-    view->agent = view->endpoint = view->trouble = "";
+    view->agent = view->endpoint = view->last_error = "";
     if (!agent)
         return;
     view->agent = agent->name;
@@ -94,8 +94,8 @@ static void s_view_agent (const leadership_t *self, const char *rm, gtx_branch_v
     view->reachable = view->silent_ms == 0;
     const rm_entry_t *offer = agents_offer (agent, rm);
     view->endpoint = offer->endpoint;
-    view->trouble = offer->trouble;
-    view->trouble_ms = offer->trouble_ms + self->context->now_ms - agent->heard_ms;
+    view->last_error = offer->last_error;
+    view->last_error_ms = offer->last_error_ms + self->context->now_ms - agent->heard_ms;
 }
 
 const char *explain_decision (bool commit)
@@ -128,7 +128,7 @@ void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t
         view->branches[i].waits = s_branch_waits (self, gtx, branch);
         view->branches[i].heur = branch->heur;
     }
-    if (protocol_of (self, &gtx->gtrid)->members_decide && gtx_is_open (gtx))
+    if (protocol_of (self, &gtx->gtrid)->participants_decide && gtx_is_open (gtx))
         view->majority = (gtx->n_branches + 1) / 2 + 1;
 }
 
@@ -142,8 +142,8 @@ bool explain_delay (const leadership_t *self, const gtx_t *gtx, errinfo_t *error
     for (uint32_t i = 0; i < view.n_branches; i++) {
         const gtx_branch_view_t *branch = &view.branches[i];
         bool is_served =
-            databases_standing (self->databases, branch->rm) != STANDING_REJECTED && branch->reachable;
-        if (!branch->waits[0] || (is_served && !branch->trouble[0]))
+            databases_rm_state (self->databases, branch->rm) != RM_STATE_REJECTED && branch->reachable;
+        if (!branch->waits[0] || (is_served && !branch->last_error[0]))
             continue;
         gtx_branch_explain (branch, text, sizeof text);
         error_set (error, TXC_UNKNOWN, "the transaction %s; it waits for %s",

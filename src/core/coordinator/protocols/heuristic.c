@@ -37,7 +37,7 @@ void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *bra
     if (gtx->state != GTX_COMMITTING && !state_recall (self->state, &gtx->gtrid, &decision)) {
         rec_t *record = context_record (self->context, REC_ABORT);
         record->gtrid = gtx->gtrid;
-        record->abort.several = gtx->several;
+        record->abort.multi_branch = gtx->multi_branch;
         context_propose (self->context, record, true);
     }
     heuristic_propose (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur,

@@ -29,11 +29,11 @@ void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm
  * a presumed abort is recorded first. */
 void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message);
 
-/* The branch ended differently from its transaction, and this is not recorded yet. */
+/* True if the INQUIRY reports an end that differs from the decision, and is not recorded yet.  A decision of
+ * NULL counts as a rollback. */
 bool heuristic_is_news (const msg_t *question, const decision_t *decision);
 
-/* An agent acknowledges a branch for which an operator had answered.
- * The agent's own report replaces what an operator had said about the branch. */
+/* Takes PHASE2_DONE.  If an operator had answered for the branch, records the agent's report instead. */
 void heuristic_seen (leadership_t *self, const msg_t *message);
 
 #endif

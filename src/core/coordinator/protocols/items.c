@@ -12,19 +12,19 @@ static void s_fill (const leadership_t *self, rec_t *record, const blob_t *items
     record->n_items = (uint32_t) blob_size (items);
     memcpy (record->items, blob_data (items), record->n_items);
     record->quota = quota;
-    record->max_names = self->context->config.max_names;
+    record->max_kv = self->context->config.max_kv;
 }
 
-uint64_t items_propose (void *arg, const names_change_t *change)
+uint64_t items_propose (void *arg, const kv_change_t *change)
 {
     leadership_t *self = arg;
     rec_t *record;
     if (gtrid_is_none (&change->gtrid)) {
-        record = context_record (self->context, REC_NAMES);
+        record = context_record (self->context, REC_KV);
         record->session = change->session;
-        record->names.number = change->number;
-        record->names.low = change->low;
-        record->names.lease_ms = self->context->config.lease_ms;
+        record->kv.number = change->number;
+        record->kv.low = change->low;
+        record->kv.lease_ms = self->context->config.lease_ms;
     } else {
         gtx_t *gtx = gtx_table_find (self->table, &change->gtrid);
         if (gtx)
@@ -44,19 +44,19 @@ void items_submit (leadership_t *self, gtx_t *gtx)
 {
     INVARIANT (gtx->state == GTX_COMMIT_LOGGING && gtx->last < 0);
     gtx->waits_for_caches = true;
-    names_server_submit (self->names_server,
-                         &(names_change_t){.gtrid = gtx->gtrid, .quota = gtx->quota, .items = gtx->items});
+    kv_server_submit (self->kv_server,
+                      &(kv_change_t){.gtrid = gtx->gtrid, .quota = gtx->quota, .items = gtx->items});
 }
 
 void items_set_reason (const leadership_t *self, gtx_t *gtx, const blob_t *items, bool refused)
 {
     errinfo_t error;
-    if (names_check (self->state->names, name_items_of (items), &error) != TXC_OK)
+    if (kv_check (self->state->kv, kv_items_of (items), &error) != TXC_OK)
         gtx_set_reason (gtx, &error);
     else if (refused) {
-        bool lapsed = names_standing (self->state->names, gtx->gtrid.session).lapsed;
+        bool lapsed = kv_session_info (self->state->kv, gtx->gtrid.session).lapsed;
         error_set (&error, lapsed ? TXC_ESESSION : TXC_ELIMIT, "%s",
-                   lapsed ? "the session's lease has ended" : NAMES_QUOTA_TEXT);
+                   lapsed ? "the session's lease has ended" : KV_QUOTA_TEXT);
         gtx_set_reason (gtx, &error);
     }
 }

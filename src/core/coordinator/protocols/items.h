@@ -1,5 +1,5 @@
 /*
- * items.h - proposes the records that change nodes and locks (core/names).
+ * items.h - proposes the records that change nodes and locks (core/kv).
  *
  * The items of a commit are its guards and nodes.  They are in its Commit record, so they apply with it.
  */
@@ -9,9 +9,9 @@
 #include "core/coordinator/leadership.h"
 #include "core/coordinator/tables/transaction.h"
 
-/* The server of core/names calls this when a change may go into the log.  arg is the leadership.  Returns the
+/* The server of core/kv calls this when a change may go into the log.  arg is the leadership.  Returns the
  * slot. */
-uint64_t items_propose (void *arg, const names_change_t *change);
+uint64_t items_propose (void *arg, const kv_change_t *change);
 
 /* Proposes the Commit record with the transaction's items, as soon as no cache has the changed nodes. */
 void items_submit (leadership_t *self, gtx_t *gtx);

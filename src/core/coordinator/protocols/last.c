@@ -13,7 +13,7 @@ static void s_propose_intent (leadership_t *self, gtx_t *gtx, int place)
 {
     ASSERT (gtx->last < 0 && gtx->branches[place].vote == VOTE_NONE);
     gtx->last = place;
-    gtx->several = true;
+    gtx->multi_branch = true;
     gtx_table_pass (self->table, gtx);
     gtx_move (gtx, GTX_INTENT_LOGGING);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
@@ -86,7 +86,7 @@ void last_resume_all (leadership_t *self)
          node = hash_step (&self->state->intents, &cursor)) {
         const intent_t *intent = CONTAINER (node, intent_t, node);
         gtx_t *gtx = gtx_new (&intent->gtrid, intent->n_branches, intent->branches, self->context->now_ms);
-        gtx->several = true;
+        gtx->multi_branch = true;
         gtx->last = gtx_find (gtx, intent->rm, intent->token);
         ASSERT (gtx->last >= 0);
         for (uint32_t i = 0; i < gtx->n_branches; i++)

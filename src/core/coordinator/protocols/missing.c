@@ -15,7 +15,7 @@ missing_t missing_meaning (const leadership_t *self, const gtrid_t *gtrid, evide
 
     if (!evidence.cannot_commit) {
         const state_session_t *session = state_session (state, gtrid->session);
-        if (protocol_of (self, gtrid)->members_decide && !evidence.has_no_participants)
+        if (protocol_of (self, gtrid)->participants_decide && !evidence.has_no_participants)
             return state_is_over (state, session, gtrid->n) ? MISSING_UNREPORTED
                                                             : MISSING_PARTICIPANTS_DECIDE;
         if (state_is_open (session, gtrid->n))

@@ -39,7 +39,8 @@ typedef struct evidence {
     bool cannot_commit;       /* neither the participants nor the application can commit: also not OPEN */
 } evidence_t;
 
-/* The caller has found no outcome with state_recall. */
+/* Returns the first meaning that applies.  Call this only if state_recall has found no outcome.  The caller
+ * chooses the answer (for example handlers/inquiry.c). */
 missing_t missing_meaning (const leadership_t *self, const gtrid_t *gtrid, evidence_t evidence);
 
 #endif

@@ -39,9 +39,10 @@ msg_t *orders_end (leadership_t *self, uint64_t route, const gtrid_t *gtrid, con
     return message;
 }
 
-/* A member of a three-phase commit lives in the journal of the agent that has run its branch, and this agent
- * may be a standby by now.  So every agent of the resource manager is asked.  All but that one abstain. */
-static void s_ask_member (leadership_t *self, gtx_t *gtx, const branch_ref_t *ref, msg_type_t type)
+/* A participant of a three-phase commit lives in the journal of the agent that has run its branch, and this
+ * agent may be a standby by now.  So every agent of the resource manager is asked.  All but that one abstain.
+ */
+static void s_ask_participant (leadership_t *self, gtx_t *gtx, const branch_ref_t *ref, msg_type_t type)
 {
     AGENTS_EACH (self->agents, agent) {
         if (agent->route && agents_offer (agent, ref->rm) && agents_is_ours (self->agents, agent))
@@ -68,7 +69,7 @@ static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_ty
         return;
     }
     if (type != MSG_PREPARE) {
-        s_ask_member (self, gtx, ref, type);
+        s_ask_participant (self, gtx, ref, type);
         return;
     }
     const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
@@ -95,8 +96,9 @@ msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const g
     case GTX_ABORTING:
         return branch->done || branch->heur || branch->vote == VOTE_NO ? MSG_NONE : MSG_PHASE2_ROLLBACK;
     case GTX_TOLD: /* all branches were read-only and have voted, so they can end */
-        return branch->retry.tries == 0 && gtx->answer == TXC_OK && !branch->ref.owned ? MSG_PHASE2_COMMIT
-                                                                                       : MSG_NONE;
+        return branch->retry.tries == 0 && gtx->answer == TXC_OK && !branch->ref.with_library
+                   ? MSG_PHASE2_COMMIT
+                   : MSG_NONE;
     default:
         return protocol->message_for ? protocol->message_for (gtx, (uint32_t) (branch - gtx->branches))
                                      : MSG_NONE;
@@ -122,10 +124,10 @@ void orders_send_due (leadership_t *self, gtx_t *gtx)
 void orders_tell_ended (leadership_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur)
 {
     const known_agent_t *agent = agents_of_rm (self->agents, rm);
-    /* An operator has answered for this member.  It may come back and ask the others, so it needs the
+    /* An operator has answered for this participant.  It may come back and ask the others, so it needs the
      * outcome. */
     const outcome_t *outcome = state_outcome (self->state, gtrid);
-    bool awaited = protocol_of (self, gtrid)->members_decide && outcome && outcome->unseen;
+    bool awaited = protocol_of (self, gtrid)->participants_decide && outcome && outcome->unseen;
     if (!agent || !agent->route || awaited)
         return;
     msg_t *message = update_message (self->context->update, MSG_ENDED, agent->route);

@@ -1,8 +1,8 @@
 /*
  * orders.h - the messages of a transaction to its agents, and their repetition.
  *
- * The state of the transaction says which message each branch needs.  This file keeps `retry` of
- * the branches, and decides nothing.
+ * The state of the transaction says which message each branch needs.  This file decides nothing.  It
+ * advances a branch's `retry` with each message; other files set `retry` to hasten or delay the next one.
  */
 #ifndef CORE_COORDINATOR_PROTOCOLS_ORDERS_H
 #define CORE_COORDINATOR_PROTOCOLS_ORDERS_H
@@ -13,7 +13,7 @@
 /* The branch's agent has reported that the resource manager cannot prepare, and the protocol allows this. */
 bool orders_is_last_resource (const leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch);
 
-/* Returns the message that orders the agent to end a branch. */
+/* Sends PHASE2_COMMIT or PHASE2_ROLLBACK.  Returns the message, to which more can be added. */
 msg_t *orders_end (leadership_t *self, uint64_t route, const gtrid_t *gtrid, const char *rm, uint64_t token,
                    bool commit);
 

@@ -10,22 +10,22 @@
 
 enum {
     ROLLBACK_TRIES = 5, /* then the branches learn the outcome by asking (presumed abort) */
-    OWNED_MS = 500      /* after this time the agent is asked to do what the library has not reported */
+    ENLISTED_MS = 500   /* after this time the agent is asked to do what the library has not reported */
 };
 
 /* Gives the library some time to end its branches, before their agents are asked. */
 static void s_leave_to_library (const leadership_t *self, gtx_t *gtx)
 {
     for (uint32_t i = 0; i < gtx->n_branches; i++)
-        if (gtx->branches[i].ref.owned)
-            gtx->branches[i].retry.due_ms = self->context->now_ms + OWNED_MS;
+        if (gtx->branches[i].ref.with_library)
+            gtx->branches[i].retry.due_ms = self->context->now_ms + ENLISTED_MS;
 }
 
 void phase2_leave_to_agent (gtx_branch_t *branch)
 {
-    if (branch->ref.owned)
+    if (branch->ref.with_library)
         branch->retry.due_ms = 0;
-    branch->ref.owned = false;
+    branch->ref.with_library = false;
 }
 
 void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
@@ -35,8 +35,8 @@ void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
         if (place < 0)
             continue;
         gtx_branch_t *branch = &gtx->branches[place];
-        if (refs[i].owned)
-            branch->ref.owned = true;
+        if (refs[i].with_library)
+            branch->ref.with_library = true;
         else
             phase2_leave_to_agent (branch);
     }
@@ -93,7 +93,7 @@ void phase2_rolled_back (leadership_t *self, gtx_t *gtx)
         s_leave_to_library (self, gtx);
     if (!s_waits (self, gtx))
         replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
-    else if (gtx_is_owned (gtx))
+    else if (gtx_is_with_library (gtx))
         replies_tell_decision (self, gtx);
     phase2_go_on (self, gtx);
 }
@@ -125,7 +125,7 @@ void phase2_propose_abort (leadership_t *self, gtx_t *gtx)
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
     rec_t *record = context_record (self->context, REC_ABORT);
     record->gtrid = gtx->gtrid;
-    record->abort.several = gtx->several;
+    record->abort.multi_branch = gtx->multi_branch;
     context_propose (self->context, record, true);
 }
 
@@ -138,7 +138,7 @@ void phase2_begin_abort (leadership_t *self, const state_session_t *session, con
     for (uint32_t i = 0; i < n_branches; i++) /* the library knows which are prepared, and which have ended */
         if (branches[i].vote == VOTE_YES || branches[i].vote == VOTE_NO)
             gtx->branches[i].vote = branches[i].vote;
-    gtx->several = true;
+    gtx->multi_branch = true;
     gtx->route = route;
     phase2_propose_abort (self, gtx);
 }
@@ -180,7 +180,7 @@ static bool s_is_told (const gtx_t *gtx)
     return true;
 }
 
-/* Returns the branches of the Commit that have markers.  A Commit that was learned from members does not
+/* Returns the branches of the Commit that have markers.  A Commit that was learned from participants does not
  * list them. */
 static uint32_t s_marked (const leadership_t *self, const gtx_t *gtx)
 {
@@ -211,7 +211,7 @@ static void s_propose_end (leadership_t *self, gtx_t *gtx)
     record->gtrid = gtx->gtrid;
     record->end.marked = s_marked (self, gtx);
     context_propose (self->context, record,
-                     names_is_fenced (self->state->names, &gtx->gtrid)); /* a lock waits for it */
+                     kv_is_fenced (self->state->kv, &gtx->gtrid)); /* a lock waits for it */
 }
 
 static void s_committed (leadership_t *self, gtx_t *gtx)
@@ -222,7 +222,7 @@ static void s_committed (leadership_t *self, gtx_t *gtx)
     s_leave_to_library (self, gtx);
     if (gtx->decision_logged)
         replies_answer_waiting (self, gtx, TXC_OK);
-    else if (gtx_has_enlisted (gtx))
+    else if (gtx_awaits_enlisted (gtx))
         replies_tell_decision (self, gtx);
     orders_send_due (self, gtx);
     if (gtx_is_acknowledged (gtx))
@@ -238,7 +238,7 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
         s_committed (self, gtx);
         return;
     }
-    if (!outcome && record->type == REC_COMMIT && protocol_of (self, &gtx->gtrid)->members_decide) {
+    if (!outcome && record->type == REC_COMMIT && protocol_of (self, &gtx->gtrid)->participants_decide) {
         phase2_forgotten (self, gtx);
         return;
     }
@@ -290,7 +290,7 @@ void phase2_resume_all (leadership_t *self)
 void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch)
 {
     branch->done = true;
-    cut_ended (&branch->mark);
+    cut_ended (&branch->in_cut);
     if (gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING && !gtx_is_awaited (gtx))
         replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
     if (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx)) {
@@ -324,10 +324,10 @@ void phase2_end_applied (leadership_t *self, const gtrid_t *gtrid)
     gtx_t *gtx = gtx_table_find (self->table, gtrid);
     if (!gtx || gtx->state != GTX_ENDING)
         return;
-    /* An agent remembers only the members of three-phase commits, and heuristic ends. */
+    /* An agent remembers only the participants of three-phase commits, and heuristic ends. */
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const gtx_branch_t *branch = &gtx->branches[i];
-        if (branch->vote == VOTE_YES && (protocol_of (self, gtrid)->members_decide || branch->heur))
+        if (branch->vote == VOTE_YES && (protocol_of (self, gtrid)->participants_decide || branch->heur))
             orders_tell_ended (self, gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur);
     }
     gtx_table_remove (self->table, gtx);

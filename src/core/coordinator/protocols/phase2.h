@@ -7,7 +7,8 @@
  * The library ends the enlisted branches on its own connections.  Their agents are asked only if the library
  * could not end a branch, or stays silent.
  *
- * A function that can bring a transaction to GONE frees it.  Only the two phase2_propose functions never do.
+ * A transaction is freed when it reaches GONE.  So the caller must not use gtx after passing it to a
+ * function of this file, except for phase2_take_enlisted and the two phase2_propose functions.
  */
 #ifndef CORE_COORDINATOR_PROTOCOLS_PHASE2_H
 #define CORE_COORDINATOR_PROTOCOLS_PHASE2_H
@@ -21,20 +22,21 @@ void phase2_leave_to_agent (gtx_branch_t *branch);
 /* A repeated request says which branches the library still has. */
 void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count);
 
-/* Sends what is due in phase 2.  gtx is freed if a rollback has no branch left to tell. */
+/* Sends what is due in phase 2.  This can free gtx if a rollback has no branch left to tell. */
 void phase2_go_on (leadership_t *self, gtx_t *gtx);
 
-/* The transaction can never commit: answers the client, and tells the branches. */
+/* The transaction can never commit: orders the branches to roll back.  The client's answer normally waits
+ * for the reports of the branches that have voted yes. */
 void phase2_rolled_back (leadership_t *self, gtx_t *gtx);
 
-/* The members of the transaction decide, and the log no longer accepts a record of it.  Answers this to the
- * client, and leaves the branches to the members. */
+/* The participants of the transaction decide, and the log no longer accepts a record of it.  Answers this to
+ * the client, and leaves the branches to the participants. */
 void phase2_forgotten (leadership_t *self, gtx_t *gtx);
 
 /* The log may have lost the outcome.  Answers "unknown" to the client, and sends nothing to the branches. */
 void phase2_unknown (leadership_t *self, gtx_t *gtx);
 
-/* Proposes an Abort record.  The client is answered when it is applied. */
+/* Proposes an Abort record.  The rollback begins when the record is applied. */
 void phase2_propose_abort (leadership_t *self, gtx_t *gtx);
 
 /* Proposes an Abort record for a transaction that is not running here.  route: of the waiting client, or 0.

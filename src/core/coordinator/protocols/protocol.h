@@ -11,10 +11,11 @@
 #include "core/coordinator/tables/transaction.h"
 
 typedef struct protocol {
-    bool members_decide; /* the agents can decide without the coordinator, and report the outcome later */
-    bool votes_travel;   /* a vote can come with the reply to the last statement */
-    bool may_be_unknown; /* if an agent stays away, the application is told "unknown" after some time */
-    bool takes_last;     /* one resource manager that cannot prepare can take part, as the last resource */
+    bool
+        participants_decide; /* the agents can decide without the coordinator, and report the outcome later */
+    bool votes_travel;       /* a vote can come with the reply to the last statement */
+    bool may_be_unknown;     /* if an agent stays away, the application is told "unknown" after some time */
+    bool takes_last; /* one resource manager that cannot prepare can take part, as the last resource */
     /* Whether prepare requests can be sent.  NULL: always. */
     bool (*is_ready) (const leadership_t *self, const gtx_t *gtx);
     /* Adds the fields that this protocol needs to a message for a branch.  NULL: it needs none. */
@@ -26,18 +27,18 @@ typedef struct protocol {
     /* A vote is missing, and the deadline has passed. */
     void (*give_up) (leadership_t *self, gtx_t *gtx);
 
-    /* Only a protocol with members_decide has the following functions. */
+    /* Only a protocol with participants_decide has the following functions. */
 
     /* Returns the message that the branch at this place needs between the votes and the decision, or
      * MSG_NONE. */
     msg_type_t (*message_for) (const gtx_t *gtx, uint32_t place);
     /* The transaction's timer is due between the votes and the decision. */
     void (*timer) (leadership_t *self, gtx_t *gtx);
-    /* True if this leader may abort a transaction that is preparing without asking its members. */
+    /* True if this leader may abort a transaction that is preparing without asking its participants. */
     bool (*may_abort_alone) (const leadership_t *self, const gtx_t *gtx);
-    /* Asks the members for the decision.  This can free gtx. */
+    /* Asks the participants for the decision.  This can free gtx. */
     void (*terminate) (leadership_t *self, gtx_t *gtx);
-    /* True if a member's report can still give the log the outcome. */
+    /* True if a participant's report can still give the log the outcome. */
     bool (*may_learn) (const leadership_t *self, const gtrid_t *gtrid);
 } protocol_t;
 

@@ -48,7 +48,7 @@ void replies_tell_decision (leadership_t *self, const gtx_t *gtx)
 
 void replies_tell_branch_ended (leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch)
 {
-    if (!gtx->route || gtx->state != GTX_COMMITTING || branch->ref.owned)
+    if (!gtx->route || gtx->state != GTX_COMMITTING || branch->ref.with_library)
         return;
     if (!branch->done || branch->heur != HEUR_NONE)
         return;

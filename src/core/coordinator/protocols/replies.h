@@ -18,7 +18,7 @@ void replies_answer_waiting (leadership_t *self, gtx_t *gtx, int code);
 
 /* Tells the waiting client the decision, if there is one.  The outcome follows when phase 2 is over.
  * The caller of commit still waits, but its library now counts the transaction as decided.  So the library
- * can end its enlisted branches, and the session's mark can pass the transaction. */
+ * can end its enlisted branches, and the session's low-water mark can pass the transaction. */
 void replies_tell_decision (leadership_t *self, const gtx_t *gtx);
 
 /* Tells the waiting client that an agent has committed a branch.  The final answer can come much later,

@@ -12,7 +12,7 @@
 #include "core/coordinator/tables/gtx_table.h"
 
 enum {
-    ELECTIONS_MAX = 6, /* without a majority; then the members have to end it without this leader */
+    ELECTIONS_MAX = 6, /* without a majority; then the participants have to end it without this leader */
 };
 
 /* --- records --------------------------------------------------------------------------- */
@@ -22,8 +22,8 @@ static rec_t *s_record (leadership_t *self, const gtrid_t *gtrid, rec_type_t typ
 {
     rec_t *record = context_record (self->context, type);
     record->gtrid = *gtrid;
-    record->member.number = number;
-    record->member.vote = kind;
+    record->participant.number = number;
+    record->participant.vote = kind;
     return record;
 }
 
@@ -32,8 +32,8 @@ static void s_propose_grant (leadership_t *self, const gtrid_t *gtrid, uint64_t 
     context_propose (self->context, s_record (self, gtrid, REC_ELECTED, number, VOTE_NONE), true);
 }
 
-/* The group may become the only member that knows which branches have only read.  So its record lists them.
- * Otherwise an agent would look for their markers in vain, and report a hazard. */
+/* The group may become the only participant that knows which branches have only read.  So its record lists
+ * them. Otherwise an agent would look for their markers in vain, and report a hazard. */
 static void s_list_if_read_only (rec_t *record, const branch_ref_t *branch)
 {
     if (!branch->read_only)
@@ -55,10 +55,10 @@ static void s_propose_own_attempt (leadership_t *self, const gtx_t *gtx)
 /* The group accepts the PreCommit or PreAbort of a branch that acts as the terminator. */
 static void s_propose_attempt_of (leadership_t *self, const msg_t *message)
 {
-    rec_t *record =
-        s_record (self, &message->gtrid, REC_PRE_DECIDED, message->member.number, message->member.vote);
-    for (uint32_t i = 0; i < message->member.n_branches; i++)
-        s_list_if_read_only (record, &message->member.branches[i]);
+    rec_t *record = s_record (self, &message->gtrid, REC_PRE_DECIDED, message->participant.number,
+                              message->participant.vote);
+    for (uint32_t i = 0; i < message->participant.n_branches; i++)
+        s_list_if_read_only (record, &message->participant.branches[i]);
     context_propose (self->context, record, true);
 }
 
@@ -69,14 +69,15 @@ static void s_learn_branches (gtx_t *gtx, const branch_ref_t *known, uint32_t n_
         branch_ref_learn_read_only (&gtx->branches[i].ref, known, n_known);
 }
 
-/* The members have decided: records the outcome. */
+/* The participants have decided: records the outcome. */
 static void s_learn (leadership_t *self, gtx_t *gtx, uint8_t kind)
 {
     INVARIANT (gtx->gtrid.mode == MODE_3PC && (gtx->state == GTX_NEW || gtx_is_open (gtx)));
     gtx->elect_ms = NEVER_MS;
     if (kind == VOTE_NO) {
         errinfo_t error;
-        error_set (&error, TXC_ETIMEDOUT, "the transaction's members ended it before it was pre-committed");
+        error_set (&error, TXC_ETIMEDOUT,
+                   "the transaction's participants ended it before it was pre-committed");
         gtx_set_reason (gtx, &error);
         phase2_propose_abort (self, gtx);
         return;
@@ -105,9 +106,9 @@ static msg_type_t s_message_for (const gtx_t *gtx, uint32_t place)
     }
 }
 
-/* True if this replica knows the endpoint of every member.  Without them, the members could not end the
- * transaction without this leader. */
-static bool s_knows_members (const leadership_t *self, const gtx_t *gtx)
+/* True if this replica knows the endpoint of every participant.  Without them, the participants could not end
+ * the transaction without this leader. */
+static bool s_knows_participants (const leadership_t *self, const gtx_t *gtx)
 {
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (!agents_of_rm (self->agents, gtx->branches[i].ref.rm))
@@ -115,37 +116,37 @@ static bool s_knows_members (const leadership_t *self, const gtx_t *gtx)
     return true;
 }
 
-/* Adds the fields that the members need of each other. */
+/* Adds the fields that the participants need of each other. */
 static void s_fill (leadership_t *self, gtx_t *gtx, msg_t *message)
 {
     if (message->type == MSG_PRE_DECIDE || message->type == MSG_TERMINATE) {
-        message->member.number = gtx->quorum.number;
-        message->member.vote = gtx->quorum.kind;
+        message->participant.number = gtx->quorum.number;
+        message->participant.vote = gtx->quorum.kind;
     }
-    branch_ref_t *members = update_alloc (self->context->update, gtx->n_branches * sizeof *members);
+    branch_ref_t *participants = update_alloc (self->context->update, gtx->n_branches * sizeof *participants);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const known_agent_t *agent = agents_of_rm (self->agents, gtx->branches[i].ref.rm);
-        memcpy (members[i].rm, gtx->branches[i].ref.rm, sizeof members[i].rm);
-        members[i].token = gtx->branches[i].ref.token;
-        members[i].read_only = gtx->branches[i].ref.read_only;
+        memcpy (participants[i].rm, gtx->branches[i].ref.rm, sizeof participants[i].rm);
+        participants[i].token = gtx->branches[i].ref.token;
+        participants[i].read_only = gtx->branches[i].ref.read_only;
         if (agent)
-            memcpy (members[i].endpoint, agents_offer (agent, members[i].rm)->endpoint,
-                    sizeof members[i].endpoint);
+            memcpy (participants[i].endpoint, agents_offer (agent, participants[i].rm)->endpoint,
+                    sizeof participants[i].endpoint);
     }
     if (message->type == MSG_PREPARE) {
-        message->prepare.branches = members;
+        message->prepare.branches = participants;
         message->prepare.n_branches = gtx->n_branches;
     } else {
-        message->member.branches = members;
-        message->member.n_branches = gtx->n_branches;
+        message->participant.branches = participants;
+        message->participant.n_branches = gtx->n_branches;
     }
 }
 
 /* --- the first terminator -------------------------------------------------------------------- */
 
-static void s_acked (leadership_t *self, gtx_t *gtx, uint32_t member)
+static void s_acked (leadership_t *self, gtx_t *gtx, uint32_t participant)
 {
-    quorum_acked (&gtx->quorum, member);
+    quorum_acked (&gtx->quorum, participant);
     if (quorum_is_decided (&gtx->quorum))
         s_learn (self, gtx, gtx->quorum.kind);
 }
@@ -167,7 +168,7 @@ static void s_precommit (leadership_t *self, gtx_t *gtx)
 static bool s_is_first_terminator (const leadership_t *self, const gtx_t *gtx)
 {
     /* This leader may have sent PreCommit, and forgotten the transaction.  The log has a grant then. */
-    if (state_is_member (self->state, &gtx->gtrid))
+    if (state_is_participant (self->state, &gtx->gtrid))
         return false;
 
     /* No other leader can have all votes if the session was opened under this one.  The same holds if a
@@ -192,8 +193,8 @@ static void s_again (const leadership_t *self, gtx_t *gtx)
                                                  : 4 * (uint64_t) self->context->config.retry_max_ms);
 }
 
-/* Members that do not answer, or that never were, must not keep the others from being served.  (What the
- * group has granted stays recorded, so it goes on as a member.) */
+/* Participants that do not answer, or that never were, must not keep the others from being served.  (What the
+ * group has granted stays recorded, so it goes on as a participant.) */
 static bool s_is_in_vain (leadership_t *self, gtx_t *gtx)
 {
     const state_session_t *session = state_session (self->state, gtx->gtrid.session);
@@ -213,7 +214,7 @@ static void s_terminate (leadership_t *self, gtx_t *gtx)
         gtx_table_forget (self->table, gtx);
         return;
     }
-    uint64_t elected = state_member (self->state, &gtx->gtrid).elected;
+    uint64_t elected = state_participant (self->state, &gtx->gtrid).elected;
     gtx->highest = number_above (gtx->highest > elected ? gtx->highest : elected, 0);
     INVARIANT (gtx->highest > elected && gtx->highest > gtx->quorum.number);
     gtx_move (gtx, GTX_ELECTING);
@@ -256,15 +257,15 @@ void three_phase_record_applied (leadership_t *self, const rec_t *record, bool v
             phase2_forgotten (self, gtx);
         return;
     }
-    if (record->member.number > gtx->highest)
-        gtx->highest = record->member.number;
-    if (record->member.number != gtx->quorum.number)
+    if (record->participant.number > gtx->highest)
+        gtx->highest = record->participant.number;
+    if (record->participant.number != gtx->quorum.number)
         return;
     if (record->type == REC_PRE_DECIDED && gtx->quorum.phase == QUORUM_ATTEMPTING &&
-        record->member.vote == gtx->quorum.kind)
+        record->participant.vote == gtx->quorum.kind)
         s_acked (self, gtx, 0);
     else if (record->type == REC_ELECTED && gtx->state == GTX_ELECTING) {
-        state_member_t own = state_member (self->state, &gtx->gtrid);
+        state_participant_t own = state_participant (self->state, &gtx->gtrid);
         s_learn_branches (gtx, own.read_only, own.n_read_only);
         quorum_heard (&gtx->quorum, 0, own.attempt, own.kind);
         orders_send_due (self, gtx);
@@ -282,12 +283,12 @@ static void s_timer (leadership_t *self, gtx_t *gtx)
         late |= gtx->branches[i].retry.tries >= 2;
     /* An acknowledgement of a branch is missing, so the group's own is needed for a majority. */
     if (gtx->state == GTX_PRECOMMITTING && late && !(gtx->quorum.acked & 1) &&
-        state_member (self->state, &gtx->gtrid).elected == NUMBER_FIRST)
+        state_participant (self->state, &gtx->gtrid).elected == NUMBER_FIRST)
         s_propose_own_attempt (self, gtx);
     orders_send_due (self, gtx);
 }
 
-/* --- messages from members ------------------------------------------------------------------------ */
+/* --- messages from participants ------------------------------------------------------------------------ */
 
 static msg_t *s_reply (leadership_t *self, const msg_t *message, msg_type_t type)
 {
@@ -295,7 +296,7 @@ static msg_t *s_reply (leadership_t *self, const msg_t *message, msg_type_t type
     reply->gtrid = message->gtrid;
     reply->epoch = self->context->epoch;
     if (type != MSG_ENDED)
-        reply->member.number = message->member.number;
+        reply->participant.number = message->participant.number;
     return reply;
 }
 
@@ -305,19 +306,19 @@ static void s_say_outcome (leadership_t *self, const msg_t *message, bool commit
     msg_t *reply = s_reply (self, message, MSG_DECIDED);
     reply->token = message->token;
     memcpy (reply->rm, message->rm, sizeof reply->rm);
-    reply->member.vote = commit ? VOTE_YES : VOTE_NO;
+    reply->participant.vote = commit ? VOTE_YES : VOTE_NO;
 }
 
 /* True if the log may have forgotten an outcome or a grant of this transaction: it is below its session's
- * mark, or behind the horizon.  Then the group must not answer like a member that has seen nothing.  (A
- * branch below the mark learns the outcome by its inquiry.) */
+ * low-water mark, or behind the horizon.  Then the group must not answer like a participant that has seen
+ * nothing.  (A branch below the low-water mark learns the outcome by its inquiry.) */
 static bool s_abstains (const leadership_t *self, const gtrid_t *gtrid)
 {
     const state_session_t *session = state_session (self->state, gtrid->session);
-    return state_is_over (self->state, session, gtrid->n) && !state_is_member (self->state, gtrid);
+    return state_is_over (self->state, session, gtrid->n) && !state_is_participant (self->state, gtrid);
 }
 
-/* True if a member's report can still give the log the outcome of this three-phase commit. */
+/* True if a participant's report can still give the log the outcome of this three-phase commit. */
 static bool s_may_learn (const leadership_t *self, const gtrid_t *gtrid)
 {
     if (gtx_table_find (self->table, gtrid))
@@ -332,7 +333,7 @@ static bool s_may_learn (const leadership_t *self, const gtrid_t *gtrid)
  * question, too. A refusal reaches the terminator through the log. */
 static void s_pass_on (leadership_t *self, const msg_t *question, const branch_ref_t *branch)
 {
-    size_t size = question->member.n_branches * sizeof *branch;
+    size_t size = question->participant.n_branches * sizeof *branch;
     AGENTS_EACH (self->agents, agent) {
         const rm_entry_t *offer = agents_offer (agent, branch->rm);
         if (!offer || !agent->route || !agents_is_ours (self->agents, agent) ||
@@ -343,11 +344,11 @@ static void s_pass_on (leadership_t *self, const msg_t *question, const branch_r
         copy->epoch = self->context->epoch;
         copy->token = branch->token;
         memcpy (copy->rm, branch->rm, sizeof copy->rm);
-        copy->member.number = question->member.number;
-        copy->member.vote = question->member.vote;
-        copy->member.n_branches = question->member.n_branches;
-        copy->member.branches =
-            memcpy (update_alloc (self->context->update, size), question->member.branches, size);
+        copy->participant.number = question->participant.number;
+        copy->participant.vote = question->participant.vote;
+        copy->participant.n_branches = question->participant.n_branches;
+        copy->participant.branches =
+            memcpy (update_alloc (self->context->update, size), question->participant.branches, size);
     }
 }
 
@@ -355,50 +356,51 @@ static void s_pass_on (leadership_t *self, const msg_t *question, const branch_r
  * repeats its question. */
 static void s_asked (leadership_t *self, const msg_t *message)
 {
-    state_member_t own = state_member (self->state, &message->gtrid);
-    if (message->member.number <= NUMBER_FIRST || message->member.number > NUMBER_MAX)
+    state_participant_t own = state_participant (self->state, &message->gtrid);
+    if (message->participant.number <= NUMBER_FIRST || message->participant.number > NUMBER_MAX)
         return;
-    if (message->member.number > own.elected) {
-        if (!number_is_near (message->member.number, own.elected))
+    if (message->participant.number > own.elected) {
+        if (!number_is_near (message->participant.number, own.elected))
             return;
-        s_propose_grant (self, &message->gtrid, message->member.number);
+        s_propose_grant (self, &message->gtrid, message->participant.number);
         return;
     }
-    msg_t *reply = s_reply (self, message, MSG_MEMBER_STATE);
-    reply->member.elected = own.elected;
-    reply->member.attempt = own.attempt;
-    reply->member.vote = own.kind;
+    msg_t *reply = s_reply (self, message, MSG_PARTICIPANT_STATE);
+    reply->participant.elected = own.elected;
+    reply->participant.attempt = own.attempt;
+    reply->participant.vote = own.kind;
     if (own.n_read_only > 0) {
         size_t size = own.n_read_only * sizeof *own.read_only;
-        reply->member.branches = memcpy (update_alloc (self->context->update, size), own.read_only, size);
-        reply->member.n_branches = own.n_read_only;
+        reply->participant.branches =
+            memcpy (update_alloc (self->context->update, size), own.read_only, size);
+        reply->participant.n_branches = own.n_read_only;
     }
-    for (uint32_t i = 0; i < message->member.n_branches; i++)
-        if (message->member.branches[i].token != message->token)
-            s_pass_on (self, message, &message->member.branches[i]);
+    for (uint32_t i = 0; i < message->participant.n_branches; i++)
+        if (message->participant.branches[i].token != message->token)
+            s_pass_on (self, message, &message->participant.branches[i]);
 }
 
 static void s_pre_decide (leadership_t *self, const msg_t *message)
 {
-    state_member_t own = state_member (self->state, &message->gtrid);
-    bool done = own.attempt == message->member.number && own.kind == message->member.vote;
-    if (message->member.number <= NUMBER_FIRST || message->member.number > NUMBER_MAX)
+    state_participant_t own = state_participant (self->state, &message->gtrid);
+    bool done = own.attempt == message->participant.number && own.kind == message->participant.vote;
+    if (message->participant.number <= NUMBER_FIRST || message->participant.number > NUMBER_MAX)
         return;
-    if (message->member.number == own.elected && !done) {
+    if (message->participant.number == own.elected && !done) {
         s_propose_attempt_of (self, message);
         return;
     }
     msg_t *reply = s_reply (self, message, MSG_PRE_DECIDED);
-    reply->member.elected = own.elected;
-    reply->member.vote = message->member.vote;
+    reply->participant.elected = own.elected;
+    reply->participant.vote = message->participant.vote;
 }
 
-/* True if the leader may record a member's final state.  A member that has ended a commit refuses like one
- * that has never voted.  So an abort counts only in a log that cannot lack this commit, as in two-phase
- * commit. */
+/* True if the leader may record a participant's final state.  A participant that has ended a commit refuses
+ * like one that has never voted.  So an abort counts only in a log that cannot lack this commit, as in
+ * two-phase commit. */
 static bool s_believes (leadership_t *self, const gtx_t *gtx, const msg_t *message)
 {
-    if (message->member.vote == VOTE_YES || databases_may_abort (self->databases, gtx))
+    if (message->participant.vote == VOTE_YES || databases_may_abort (self->databases, gtx))
         return true;
     context_reject (self->context, message, "the transaction's databases have not all accepted the log yet");
     return false;
@@ -409,38 +411,38 @@ static void s_answered (leadership_t *self, gtx_t *gtx, const msg_t *message)
     int place = gtx_find (gtx, message->rm, message->token);
     if (place < 0)
         return;
-    if (message->member.final && message->type == MSG_MEMBER_STATE) {
+    if (message->participant.final && message->type == MSG_PARTICIPANT_STATE) {
         /* A final abort is no vote: the branch may be prepared, and must still say how it has ended. */
         if (s_believes (self, gtx, message))
-            s_learn (self, gtx, message->member.vote);
+            s_learn (self, gtx, message->participant.vote);
         return;
     }
-    if (message->member.number != gtx->quorum.number)
+    if (message->participant.number != gtx->quorum.number)
         return;
-    uint32_t member = (uint32_t) place + 1;
-    if (message->member.elected >
-        message->member.number) { /* another terminator has a higher number, and goes first */
-        gtx->highest =
-            message->member.elected > gtx->highest && number_is_near (message->member.elected, gtx->highest)
-                ? message->member.elected
-                : gtx->highest;
+    uint32_t participant = (uint32_t) place + 1;
+    if (message->participant.elected >
+        message->participant.number) { /* another terminator has a higher number, and goes first */
+        gtx->highest = message->participant.elected > gtx->highest &&
+                               number_is_near (message->participant.elected, gtx->highest)
+                           ? message->participant.elected
+                           : gtx->highest;
         if (gtx->elect_ms == NEVER_MS) {
             s_again (self, gtx);
             orders_send_due (self, gtx);
         }
-    } else if (message->member.elected != message->member.number)
+    } else if (message->participant.elected != message->participant.number)
         return;
     else if (message->type == MSG_PRE_DECIDED && gtx->quorum.phase == QUORUM_ATTEMPTING &&
-             message->member.vote == gtx->quorum.kind)
-        s_acked (self, gtx, member);
-    else if (message->type == MSG_MEMBER_STATE && gtx->state == GTX_ELECTING) {
-        quorum_heard (&gtx->quorum, member, message->member.attempt, message->member.vote);
+             message->participant.vote == gtx->quorum.kind)
+        s_acked (self, gtx, participant);
+    else if (message->type == MSG_PARTICIPANT_STATE && gtx->state == GTX_ELECTING) {
+        quorum_heard (&gtx->quorum, participant, message->participant.attempt, message->participant.vote);
         if (quorum_is_elected (&gtx->quorum))
             s_attempt (self, gtx);
     }
 }
 
-/* Lets the member forget its final state. */
+/* Lets the participant forget its final state. */
 static void s_release (leadership_t *self, const msg_t *message)
 {
     msg_t *reply = s_reply (self, message, MSG_ENDED);
@@ -448,46 +450,46 @@ static void s_release (leadership_t *self, const msg_t *message)
     memcpy (reply->rm, message->rm, sizeof reply->rm);
 }
 
-/* Records the final state that a member reports.  gtx: the running transaction, or NULL. */
+/* Records the final state that a participant reports.  gtx: the running transaction, or NULL. */
 static void s_record_report (leadership_t *self, const msg_t *message, gtx_t *gtx)
 {
     if (gtx) {
         if (!gtx_is_open (gtx))
             return;
         if (gtx_find (gtx, message->rm, message->token) < 0)
-            context_reject (self->context, message, "its sender is no member of the transaction");
+            context_reject (self->context, message, "its sender is no participant of the transaction");
         else if (s_believes (self, gtx, message))
-            s_learn (self, gtx, message->member.vote);
+            s_learn (self, gtx, message->participant.vote);
         return;
     }
     if (!s_may_learn (self, &message->gtrid)) {
         /* The commit may have ended long ago.  A second phase 2 would miss the swept markers, and report
          * them. */
         context_reject (self->context, message,
-                        "the log may have forgotten this commit, so the member keeps it");
+                        "the log may have forgotten this commit, so the participant keeps it");
         return;
     }
-    if (message->member.n_branches == 0 || gtx_table_is_full (self->table))
+    if (message->participant.n_branches == 0 || gtx_table_is_full (self->table))
         return;
-    gtx = gtx_new (&message->gtrid, message->member.n_branches, message->member.branches,
+    gtx = gtx_new (&message->gtrid, message->participant.n_branches, message->participant.branches,
                    self->context->now_ms);
     if (!s_believes (self, gtx, message)) {
         gtx_destroy (&gtx);
         return;
     }
     gtx_table_add (self->table, gtx);
-    s_learn_branches (gtx, message->member.branches, message->member.n_branches);
-    s_learn (self, gtx, message->member.vote);
+    s_learn_branches (gtx, message->participant.branches, message->participant.n_branches);
+    s_learn (self, gtx, message->participant.vote);
 }
 
-/* A member reports an abort, of which the log has no record.  Such a member may forget its state when no
- * record is needed: without a state it refuses, which means the same. */
+/* A participant reports an abort, of which the log has no record.  Such a participant may forget its state
+ * when no record is needed: without a state it refuses, which means the same. */
 static void s_abort_reported (leadership_t *self, const msg_t *message, gtx_t *gtx)
 {
     const gtrid_t *gtrid = &message->gtrid;
 
-    /* In a restored log, the report can be the refusal of a member that had committed and forgotten that.  So
-     * the report waits while a database rejects the log, and is never recorded after a Loss. */
+    /* In a restored log, the report can be the refusal of a participant that had committed and forgotten
+     * that.  So the report waits while a database rejects the log, and is never recorded after a Loss. */
     if (databases_log_may_lack_answers (self->databases, gtrid)) {
         if (state_is_lost (self->state, gtrid))
             s_release (self, message);
@@ -495,7 +497,7 @@ static void s_abort_reported (leadership_t *self, const msg_t *message, gtx_t *g
     }
 
     /* Only a record removes what the group has granted, or ends a running transaction. */
-    bool is_granted = message->member.n_branches > 0 && state_is_member (self->state, gtrid);
+    bool is_granted = message->participant.n_branches > 0 && state_is_participant (self->state, gtrid);
     bool is_expected = missing_meaning (self, gtrid, (evidence_t){0}) == MISSING_PARTICIPANTS_DECIDE;
     if (is_expected || is_granted || gtx)
         s_record_report (self, message, gtx);
@@ -503,8 +505,8 @@ static void s_abort_reported (leadership_t *self, const msg_t *message, gtx_t *g
         s_release (self, message);
 }
 
-/* A branch reports the final state, and repeats this until it is released.  A member that reports a commit
- * may be the last one that knows it, so it is released only when every branch has the outcome. */
+/* A branch reports the final state, and repeats this until it is released.  A participant that reports a
+ * commit may be the last one that knows it, so it is released only when every branch has the outcome. */
 static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, const decision_t *decision)
 {
     if (decision) {
@@ -515,7 +517,7 @@ static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, co
     }
     if (state_is_passed (state_session (self->state, message->gtrid.session), message->gtrid.n))
         s_release (self, message); /* the application knew the outcome, so every branch had one */
-    else if (message->member.vote == VOTE_NO)
+    else if (message->participant.vote == VOTE_NO)
         s_abort_reported (self, message, gtx);
     else
         s_record_report (self, message, gtx);
@@ -524,10 +526,10 @@ static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, co
 void three_phase_receive (leadership_t *self, const msg_t *message)
 {
     const gtrid_t *gtrid = &message->gtrid;
-    bool has_kind = message->member.vote == VOTE_YES || message->member.vote == VOTE_NO;
+    bool has_kind = message->participant.vote == VOTE_YES || message->participant.vote == VOTE_NO;
     if (gtrid->mode != MODE_3PC || state_is_foreign (self->state, gtrid) ||
         (!has_kind &&
-         (message->type == MSG_PRE_DECIDE || message->type == MSG_DECIDED || message->member.final))) {
+         (message->type == MSG_PRE_DECIDE || message->type == MSG_DECIDED || message->participant.final))) {
         context_reject (self->context, message, "not of a three-phase commit of this group");
         return;
     }
@@ -538,7 +540,7 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
     }
     gtx_t *gtx = gtx_table_find (self->table, gtrid);
     if (gtx)
-        s_learn_branches (gtx, message->member.branches, message->member.n_branches);
+        s_learn_branches (gtx, message->participant.branches, message->participant.n_branches);
     decision_t decision;
     bool decided = state_recall (self->state, gtrid, &decision);
     switch (message->type) {
@@ -557,7 +559,8 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
         s_reported (self, message, gtx, decided ? &decision : NULL);
         break;
     default:
-        /* Members that have ended a commit refuse like those that never voted, and this log cannot tell. */
+        /* Participants that have ended a commit refuse like those that never voted, and this log cannot tell.
+         */
         if (gtx && gtx_is_open (gtx) && gtx->terminates &&
             databases_log_may_lack_answers (self->databases, gtrid))
             gtx_table_forget (self->table, gtx);
@@ -567,11 +570,11 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
 }
 
 const protocol_t protocol_3pc = {
-    .members_decide = true,
-    .is_ready = s_knows_members,
+    .participants_decide = true,
+    .is_ready = s_knows_participants,
     .fill = s_fill,
     .agreed = s_precommit,
-    .refused = phase2_propose_abort, /* recorded, because other members may ask */
+    .refused = phase2_propose_abort, /* recorded, because other participants may ask */
     .give_up = s_give_up,
     .message_for = s_message_for,
     .timer = s_timer,

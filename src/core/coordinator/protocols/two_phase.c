@@ -14,7 +14,7 @@ static void s_refused (leadership_t *self, gtx_t *gtx)
     const state_session_t *session = state_session (self->state, gtx->gtrid.session);
     rec_t *record = context_record (self->context, REC_ABORT);
     record->gtrid = gtx->gtrid;
-    record->abort.several = gtx->several;
+    record->abort.multi_branch = gtx->multi_branch;
     context_propose (self->context, record, false);
     phase2_rolled_back (self, gtx);
     if (session)

@@ -154,6 +154,11 @@ static int s_by_transaction (const past_t *a, const past_t *b)
     return a->session != b->session ? s_order (a->session, b->session) : s_order (a->n, b->n);
 }
 
+const int past_codes[] = {[PAST_COMMITTED] = TXC_OK,
+                          [PAST_ROLLED_BACK] = TXC_ROLLED_BACK,
+                          [PAST_MIXED] = TXC_MIXED,
+                          [PAST_HAZARD] = TXC_HAZARD};
+
 int past_by_slot (const void *left, const void *right)
 {
     const past_t *a = left, *b = right;
@@ -273,7 +278,7 @@ void history_cancel_sweeps (history_t *self)
     LIST_EACH (&self->blocks, link) {
         s_block_t *block = CONTAINER (link, s_block_t, link);
         past_t *entries = block->entries;
-        if (block->sealed) { /* a snapshot may share the block, so it is copied */
+        if (block->sealed) { /* a checkpoint may share the block, so it is copied */
             blob_t *copy = s_blob (s_entries (block), block->count);
             blob_destroy (&block->sealed);
             block->sealed = copy;

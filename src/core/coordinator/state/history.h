@@ -10,7 +10,7 @@
  *   - An entry that is `due` tells the sweep of one database to delete a marker.
  *
  * The entries are in blocks, in the order of the log.  A full block is sorted.
- * From then on it never changes, is shared with snapshots, and is forgotten as a
+ * From then on it never changes, is shared with checkpoints, and is forgotten as a
  * whole.  Due entries that a database has not swept yet outlive their block.  So
  * a database that is down loses nothing, and does not stop the forgetting.
  */
@@ -24,9 +24,12 @@
 #include "base/buffer.h"
 #include "base/list.h"
 #include "base/parts.h"
-#include "core/common/message.h"
+#include "core/protocol/message.h"
 
 enum { PAST_COMMITTED, PAST_ROLLED_BACK, PAST_MIXED, PAST_HAZARD };
+
+/* The code of each of these outcomes. */
+extern const int past_codes[PAST_HAZARD + 1];
 
 enum {
     DUE_NEVER,     /* the entry is of no concern to the sweep */
@@ -42,10 +45,10 @@ typedef struct past {
     uint64_t letter : 3;  /* gtrid_letter, counted from MODE_2PC */
     uint64_t decides : 1; /* the entry belongs to a group, so the next four fields are valid */
     uint64_t commit : 1;
-    uint64_t outcome : 2; /* PAST_*, of the whole transaction */
-    uint64_t several : 1; /* the transaction is known to have had two or more branches */
-    uint64_t listed : 1;  /* the Commit lists this branch */
-    uint64_t due : 2;     /* DUE_* */
+    uint64_t outcome : 2;      /* PAST_*, of the whole transaction */
+    uint64_t multi_branch : 1; /* the transaction is known to have had two or more branches */
+    uint64_t listed : 1;       /* the Commit lists this branch */
+    uint64_t due : 2;          /* DUE_* */
     uint64_t unused : 3;
     uint64_t slot : 48; /* in which the entry was added */
     uint64_t rm : 16;   /* the number of the resource manager (state_rm_t); 0: it is not on record */
@@ -113,7 +116,7 @@ size_t history_count_unswept (const history_t *self, uint32_t rm, uint64_t slot)
 /* True if an entry that has outlived its block says that this branch must commit. */
 bool history_is_unswept (const history_t *self, uint32_t rm, uint64_t session, uint64_t n, uint64_t token);
 
-/* --- snapshots --- */
+/* --- checkpoints --- */
 
 /* history_save appends the headers and the unswept entries to the buffer, and the blocks to parts.
  * history_load reads both from one piece of memory, and returns false if they are damaged. */

@@ -7,27 +7,36 @@
 
 #include "core/coordinator/state/state.h"
 
+enum { BARRIERS_MAX = 1024 /* leaderships whose first slots are kept */ };
+
+/* Returns a number for this slot that grows along the log, and also after a restore (see state_number). */
+uint64_t state_position (epoch_t epoch, uint64_t slot);
+/* Returns the slot up to which sessions were closed more than a horizon ago. */
+uint64_t state_horizon (const state_t *self);
+/* Returns the number of a resource manager, or 0 if it is not on record. */
+uint32_t state_rm_number (const state_t *self, const char *name);
+/* True if this group of the history lists the branch as committed.  An entry without a resource manager's
+ * number is recognised by its token alone. */
+bool state_group_lists (const past_t *group, uint32_t size, uint32_t rm, uint64_t token);
+
 /* End was applied; the outcome leaves the table; a Heuristic record is about to
  * change the outcome; a Heuristic record has no outcome in the table. */
 void state_history_ended (state_t *self, const outcome_t *outcome);
 void state_history_archive (state_t *self, const outcome_t *outcome);
 void state_history_heuristic (state_t *self, const outcome_t *outcome, const rec_t *record);
 void state_history_late_heuristic (state_t *self, const rec_t *record);
-/* The history's parts of state_recall and decision_commits. */
-bool state_history_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decision);
-bool state_history_lists (const state_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token);
 
 /* Applies a record without checking its epoch. */
 bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_session_t **session,
                  outcome_t **outcome);
 /* Applies an ELECTED or PRE_DECIDED record.  True: it is valid. */
-bool state_member_apply (state_t *self, const rec_t *record);
-void state_member_remove (state_t *self, const gtrid_t *gtrid);
+bool state_participant_apply (state_t *self, const rec_t *record);
+void state_participant_remove (state_t *self, const gtrid_t *gtrid);
 /* Removes the states of all transactions of this session. */
-void state_members_remove (state_t *self, uint64_t session);
-void state_members_fini (state_t *self);
+void state_participants_remove (state_t *self, uint64_t session);
+void state_participants_fini (state_t *self);
 /* Gives the i-th record (0 to 2) that restores this state.  False: this record is not needed. */
-bool state_member_record (const state_member_t *self, int i, rec_t *record);
+bool state_participant_record (const state_participant_t *self, int i, rec_t *record);
 
 /* Apply returns true if the record is valid.  remove accepts NULL. */
 bool state_intent_apply (state_t *self, state_session_t *session, const rec_t *record);

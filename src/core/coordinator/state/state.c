@@ -1,93 +1,11 @@
+/* Questions to the applied state.  state_apply.c changes it. */
 #include "core/coordinator/state/internal.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 
-enum {
-    CLOSED_MAX = 16384, /* closed sessions that are kept one by one */
-    ROUND_SHIFT = 28,   /* two leaderships are at least 4,096 rounds apart (paxos_campaign) */
-    BARRIERS_MAX = 1024 /* leaderships whose first slots are kept */
-};
-
-void state_init (state_t *self, const codec_t *codec)
-{
-    memset (self, 0, sizeof *self);
-    self->codec = codec;
-    history_init (&self->history);
-    self->names = names_new (AGES);
-    hash_init (&self->sessions);
-    hash_init (&self->nonces);
-    hash_init (&self->outcomes);
-    hash_init (&self->members);
-    hash_init (&self->intents);
-    list_init (&self->closed);
-}
-
-static void s_outcome_remove (state_t *self, outcome_t *outcome)
-{
-    hash_remove (&self->outcomes, &outcome->node);
-    list_remove (&outcome->link);
-    free (outcome->branches);
-    free (outcome);
-}
-
-/* Moves an outcome to the history when all branches and the application know it.  True: it was moved. */
-static bool s_archive (state_t *self, outcome_t *outcome)
-{
-    if (!outcome->ended || outcome->unseen)
-        return false;
-    state_history_archive (self, outcome);
-    s_outcome_remove (self, outcome);
-    return true;
-}
-
-static void s_session_remove (state_t *self, state_session_t *session)
-{
-    LIST_EACH (&session->outcomes, link)
-        s_outcome_remove (self, CONTAINER (link, outcome_t, link));
-    LIST_EACH (&session->intents, intent)
-        state_intent_remove (self, CONTAINER (intent, intent_t, link));
-    hash_remove (&self->sessions, &session->node);
-    hash_remove (&self->nonces, &session->nonce_node);
-    if (session->closed) {
-        list_remove (&session->link);
-        self->n_closed--;
-    } else {
-        self->n_open--;
-    }
-    free (session);
-}
-
-void state_fini (state_t *self)
-{
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor)) {
-        state_session_t *session = CONTAINER (node, state_session_t, node);
-        s_session_remove (self, session);
-    }
-    ASSERT (self->n_open == 0 && self->n_closed == 0 && list_is_empty (&self->closed));
-    ASSERT (self->outcomes.count == 0 && self->intents.count == 0); /* all of them were some session's */
-    state_members_fini (self);
-    history_fini (&self->history);
-    names_destroy (&self->names);
-    hash_fini (&self->sessions);
-    hash_fini (&self->nonces);
-    hash_fini (&self->outcomes);
-    hash_fini (&self->intents);
-    free (self->rms);
-    free (self->barriers);
-}
-
-void state_take_over (state_t *self, state_t *from)
-{
-    *self = *from;
-    list_take (&self->closed, &from->closed);
-    list_take (&self->history.blocks, &from->history.blocks);
-}
+enum { ROUND_SHIFT = 28 /* two leaderships are at least 4,096 rounds apart (paxos_campaign) */ };
 
 const state_session_t *state_session (const state_t *self, uint64_t number)
 {
@@ -134,13 +52,6 @@ uint64_t state_followed (const state_t *self, epoch_t epoch)
     return 0;
 }
 
-void state_note_break (state_t *self, uint64_t slot)
-{
-    state_barrier_t *last = self->n_barriers ? &self->barriers[self->n_barriers - 1] : NULL;
-    if (last && !last->break_slot)
-        last->break_slot = slot;
-}
-
 uint64_t state_common_slot (const state_t *self, epoch_t epoch, uint64_t slot)
 {
     uint64_t followed = state_followed (self, epoch);
@@ -173,20 +84,21 @@ session_state_t state_of_session (const state_t *self, uint64_t number)
     return number >= self->lost && s_was_given (self, number) ? SESSION_CLOSED : SESSION_NEVER;
 }
 
-static uint64_t s_number (epoch_t epoch, uint64_t slot)
+uint64_t state_position (epoch_t epoch, uint64_t slot)
 {
     return (epoch.round << ROUND_SHIFT) + slot;
 }
 
 uint64_t state_number (const state_t *self, epoch_t epoch, uint64_t slot)
 {
-    uint64_t number = s_number (epoch, slot);
+    uint64_t number = state_position (epoch, slot);
     return number > self->newest ? number : self->newest + 1;
 }
 
 uint64_t state_first_number (const state_t *self)
 {
-    return self->n_barriers ? s_number (self->barrier, self->barriers[self->n_barriers - 1].slot) + 1 : 0;
+    return self->n_barriers ? state_position (self->barrier, self->barriers[self->n_barriers - 1].slot) + 1
+                            : 0;
 }
 
 bool state_is_foreign (const state_t *self, const gtrid_t *gtrid)
@@ -217,8 +129,7 @@ bool state_is_lost (const state_t *self, const gtrid_t *gtrid)
            !state_recall (self, gtrid, &decision);
 }
 
-/* The slot up to which sessions were closed more than a horizon ago. */
-static uint64_t s_horizon (const state_t *self)
+uint64_t state_horizon (const state_t *self)
 {
     return self->n_ages < HORIZON ? 0 : self->ages[self->n_ages - HORIZON];
 }
@@ -228,7 +139,7 @@ bool state_is_over (const state_t *self, const state_session_t *session, uint64_
     if (!session || n < session->low)
         return true;
     /* The horizon can move back when the history is cut short, but a forgotten transaction stays over. */
-    return n < session->known || (session->closed && session->closed_slot <= s_horizon (self));
+    return n < session->known || (session->closed && session->closed_slot <= state_horizon (self));
 }
 
 bool state_is_forgotten (const state_t *self, const gtrid_t *gtrid)
@@ -274,6 +185,54 @@ bool outcome_is_unseen (const outcome_t *outcome, uint32_t place)
     return (outcome->unseen >> place & 1) != 0;
 }
 
+/* --- the history --------------------------------------------------------------- */
+
+uint32_t state_rm_number (const state_t *self, const char *name)
+{
+    const state_rm_t *rm = state_rm (self, name);
+    return rm ? rm->number : 0;
+}
+
+bool state_group_lists (const past_t *group, uint32_t size, uint32_t rm, uint64_t token)
+{
+    for (uint32_t i = 0; i < size; i++)
+        if (group[i].listed && group[i].token == token && (group[i].rm == rm || group[i].rm == 0))
+            return true;
+    return false;
+}
+
+static bool s_history_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decision)
+{
+    past_t group[BRANCHES_MAX];
+    if (history_find (&self->history, gtrid->session, gtrid->n, group) == 0)
+        return false;
+    *decision = (decision_t){.commit = group[0].commit,
+                             .multi_branch = group[0].multi_branch,
+                             .ended = true,
+                             .code = past_codes[group[0].outcome],
+                             .state = self,
+                             .gtrid = *gtrid};
+    return true;
+}
+
+static bool s_history_lists (const state_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token)
+{
+    past_t group[BRANCHES_MAX];
+    uint32_t size = history_find (&self->history, gtrid->session, gtrid->n, group);
+    return state_group_lists (group, size, state_rm_number (self, rm), token);
+}
+
+bool state_is_unswept (const state_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token)
+{
+    return state_is_forgotten (self, gtrid) &&
+           history_is_unswept (&self->history, state_rm_number (self, rm), gtrid->session, gtrid->n, token);
+}
+
+bool state_has_forgotten_after (const state_t *self, const char *rm, uint64_t slot)
+{
+    return history_rm (&self->history, state_rm_number (self, rm))->forgotten_slot > slot;
+}
+
 /* --- how it was decided -------------------------------------------------------- */
 
 bool state_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decision)
@@ -282,7 +241,7 @@ bool state_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decisi
     const state_session_t *session = state_session (self, gtrid->session);
     if (outcome) {
         *decision = (decision_t){.commit = outcome->commit,
-                                 .several = outcome->several,
+                                 .multi_branch = outcome->multi_branch,
                                  .ended = outcome->ended,
                                  .code = outcome_code (outcome),
                                  .outcome = outcome};
@@ -290,442 +249,16 @@ bool state_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decisi
     }
     if ((session && !session->closed && gtrid->n >= session->low) || gtrid->cluster != self->cluster)
         return false; /* an outcome of this transaction would still be in the table, so there is none */
-    return state_history_recall (self, gtrid, decision);
+    return s_history_recall (self, gtrid, decision);
 }
 
 bool decision_commits (const decision_t *self, const char *rm, uint64_t token)
 {
     if (!self->outcome)
-        return self->commit && state_history_lists (self->state, &self->gtrid, rm, token);
+        return self->commit && s_history_lists (self->state, &self->gtrid, rm, token);
     int place = outcome_find (self->outcome, rm, token);
     if (place >= 0 &&
         outcome_is_unseen (self->outcome, (uint32_t) place)) /* the agent must do what the operator said */
         return self->outcome->heur[place] == HEUR_COMMITTED;
     return self->commit && place >= 0;
-}
-
-/* --- applying ------------------------------------------------------------- */
-
-static state_session_t *s_apply_open (state_t *self, uint64_t slot, const rec_t *record)
-{
-    state_session_t *session = mem_calloc (1, sizeof *session);
-    session->number = record->session; /* a record from a snapshot */
-    if (!session->number)
-        session->number = state_number (self, record->epoch, slot);
-    if (session->number > self->newest)
-        self->newest = session->number;
-    session->slot = slot;
-    session->nonce = record->session_open.nonce;
-    session->owner = record->session_open.owner;
-    session->low = session->sure = 1;
-    list_init (&session->link);
-    list_init (&session->outcomes);
-    list_init (&session->intents);
-    hash_add (&self->sessions, &session->node, mix64 (session->number));
-    hash_add (&self->nonces, &session->nonce_node, mix64 (record->session_open.nonce));
-    self->n_open++;
-    return session;
-}
-
-static void s_apply_close (state_t *self, state_session_t *session, uint64_t slot, uint64_t position)
-{
-    ASSERT (!session->closed);
-    names_lapse (self->names, position, session->number);
-    session->closed = true;
-    session->closed_slot = slot;
-    list_append (&self->closed, &session->link);
-    self->n_open--;
-    self->n_closed++;
-}
-
-static bool s_apply_names (state_t *self, uint64_t slot, const state_session_t *session, const rec_t *record)
-{
-    names_origin_t origin = {s_number (record->epoch, slot), session ? session->number : 0,
-                             session ? session->owner : 0};
-    return record->type == REC_NAMES ? names_apply (self->names, &origin, record)
-                                     : names_commit (self->names, &origin, record) == TXC_OK;
-}
-
-/* Locks pass on when each branch is known to have ended: an operator's word for it is not enough. */
-static void s_lift_fences (state_t *self, uint64_t slot, const rec_t *record, const outcome_t *outcome)
-{
-    if (outcome && outcome->ended && !outcome->unseen)
-        names_ended (self->names, s_number (record->epoch, slot), &outcome->gtrid);
-}
-
-static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t *session,
-                                   const rec_t *record)
-{
-    bool refused =
-        record->type == REC_COMMIT && record->n_items && !s_apply_names (self, slot, session, record);
-    outcome_t *outcome = mem_calloc (1, sizeof *outcome);
-    outcome->gtrid = record->gtrid;
-    outcome->commit = record->type == REC_COMMIT && !refused;
-    outcome->ended = !outcome->commit;
-    outcome->several = record->type == REC_COMMIT || record->abort.several;
-    outcome->time_ms = record->time_ms;
-    outcome->n_branches = refused ? 0 : record->n_branches;
-    outcome->branches = mem_calloc (outcome->n_branches, sizeof *outcome->branches);
-    memcpy (outcome->branches, record->branches, outcome->n_branches * sizeof *outcome->branches);
-    hash_add (&self->outcomes, &outcome->node, gtrid_hash (&outcome->gtrid));
-    list_append (&session->outcomes, &outcome->link);
-    unsigned mode = (unsigned) outcome->gtrid.mode - MODE_2PC;
-    if (mode < MODE_LETTERS)
-        (outcome->commit ? self->commits : self->aborts)[mode]++;
-    return outcome;
-}
-
-/* The table no longer needs the outcome.  (Outcomes of closed sessions leave the table later, by
- * s_retire.) */
-static bool s_is_settled (const state_t *self, const outcome_t *outcome)
-{
-    const state_session_t *session = state_session (self, outcome->gtrid.session);
-    return session && outcome->gtrid.n < session->low;
-}
-
-/* An Abort lists no branches, so a branch that ended differently takes the next free place.  A branch that a
- * Commit does not list was not part of the transaction, and is not added. */
-static void s_apply_heuristic (outcome_t *outcome, const rec_t *record)
-{
-    int place = outcome_find (outcome, record->rm, record->token);
-    if (place < 0 && !outcome->commit && outcome->n_branches < BRANCHES_MAX) {
-        outcome->branches =
-            mem_realloc (outcome->branches, (outcome->n_branches + 1) * sizeof *outcome->branches);
-        branch_ref_t *branch = &outcome->branches[outcome->n_branches];
-        memset (branch, 0, sizeof *branch);
-        copy_text (branch->rm, sizeof branch->rm, record->rm);
-        branch->token = record->token;
-        place = (int) outcome->n_branches++;
-    }
-    if (place < 0)
-        return;
-    if (outcome->heur[place] == HEUR_NONE)
-        outcome->heuristics++;
-    outcome->heur[place] = record->heuristic.heur;
-    outcome->branches[place].marked |= outcome->commit && record->heuristic.marked;
-    uint32_t bit = UINT32_C (1) << place;
-    outcome->unseen = record->heuristic.unseen ? outcome->unseen | bit : outcome->unseen & ~bit;
-}
-
-static void s_apply_end (state_t *self, uint64_t slot, outcome_t *outcome, const rec_t *record)
-{
-    outcome->ended = true;
-    outcome->end_slot = slot ? slot : record->end.slot;
-    for (uint32_t i = 0; i < outcome->n_branches; i++)
-        outcome->branches[i].marked |= (record->end.marked >> i & 1) != 0;
-    self->ends++;
-    if (slot != 0)
-        state_history_ended (self, outcome);
-}
-
-static void s_apply_mark (state_t *self, state_session_t *session, const rec_t *record)
-{
-    uint64_t low = state_clamp_low (session, record->mark.low);
-    if (record->mark.known > session->known)
-        session->known = record->mark.known; /* in a snapshot */
-    if (!record->mark.unsure && low > session->sure)
-        session->sure = low;
-    if (low <= session->low)
-        return;
-    session->low = low;
-    LIST_EACH (&session->outcomes, link) {
-        outcome_t *outcome = CONTAINER (link, outcome_t, link);
-        if (outcome->gtrid.n < low)
-            s_archive (self, outcome);
-    }
-}
-
-static state_rm_t *s_rm_add (state_t *self, const char *name)
-{
-    if (self->n_rms == self->max_rms) {
-        self->max_rms = self->max_rms ? self->max_rms * 2 : 4;
-        self->rms = mem_realloc (self->rms, self->max_rms * sizeof *self->rms);
-    }
-    state_rm_t *rm = &self->rms[self->n_rms++];
-    *rm = (state_rm_t){.number = self->n_rms};
-    copy_text (rm->rm, sizeof rm->rm, name);
-    return rm;
-}
-
-static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
-{
-    state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
-    if (!rm && self->n_rms == STATE_RMS_MAX)
-        return false;
-    if (!rm)
-        rm = s_rm_add (self, record->rm);
-    bool was_served = rm->agent[0] != '\0', is_served = record->agent.name[0] != '\0';
-    bool is_other_agent = strcmp (rm->agent, record->agent.name) != 0;
-    if (was_served && is_served && is_other_agent && rm->database != record->agent.database)
-        return false; /* two agents have offered two databases under this name, and the other one was first */
-    memcpy (rm->agent, record->agent.name, sizeof rm->agent);
-    if (slot == 0)
-        rm->replaced_slot = record->agent.slot;
-    else if (is_served && rm->database != 0 && rm->database != record->agent.database)
-        rm->replaced_slot = slot;
-    if (record->agent.database != 0)
-        rm->database = record->agent.database;
-    /* The history keeps nothing for the sweep of a removed resource manager. */
-    if (slot != 0 && was_served != is_served)
-        history_swept (&self->history, rm->number, is_served ? 0 : UINT64_MAX);
-    return true;
-}
-
-static bool s_apply_swept (state_t *self, const rec_t *record)
-{
-    const state_rm_t *rm = state_rm (self, record->rm);
-    if (!rm || !rm->agent[0])
-        return false;
-    history_swept (&self->history, rm->number, record->swept.slot);
-    return true;
-}
-
-/* Recorded commits count.  All other transactions of the sessions below this number may have been committed.
- */
-static void s_lose (state_t *self, uint64_t first_number)
-{
-    uint64_t position = s_number (self->barrier, self->applied_slot);
-    self->lost = first_number;
-    if (self->newest < self->lost)
-        self->newest = self->lost;
-    names_lost (self->names, position, self->lost);
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
-         node = hash_step (&self->sessions, &cursor)) {
-        state_session_t *session = CONTAINER (node, state_session_t, node);
-        if (!session->closed && session->number < self->lost)
-            s_apply_close (self, session, self->applied_slot, position);
-    }
-}
-
-static bool s_apply_loss (state_t *self)
-{
-    if (epoch_compare (self->barrier, self->lost_epoch) <= 0)
-        return false;
-    self->lost_epoch = self->barrier;
-    s_lose (self, state_first_number (self));
-    return true;
-}
-
-void state_rename (state_t *self, uint64_t cluster)
-{
-    self->cluster = cluster;
-    s_lose (self, self->newest + 1);
-    history_cancel_sweeps (&self->history);
-}
-
-static void s_apply_barrier (state_t *self, uint64_t slot, epoch_t epoch)
-{
-    self->barrier = epoch;
-    if (self->n_barriers == BARRIERS_MAX)
-        memmove (self->barriers, self->barriers + 1, --self->n_barriers * sizeof *self->barriers);
-    if (self->n_barriers == self->max_barriers) {
-        self->max_barriers = self->max_barriers ? self->max_barriers * 2 : 8;
-        self->barriers = mem_realloc (self->barriers, self->max_barriers * sizeof *self->barriers);
-    }
-    self->barriers[self->n_barriers++] = (state_barrier_t){.epoch = epoch, .slot = slot};
-}
-
-/* --- time ------------------------------------------------------------------ */
-
-/* The session has neither a commit that has not ended, nor a last resource that may have committed. */
-static bool s_is_at_rest (const state_session_t *session)
-{
-    for (const list_t *link = session->outcomes.next; link != &session->outcomes; link = link->next) {
-        const outcome_t *outcome = CONTAINER (link, const outcome_t, link);
-        if (!outcome->ended || outcome->unseen)
-            return false;
-    }
-    return list_is_empty (&session->intents);
-}
-
-/* Moves the remaining outcomes of closed sessions to the history, one horizon after their close.  The
- * sessions stay in the list until it is too long, so that the log can still learn how their three-phase
- * commits ended. */
-static void s_retire (state_t *self)
-{
-    LIST_EACH (&self->closed, link) {
-        state_session_t *session = CONTAINER (link, state_session_t, link);
-        bool many = self->n_closed > CLOSED_MAX;
-        if (!many && session->closed_slot > s_horizon (self))
-            return;
-        if (!s_is_at_rest (session))
-            continue;
-        LIST_EACH (&session->outcomes, old)
-            s_archive (self, CONTAINER (old, outcome_t, link));
-        if (!many ||
-            session->closed_slot == self->applied_slot) /* state_apply returns a session that it closes */
-            continue;
-        state_members_remove (self, session->number);
-        names_forget (self->names, session->number);
-        s_session_remove (self, session);
-    }
-}
-
-static void s_gone (void *arg, const past_t *past)
-{
-    state_session_t *session = (state_session_t *) state_session (arg, past->session);
-    if (!session)
-        return;
-    bool is_in_table = !session->closed && past->n >= session->low;
-    if (!is_in_table && past->n >= session->known)
-        session->known = past->n + UINT64_C (1);
-}
-
-/* Forgets the outcomes that left the table in the oldest of the AGES steps. */
-static void s_forget_step (state_t *self)
-{
-    ASSERT (self->n_ages > 0 && self->n_ages <= AGES);
-    history_forget (&self->history, self->ages[0], s_gone, self);
-    memmove (self->ages, self->ages + 1, (AGES - 1) * sizeof *self->ages);
-    self->n_ages--;
-}
-
-/* A sixtieth of transaction/keep has passed. */
-static void s_apply_age (state_t *self, uint64_t slot, const rec_t *record)
-{
-    history_seal (&self->history);
-    names_age (self->names);
-    if (self->n_ages == AGES)
-        s_forget_step (self);
-    uint64_t max = record->age.max_history;
-    while (max && self->history.count > max && self->n_ages > 0)
-        s_forget_step (self);
-    self->ages[self->n_ages++] = slot;
-    s_retire (self);
-}
-
-/* --- valid or void ---------------------------------------------------------------- */
-
-/* After the close of its session, or below its mark, a transaction can no longer be decided.  Exceptions: the
- * members have decided a three-phase commit, or a last resource may have committed. */
-static bool s_is_late (const state_t *self, const state_session_t *session, const rec_t *record)
-{
-    if (record->gtrid.mode == MODE_3PC)
-        return false;
-    if (state_intent (self, &record->gtrid))
-        return false;
-    return session->closed || record->gtrid.n < session->low;
-}
-
-/* An outcome is recorded, or was.  (slot 0: a record from a snapshot, which is always valid.) */
-static bool s_is_decided (const state_t *self, uint64_t slot, const rec_t *record)
-{
-    decision_t decision;
-    return slot != 0 && state_recall (self, &record->gtrid, &decision);
-}
-
-bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_session_t **session,
-                 outcome_t **outcome)
-{
-    bool of_gtrid = !gtrid_is_none (&record->gtrid);
-    *session = (state_session_t *) state_session (self, of_gtrid ? record->gtrid.session : record->session);
-    *outcome = of_gtrid ? (outcome_t *) state_outcome (self, &record->gtrid) : NULL;
-    switch (record->type) {
-    case REC_FORMAT:
-        if (self->cluster)
-            return false;
-        self->cluster = record->format.cluster;
-        return true;
-    case REC_BARRIER:
-        s_apply_barrier (self, slot, record->epoch);
-        return true;
-    case REC_SESSION_OPEN:
-        if (state_nonce (self, record->session_open.nonce))
-            return false;
-        *session = s_apply_open (self, slot, record);
-        return true;
-    case REC_SESSION_CLOSE:
-        if (!*session || (*session)->closed)
-            return false;
-        s_apply_close (self, *session, slot ? slot : record->session_close.slot,
-                       s_number (record->epoch, slot));
-        return true;
-    case REC_COMMIT:
-    case REC_ABORT:
-        if (*outcome || !*session || (slot != 0 && s_is_late (self, *session, record)) ||
-            s_is_decided (self, slot, record))
-            return false;
-        *outcome = s_apply_outcome (self, slot, *session, record);
-        state_member_remove (self, &record->gtrid);
-        state_intent_remove (self, (intent_t *) state_intent (self, &record->gtrid));
-        return true;
-    case REC_ELECTED:
-    case REC_PRE_DECIDED:
-        return *session && !s_is_decided (self, slot, record) && state_member_apply (self, record);
-    case REC_INTENT:
-        return *session && !*outcome && state_intent_apply (self, *session, record);
-    case REC_END:
-        if (!*outcome || (*outcome)->ended)
-            return false;
-        s_apply_end (self, slot, *outcome, record);
-        s_lift_fences (self, slot, record, *outcome);
-        if (slot != 0 && s_is_settled (self, *outcome) && s_archive (self, *outcome))
-            *outcome = NULL;
-        return true;
-    case REC_MARK:
-        if (!*session)
-            return false;
-        s_apply_mark (self, *session, record);
-        return true;
-    case REC_HEURISTIC:
-        self->heuristics -= *outcome ? (*outcome)->heuristics : 0;
-        if (*outcome && slot != 0)
-            state_history_heuristic (self, *outcome, record);
-        if (*outcome)
-            s_apply_heuristic (*outcome, record);
-        else if (slot != 0)
-            state_history_late_heuristic (self, record);
-        self->heuristics += *outcome ? (*outcome)->heuristics : 1; /* a branch can be told twice */
-        s_lift_fences (self, slot, record, *outcome);
-        if (slot != 0 && *outcome && s_is_settled (self, *outcome) && s_archive (self, *outcome))
-            *outcome = NULL;
-        return true;
-    case REC_AGE:
-        s_apply_age (self, slot, record);
-        return true;
-    case REC_AGENT:
-        return s_apply_agent (self, slot, record);
-    case REC_SWEPT:
-        return s_apply_swept (self, record);
-    case REC_LOSS:
-        return s_apply_loss (self);
-    case REC_NAMES:
-        return (!record->session || (*session && !(*session)->closed)) && !of_gtrid &&
-               s_apply_names (self, slot, *session, record);
-    case REC_LAPSE:
-        names_lapse (self->names, s_number (record->epoch, slot), record->session);
-        return true;
-    case REC_MEMBERS: /* handled by paxos/members.c */
-    case REC_NOOP:
-        return true;
-    default:
-        return false;
-    }
-}
-
-bool state_apply (state_t *self, uint64_t slot, const rec_t *record, const void *bytes, size_t size,
-                  const state_session_t **session_p, const outcome_t **outcome_p)
-{
-    state_session_t *session = NULL;
-    outcome_t *outcome = NULL;
-    INVARIANT (slot == self->applied_slot + 1);
-    self->applied_slot = slot;
-    self->digest = digest64 (self->digest, bytes, size);
-    if (record->clock > self->clock)
-        self->clock = record->clock;
-    bool valid = epoch_compare (record->epoch, self->barrier) >= 0;
-    if (record->type != REC_BARRIER && epoch_compare (record->epoch, self->barrier) != 0)
-        state_note_break (self, slot);
-    valid = valid && state_take (self, slot, record, &session, &outcome);
-    if (session_p)
-        *session_p = session;
-    if (outcome_p)
-        *outcome_p = outcome;
-    if (!valid)
-        self->voids++;
-    if (record->type == REC_SESSION_CLOSE && self->n_closed > CLOSED_MAX)
-        s_retire (self);
-    ASSERT (self->n_open + self->n_closed == self->sessions.count);
-    return valid;
 }

@@ -4,7 +4,7 @@
  * The state depends only on the applied values and their order: sessions with
  * their low-water marks, outcomes, heuristic ends, and where leaderships began.
  *
- * An outcome is in a table until every branch has ended and the session's mark
+ * An outcome is in a table until every branch has ended and the session's low-water mark
  * has passed it.  After that, the history (coordinator/state/history.h) keeps it for
  * AGES records of type Age.  state_recall searches both.
  *
@@ -12,14 +12,14 @@
  *
  *   - if a gtrid has several outcome records, the first applied one counts;
  *   - a Commit is void if it is applied after its session's SessionClose, or
- *     below the session's mark;
+ *     below the session's low-water mark;
  *   - these two rules do not apply to the final state of a three-phase commit,
- *     because its members have decided, nor to the outcome of a transaction
+ *     because its participants have decided, nor to the outcome of a transaction
  *     with an Intent, because its last resource has decided;
- *   - a Commit whose guard or comparison fails (core/names) counts as an Abort;
+ *   - a Commit whose guard or comparison fails (core/kv) counts as an Abort;
  *   - a value is void if its epoch is below the last barrier;
- *   - a mark never passes a gtrid with an Intent and no outcome;
- *   - a commit that has not ended stays in the table, even below the mark;
+ *   - a low-water mark never passes a gtrid with an Intent and no outcome;
+ *   - a commit that has not ended stays in the table, even below the low-water mark;
  *   - a Loss closes every session of an earlier leadership.
  */
 #ifndef CORE_COORDINATOR_STATE_STATE_H
@@ -29,8 +29,8 @@
 #include "base/hash.h"
 #include "base/list.h"
 #include "core/coordinator/state/history.h"
-#include "core/common/record.h"
-#include "core/names/names.h"
+#include "core/protocol/record.h"
+#include "core/kv/kv.h"
 
 enum {
     AGES = 60, /* an outcome is kept for at least this number of Age records */
@@ -45,7 +45,7 @@ typedef struct outcome {
     gtrid_t gtrid;
     bool commit;
     bool ended;
-    bool several;        /* the transaction is known to have two or more branches */
+    bool multi_branch;   /* the transaction is known to have two or more branches */
     uint64_t time_ms;    /* wall clock, for operators */
     uint64_t end_slot;   /* of the End record of a commit */
     uint32_t n_branches; /* the branches that voted yes for a commit */
@@ -55,15 +55,15 @@ typedef struct outcome {
     uint8_t heur[BRANCHES_MAX];
 } outcome_t;
 
-/* The state of the group as a member of a three-phase commit without a recorded final state. */
-typedef struct state_member {
+/* The state of the group as a participant of a three-phase commit without a recorded final state. */
+typedef struct state_participant {
     hash_node_t node;
     gtrid_t gtrid;
-    uint64_t elected, attempt; /* last_elected, last_attempt (common/quorum.h) */
+    uint64_t elected, attempt; /* last_elected, last_attempt (protocol/quorum.h) */
     uint8_t kind;              /* of the last attempt: VOTE_YES, VOTE_NO */
     uint32_t n_read_only;
     branch_ref_t *read_only; /* the branches that have only read, as the last attempt has listed them */
-} state_member_t;
+} state_participant_t;
 
 /* An Intent without an outcome: the last resource may have committed. */
 typedef struct intent {
@@ -120,9 +120,9 @@ typedef struct state {
     uint32_t n_ages;
     uint64_t ages[AGES]; /* slots of the latest Age records, oldest first */
     history_t history;
-    names_t *names;
+    kv_t *kv;
     epoch_t barrier;
-    hash_t sessions, nonces, outcomes, members, intents;
+    hash_t sessions, nonces, outcomes, participants, intents;
     list_t closed;
     uint32_t n_open, n_closed;
     state_rm_t *rms;
@@ -176,16 +176,16 @@ uint64_t state_number (const state_t *self, epoch_t epoch, uint64_t slot);
 /* Returns the lowest number that a session of the latest leadership can have. */
 uint64_t state_first_number (const state_t *self);
 
-/* True if the transaction is below the session's mark, and the log had lost nothing when the mark passed it.
- * session may be NULL. */
+/* True if the transaction is below the session's low-water mark, and the log had lost nothing when the
+ * low-water mark passed it.  session may be NULL. */
 bool state_is_passed (const state_session_t *session, uint64_t n);
 
-/* True if no valid client has begun this transaction yet.  Nothing of it may be recorded, because no mark
- * would ever pass it. */
+/* True if no valid client has begun this transaction yet.  Nothing of it may be recorded, because no
+ * low-water mark would ever pass it. */
 bool state_is_beyond (const state_session_t *session, uint64_t n);
 
 /* True if lost values of the log may have committed this transaction: a Loss was recorded after its session
- * was opened, no mark has passed it, and it has no recorded outcome. */
+ * was opened, no low-water mark has passed it, and it has no recorded outcome. */
 bool state_is_lost (const state_t *self, const gtrid_t *gtrid);
 
 /* The state of a session according to the log. */
@@ -203,21 +203,21 @@ bool state_is_foreign (const state_t *self, const gtrid_t *gtrid);
  */
 bool state_is_open (const state_session_t *session, uint64_t n);
 
-/* True if the log accepts no more records of this transaction: the mark has passed it, or its session (NULL
- * if it is gone) was closed more than a horizon ago.  The group's promises as a member of a three-phase
- * commit may then be forgotten, too. */
+/* True if the log accepts no more records of this transaction: the low-water mark has passed it, or its
+ * session (NULL if it is gone) was closed more than a horizon ago.  The group's promises as a participant of
+ * a three-phase commit may then be forgotten, too. */
 bool state_is_over (const state_t *self, const state_session_t *session, uint64_t n);
 
 /* True if an outcome of this transaction can have been forgotten.  (A commit that has not ended is never
  * forgotten.) */
 bool state_is_forgotten (const state_t *self, const gtrid_t *gtrid);
 
-/* Returns the highest possible mark: it cannot pass a transaction with an Intent and no outcome. */
+/* Returns the highest possible low-water mark: it cannot pass a transaction with an Intent and no outcome. */
 uint64_t state_clamp_low (const state_session_t *session, uint64_t low);
 
 /* How a transaction was decided, according to the table or the history. */
 typedef struct decision {
-    bool commit, several, ended;
+    bool commit, multi_branch, ended;
     int code;                 /* of the whole transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
     const outcome_t *outcome; /* the entry in the table; NULL if the decision comes from the history */
     const state_t *state;     /* with gtrid: where the history has it */
@@ -246,13 +246,13 @@ bool state_is_unswept (const state_t *self, const gtrid_t *gtrid, const char *rm
 /* True if the log has forgotten a branch of this resource manager that became due after this slot. */
 bool state_has_forgotten_after (const state_t *self, const char *rm, uint64_t slot);
 
-/* Returns the group's state as a member.  If the log has none, it is the initial state of every member.
- * The list `read_only` belongs to the state, and is valid until the next record is applied. */
-state_member_t state_member (const state_t *self, const gtrid_t *gtrid);
-bool state_is_member (const state_t *self, const gtrid_t *gtrid);
+/* Returns the group's state as a participant.  If the log has none, it is the initial state of every
+ * participant.  The list `read_only` belongs to the state, and is valid until the next record is applied. */
+state_participant_t state_participant (const state_t *self, const gtrid_t *gtrid);
+bool state_is_participant (const state_t *self, const gtrid_t *gtrid);
 /* Returns the Intent, or NULL if there is none or if it has an outcome. */
 const intent_t *state_intent (const state_t *self, const gtrid_t *gtrid);
-/* Snapshots, see coordinator/replica.h.  Large data is shared, not copied: it goes into parts, after the
+/* Checkpoints, see coordinator/replica.h.  Large data is shared, not copied: it goes into parts, after the
  * contents of the buffer. */
 void state_checkpoint (const state_t *self, buffer_t *to, parts_t *parts);
 int state_restore (state_t *self, const void *bytes, size_t size);

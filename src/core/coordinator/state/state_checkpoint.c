@@ -1,8 +1,8 @@
 /*
  * state_checkpoint.c - converts the applied state to bytes, and back.
  *
- * A snapshot is a list of records, each with its slot and size.  If they are
- * applied in this order, the result is the same state: a session, its mark, its
+ * A checkpoint is a list of records, each with its slot and size.  If they are
+ * applied in this order, the result is the same state: a session, its low-water mark, its
  * outcomes, its close.  The header has what records cannot express.  The
  * names and the history follow in forms of their own.
  */
@@ -13,22 +13,22 @@
 
 #include "base/mem.h"
 
-typedef struct snapshot_header {
+typedef struct checkpoint_header {
     uint64_t magic, size, history_size, cluster, applied_slot, digest, clock, newest, forgotten, lost,
         lost_round, n_ages;
     uint64_t commits[MODE_LETTERS], aborts[MODE_LETTERS], ends, heuristics, voids;
     uint64_t ages[AGES];
     uint32_t lost_replica, names_size;
-} snapshot_header_t;
+} checkpoint_header_t;
 
-#define SNAPSHOT_MAGIC 0x3330706e73637874u /* "txcsnp03" */
+#define CHECKPOINT_MAGIC 0x3330706e73637874u /* "txcsnp03" */
 
-typedef struct snapshot {
+typedef struct checkpoint {
     const codec_t *codec;
     buffer_t *buffer;
-} snapshot_t;
+} checkpoint_t;
 
-static void s_save (const snapshot_t *self, uint64_t slot, const rec_t *record)
+static void s_save (const checkpoint_t *self, uint64_t slot, const rec_t *record)
 {
     uint8_t bytes[RECORD_MAX];
     uint32_t size = (uint32_t) self->codec->encode (record, bytes);
@@ -37,13 +37,13 @@ static void s_save (const snapshot_t *self, uint64_t slot, const rec_t *record)
     buffer_add (self->buffer, bytes, size);
 }
 
-static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_t *record)
+static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, rec_t *record)
 {
     memset (record, 0, offsetof (rec_t, branches));
     record->type = outcome->commit ? REC_COMMIT : REC_ABORT;
     record->gtrid = outcome->gtrid;
     record->time_ms = outcome->time_ms;
-    record->abort.several = !outcome->commit && outcome->several;
+    record->abort.multi_branch = !outcome->commit && outcome->multi_branch;
     record->n_branches = outcome->n_branches;
     memcpy (record->branches, outcome->branches, outcome->n_branches * sizeof *outcome->branches);
     s_save (to, 0, record);
@@ -68,7 +68,7 @@ static void s_save_outcome (const snapshot_t *to, const outcome_t *outcome, rec_
     }
 }
 
-static void s_save_session (const snapshot_t *to, const state_session_t *session, rec_t *record)
+static void s_save_session (const checkpoint_t *to, const state_session_t *session, rec_t *record)
 {
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_SESSION_OPEN;
@@ -81,20 +81,21 @@ static void s_save_session (const snapshot_t *to, const state_session_t *session
         s_save (to, 0, record);
     }
     memset (record, 0, offsetof (rec_t, branches));
-    record->type = REC_MARK;
+    record->type = REC_LOW_WATER;
     record->session = session->number;
-    record->mark.low = session->sure;
-    record->mark.known = session->known;
+    record->low_water.low = session->sure;
+    record->low_water.known = session->known;
     s_save (to, 0, record);
-    record->mark.low = session->low;
-    record->mark.unsure = true;
+    record->low_water.low = session->low;
+    record->low_water.unsure = true;
     s_save (to, 0, record);
-    /* These outcomes come after the mark, because the mark would remove them: they have ended below it. */
+    /* These outcomes come after the low-water mark, which would remove them: they have
+     * ended below it. */
     for (const list_t *link = session->outcomes.next; link != &session->outcomes; link = link->next)
         s_save_outcome (to, CONTAINER (link, const outcome_t, link), record);
 }
 
-static void s_save_closed (const snapshot_t *to, const state_session_t *session, rec_t *record)
+static void s_save_closed (const checkpoint_t *to, const state_session_t *session, rec_t *record)
 {
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_SESSION_CLOSE;
@@ -105,10 +106,10 @@ static void s_save_closed (const snapshot_t *to, const state_session_t *session,
 
 void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
 {
-    const snapshot_t to = {.codec = self->codec, .buffer = buffer};
+    const checkpoint_t to = {.codec = self->codec, .buffer = buffer};
     size_t start = buffer->size, before = parts->size;
-    snapshot_header_t header = {
-        .magic = SNAPSHOT_MAGIC,
+    checkpoint_header_t header = {
+        .magic = CHECKPOINT_MAGIC,
         .cluster = self->cluster,
         .applied_slot = self->applied_slot,
         .digest = self->digest,
@@ -152,24 +153,24 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
         if (self->barriers[i].break_slot)
             s_save (&to, self->barriers[i].break_slot, record);
     }
-    for (hash_node_t *node = hash_begin (&self->members, &cursor); node;
-         node = hash_step (&self->members, &cursor))
+    for (hash_node_t *node = hash_begin (&self->participants, &cursor); node;
+         node = hash_step (&self->participants, &cursor))
         for (int i = 0; i < 3; i++)
-            if (state_member_record (CONTAINER (node, state_member_t, node), i, record))
+            if (state_participant_record (CONTAINER (node, state_participant_t, node), i, record))
                 s_save (&to, 0, record);
     free (record);
-    size_t names = buffer->size;
-    names_save (self->names, buffer);
+    size_t kv = buffer->size;
+    kv_save (self->kv, buffer);
     size_t history = buffer->size;
-    header.names_size = (uint32_t) (history - names);
+    header.names_size = (uint32_t) (history - kv);
     history_save (&self->history, buffer, parts);
     header.history_size = buffer->size - history + parts->size - before;
     header.size = buffer->size - start + parts->size - before;
     memcpy (buffer->bytes + start, &header, sizeof header);
 }
 
-/* The effects of the other records are saved in the header, the names or the history. */
-static bool s_is_of_snapshot (const rec_t *record)
+/* The effects of the other records are saved in the header, the key-value store or the history. */
+static bool s_is_of_checkpoint (const rec_t *record)
 {
     return record->n_items == 0 && record->type != REC_LOSS && record->type != REC_SWEPT &&
            record->type != REC_AGE;
@@ -178,11 +179,12 @@ static bool s_is_of_snapshot (const rec_t *record)
 int state_restore (state_t *self, const void *data, size_t size)
 {
     const uint8_t *bytes = data;
-    snapshot_header_t header;
+    checkpoint_header_t header;
     if (size < sizeof header)
         return TXC_ECORRUPT;
     memcpy (&header, bytes, sizeof header);
-    if (header.magic != SNAPSHOT_MAGIC || header.size != size || header.history_size > size - sizeof header ||
+    if (header.magic != CHECKPOINT_MAGIC || header.size != size ||
+        header.history_size > size - sizeof header ||
         header.names_size > size - sizeof header - header.history_size || header.n_ages > AGES)
         return TXC_ECORRUPT;
     size -= header.history_size + header.names_size;
@@ -201,7 +203,7 @@ int state_restore (state_t *self, const void *data, size_t size)
         memcpy (&length, bytes + at + sizeof slot, sizeof length);
         at += sizeof slot + sizeof length;
         if (length > size - at || !self->codec->decode (bytes + at, length, record) ||
-            !s_is_of_snapshot (record))
+            !s_is_of_checkpoint (record))
             rc = TXC_ECORRUPT;
         else if (record->type == REC_NOOP)
             state_note_break (self, slot);
@@ -211,7 +213,7 @@ int state_restore (state_t *self, const void *data, size_t size)
     }
     free (record);
     if (rc == TXC_OK &&
-        (!names_load (self->names, bytes + size, header.names_size) ||
+        (!kv_load (self->kv, bytes + size, header.names_size) ||
          !history_load (&self->history, bytes + size + header.names_size, header.history_size)))
         rc = TXC_ECORRUPT;
     self->cluster = header.cluster;

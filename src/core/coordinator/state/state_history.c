@@ -15,24 +15,13 @@
 #include "base/check.h"
 #include "core/coordinator/state/internal.h"
 
-static const int s_codes[] = {[PAST_COMMITTED] = TXC_OK,
-                              [PAST_ROLLED_BACK] = TXC_ROLLED_BACK,
-                              [PAST_MIXED] = TXC_MIXED,
-                              [PAST_HAZARD] = TXC_HAZARD};
-
 static unsigned s_past_outcome (const outcome_t *outcome)
 {
     int code = outcome_code (outcome);
     unsigned past = PAST_COMMITTED;
-    while (s_codes[past] != code)
+    while (past_codes[past] != code)
         past++;
     return past;
-}
-
-static uint32_t s_number (const state_t *self, const char *name)
-{
-    const state_rm_t *rm = state_rm (self, name);
-    return rm ? rm->number : 0;
 }
 
 static past_t s_entry (const state_t *self, const gtrid_t *gtrid)
@@ -56,7 +45,7 @@ static bool s_has_sweep (const state_t *self, const gtrid_t *gtrid, const past_t
 static void s_add_due (state_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, unsigned due)
 {
     past_t past = s_entry (self, gtrid);
-    past.rm = s_number (self, rm) & UINT16_MAX;
+    past.rm = state_rm_number (self, rm) & UINT16_MAX;
     past.token = token;
     past.due = due & 3;
     if (s_has_sweep (self, gtrid, &past))
@@ -70,7 +59,7 @@ static void s_add_group (state_t *self, const outcome_t *outcome, bool with_due)
     past.decides = true;
     past.commit = outcome->commit;
     past.outcome = s_past_outcome (outcome) & 3;
-    past.several = outcome->several;
+    past.multi_branch = outcome->multi_branch;
     if (!outcome->commit || outcome->n_branches == 0) {
         history_add (&self->history, self->newest, &past);
         return;
@@ -78,7 +67,7 @@ static void s_add_group (state_t *self, const outcome_t *outcome, bool with_due)
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         const branch_ref_t *branch = &outcome->branches[i];
         past.listed = true;
-        past.rm = s_number (self, branch->rm) & UINT16_MAX;
+        past.rm = state_rm_number (self, branch->rm) & UINT16_MAX;
         past.token = branch->token;
         bool is_due = with_due && branch->marked && s_has_sweep (self, &outcome->gtrid, &past);
         past.due = is_due ? DUE_COMMITTED : DUE_NEVER;
@@ -94,7 +83,8 @@ static unsigned s_due_of (const outcome_t *outcome, uint32_t place)
     if (outcome->gtrid.mode != MODE_3PC || outcome->branches[place].read_only)
         return DUE_NEVER;
 
-    /* A Commit that was learned from members does not say who has a marker, so the agent's report counts. */
+    /* A Commit that was learned from participants does not say who has a marker, so the agent's report
+     * counts. */
     if (outcome->heur[place] == HEUR_ROLLED_BACK)
         return DUE_COMMITTED;
     return outcome->heur[place] == HEUR_HAZARD ? DUE_UNSURE : DUE_NEVER;
@@ -145,21 +135,12 @@ void state_history_heuristic (state_t *self, const outcome_t *outcome, const rec
         s_add_stray (self, record);
 }
 
-/* An entry without a resource manager's number is recognised by its token alone. */
-static bool s_lists (const past_t *group, uint32_t size, uint32_t rm, uint64_t token)
-{
-    for (uint32_t i = 0; i < size; i++)
-        if (group[i].listed && group[i].token == token && (group[i].rm == rm || group[i].rm == 0))
-            return true;
-    return false;
-}
-
 void state_history_late_heuristic (state_t *self, const rec_t *record)
 {
     past_t group[BRANCHES_MAX];
     uint32_t size = history_find (&self->history, record->gtrid.session, record->gtrid.n, group);
     s_add_stray (self, record);
-    bool must_commit = s_lists (group, size, s_number (self, record->rm), record->token);
+    bool must_commit = state_group_lists (group, size, state_rm_number (self, record->rm), record->token);
     if (record->heuristic.heur == (must_commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
         return;
     if (size == 0) {
@@ -167,7 +148,7 @@ void state_history_late_heuristic (state_t *self, const rec_t *record)
         if (state_is_forgotten (self, &record->gtrid) || state_is_lost (self, &record->gtrid))
             return;
         group[size++] = s_entry (self, &record->gtrid);
-        group[0].decides = group[0].several = true;
+        group[0].decides = group[0].multi_branch = true;
     }
     bool is_hazard = record->heuristic.heur == HEUR_HAZARD || group[0].outcome == PAST_HAZARD;
     for (uint32_t i = 0; i < size; i++) {
@@ -176,38 +157,4 @@ void state_history_late_heuristic (state_t *self, const rec_t *record)
         group[i].outcome = is_hazard ? PAST_HAZARD : PAST_MIXED;
         history_add (&self->history, self->newest, &group[i]);
     }
-}
-
-/* --- looking ------------------------------------------------------------------- */
-
-bool state_history_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decision)
-{
-    past_t group[BRANCHES_MAX];
-    if (history_find (&self->history, gtrid->session, gtrid->n, group) == 0)
-        return false;
-    *decision = (decision_t){.commit = group[0].commit,
-                             .several = group[0].several,
-                             .ended = true,
-                             .code = s_codes[group[0].outcome],
-                             .state = self,
-                             .gtrid = *gtrid};
-    return true;
-}
-
-bool state_history_lists (const state_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token)
-{
-    past_t group[BRANCHES_MAX];
-    uint32_t size = history_find (&self->history, gtrid->session, gtrid->n, group);
-    return s_lists (group, size, s_number (self, rm), token);
-}
-
-bool state_is_unswept (const state_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token)
-{
-    return state_is_forgotten (self, gtrid) &&
-           history_is_unswept (&self->history, s_number (self, rm), gtrid->session, gtrid->n, token);
-}
-
-bool state_has_forgotten_after (const state_t *self, const char *rm, uint64_t slot)
-{
-    return history_rm (&self->history, s_number (self, rm))->forgotten_slot > slot;
 }

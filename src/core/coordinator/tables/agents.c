@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/common/quorum.h"
+#include "core/protocol/quorum.h"
 
 enum { REFUSALS = 8 }; /* how many refused agents are remembered for operators */
 
@@ -212,7 +212,7 @@ const refusal_t *agents_refusal (const agents_t *self, uint32_t *i)
 uint64_t agents_journal_of (const agents_t *self, const char *name)
 {
     const known_agent_t *agent = s_find (self, name);
-    return agent ? agent->said : 0;
+    return agent ? agent->journal : 0;
 }
 
 static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_t *message)
@@ -220,7 +220,7 @@ static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_
     known_agent_t *agent =
         mem_calloc (1, sizeof *agent + message->agent_hello.n_entries * sizeof agent->rms[0]);
     if (old) {
-        agent->said = old->said;
+        agent->journal = old->journal;
         s_remove (old);
     }
     copy_text (agent->name, sizeof agent->name, message->agent_hello.agent);
@@ -232,10 +232,10 @@ static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_
 }
 
 /* Notes how many entries the agent's journal has had.  A number near the maximum cannot be genuine. */
-static void s_said (known_agent_t *agent, uint64_t journal)
+static void s_note_journal (known_agent_t *agent, uint64_t journal)
 {
-    if (journal > agent->said && journal < NUMBER_MAX)
-        agent->said = journal;
+    if (journal > agent->journal && journal < NUMBER_MAX)
+        agent->journal = journal;
 }
 
 static void s_take (agents_t *self, known_agent_t *agent, const msg_t *message)
@@ -244,7 +244,7 @@ static void s_take (agents_t *self, known_agent_t *agent, const msg_t *message)
     agent->route = message->route;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
-    s_said (agent, message->agent_hello.journal);
+    s_note_journal (agent, message->agent_hello.journal);
 }
 
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)
@@ -296,7 +296,7 @@ void agents_note_journal (agents_t *self, const msg_t *message, uint64_t journal
     LIST_EACH (&self->registrations, link) {
         known_agent_t *agent = CONTAINER (link, known_agent_t, link);
         if (agent->route == message->route && agents_offer (agent, message->rm))
-            s_said (agent, journal);
+            s_note_journal (agent, journal);
     }
 }
 
@@ -373,7 +373,7 @@ uint32_t agents_standbys (const agents_t *self, const char *rm, rm_entry_t *entr
         *entry = agents_entry (self, agent, offer);
         if (agents_is_namesake (self, agent, offer, &error)) {
             entry->code = error.code;
-            copy_text (entry->trouble, sizeof entry->trouble, error.text);
+            copy_text (entry->last_error, sizeof entry->last_error, error.text);
         }
     }
     return count;

@@ -20,7 +20,7 @@ typedef struct known_agent {
     char name[AGENT_NAME_MAX + 1];
     uint64_t incarnation, route, heard_ms;
     uint64_t cluster; /* that the agent follows; 0: none yet */
-    uint64_t said;    /* how many answers of its members this replica has received (msg_t.journal) */
+    uint64_t journal; /* how many answers of its participants this replica has received (msg_t.journal) */
     uint32_t n_rms;
     rm_entry_t rms[];
 } known_agent_t;
@@ -85,7 +85,7 @@ void agents_remove_replaced (agents_t *self);
 /* A follower remembers the agent, to be able to serve the agent at once after winning an election. */
 void agents_note (agents_t *self, const msg_t *message);
 
-/* Notes the journal's counter from a member's message. */
+/* Notes the journal's counter from a participant's message. */
 void agents_note_journal (agents_t *self, const msg_t *message, uint64_t journal);
 
 /* True if the hello changes an entry of the directory.  agent: its previous registration, or NULL. */

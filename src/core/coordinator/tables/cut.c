@@ -16,7 +16,7 @@ enum {
 };
 
 typedef struct s_rm {
-    list_t running;       /* the marks, in the order of their numbers */
+    list_t running;       /* the branchs, in the order of their numbers */
     uint64_t last_passed; /* the number of the last commit with a branch here */
     uint32_t holders;     /* its draining and taking readers */
 } s_rm_t;
@@ -126,32 +126,32 @@ uint64_t cut_next_number (cut_t *self)
     return ++self->number;
 }
 
-void cut_pass (cut_t *self, uint32_t rm, uint64_t number, cut_mark_t *mark)
+void cut_pass (cut_t *self, uint32_t rm, uint64_t number, cut_branch_t *branch)
 {
     ASSERT (number == self->number);
     s_rm_t *known = s_rm (self, rm);
     known->last_passed = number;
-    if (!mark)
+    if (!branch)
         return;
-    ASSERT (list_is_empty (&mark->link));
-    mark->number = number;
-    list_append (&known->running, &mark->link);
+    ASSERT (list_is_empty (&branch->link));
+    branch->number = number;
+    list_append (&known->running, &branch->link);
 }
 
-bool cut_ended (cut_mark_t *mark)
+bool cut_ended (cut_branch_t *branch)
 {
-    bool was_running = !list_is_empty (&mark->link);
-    list_remove (&mark->link);
+    bool was_running = !list_is_empty (&branch->link);
+    list_remove (&branch->link);
     return was_running;
 }
 
 /* Returns the oldest commit that runs in the resource manager, if its number is at most `number`. */
-static const cut_mark_t *s_running (cut_t *self, uint32_t rm, uint64_t number)
+static const cut_branch_t *s_running (cut_t *self, uint32_t rm, uint64_t number)
 {
     list_t *running = &s_rm (self, rm)->running;
     if (list_is_empty (running))
         return NULL;
-    const cut_mark_t *oldest = CONTAINER (running->next, cut_mark_t, link);
+    const cut_branch_t *oldest = CONTAINER (running->next, cut_branch_t, link);
     return oldest->number <= number ? oldest : NULL;
 }
 
@@ -224,19 +224,19 @@ static void s_explain (cut_t *self, const s_reader_t *reader, const msg_t *reque
 {
     char advice[TEXT_MAX + 1] = "", limit[DURATION_SIZE], gtrid[GTRID_MAX + 1];
     if (reader->missed)
-        snprintf (advice, sizeof advice, "; they did not end within a pause of %s: raise cut/pause",
+        snprintf (advice, sizeof advice, "; they did not end within a pause of %s: raise snapshot/pause",
                   duration_format (reader->limit_ms, limit));
     else if (reader->limit_ms == 0)
-        snprintf (advice, sizeof advice, "; they do not pause for snapshots: raise cut/pause");
+        snprintf (advice, sizeof advice, "; they do not pause for snapshots: raise snapshot/pause");
     bool needs_all = reader->state == READER_DRAINING || reader->limit_ms == 0;
     for (uint32_t i = 0; i < request->cut.n_branches; i++) {
-        const cut_mark_t *mark = s_running (self, rms[i], needs_all ? self->number : reader->number);
-        if (!mark)
+        const cut_branch_t *branch = s_running (self, rms[i], needs_all ? self->number : reader->number);
+        if (!branch)
             continue;
         const char *rm = request->cut.branches[i].rm;
         if (request->grant.is_operator || !request->grant.key)
             error_set (error, TXC_PENDING, "commits have not ended in %s (see txctl show %s)%s", rm,
-                       gtrid_format (mark->gtrid, gtrid), advice);
+                       gtrid_format (branch->gtrid, gtrid), advice);
         else
             error_set (error, TXC_PENDING, "commits have not ended in %s (see txctl list)%s", rm, advice);
         copy_text (error->rm, sizeof error->rm, rm);
@@ -403,7 +403,7 @@ void cut_close (cut_t *self, const msg_t *request, const uint32_t *rms, update_t
             continue;
         errinfo_t error;
         error_set (&error, TXC_ESTALE,
-                   "a commit began in %s before all snapshots were taken: raise cut/pause",
+                   "a commit began in %s before all snapshots were taken: raise snapshot/pause",
                    request->cut.branches[i].rm);
         self->counters.voided++;
         cut_refuse (self, request, &error, update);

@@ -28,19 +28,19 @@
 #define CORE_COORDINATOR_TABLES_CUT_H
 
 #include "base/list.h"
-#include "core/common/update.h"
+#include "core/protocol/update.h"
 #include "core/coordinator/settings.h"
 
 enum { CUT_READERS_MAX = 1024, CUT_CLIENT_READERS_MAX = 256 };
 
 typedef struct cut cut_t;
 
-/* A branch of a commit that has passed.  The branch runs while its mark is linked. */
-typedef struct cut_mark {
+/* A branch of a commit that has passed.  The branch runs while it is linked. */
+typedef struct cut_branch {
     list_t link;
     uint64_t number;
     const gtrid_t *gtrid;
-} cut_mark_t;
+} cut_branch_t;
 
 /* The counters cover all leaderships since the process started. */
 typedef struct cut_view {
@@ -71,10 +71,10 @@ void cut_count_held (cut_t *self);
 /* Returns the number of a commit that passes now. */
 uint64_t cut_next_number (cut_t *self);
 /* Voids the cuts of this resource manager that are being taken.  The branch then runs until cut_ended, unless
- * mark is NULL. */
-void cut_pass (cut_t *self, uint32_t rm, uint64_t number, cut_mark_t *mark);
+ * branch is NULL. */
+void cut_pass (cut_t *self, uint32_t rm, uint64_t number, cut_branch_t *branch);
 /* Returns true if the branch was running. */
-bool cut_ended (cut_mark_t *mark);
+bool cut_ended (cut_branch_t *branch);
 
 void cut_new_era (cut_t *self);
 uint64_t cut_era (const cut_t *self);

@@ -135,34 +135,34 @@ uint32_t databases_release (databases_t *self, const char *name, const known_age
     return count;
 }
 
-standing_t databases_standing (const databases_t *self, const char *name)
+rm_state_t databases_rm_state (const databases_t *self, const char *name)
 {
     const state_rm_t *rm = state_rm (self->state, name);
     const database_check_t *database = databases_known (self, rm);
     const known_agent_t *agent = database->lock ? agents_of_rm (self->agents, name) : NULL;
     const rm_entry_t *offer = agent ? agents_offer (agent, name) : NULL;
     if (!offer || offer->lock != database->lock) /* an agent that drains is not up, but keeps its lock */
-        return STANDING_STANDBY;
+        return RM_STATE_STANDBY;
     switch ((check_t) database->check) {
     case CHECK_RUNNING:
-        return STANDING_CHECKING;
+        return RM_STATE_CHECKING;
     case CHECK_PASSED:
-        return STANDING_ACCEPTED;
+        return RM_STATE_ACCEPTED;
     case CHECK_FAILED_CURSOR:
     case CHECK_FAILED_MARKER:
-        return STANDING_REJECTED;
+        return RM_STATE_REJECTED;
     }
     NEVER();
 }
 
 const known_agent_t *databases_server_of (const databases_t *self, const char *rm)
 {
-    return databases_standing (self, rm) == STANDING_ACCEPTED ? agents_of_rm (self->agents, rm) : NULL;
+    return databases_rm_state (self, rm) == RM_STATE_ACCEPTED ? agents_of_rm (self->agents, rm) : NULL;
 }
 
 bool databases_lock_counts (const databases_t *self, const char *rm, uint64_t lock)
 {
-    return databases_standing (self, rm) == STANDING_ACCEPTED &&
+    return databases_rm_state (self, rm) == RM_STATE_ACCEPTED &&
            databases_known (self, state_rm (self->state, rm))->lock == lock;
 }
 
@@ -181,7 +181,7 @@ void databases_view (const databases_t *self, const char *name, rm_view_t *view)
 {
     const state_rm_t *rm = state_rm (self->state, name);
     const database_check_t *database = databases_known (self, rm);
-    *view = (rm_view_t){.standing = (uint8_t) databases_standing (self, name),
+    *view = (rm_view_t){.rm_state = (uint8_t) databases_rm_state (self, name),
                         .why = database_is_rejected (database) ? database->error.text : "",
                         .gap = database->gap,
                         .swept_slot = rm ? s_swept_slot (self, rm) : 0,

@@ -63,10 +63,10 @@ void databases_agent_applied (databases_t *self, const rec_t *record);
  * offers. Returns their number. */
 uint32_t databases_release (databases_t *self, const char *name, const known_agent_t *alive);
 
-/* Returns the standing of the chosen agent, under its present lock. */
-standing_t databases_standing (const databases_t *self, const char *name);
+/* Returns how far the database has checked the log, under the present lock of the chosen agent. */
+rm_state_t databases_rm_state (const databases_t *self, const char *name);
 
-/* Returns the agent that gets the orders for this resource manager, or NULL: its standing is not ACCEPTED. */
+/* Returns the agent that gets the orders for this resource manager, or NULL: its state is not ACCEPTED. */
 const known_agent_t *databases_server_of (const databases_t *self, const char *rm);
 
 /* True if an answer of the database counts that was given under this lock. */
@@ -88,7 +88,7 @@ const char *databases_awaited (const databases_t *self, uint32_t *i);
 bool databases_have_accepted (const databases_t *self);
 
 /* True if no lost value of the log can concern the transaction: its session was opened under this leader, or
- * the session's mark passed it while all databases had accepted the log. */
+ * the session's low-water mark passed it while all databases had accepted the log. */
 bool databases_log_is_whole_for (const databases_t *self, const gtrid_t *gtrid);
 
 /* True if "no record" proves that the transaction was not committed.  Otherwise the log may have lost its

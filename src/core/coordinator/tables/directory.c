@@ -48,18 +48,18 @@ void directory_new_version (directory_t *self)
     self->version = ++self->context->update->clock;
 }
 
-/* Sets `up` and `code` by the standing.  Only the leader knows it, so a follower repeats what the agent said.
+/* Sets `up` and `code` by the rm_state.  Only the leader knows it, so a follower repeats what the agent said.
  */
-static void s_set_standing (const databases_t *databases, rm_entry_t *entry)
+static void s_set_rm_state (const databases_t *databases, rm_entry_t *entry)
 {
-    rm_view_t view = {.standing = STANDING_STANDBY};
+    rm_view_t view = {.rm_state = RM_STATE_STANDBY};
     if (databases)
         databases_view (databases, entry->rm, &view);
-    if (databases && view.standing != STANDING_CHECKING && view.standing != STANDING_ACCEPTED)
+    if (databases && view.rm_state != RM_STATE_CHECKING && view.rm_state != RM_STATE_ACCEPTED)
         entry->up = false;
-    if (view.standing == STANDING_REJECTED) {
+    if (view.rm_state == RM_STATE_REJECTED) {
         entry->code = TXC_ELOGLOSS;
-        copy_text (entry->trouble, sizeof entry->trouble, view.why);
+        copy_text (entry->last_error, sizeof entry->last_error, view.why);
     } else if (entry->up)
         entry->code = TXC_OK;
     else if (entry->code != TXC_ECONFIG)
@@ -75,7 +75,7 @@ uint32_t directory_list (const state_t *state, const agents_t *agents, const dat
             if (agents_of_rm (agents, agent->rms[i].rm) != agent)
                 continue;
             entries[count] = agents_entry (agents, agent, &agent->rms[i]);
-            s_set_standing (databases, &entries[count++]);
+            s_set_rm_state (databases, &entries[count++]);
         }
     }
     for (uint32_t i = 0; i < state->n_rms && count < max; i++) {
@@ -86,8 +86,8 @@ uint32_t directory_list (const state_t *state, const agents_t *agents, const dat
         *entry = (rm_entry_t){.database = rm->database, .code = TXC_ENOTREADY};
         memcpy (entry->rm, rm->rm, sizeof entry->rm);
         memcpy (entry->agent, rm->agent, sizeof entry->agent);
-        snprintf (entry->trouble, sizeof entry->trouble, "agent %s has not registered this resource manager",
-                  rm->agent);
+        snprintf (entry->last_error, sizeof entry->last_error,
+                  "agent %s has not registered this resource manager", rm->agent);
     }
     return count;
 }
@@ -102,11 +102,11 @@ const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
     rm_entry_t *entries = update_alloc (self->context->update, (max + 1) * sizeof *entries);
     *count = directory_list (self->state, self->agents, self->databases, entries, max);
     for (uint32_t i = 0; i < *count; i++) {
-        /* A library keeps the directory for long, so it gets only the trouble that lasts until an operator
+        /* A library keeps the directory for long, so it gets only an error that lasts until an operator
          * acts. */
         if (entries[i].code != TXC_ECONFIG && entries[i].code != TXC_ELOGLOSS)
-            entries[i].trouble[0] = '\0';
-        entries[i].trouble_ms = 0;
+            entries[i].last_error[0] = '\0';
+        entries[i].last_error_ms = 0;
     }
     return entries;
 }

@@ -229,7 +229,7 @@ void gtx_table_pass (gtx_table_t *self, gtx_t *gtx)
         const state_rm_t *rm = state_rm (self->state, branch->ref.rm);
         bool will_report = branch->vote != VOTE_READ_ONLY && !branch->done;
         if (rm)
-            cut_pass (self->cut, rm->number, number, will_report ? &branch->mark : NULL);
+            cut_pass (self->cut, rm->number, number, will_report ? &branch->in_cut : NULL);
     }
 }
 

@@ -27,7 +27,7 @@ gtx_t *gtx_table_find (const gtx_table_t *self, const gtrid_t *gtrid);
 /* Takes ownership of a transaction from gtx_new. */
 void gtx_table_add (gtx_table_t *self, gtx_t *gtx);
 
-/* Forgets the transaction's state in memory, as a change of leader would.  Clients and agents that need the
+/* Frees the transaction in any state, as a change of leader would.  Clients and agents that need the
  * outcome ask again. */
 void gtx_table_forget (gtx_table_t *self, gtx_t *gtx);
 

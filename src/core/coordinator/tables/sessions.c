@@ -10,10 +10,11 @@
 #include "core/coordinator/tables/gtx_table.h"
 
 enum {
-    MARK_STEP = 1024, /* a Mark record is written after this number of transactions, or at a keepalive */
+    LOW_WATER_STEP =
+        1024, /* a LowWater record is written after this number of transactions, or at a keepalive */
     GREEDY_MS = 1000,
-    SWEEP_PART = 8 /* ended transactions are searched when the mark has passed this part of the session's
-                      transactions */
+    SWEEP_PART = 8 /* ended transactions are searched when the low-water mark has passed this part of the
+                      session's transactions */
 };
 
 /* A session that was proposed, but is not open yet. */
@@ -28,12 +29,12 @@ typedef struct opening {
 typedef struct lease {
     hash_node_t node;
     uint64_t session;
-    lease_state_t state;
+    session_lease_state_t state;
     uint64_t until_ms;
     uint64_t told_low;                /* the latest low-water mark that the client has sent */
     uint64_t swept_low;               /* told_low at the last search for ended transactions */
     uint64_t swept_left;              /* how many transactions remained after that search */
-    uint64_t proposed_low;            /* of the last proposed Mark record */
+    uint64_t proposed_low;            /* of the last proposed LowWater record */
     uint64_t route, peer;             /* of the client (msg_t) */
     char client[CLIENT_NAME_MAX + 1]; /* the process, for operators */
 } lease_t;
@@ -44,7 +45,7 @@ struct sessions {
     const databases_t *databases;
     gtx_table_t *table;
     directory_t *directory;
-    const names_server_t *names_server;
+    const kv_server_t *kv_server;
 
     hash_t leases; /* by the number of the session */
     list_t openings;
@@ -94,7 +95,7 @@ static void s_free_forgotten (sessions_t *self)
 }
 
 sessions_t *sessions_new (replica_context_t *context, const databases_t *databases, gtx_table_t *table,
-                          directory_t *directory, const names_server_t *names_server)
+                          directory_t *directory, const kv_server_t *kv_server)
 {
     sessions_t *self = mem_calloc (1, sizeof *self);
     self->context = context;
@@ -102,7 +103,7 @@ sessions_t *sessions_new (replica_context_t *context, const databases_t *databas
     self->databases = databases;
     self->table = table;
     self->directory = directory;
-    self->names_server = names_server;
+    self->kv_server = kv_server;
     hash_init (&self->leases);
     list_init (&self->openings);
     self->lease_due_ms = NEVER_MS;
@@ -114,8 +115,7 @@ sessions_t *sessions_new (replica_context_t *context, const databases_t *databas
         if (session->closed)
             continue;
         /* Its library may count on a longer lease of an earlier leader. */
-        lease->until_ms =
-            self->context->now_ms + names_standing (self->state->names, session->number).lease_ms;
+        lease->until_ms = self->context->now_ms + kv_session_info (self->state->kv, session->number).lease_ms;
         sessions_renew (self, session);
     }
     return self;
@@ -137,7 +137,7 @@ void sessions_destroy (sessions_t **self_p)
     free (self);
 }
 
-lease_state_t sessions_lease_state (const sessions_t *self, const state_session_t *session)
+session_lease_state_t sessions_lease_state (const sessions_t *self, const state_session_t *session)
 {
     return s_lease (self, session)->state;
 }
@@ -189,7 +189,7 @@ static msg_t *s_say_alive (sessions_t *self, const state_session_t *session, uin
     return reply;
 }
 
-/* Checks the invariants of a session, after the mark has moved or the close has progressed. */
+/* Checks the invariants of a session, after the low-water mark has moved or the close has progressed. */
 static void s_check (const state_session_t *session, const lease_t *lease)
 {
     INVARIANT (session->sure <= session->low && session->low <= lease->told_low);
@@ -262,15 +262,15 @@ bool sessions_is_foreign (const sessions_t *self, const msg_t *message)
     case MSG_SESSION_CLOSE:
         number = message->session_close.session;
         break;
-    case MSG_NAMES_CHANGE:
-    case MSG_NAMES_READ:
-    case MSG_NAMES_RENEW:
-        number = msg_names_session (message);
+    case MSG_KV_CHANGE:
+    case MSG_KV_READ:
+    case MSG_KV_RENEW:
+        number = msg_kv_session (message);
         also_closed = true;
         break;
     case MSG_COMMIT:
     case MSG_ROLLBACK:
-    case MSG_OWNER_DONE:
+    case MSG_ENLISTED_DONE:
     case MSG_CUT_OPEN:
     case MSG_CUT_CLOSE:
         number = message->gtrid.session;
@@ -389,7 +389,7 @@ static bool s_awaits_last (const sessions_t *self, const state_session_t *sessio
 /* The session's close must wait: releases its locks now. */
 static void s_release_locks (sessions_t *self, const state_session_t *session)
 {
-    if (!names_server_knows (self->names_server, session->number))
+    if (!kv_server_knows (self->kv_server, session->number))
         return;
     rec_t *record = context_record (self->context, REC_LAPSE);
     record->session = session->number;
@@ -399,7 +399,7 @@ static void s_release_locks (sessions_t *self, const state_session_t *session)
 static void s_close (sessions_t *self, const state_session_t *session)
 {
     lease_t *lease = s_lease (self, session);
-    lease_state_t before = lease->state;
+    session_lease_state_t before = lease->state;
     if (before == LEASE_CLOSE_PROPOSED)
         return;
     s_check (session, lease);
@@ -441,7 +441,7 @@ void sessions_tell_closed (sessions_t *self, const state_session_t *session)
 
 static void s_expire (sessions_t *self, const state_session_t *session)
 {
-    const char *lock = names_lock_of (self->state->names, session->number);
+    const char *lock = kv_lock_of (self->state->kv, session->number);
     if (lock && self->context->config.lock_lost)
         self->context->config.lock_lost (lock, session->number, s_lease (self, session)->client);
     s_close (self, session);
@@ -471,7 +471,7 @@ void sessions_close_lapsed (sessions_t *self)
     for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
          node = hash_step (&self->state->sessions, &cursor)) {
         const state_session_t *session = CONTAINER (node, state_session_t, node);
-        if (!session->closed && names_standing (self->state->names, session->number).lapsed)
+        if (!session->closed && kv_session_info (self->state->kv, session->number).lapsed)
             s_close (self, session);
     }
 }
@@ -506,7 +506,7 @@ void sessions_announce_directory (sessions_t *self)
 }
 
 /* True if only this leader's memory has the outcome.  The client was answered, but others may still ask
- * before the Abort record or the mark is applied. */
+ * before the Abort record or the low-water mark is applied. */
 static bool s_is_only_here (const sessions_t *self, const state_session_t *session, const gtx_t *gtx)
 {
     decision_t decision;
@@ -514,8 +514,8 @@ static bool s_is_only_here (const sessions_t *self, const state_session_t *sessi
            !state_recall (self->state, &gtx->gtrid, &decision);
 }
 
-/* Forgets the transactions below the mark whose outcome the client knows.  This looks at all transactions of
- * the session, so it does not happen at every commit. */
+/* Forgets the transactions below the low-water mark whose outcome the client knows.  This looks at all
+ * transactions of the session, so it does not happen at every commit. */
 static void s_sweep (sessions_t *self, const state_session_t *session)
 {
     lease_t *lease = s_lease (self, session);
@@ -533,14 +533,14 @@ void sessions_take_low_water (sessions_t *self, const state_session_t *session, 
 {
     lease_t *lease = s_lease (self, session);
     if (low > session->low + 2 * (uint64_t) WINDOW)
-        return; /* no valid client can send such a mark */
+        return; /* no valid client can send such a low-water mark */
     if (low > lease->told_low)
         lease->told_low = low;
     uint64_t passed = lease->told_low - lease->swept_low;
     if (!eager && (passed == 0 || passed < lease->swept_left / SWEEP_PART))
         return;
     s_sweep (self, session);
-    if (lease->told_low < session->low + (eager ? 1 : MARK_STEP))
+    if (lease->told_low < session->low + (eager ? 1 : LOW_WATER_STEP))
         return;
     low = state_clamp_low (session, lease->told_low);
     GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
@@ -551,10 +551,10 @@ void sessions_take_low_water (sessions_t *self, const state_session_t *session, 
         return;
     lease->proposed_low = low;
     s_check (session, lease);
-    rec_t *record = context_record (self->context, REC_MARK);
+    rec_t *record = context_record (self->context, REC_LOW_WATER);
     record->session = session->number;
-    record->mark.low = low;
-    record->mark.unsure =
+    record->low_water.low = low;
+    record->low_water.unsure =
         session->slot < self->context->lead_slot && !databases_have_accepted (self->databases);
     context_propose (self->context, record, false);
 }

@@ -9,23 +9,23 @@
 
 #include "core/coordinator/tables/directory.h"
 #include "core/coordinator/tables/gtx_table.h"
-#include "core/names/server.h"
+#include "core/kv/server.h"
 
 typedef struct sessions sessions_t;
 
 /* The states of a lease, in the order in which it takes them.  Whether the close is applied is in the log's
  * state. */
-typedef enum lease_state {
+typedef enum session_lease_state {
     LEASE_RUNNING,       /* this leader has not begun to close the session */
     LEASE_AWAITS_LAST,   /* the lease is over, but the close waits for the answer of a last resource */
     LEASE_CLOSE_PROPOSED /* SessionClose is proposed */
-} lease_state_t;
+} session_lease_state_t;
 
 sessions_t *sessions_new (replica_context_t *context, const databases_t *databases, gtx_table_t *table,
-                          directory_t *directory, const names_server_t *names_server);
+                          directory_t *directory, const kv_server_t *kv_server);
 void sessions_destroy (sessions_t **self_p);
 
-lease_state_t sessions_lease_state (const sessions_t *self, const state_session_t *session);
+session_lease_state_t sessions_lease_state (const sessions_t *self, const state_session_t *session);
 
 /* Returns the latest low-water mark that the client has sent, which may not be recorded yet. */
 uint64_t sessions_low_water (const sessions_t *self, const state_session_t *session);
@@ -33,8 +33,8 @@ uint64_t sessions_low_water (const sessions_t *self, const state_session_t *sess
 /* Returns when sessions_tick is due, or NEVER_MS. */
 uint64_t sessions_next_ms (const sessions_t *self);
 
-/* Like sessions_renew, but harmless for a session whose lease is over.  A lease is never shortened, because
- * locks are held under it. */
+/* Like sessions_renew, but sets no timer, and is harmless for a session whose lease is over.  A lease is
+ * never shortened, because locks are held under it. */
 void sessions_extend (sessions_t *self, const state_session_t *session);
 
 /* Gives an open session a whole lease from now on. */
@@ -55,7 +55,7 @@ void sessions_keepalive (sessions_t *self, const msg_t *message);
 /* See replica_client. */
 const char *sessions_client (const sessions_t *self, uint64_t session);
 
-/* Closes the session if nothing delays this any more. */
+/* Tries the close again if it waits for a last resource (LEASE_AWAITS_LAST).  Otherwise does nothing. */
 void sessions_resume_close (sessions_t *self, const state_session_t *session);
 
 /* Handles SESSION_CLOSE. */
@@ -76,8 +76,8 @@ void sessions_announce_members (sessions_t *self);
 /* Gives the directory a new version, and sends it to all sessions. */
 void sessions_announce_directory (sessions_t *self);
 
-/* Takes the client's new mark.  Forgets kept answers below it.  Proposes a Mark record if enough transactions
- * are below it, or always if eager. */
+/* Takes the client's new low-water mark.  Forgets kept answers below it.  Proposes a LowWater record if
+ * enough transactions are below it, or always if eager. */
 void sessions_take_low_water (sessions_t *self, const state_session_t *session, uint64_t low, bool eager);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/common/transitions.h"
+#include "core/protocol/transitions.h"
 
 #define GTX_MAGIC 0x7c067801u
 
@@ -25,7 +25,7 @@ const transitions_t *gtx_transitions (void)
                              [GTX_ABORT_LOGGING] = true,  /* a rollback, a branch's question about an old
                                                              transaction, an operator */
                              [GTX_ELECTING] = true,       /* 3pc: the session is closed */
-                             [GTX_COMMIT_LOGGING] = true, /* 3pc: the members have decided */
+                             [GTX_COMMIT_LOGGING] = true, /* 3pc: the participants have decided */
                              [GTX_ABORTING] = true,       /* rolled back under an earlier leader */
                              [GTX_LAST_ASKED] = true,     /* an earlier leader has recorded an Intent */
                              [GTX_COMMITTING] = true},    /* an earlier leader has recorded a Commit */
@@ -58,7 +58,7 @@ const transitions_t *gtx_transitions (void)
                 [GTX_COMMIT_LOGGING] = {[GTX_COMMITTING] = true,
                                         [GTX_ABORTING] = true, /* the record is void */
                                         [GTX_GONE] = true},    /* 3pc: the session is no longer known; the
-                                                                  members know the outcome */
+                                                                  participants know the outcome */
                 [GTX_ABORT_LOGGING] = {[GTX_ABORTING] = true},
                 [GTX_COMMITTING] = {[GTX_ENDING] = true},
                 [GTX_ABORTING] = {[GTX_TOLD] = true, [GTX_GONE] = true},
@@ -85,16 +85,17 @@ gtx_t *gtx_new (const gtrid_t *gtrid, uint32_t n_branches, const branch_ref_t *b
     self->deadline_ms = self->elect_ms = NEVER_MS;
     self->answer = TXC_PENDING;
     self->n_branches = n_branches;
-    self->several = n_branches >= 2;
+    self->multi_branch = n_branches >= 2;
     self->last = -1;
     list_init (&self->link);
     list_init (&self->held_link);
     for (uint32_t i = 0; i < n_branches; i++) {
         self->branches[i].ref = branches[i];
-        self->branches[i].ref.owned &= gtrid->mode == MODE_2PC; /* no other mode has enlisted branches */
-        self->branches[i].ref.read_only = false;                /* an application cannot tell this */
-        list_init (&self->branches[i].mark.link);
-        self->branches[i].mark.gtrid = &self->gtrid;
+        self->branches[i].ref.with_library &=
+            gtrid->mode == MODE_2PC;             /* no other mode has enlisted branches */
+        self->branches[i].ref.read_only = false; /* an application cannot tell this */
+        list_init (&self->branches[i].in_cut.link);
+        self->branches[i].in_cut.gtrid = &self->gtrid;
     }
     return self;
 }
@@ -205,7 +206,7 @@ bool gtx_stop_running (gtx_t *self)
 {
     bool was_running = false;
     for (uint32_t i = 0; i < self->n_branches; i++)
-        was_running |= cut_ended (&self->branches[i].mark);
+        was_running |= cut_ended (&self->branches[i].in_cut);
     return was_running;
 }
 
@@ -250,7 +251,7 @@ bool gtx_branch_is_enlisted (const gtx_branch_t *branch)
     return branch->ref.count == 0;
 }
 
-bool gtx_has_enlisted (const gtx_t *self)
+bool gtx_awaits_enlisted (const gtx_t *self)
 {
     for (uint32_t i = 0; i < self->n_branches; i++)
         if (gtx_branch_is_enlisted (&self->branches[i]) && !self->branches[i].done)
@@ -258,10 +259,10 @@ bool gtx_has_enlisted (const gtx_t *self)
     return false;
 }
 
-bool gtx_is_owned (const gtx_t *self)
+bool gtx_is_with_library (const gtx_t *self)
 {
     for (uint32_t i = 0; i < self->n_branches; i++)
-        if (self->branches[i].ref.owned && !self->branches[i].done)
+        if (self->branches[i].ref.with_library && !self->branches[i].done)
             return true;
     return false;
 }

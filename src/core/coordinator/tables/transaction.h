@@ -11,10 +11,10 @@
 #include "base/hash.h"
 #include "base/heap.h"
 #include "base/list.h"
-#include "core/common/message.h"
-#include "core/common/quorum.h"
-#include "core/common/record.h"
-#include "core/common/retry.h"
+#include "core/protocol/message.h"
+#include "core/protocol/quorum.h"
+#include "core/protocol/record.h"
+#include "core/protocol/retry.h"
 #include "core/coordinator/tables/cut.h"
 
 /* clang-format off */
@@ -22,7 +22,7 @@
     X (NEW, "new")                                                                                  \
     X (PREPARING, "preparing")            /* votes are requested */                                 \
     X (PRECOMMITTING, "pre-committing")   /* 3pc: all voted yes; PreCommit is sent */               \
-    X (ELECTING, "electing")              /* 3pc: the group asks members for their states */        \
+    X (ELECTING, "electing")              /* 3pc: the group asks participants for their states */        \
     X (TERMINATING, "terminating")        /* 3pc: elected; PreCommit or PreAbort is sent */         \
     X (INTENT_LOGGING, "intent logging")  /* all others voted yes; Intent is proposed */            \
     X (LAST_ASKED, "last resource asked") /* Intent is applied; its answer is awaited */            \
@@ -47,7 +47,7 @@ typedef struct gtx_branch {
     bool done;        /* has acknowledged phase 2 */
     bool client_told; /* and the client knows that it is committed */
     retry_t retry;    /* of the message that the branch needs now */
-    cut_mark_t mark;
+    cut_branch_t in_cut;
 } gtx_branch_t;
 
 typedef struct gtx {
@@ -63,7 +63,7 @@ typedef struct gtx {
     bool passed;          /* the cuts know that a branch may commit from now on (cut.h) */
     list_t held_link;     /* among the commits that wait for the end of a pause */
     /* The transaction is known to have two or more branches, so the application can be told "rolled back". */
-    bool several;
+    bool multi_branch;
     uint64_t route; /* of the client that waits; 0: none */
     uint64_t began_ms, deadline_ms;
     uint32_t extended;     /* how often the deadline has passed without the right to roll back */
@@ -113,18 +113,18 @@ bool gtx_is_read_only (const gtx_t *self);
 /* True if every branch has acknowledged phase 2. */
 bool gtx_is_acknowledged (const gtx_t *self);
 /* True if the application's library still has to end one of its branches. */
-bool gtx_is_owned (const gtx_t *self);
+bool gtx_is_with_library (const gtx_t *self);
 /* True if the branch has run no statement at its agent, but on a connection of the application. */
 bool gtx_branch_is_enlisted (const gtx_branch_t *branch);
 /* True if an enlisted branch has not ended yet. */
-bool gtx_has_enlisted (const gtx_t *self);
+bool gtx_awaits_enlisted (const gtx_t *self);
 /* True if its Commit record is applied. */
 bool gtx_is_committed (const gtx_t *self);
 /* True if a Commit is recorded, or the transaction is finally rolled back. */
 bool gtx_is_decided (const gtx_t *self);
 /* True if a branch that voted yes has not reported its end yet: an operator may have committed it. */
 bool gtx_is_awaited (const gtx_t *self);
-/* 3pc: not decided yet, as far as this leader knows. */
+/* True in the states PREPARING (in any mode), PRECOMMITTING, ELECTING and TERMINATING. */
 bool gtx_is_open (const gtx_t *self);
 
 const char *gtx_state_name (gtx_state_t state);

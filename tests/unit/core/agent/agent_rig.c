@@ -1,7 +1,7 @@
 #include "agent_rig.h"
 
 #include "base/mem.h"
-#include "core/common/numbers.h"
+#include "core/protocol/numbers.h"
 #include "../../test.h"
 #include "wire/codec.h"
 
@@ -103,7 +103,7 @@ void rig_serve (rig_t *self)
     rig_welcome (self, 0);
     rig_scan (self, (scan_t){0});
     rig_scan (self, (scan_t){0}); /* The first scan began before the cluster was known. */
-    rig_deliver (self, rig_sweep (self, STANDING_ACCEPTED));
+    rig_deliver (self, rig_sweep (self, RM_STATE_ACCEPTED));
     if (self->config.rms[0].markers)
         rig_scan (self, (scan_t){0});
     rig_drop_messages (self);
@@ -169,14 +169,14 @@ void rig_welcome (rig_t *self, uint64_t closed)
                          .agent_welcome = {.cluster = RIG_CLUSTER, .incarnation = self->config.incarnation}});
 }
 
-msg_t rig_sweep (const rig_t *self, standing_t standing)
+msg_t rig_sweep (const rig_t *self, rm_state_t rm_state)
 {
     return (msg_t){
         .type = MSG_SWEEP,
         .epoch = self->epoch,
         .rm = "bank",
         .sweep = {
-            .lock = self->lock, .standing = (uint8_t) standing, .from = self->cursor, .to = self->cursor}};
+            .lock = self->lock, .rm_state = (uint8_t) rm_state, .from = self->cursor, .to = self->cursor}};
 }
 
 const msg_t *rig_take (rig_t *self, msg_type_t type)

@@ -63,7 +63,7 @@ int rig_deliver (rig_t *self, msg_t message);
 void rig_welcome (rig_t *self, uint64_t closed);
 
 /* Returns the leader's answer to a SWEEP_REQUEST, with nothing to sweep. */
-msg_t rig_sweep (const rig_t *self, standing_t standing);
+msg_t rig_sweep (const rig_t *self, rm_state_t rm_state);
 
 /* Removes and returns the oldest message of this type, or NULL.  It is valid until the next call. */
 const msg_t *rig_take (rig_t *self, msg_type_t type);

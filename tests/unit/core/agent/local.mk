@@ -2,7 +2,7 @@
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/agent/test_core_orphan tests/unit/core/agent/test_core_agent_open \
 	tests/unit/core/agent/test_core_agent_resolve tests/unit/core/agent/test_core_agent_database \
-	tests/unit/core/agent/test_core_agent_member tests/unit/core/agent/test_core_agent_snapshot
+	tests/unit/core/agent/test_core_agent_participant tests/unit/core/agent/test_core_agent_snapshot
 check_LTLIBRARIES += tests/unit/core/agent/libagentrig.la
 endif
 
@@ -29,9 +29,9 @@ tests_unit_core_agent_test_core_agent_database_SOURCES = tests/unit/core/agent/t
 tests_unit_core_agent_test_core_agent_database_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_agent_test_core_agent_database_LDADD = $(rig_ldadd)
 
-tests_unit_core_agent_test_core_agent_member_SOURCES = tests/unit/core/agent/test_core_agent_member.c
-tests_unit_core_agent_test_core_agent_member_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_agent_test_core_agent_member_LDADD = $(rig_ldadd)
+tests_unit_core_agent_test_core_agent_participant_SOURCES = tests/unit/core/agent/test_core_agent_participant.c
+tests_unit_core_agent_test_core_agent_participant_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_agent_test_core_agent_participant_LDADD = $(rig_ldadd)
 
 tests_unit_core_agent_test_core_agent_snapshot_SOURCES = tests/unit/core/agent/test_core_agent_snapshot.c
 tests_unit_core_agent_test_core_agent_snapshot_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

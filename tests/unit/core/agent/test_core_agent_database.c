@@ -1,6 +1,6 @@
 /* The agent's hold on a database: its lock, its leader, the sweep, and the sessions of applications. */
 #include "agent_rig.h"
-#include "core/common/numbers.h"
+#include "core/protocol/numbers.h"
 #include "../../test.h"
 
 static marker_t s_marker (uint64_t n, marker_kind_t kind)
@@ -9,10 +9,10 @@ static marker_t s_marker (uint64_t n, marker_kind_t kind)
 }
 
 /* Returns the leader's order to sweep one marker, up to this slot. */
-static msg_t s_order (const rig_t *rig, standing_t standing, uint64_t slot, marker_t marker)
+static msg_t s_order (const rig_t *rig, rm_state_t rm_state, uint64_t slot, marker_t marker)
 {
-    msg_t order = rig_sweep (rig, standing);
-    order.sweep.to = (cursor_t){rig->epoch, slot, rig->cursor.gap};
+    msg_t order = rig_sweep (rig, rm_state);
+    order.sweep.to = (cursor_t){.epoch = rig->epoch, .slot = slot, .gap = rig->cursor.gap};
     order.body = markers_pack (&marker, 1);
     return order;
 }
@@ -30,7 +30,7 @@ static void s_read_markers (rig_t *rig, const marker_t *markers, uint32_t n, boo
     rig_event (rig, (agent_event_t){.type = AGENT_LOOK});
     rig_scan (rig, (scan_t){0});
     rig_drop_messages (rig);
-    rig_deliver (rig, rig_sweep (rig, STANDING_ACCEPTED));
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_ACCEPTED));
     assert_true (rig_work (rig, WORK_SCAN)->read_markers);
     rig_scan (rig, (scan_t){.markers = markers, .n_markers = n, .truncated = truncated});
 }
@@ -51,7 +51,7 @@ static void each_attempt_takes_a_new_lock (void **state)
     rig_scan (rig, (scan_t){0});
     assert_int_not_equal (rig->lock, first);
     assert_int_equal (rig_expect (rig, MSG_AGENT_HELLO)->agent_hello.entries[0].lock, rig->lock);
-    msg_t late = rig_sweep (rig, STANDING_ACCEPTED);
+    msg_t late = rig_sweep (rig, RM_STATE_ACCEPTED);
     late.sweep.lock = first;
     rig_deliver (rig, late);
     assert_false (agent_rm_is_up (rig->agent, 0));
@@ -76,7 +76,7 @@ static void a_failure_without_a_code_or_a_text_gets_a_general_reason (void **sta
     for (size_t i = 0; i < sizeof errors / sizeof *errors; i++) {
         rig_start (rig);
         rig_done (rig, (work_done_t){.op = WORK_RECOVER, .status = WORK_ERROR, .error = errors[i]});
-        assert_string_equal (s_view (rig).trouble, txc_strerror (TXC_ERMFAIL));
+        assert_string_equal (s_view (rig).last_error, txc_strerror (TXC_ERMFAIL));
     }
 }
 
@@ -85,13 +85,13 @@ static void an_agent_that_is_not_chosen_gives_its_lock_up (void **state)
     rig_t *rig = *state;
     rig_serve (rig);
     branch_id_t id = rig_prepared (rig);
-    rig_deliver (rig, rig_sweep (rig, STANDING_STANDBY));
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_STANDBY));
     rig_deliver (rig, rig_about (rig, MSG_PREPARE, &id));
     assert_null (rig_take (rig, MSG_VOTE));
     rig_pass (rig, 10000);
     rig_find (rig, &id);
     rig_find (rig, &id);
-    rig_deliver (rig, rig_sweep (rig, STANDING_STANDBY));
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_STANDBY));
     rig_answer (rig, WORK_RELEASE, WORK_OK);
     assert_null (rig_view (rig, &id).state);
     assert_null (rig_work (rig, WORK_ROLLBACK));
@@ -103,15 +103,15 @@ static void a_standby_keeps_the_leaders_reason_until_it_is_chosen (void **state)
     rig_serve (rig);
     errinfo_t error;
     error_set (&error, TXC_ECONFIG, "the name belongs to another database");
-    msg_t sweep = rig_sweep (rig, STANDING_STANDBY);
+    msg_t sweep = rig_sweep (rig, RM_STATE_STANDBY);
     sweep.error = &error;
     rig_deliver (rig, sweep);
     database_view_t view;
     agent_database (rig->agent, 0, &view);
-    assert_string_equal (view.trouble, error.text);
-    rig_deliver (rig, rig_sweep (rig, STANDING_CHECKING));
+    assert_string_equal (view.last_error, error.text);
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_CHECKING));
     agent_database (rig->agent, 0, &view);
-    assert_string_equal (view.trouble, "");
+    assert_string_equal (view.last_error, "");
 }
 
 static void only_the_leader_that_has_welcomed_the_agent_is_obeyed (void **state)
@@ -158,7 +158,7 @@ static void a_repeated_order_is_not_swept_again (void **state)
 {
     rig_t *rig = *state;
     rig_serve (rig);
-    msg_t order = s_order (rig, STANDING_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)), again = order;
+    msg_t order = s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)), again = order;
     blob_ref (order.body);
     rig_deliver (rig, order);
     assert_int_equal (markers_count (rig_work (rig, WORK_SWEEP)->body), 1);
@@ -172,7 +172,7 @@ static void an_order_waits_for_a_running_scan (void **state)
     rig_t *rig = *state;
     rig_serve (rig);
     rig_pass (rig, 1000);
-    msg_t order = s_order (rig, STANDING_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED));
+    msg_t order = s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED));
     order.sweep.more = true;
     rig_deliver (rig, order);
     assert_null (rig_work (rig, WORK_SWEEP));
@@ -199,7 +199,7 @@ static void a_damaged_list_is_dropped (void **state)
     rig_t *rig = *state;
     rig_serve (rig);
     rig_deliver (rig,
-                 s_order (rig, STANDING_ACCEPTED, 9, (marker_t){.letter = '!', .kind = MARKER_COMMITTED}));
+                 s_order (rig, RM_STATE_ACCEPTED, 9, (marker_t){.letter = '!', .kind = MARKER_COMMITTED}));
     assert_null (rig_work (rig, WORK_SWEEP));
 }
 
@@ -209,9 +209,9 @@ static void the_markers_are_read_after_the_cursor_has_the_new_epoch (void **stat
     rig_serve (rig);
     rig->epoch.round++;
     rig_welcome (rig, 0);
-    assert_int_equal (s_view (rig).standing, STANDING_CHECKING);
+    assert_int_equal (s_view (rig).rm_state, RM_STATE_CHECKING);
     assert_false (rig_expect (rig, MSG_SWEEP_REQUEST)->sweep_request.has_markers);
-    rig_deliver (rig, s_order (rig, STANDING_CHECKING, 9, s_marker (1, MARKER_COMMITTED)));
+    rig_deliver (rig, s_order (rig, RM_STATE_CHECKING, 9, s_marker (1, MARKER_COMMITTED)));
     assert_null (rig_work (rig, WORK_SCAN));
     rig_answer (rig, WORK_SWEEP, WORK_OK);
 
@@ -241,12 +241,12 @@ static void a_listed_commit_that_is_prepared_again_is_committed (void **state)
     rig_serve (rig);
     branch_id_t id = rig_id (rig, MODE_2PC);
     rig_find (rig, &id);
-    rig_deliver (rig, s_order (rig, STANDING_CHECKING, 9, s_marker (id.gtrid.n, MARKER_UNLOGGED)));
+    rig_deliver (rig, s_order (rig, RM_STATE_CHECKING, 9, s_marker (id.gtrid.n, MARKER_UNLOGGED)));
     assert_null (rig_work (rig, WORK_COMMIT));
     assert_null (rig_work (rig, WORK_SWEEP)->body);
     rig_answer (rig, WORK_SWEEP, WORK_RETRY);
 
-    rig_deliver (rig, s_order (rig, STANDING_CHECKING, 9, s_marker (id.gtrid.n, MARKER_COMMITTED)));
+    rig_deliver (rig, s_order (rig, RM_STATE_CHECKING, 9, s_marker (id.gtrid.n, MARKER_COMMITTED)));
     assert_non_null (rig_work (rig, WORK_COMMIT));
 }
 
@@ -255,7 +255,7 @@ static void a_database_that_rejects_the_log_is_neither_swept_nor_served (void **
     rig_t *rig = *state;
     rig_serve (rig);
     errinfo_t error = {.code = TXC_ELOGLOSS, .text = "see txctl accept-log"};
-    msg_t order = s_order (rig, STANDING_REJECTED, 9, s_marker (1, MARKER_COMMITTED));
+    msg_t order = s_order (rig, RM_STATE_REJECTED, 9, s_marker (1, MARKER_COMMITTED));
     order.error = &error;
     rig_deliver (rig, order);
     assert_null (rig_work (rig, WORK_SWEEP));
@@ -266,21 +266,21 @@ static void a_database_that_rejects_the_log_is_neither_swept_nor_served (void **
     assert_string_equal (reply->error->text, error.text);
     assert_int_equal (rig_event (rig, (agent_event_t){.type = AGENT_REPAIRED}), TXC_ENOTREADY);
 
-    rig_deliver (rig, rig_sweep (rig, STANDING_ACCEPTED));
-    assert_string_equal (s_view (rig).trouble, "");
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_ACCEPTED));
+    assert_string_equal (s_view (rig).last_error, "");
     rig_active (rig, MODE_2PC);
 }
 
 static void a_repair_deletes_the_shown_markers_in_parts (void **state)
 {
     rig_t *rig = *state;
-    rig->cursor = (cursor_t){rig->epoch, 10, true};
+    rig->cursor = (cursor_t){.epoch = rig->epoch, .slot = 10, .gap = true};
     rig_serve (rig);
     static marker_t lost[SWEEP_MAX + 1];
     for (uint64_t i = 0; i <= SWEEP_MAX; i++)
         lost[i] = s_marker (i + 1, MARKER_LOST);
     s_read_markers (rig, lost, SWEEP_MAX + 1, false);
-    msg_t judged = rig_sweep (rig, STANDING_ACCEPTED);
+    msg_t judged = rig_sweep (rig, RM_STATE_ACCEPTED);
     judged.sweep.has_markers = true;
     rig_deliver (rig, judged);
 
@@ -317,7 +317,7 @@ static void a_new_gap_is_not_repaired_before_its_markers_were_judged (void **sta
 {
     rig_t *rig = *state;
     rig_serve (rig);
-    msg_t order = s_order (rig, STANDING_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED));
+    msg_t order = s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED));
     order.sweep.to.gap = true;
     rig_deliver (rig, order);
     rig_answer (rig, WORK_SWEEP, WORK_OK);
@@ -330,7 +330,7 @@ static void without_markers_the_cursor_is_kept_in_memory (void **state)
     rig_t *rig = *state;
     rig->config.rms[0].markers = false;
     rig_serve (rig);
-    rig_deliver (rig, s_order (rig, STANDING_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
     assert_null (rig_work (rig, WORK_SWEEP));
     rig_scan (rig, (scan_t){0});
     assert_int_equal (s_view (rig).cursor.slot, 9);
@@ -344,7 +344,7 @@ static void without_markers_the_cursor_proves_no_rollback (void **state)
     rig_t *rig = *state;
     rig->config.rms[0].markers = false;
     rig_serve (rig);
-    rig_deliver (rig, s_order (rig, STANDING_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
     branch_id_t id = rig_id (rig, MODE_2PC);
     rig_find (rig, &id);
     rig_pass (rig, 2000);

@@ -373,7 +373,7 @@ static void an_agent_that_was_replaced_commits_nothing_in_one_phase (void **stat
     rig_t *rig = *state;
     rig_serve (rig);
     branch_id_t id = rig_active (rig, MODE_2PC);
-    rig_deliver (rig, rig_sweep (rig, STANDING_STANDBY));
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_STANDBY));
     rig_deliver (rig, rig_about (rig, MSG_BRANCH_COMMIT, &id));
     assert_null (rig_work (rig, WORK_COMMIT_ONE_PHASE));
     rig_answer (rig, WORK_END, WORK_OK);
@@ -404,7 +404,7 @@ static void the_victim_of_a_deadlock_is_told_after_a_pause (void **state)
     assert_string_equal (rig_expect (rig, MSG_EXEC_REPLY)->error->sqlstate, "40P01");
 }
 
-static void a_statement_below_the_mark_begins_no_branch (void **state)
+static void a_statement_below_the_low_water_mark_begins_no_branch (void **state)
 {
     rig_t *rig = *state;
     rig_serve (rig);
@@ -554,7 +554,7 @@ int main (void)
         TEST (a_first_commit_request_proves_that_a_lost_branch_is_rolled_back),
         TEST (an_agent_that_was_replaced_commits_nothing_in_one_phase),
         TEST (the_victim_of_a_deadlock_is_told_after_a_pause),
-        TEST (a_statement_below_the_mark_begins_no_branch),
+        TEST (a_statement_below_the_low_water_mark_begins_no_branch),
         TEST (a_process_cannot_acknowledge_the_answers_of_another),
         TEST (a_branch_that_is_being_rolled_back_takes_no_statement),
         TEST (a_last_statement_is_not_run_again_after_a_restart),

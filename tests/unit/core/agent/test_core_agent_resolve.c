@@ -1,6 +1,6 @@
 /* The agent's branches that may be prepared: it asks the database, and never infers. */
 #include "agent_rig.h"
-#include "core/common/numbers.h"
+#include "core/protocol/numbers.h"
 #include "../../test.h"
 #include "wire/codec.h"
 
@@ -104,7 +104,7 @@ static void failed_work_is_repeated_less_and_less_often (void **state)
     assert_in_range (tries, 8, 12);
     rig_drop_messages (rig);
     rig_pass (rig, 1000);
-    assert_string_equal (rig_expect (rig, MSG_AGENT_HELLO)->agent_hello.entries[0].trouble, "read-only");
+    assert_string_equal (rig_expect (rig, MSG_AGENT_HELLO)->agent_hello.entries[0].last_error, "read-only");
 }
 
 static void without_markers_a_missing_branch_counts_as_committed (void **state)
@@ -156,7 +156,7 @@ static void after_a_new_lock_a_vote_is_not_given_from_memory (void **state)
     rig_pass (rig, 1000);
     rig_answer (rig, WORK_SCAN, WORK_LOST);
     rig_find (rig, &id);
-    rig_deliver (rig, rig_sweep (rig, STANDING_ACCEPTED));
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_ACCEPTED));
     rig_deliver (rig, rig_about (rig, MSG_PREPARE, &id));
     assert_null (rig_take (rig, MSG_VOTE));
     rig_done (rig, (work_done_t){.op = WORK_SETTLE, .status = WORK_PREPARED, .marked = true});
@@ -315,10 +315,10 @@ static void the_branches_of_another_cluster_are_not_touched (void **state)
 static void a_question_carries_the_cursor_from_before_the_branch_was_seen (void **state)
 {
     rig_t *rig = *state;
-    rig->cursor = (cursor_t){rig->epoch, 10, false};
+    rig->cursor = (cursor_t){.epoch = rig->epoch, .slot = 10, .gap = false};
     rig_serve (rig);
     rig_prepared (rig);
-    msg_t sweep = rig_sweep (rig, STANDING_ACCEPTED);
+    msg_t sweep = rig_sweep (rig, RM_STATE_ACCEPTED);
     sweep.sweep.to.slot = 20;
     rig_deliver (rig, sweep);
     rig_answer (rig, WORK_SWEEP, WORK_OK);
@@ -330,11 +330,11 @@ static void a_question_carries_the_cursor_from_before_the_branch_was_seen (void 
 static void a_gap_stays_while_an_older_branch_is_in_doubt (void **state)
 {
     rig_t *rig = *state;
-    rig->cursor = (cursor_t){rig->epoch, 10, false};
+    rig->cursor = (cursor_t){.epoch = rig->epoch, .slot = 10, .gap = false};
     rig_serve (rig);
     branch_id_t id = rig_id (rig, MODE_2PC);
     rig_find (rig, &id);
-    msg_t sweep = rig_sweep (rig, STANDING_ACCEPTED);
+    msg_t sweep = rig_sweep (rig, RM_STATE_ACCEPTED);
     sweep.sweep.to.gap = true;
     rig_deliver (rig, sweep);
     rig_answer (rig, WORK_SWEEP, WORK_OK);
@@ -344,7 +344,7 @@ static void a_gap_stays_while_an_older_branch_is_in_doubt (void **state)
 static void a_gap_stays_while_a_branch_waits_for_an_operator (void **state)
 {
     rig_t *rig = *state;
-    rig->cursor = (cursor_t){rig->epoch, 10, true};
+    rig->cursor = (cursor_t){.epoch = rig->epoch, .slot = 10, .gap = true};
     rig_serve (rig);
     branch_id_t id = rig_id (rig, MODE_2PC);
     rig_find (rig, &id);
@@ -359,7 +359,7 @@ static void a_gap_stays_while_a_branch_waits_for_an_operator (void **state)
     s_operator (rig, &id, true);
     rig_answer (rig, WORK_COMMIT, WORK_OK);
     assert_null (rig_take (rig, MSG_PHASE2_DONE));
-    msg_t judged = rig_sweep (rig, STANDING_ACCEPTED);
+    msg_t judged = rig_sweep (rig, RM_STATE_ACCEPTED);
     judged.sweep.has_markers = true;
     rig_deliver (rig, judged);
     assert_int_equal (rig_event (rig, (agent_event_t){.type = AGENT_REPAIRED}), TXC_OK);
@@ -574,7 +574,7 @@ static void a_leader_that_answers_again_is_asked_at_once (void **state)
     rig_find (rig, &id);
     rig_drop_messages (rig);
     rig_welcome (rig, 0);
-    rig_deliver (rig, rig_sweep (rig, STANDING_ACCEPTED));
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_ACCEPTED));
     assert_int_equal (rig_expect (rig, MSG_INQUIRY)->token, id.token);
 }
 

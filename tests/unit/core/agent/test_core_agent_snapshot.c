@@ -67,7 +67,7 @@ static reader_t s_taken (rig_t *rig)
 
 static void s_accept (rig_t *rig, uint64_t era)
 {
-    msg_t sweep = rig_sweep (rig, STANDING_ACCEPTED);
+    msg_t sweep = rig_sweep (rig, RM_STATE_ACCEPTED);
     sweep.sweep.era = era;
     rig_deliver (rig, sweep);
 }
@@ -274,21 +274,21 @@ static void only_a_reader_that_waits_causes_scans (void **state)
 
 /* --- writers ------------------------------------------------------------------------------------- */
 
-static void s_prepare_member (rig_t *rig, const branch_id_t *id)
+static void s_prepare_participant (rig_t *rig, const branch_id_t *id)
 {
-    branch_ref_t members[] = {{.rm = "bank", .token = id->token},
-                              {.rm = "shop", .token = 2, .endpoint = "ipc://other"}};
+    branch_ref_t participants[] = {{.rm = "bank", .token = id->token},
+                                   {.rm = "shop", .token = 2, .endpoint = "ipc://other"}};
     msg_t prepare = rig_about (rig, MSG_PREPARE, id);
-    prepare.prepare.branches = members;
+    prepare.prepare.branches = participants;
     prepare.prepare.n_branches = 2;
     rig_deliver (rig, prepare);
 }
 
-static void a_member_does_not_vote_yes_to_a_former_leader (void **state)
+static void a_participant_does_not_vote_yes_to_a_former_leader (void **state)
 {
     rig_t *rig = *state;
     branch_id_t id = rig_active (rig, MODE_3PC);
-    s_prepare_member (rig, &id);
+    s_prepare_participant (rig, &id);
     s_new_leader (rig);
     s_accept (rig, 0);
     rig_scan (rig, (scan_t){0});
@@ -296,7 +296,7 @@ static void a_member_does_not_vote_yes_to_a_former_leader (void **state)
     rig_sync (rig);
     assert_null (rig_take (rig, MSG_VOTE));
 
-    s_prepare_member (rig, &id);
+    s_prepare_participant (rig, &id);
     rig_sync (rig);
     assert_int_equal (rig_expect (rig, MSG_VOTE)->vote.vote, VOTE_YES);
     assert_int_equal (rig->taken->epoch.round, rig->epoch.round);
@@ -332,7 +332,7 @@ int main (void)
         TEST (readers_wait_until_the_leader_has_accepted_the_database),
         TEST (each_attempt_is_checked_and_answered_with_its_own_basis),
         TEST (only_a_reader_that_waits_causes_scans),
-        TEST (a_member_does_not_vote_yes_to_a_former_leader),
+        TEST (a_participant_does_not_vote_yes_to_a_former_leader),
         TEST (a_commit_in_a_hurry_is_acknowledged_at_once),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

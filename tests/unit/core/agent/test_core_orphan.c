@@ -4,7 +4,7 @@
  */
 #include "../../test.h"
 
-#include "core/common/numbers.h"
+#include "core/protocol/numbers.h"
 #include "../core_world.h"
 
 static agent_status_t s_status (const world_t *w)

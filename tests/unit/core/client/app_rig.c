@@ -84,7 +84,8 @@ void app_send_directory (app_t *self)
 {
     app_hear (self, (msg_t){.type = MSG_DIRECTORY_REPLY,
                             .epoch = self->epoch,
-                            .directory_reply = {++self->version, RMS, self->entries}});
+                            .directory_reply = {
+                                .version = ++self->version, .n_entries = RMS, .entries = self->entries}});
 }
 
 void app_begin (app_t *self, session_event_t event)

@@ -1,7 +1,7 @@
 # Unit tests of src/core/client.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/client/test_core_session tests/unit/core/client/test_core_ticket \
-	tests/unit/core/client/test_core_owner tests/unit/core/client/test_core_snapshot
+	tests/unit/core/client/test_core_enlisted tests/unit/core/client/test_core_snapshot
 endif
 
 tests_unit_core_client_test_core_session_SOURCES = tests/unit/core/client/test_core_session.c
@@ -14,12 +14,12 @@ tests_unit_core_client_test_core_ticket_LDADD = $(core_ldadd)
 
 app_rig = tests/unit/core/client/app_rig.c tests/unit/core/client/app_rig.h
 
-tests_unit_core_client_test_core_owner_SOURCES = tests/unit/core/client/test_core_owner.c $(app_rig)
-tests_unit_core_client_test_core_owner_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_client_test_core_owner_LDADD = src/core/client/libclient.la src/core/common/libcommon.la \
+tests_unit_core_client_test_core_enlisted_SOURCES = tests/unit/core/client/test_core_enlisted.c $(app_rig)
+tests_unit_core_client_test_core_enlisted_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_enlisted_LDADD = src/core/client/libclient.la src/core/protocol/libprotocol.la \
 	src/base/libbase.la $(CMOCKA_LIBS)
 
 tests_unit_core_client_test_core_snapshot_SOURCES = tests/unit/core/client/test_core_snapshot.c $(app_rig)
 tests_unit_core_client_test_core_snapshot_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_client_test_core_snapshot_LDADD = src/core/client/libclient.la src/core/common/libcommon.la \
+tests_unit_core_client_test_core_snapshot_LDADD = src/core/client/libclient.la src/core/protocol/libprotocol.la \
 	src/base/libbase.la $(CMOCKA_LIBS)

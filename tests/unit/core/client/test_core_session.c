@@ -165,6 +165,22 @@ static void a_transaction_is_canceled_until_commit_is_called (void **state)
     assert_int_equal (s_op (w, OP_CANCEL, tx), TXC_EPROTO);
 }
 
+static void a_closed_client_sends_nothing_after_a_late_not_leader (void **state)
+{
+    world_t *w = *state;
+    assert_int_equal (s_op (w, OP_CLOSE, 0), TXC_OK);
+    msg_t late = {.type = MSG_NOT_LEADER};
+    update_t update;
+    update_init (&update);
+    session_step (w->session, &(session_event_t){.op = OP_MESSAGE, .message = &late, .now_ms = w->now_ms},
+                  NULL, &update);
+    assert_int_equal (update.n_messages, 0);
+    assert_int_equal (session_next_ms (w->session), UINT64_MAX);
+    session_step (w->session, &(session_event_t){.op = OP_TICK, .now_ms = w->now_ms + 60000}, NULL, &update);
+    assert_int_equal (update.n_messages, 0);
+    update_fini (&update);
+}
+
 static void nothing_begins_while_the_session_closes (void **state)
 {
     world_t *w = *state;
@@ -453,17 +469,17 @@ static void a_refused_renewal_ends_only_the_session_that_it_names (void **state)
 {
     world_t *w = *state;
     uint64_t tx = world_begin (w), own = world_gtrid (w, tx).session;
-    msg_t refusal = {.type = MSG_NAMES_RENEWED, .names_renewed = {.code = TXC_ESESSION, .session = own + 1}};
+    msg_t refusal = {.type = MSG_KV_RENEWED, .kv_renewed = {.code = TXC_ESESSION, .session = own + 1}};
     world_forge (w, 'C', refusal);
     assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_OK);
-    refusal.names_renewed.session = own;
+    refusal.kv_renewed.session = own;
     world_forge (w, 'C', refusal);
     assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_EBRANCH);
 }
 
 /* A commit gets no answer.  The session tries another replica only if the leader sends nothing else either.
  */
-static void a_session_stays_with_a_leader_that_answers_about_names (void **state)
+static void a_session_stays_with_a_leader_that_answers_about_kv (void **state)
 {
     world_t *w = *state;
     session_destroy (&w->session);
@@ -472,7 +488,7 @@ static void a_session_stays_with_a_leader_that_answers_about_names (void **state
     w->session = session_new (&config);
     assert_int_equal (s_op (w, OP_OPEN, 0), TXC_OK);
     w->drop = MSG_COMMIT;
-    static const msg_t answers[] = {{.type = MSG_NAMES_REPLY}, {.type = MSG_NAMES_RENEWED}};
+    static const msg_t answers[] = {{.type = MSG_KV_REPLY}, {.type = MSG_KV_RENEWED}};
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
         assert_int_equal (world_commit (w, world_transfer (w)), TXC_PENDING);
         for (int step = 0; step < 10; step++) {
@@ -637,6 +653,7 @@ int main (void)
         TEST (a_rollback_under_way_is_not_begun_again_nor_committed),
         TEST (a_rollback_in_the_background_can_be_waited_for_but_not_committed),
         TEST (a_transaction_is_canceled_until_commit_is_called),
+        TEST (a_closed_client_sends_nothing_after_a_late_not_leader),
         TEST (nothing_begins_while_the_session_closes),
         TEST (a_statement_under_way_holds_up_commit_and_export),
         TEST (a_branch_whose_first_statement_failed_is_rolled_back_by_its_token),
@@ -652,7 +669,7 @@ int main (void)
         TEST (the_groups_rollback_of_what_it_never_heard_of_is_a_rollback),
         TEST (only_the_own_session_can_be_lost),
         TEST (a_refused_renewal_ends_only_the_session_that_it_names),
-        TEST (a_session_stays_with_a_leader_that_answers_about_names),
+        TEST (a_session_stays_with_a_leader_that_answers_about_kv),
         TEST (a_session_opens_by_a_whole_answer_to_its_own_request),
         TEST (requests_are_repeated_less_and_less_often),
         TEST (only_so_many_transactions_are_open_at_once),

@@ -264,9 +264,10 @@ static void positions_are_those_of_the_whole_attempt (void **state)
 
 static void s_hear_directory (app_t *app, uint32_t n, const rm_entry_t *entries)
 {
-    app_hear (app, (msg_t){.type = MSG_DIRECTORY_REPLY,
-                           .epoch = app->epoch,
-                           .directory_reply = {++app->version, n, entries}});
+    app_hear (app,
+              (msg_t){.type = MSG_DIRECTORY_REPLY,
+                      .epoch = app->epoch,
+                      .directory_reply = {.version = ++app->version, .n_entries = n, .entries = entries}});
 }
 
 static void all_databases_are_chosen_when_each_agent_was_heard (void **state)
@@ -432,7 +433,7 @@ static void a_snapshot_only_reads_and_never_reaches_the_commit (void **state)
     s_reach (app, READING, 0);
     assert_int_equal (app_do (app, (session_event_t){.op = OP_ENLIST, .rm = "other"}), TXC_EPROTO);
     s_reach (app, READING, 0);
-    name_item_t item = {.name = "/node"};
+    kv_item_t item = {.name = "/node"};
     assert_int_equal (app_do (app, (session_event_t){.op = OP_TX_ITEM, .item = &item}), TXC_EPROTO);
     s_reach (app, READING, 0);
     assert_int_equal (s_request (app, NULL, 0), TXC_EPROTO);

@@ -1,10 +1,11 @@
 # Unit tests of src/core/coordinator.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/core/coordinator/test_core_upgrade tests/unit/core/coordinator/test_core_past \
-	tests/unit/core/coordinator/test_core_member tests/unit/core/coordinator/test_core_replica \
+	tests/unit/core/coordinator/test_core_participant tests/unit/core/coordinator/test_core_replica \
 	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
 	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
-	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_cut
+	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_cut \
+	tests/unit/core/coordinator/test_core_missing tests/unit/core/coordinator/test_core_closed
 endif
 
 tests_unit_core_coordinator_test_core_upgrade_SOURCES = tests/unit/core/coordinator/test_core_upgrade.c
@@ -36,18 +37,28 @@ tests_unit_core_coordinator_test_core_past_SOURCES = tests/unit/core/coordinator
 tests_unit_core_coordinator_test_core_past_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_coordinator_test_core_past_LDADD = $(core_ldadd)
 
-tests_unit_core_coordinator_test_core_member_SOURCES = tests/unit/core/coordinator/test_core_member.c
-tests_unit_core_coordinator_test_core_member_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_coordinator_test_core_member_LDADD = $(core_ldadd)
+tests_unit_core_coordinator_test_core_participant_SOURCES = tests/unit/core/coordinator/test_core_participant.c
+tests_unit_core_coordinator_test_core_participant_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_participant_LDADD = $(core_ldadd)
 
 tests_unit_core_coordinator_test_core_sweep_SOURCES = tests/unit/core/coordinator/test_core_sweep.c \
 	tests/unit/core/coordinator/played.h tests/unit/test.h
 tests_unit_core_coordinator_test_core_sweep_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_coordinator_test_core_sweep_LDADD = src/core/coordinator/libcoordinator.la src/core/paxos/libpaxos.la \
-	src/core/names/libnames.la src/wire/libwire.la src/core/common/libcommon.la src/base/libbase.la \
+	src/core/kv/libkv.la src/wire/libwire.la src/core/protocol/libprotocol.la src/base/libbase.la \
 	$(PROTOBUF_C_LIBS) $(CMOCKA_LIBS)
 
 tests_unit_core_coordinator_test_core_cut_SOURCES = tests/unit/core/coordinator/test_core_cut.c \
 	tests/unit/core/coordinator/played.h tests/unit/test.h
 tests_unit_core_coordinator_test_core_cut_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_coordinator_test_core_cut_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_missing_SOURCES = tests/unit/core/coordinator/test_core_missing.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_missing_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_missing_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_closed_SOURCES = tests/unit/core/coordinator/test_core_closed.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_closed_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_closed_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)

@@ -7,8 +7,8 @@
 #include "../../test.h"
 
 #include "base/mem.h"
-#include "core/common/markers.h"
-#include "core/common/quorum.h"
+#include "core/protocol/markers.h"
+#include "core/protocol/quorum.h"
 #include "core/coordinator/replica.h"
 #include "wire/codec.h"
 
@@ -145,10 +145,10 @@ static inline void s_restore_log (unsigned size)
     s_step ((event_t){.type = EVENT_START});
 }
 
-static inline void s_restart_from_snapshot (void)
+static inline void s_restart_from_checkpoint (void)
 {
     uint64_t slot;
-    parts_t parts = replica_snapshot (w.replica, &slot);
+    parts_t parts = replica_checkpoint (w.replica, &slot);
     uint8_t *bytes = mem_alloc (parts.size);
     parts_read (&parts, 0, bytes, parts.size);
     s_new_replica();
@@ -215,7 +215,7 @@ static inline const msg_t *s_show (int rm, gtrid_t gtrid)
 static inline void s_accept (int rm)
 {
     s_sweep (rm);
-    assert_int_equal (s_request (rm, NULL, 0)->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_request (rm, NULL, 0)->sweep.rm_state, RM_STATE_ACCEPTED);
 }
 
 static inline void s_serve (void)
@@ -250,7 +250,7 @@ static inline void s_done (msg_type_t type, int rm, gtrid_t gtrid, vote_t outcom
     message.phase2_done.heur = (uint8_t) heur;
     message.phase2_done.lock = LOCK;
     message.phase2_done.marked = true;
-    s_send (type == MSG_OWNER_DONE ? CLIENT : AGENT, message);
+    s_send (type == MSG_ENLISTED_DONE ? CLIENT : AGENT, message);
 }
 
 /* Asks about a prepared branch.  Returns TXC_OK, TXC_ROLLED_BACK, or the code of INQUIRY_PENDING. */
@@ -276,7 +276,8 @@ static inline void s_open (void)
 
 static inline void s_close (void)
 {
-    s_send (CLIENT, (msg_t){.type = MSG_SESSION_CLOSE, .session_close = {w.session, CLUSTER}});
+    s_send (CLIENT,
+            (msg_t){.type = MSG_SESSION_CLOSE, .session_close = {.session = w.session, .cluster = CLUSTER}});
 }
 
 static inline const msg_t *s_keep_alive (uint64_t session, uint64_t low)
@@ -318,7 +319,7 @@ static inline branch_ref_t s_yes (bool owned)
                           .vote_epoch = s_status().epoch,
                           .lock = LOCK,
                           .marked = true,
-                          .owned = owned,
+                          .with_library = owned,
                           .count = !owned};
 }
 

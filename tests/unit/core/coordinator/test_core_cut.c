@@ -148,14 +148,14 @@ static gtrid_t s_agree (uint64_t n, commit_mode_t mode, vote_t vote)
     return gtrid;
 }
 
-/* Both members of a three-phase commit accept PreCommit, or refuse it for another terminator. */
+/* Both participants of a three-phase commit accept PreCommit, or refuse it for another terminator. */
 static void s_pre_decided (gtrid_t gtrid, uint64_t elected)
 {
     for (int rm = 0; rm < RMS; rm++) {
         msg_t message = s_about (MSG_PRE_DECIDED, rm, gtrid);
-        message.member.number = NUMBER_FIRST;
-        message.member.elected = elected;
-        message.member.vote = VOTE_YES;
+        message.participant.number = NUMBER_FIRST;
+        message.participant.elected = elected;
+        message.participant.vote = VOTE_YES;
         s_send (AGENT, message);
     }
 }
@@ -248,7 +248,7 @@ static void a_commit_runs_only_where_its_branch_has_not_ended (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_decide (1);
-    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    s_done (MSG_ENLISTED_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
     reader_t of_b = s_reader (1, ONLY_B);
     assert_int_equal (s_cut_open (&of_b), SILENT);
     reader_t of_a = s_taking (2, ONLY_A);
@@ -386,16 +386,16 @@ static void an_intent_of_an_earlier_leader_runs (void **state)
     s_assert_runs (gtrid);
 }
 
-static void a_commit_of_members_is_not_held_and_voids_the_cut (void **state)
+static void a_commit_of_participants_is_not_held_and_voids_the_cut (void **state)
 {
     (void) state;
-    const branch_ref_t members[RMS] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    const branch_ref_t participants[RMS] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
     reader_t reader = s_taking (1, BOTH);
     msg_t report = s_about (MSG_DECIDED, A, s_gtrid (1));
     report.gtrid.mode = MODE_3PC;
-    report.member.vote = VOTE_YES;
-    report.member.branches = members;
-    report.member.n_branches = RMS;
+    report.participant.vote = VOTE_YES;
+    report.participant.branches = participants;
+    report.participant.n_branches = RMS;
     s_send (AGENT, report);
     s_expect (MSG_PHASE2_COMMIT);
     assert_int_equal (s_cut_close (&reader), TXC_ESTALE);
@@ -420,7 +420,7 @@ static void a_forgotten_precommit_begins_a_new_era (void **state)
 {
     (void) state;
     reader_t reader = s_reader (1, BOTH);
-    s_pre_decided (s_agree (1, MODE_3PC, VOTE_YES), 2 * NUMBER_MEMBERS + 1);
+    s_pre_decided (s_agree (1, MODE_3PC, VOTE_YES), 2 * NUMBER_PARTICIPANTS + 1);
     s_pass (KEEP_MS);
     assert_int_equal (s_status().transactions, 0);
     s_hello();
@@ -546,7 +546,7 @@ static void a_commit_that_outlasts_the_pause_causes_no_second_one (void **state)
     reader_t reader = s_draining (&running);
     s_pass (10 * PAUSE_MS);
     assert_true (!s_cuts().paused && s_cuts().pauses == 1 && s_cuts().longest_ms == PAUSE_MS - 1);
-    s_assert_waits_for (&reader, "raise cut/pause");
+    s_assert_waits_for (&reader, "raise snapshot/pause");
     s_ends (A, running);
     s_ends (B, running);
     assert_int_equal (s_heard (&reader), TXC_OK);
@@ -615,7 +615,7 @@ static void without_a_pause_a_reader_waits_for_a_gap (void **state)
     gtrid_t second = s_decide (2);
     s_ends (A, first);
     s_ends (B, first);
-    s_assert_waits_for (&reader, "raise cut/pause");
+    s_assert_waits_for (&reader, "raise snapshot/pause");
     s_ends (A, second);
     s_ends (B, second);
     assert_int_equal (s_heard (&reader), TXC_OK);
@@ -752,7 +752,7 @@ int main (void)
         TEST (a_leader_without_a_lease_confirms_no_cut),
         TEST (a_commit_of_an_earlier_leader_runs),
         TEST (an_intent_of_an_earlier_leader_runs),
-        TEST (a_commit_of_members_is_not_held_and_voids_the_cut),
+        TEST (a_commit_of_participants_is_not_held_and_voids_the_cut),
         TEST (a_reservation_on_a_former_server_is_stale),
         TEST (a_forgotten_precommit_begins_a_new_era),
         TEST (an_operator_who_answers_for_a_branch_begins_a_new_era),

@@ -23,8 +23,8 @@ static lock_party_t s_party (int rm, uint64_t n)
 /* The transaction waiter waits for blocker, and that is all there is in rm; 0: nobody waits there. */
 static void s_report (world_t *w, int rm, uint64_t waiter, uint64_t blocker)
 {
-    lock_wait_t wait = {s_party (rm, waiter), s_party (rm, blocker)};
-    msg_t message = {.type = MSG_LOCK_WAITS, .lock_waits = {waiter ? 1 : 0, &wait}};
+    lock_wait_t wait = {.waiter = s_party (rm, waiter), .blocker = s_party (rm, blocker)};
+    msg_t message = {.type = MSG_LOCK_WAITS, .lock_waits = {.n_waits = waiter ? 1 : 0, .waits = &wait}};
     copy_text (message.rm, sizeof message.rm, s_rms[rm]);
     world_forge (w, 'L', message);
 }
@@ -112,8 +112,9 @@ static void only_the_agent_reports (void **state)
     world_t *w = *state;
     static lock_wait_t waits[LOCK_WAITS_MAX];
     for (uint32_t i = 0; i < LOCK_WAITS_MAX; i++)
-        waits[i] = (lock_wait_t){s_party (PG, i + 1), s_party (PG, i + 2)};
-    msg_t message = {.type = MSG_LOCK_WAITS, .rm = "nobody", .lock_waits = {LOCK_WAITS_MAX, waits}};
+        waits[i] = (lock_wait_t){.waiter = s_party (PG, i + 1), .blocker = s_party (PG, i + 2)};
+    msg_t message = {
+        .type = MSG_LOCK_WAITS, .rm = "nobody", .lock_waits = {.n_waits = LOCK_WAITS_MAX, .waits = waits}};
     world_forge (w, 'L', message);
     memcpy (message.rm, "bank_pg", sizeof "bank_pg");
     world_forge (w, 'L', message);

@@ -354,27 +354,27 @@ static rec_t s_intent (const book_t *book, uint64_t n)
     return record;
 }
 
-static void an_intent_survives_a_snapshot (void **state)
+static void an_intent_survives_a_checkpoint (void **state)
 {
     (void) state;
     book_t book;
     state_t other;
-    buffer_t snapshot = {0};
+    buffer_t checkpoint = {0};
     parts_t parts = {0};
     s_book_open (&book);
     assert_true (s_apply (&book, s_intent (&book, 3)));
     assert_false (s_apply (&book, s_intent (&book, 3)));
-    state_checkpoint (&book.registry, &snapshot, &parts);
+    state_checkpoint (&book.registry, &checkpoint, &parts);
     assert_int_equal (parts.n, 0);
     state_init (&other, &record_codec);
-    assert_int_equal (state_restore (&other, snapshot.bytes, snapshot.size), TXC_OK);
+    assert_int_equal (state_restore (&other, checkpoint.bytes, checkpoint.size), TXC_OK);
     gtrid_t gtrid = {7, 2, 3, MODE_2PC, false};
     const intent_t *intent = state_intent (&other, &gtrid);
     assert_non_null (intent);
     assert_int_equal (intent->n_branches, 2);
     assert_int_equal (intent->token, 5);
     assert_string_equal (intent->rm, "bank_pg");
-    free (snapshot.bytes);
+    free (checkpoint.bytes);
     state_fini (&other);
     state_fini (&book.registry);
 }
@@ -385,7 +385,7 @@ static void its_outcome_is_never_void (void **state)
     book_t book;
     s_book_open (&book);
     assert_true (s_apply (&book, s_intent (&book, 3)));
-    rec_t mark = {.type = REC_MARK, .session = 2, .mark.low = 100};
+    rec_t mark = {.type = REC_LOW_WATER, .session = 2, .low_water.low = 100};
     assert_true (s_apply (&book, mark));
     assert_int_equal (state_session (&book.registry, 2)->low, 3); /* no further */
     assert_true (s_apply (&book, (rec_t){.type = REC_SESSION_CLOSE, .session = 2}));
@@ -402,7 +402,7 @@ static void a_late_intent_is_void (void **state)
     (void) state;
     book_t book;
     s_book_open (&book);
-    assert_true (s_apply (&book, (rec_t){.type = REC_MARK, .session = 2, .mark.low = 4}));
+    assert_true (s_apply (&book, (rec_t){.type = REC_LOW_WATER, .session = 2, .low_water.low = 4}));
     assert_false (s_apply (&book, s_intent (&book, 3)));
     assert_true (s_apply (&book, (rec_t){.type = REC_SESSION_CLOSE, .session = 2}));
     assert_false (s_apply (&book, s_intent (&book, 8)));
@@ -434,7 +434,7 @@ int main (void)
         TEST (a_coordinator_that_does_not_know_it_is_told),
         TEST (other_modes_are_refused),
         cmocka_unit_test (two_of_them_are_refused),
-        cmocka_unit_test (an_intent_survives_a_snapshot),
+        cmocka_unit_test (an_intent_survives_a_checkpoint),
         cmocka_unit_test (its_outcome_is_never_void),
         cmocka_unit_test (a_late_intent_is_void),
     };

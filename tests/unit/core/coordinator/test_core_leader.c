@@ -3,7 +3,7 @@
 #include "../../test.h"
 
 #include "core/agent/agent.h"
-#include "core/common/leader.h"
+#include "core/protocol/leader.h"
 #include "core/client/session.h"
 #include "wire/codec.h"
 

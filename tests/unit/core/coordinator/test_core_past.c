@@ -128,8 +128,8 @@ static uint64_t s_digest (const parts_t *parts)
     return digest;
 }
 
-/* A snapshot that is being written shares the sealed blocks. */
-static void s_a_snapshot_stays_as_it_was (void **state)
+/* A checkpoint that is being written shares the sealed blocks. */
+static void s_a_checkpoint_stays_as_it_was (void **state)
 {
     (void) state;
     history_t history;
@@ -321,7 +321,7 @@ int main (void)
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test (s_entries_are_found_in_every_block),
         cmocka_unit_test (s_the_latest_group_counts),
-        cmocka_unit_test (s_a_snapshot_stays_as_it_was),
+        cmocka_unit_test (s_a_checkpoint_stays_as_it_was),
         cmocka_unit_test (s_unswept_entries_outlive_their_blocks),
         cmocka_unit_test (s_loads_what_was_saved),
         cmocka_unit_test (s_broken_bytes_are_refused),

@@ -206,17 +206,17 @@ static void the_low_water_mark_passes_only_what_is_over (void **state)
                                          .cluster = session.cluster,
                                          .low = world_gtrid (w, tx).n + 10}};
     world_forge (w, 'L', alive);
-    assert_int_equal (world_count (w, "+MARK"), 0); /* that one is still in flight */
+    assert_int_equal (world_count (w, "+LOW_WATER"), 0); /* that one is still in flight */
     alive.session_keepalive.low = 3 * (uint64_t) WINDOW;
     world_forge (w, 'L', alive); /* beyond any window: not a client of ours */
-    assert_int_equal (world_count (w, "+MARK"), 0);
+    assert_int_equal (world_count (w, "+LOW_WATER"), 0);
     w->drop = 0;
     world_pass (w, 1000);
     assert_int_equal (w->codes[w->operation], TXC_OK);
 }
 
 /* Else an application could begin nothing any more, one window after it met a database that is gone. */
-static void the_mark_passes_a_commit_that_waits_for_a_branch (void **state)
+static void the_low_water_mark_passes_a_commit_that_waits_for_a_branch (void **state)
 {
     world_t *w = *state;
     w->status[WORK_COMMIT][0] = WORLD_HOLD;
@@ -239,7 +239,7 @@ static void the_mark_passes_a_commit_that_waits_for_a_branch (void **state)
     assert_int_equal (w->codes[waits], TXC_OK);
 }
 
-static void a_mark_is_logged_once (void **state)
+static void a_low_water_mark_is_logged_once (void **state)
 {
     world_t *w = *state;
     session_status_t session = s_session (w);
@@ -249,10 +249,10 @@ static void a_mark_is_logged_once (void **state)
     w->trace[0] = '\0';
     for (int i = 0; i < 3; i++)
         world_forge (w, 'L', alive);
-    assert_int_equal (world_count (w, "+MARK"), 1);
+    assert_int_equal (world_count (w, "+LOW_WATER"), 1);
     alive.session_keepalive.low = 1; /* overtaken */
     world_forge (w, 'L', alive);
-    assert_int_equal (world_count (w, "+MARK"), 1);
+    assert_int_equal (world_count (w, "+LOW_WATER"), 1);
     /* The outcome is still known after the mark has passed the transaction. */
     assert_int_equal (s_commit (w, s_free_gtrid (w, 1)), TXC_OK);
 }
@@ -451,7 +451,7 @@ static void a_new_leader_asks_how_a_rollback_ended (void **state)
 }
 
 /* The mark passes a transaction as soon as it is decided, and moves its Abort into the history. */
-static void a_commit_by_hand_behind_the_mark_is_not_told_rolled_back (void **state)
+static void a_commit_by_hand_behind_the_low_water_mark_is_not_told_rolled_back (void **state)
 {
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
@@ -496,7 +496,7 @@ static void rollbacks_through_the_group_are_answered_by_what_is_on_record (void 
 
 static int s_query (world_t *w, gtrid_t gtrid, uint32_t n_branches)
 {
-    msg_t query = {.type = MSG_OUTCOME_QUERY, .gtrid = gtrid, .outcome_query.several = n_branches >= 2};
+    msg_t query = {.type = MSG_OUTCOME_QUERY, .gtrid = gtrid, .outcome_query.multi_branch = n_branches >= 2};
     w->last[MSG_OUTCOME] = (msg_t){.outcome.code = TXC_ENOTA};
     world_forge (w, 'L', query);
     return w->last[MSG_OUTCOME].outcome.code;
@@ -535,7 +535,7 @@ static void s_keep (world_t *w, uint32_t keep_ms)
 
 /* The application knows the outcome, and its mark has passed the transaction. Other processes must still get
  * the outcome until keep_ms is over. */
-static void outcomes_are_kept_whatever_the_mark_says (void **state)
+static void outcomes_are_kept_whatever_the_low_water_mark_says (void **state)
 {
     world_t *w = *state;
     s_keep (w, 600000);
@@ -653,7 +653,7 @@ static void s_lose_agent (world_t *w)
 }
 
 /* Else every application could begin nothing any more, one window after a leader was elected without it. */
-static void an_agent_that_is_away_holds_back_no_mark (void **state)
+static void an_agent_that_is_away_holds_back_no_low_water_mark (void **state)
 {
     world_t *w = *state;
     s_lose_agent (w);
@@ -666,7 +666,7 @@ static void an_agent_that_is_away_holds_back_no_mark (void **state)
 
 /* The absent agent's database may show a commit whose records the log has lost. So the leader must not
  * presume an abort until that database has accepted the log. */
-static void a_mark_without_all_agents_proves_nothing (void **state)
+static void a_low_water_mark_without_all_agents_proves_nothing (void **state)
 {
     world_t *w = *state;
     gtrid_t unknown = world_gtrid (w, world_begin (w));
@@ -720,7 +720,7 @@ static void a_log_that_knows_no_agent_presumes_nothing (void **state)
     w->trace[0] = '\0';
     world_forge (w, 'L', alive);
     world_forge (w, 'L', question);
-    assert_int_equal (world_count (w, "+MARK"), 1);
+    assert_int_equal (world_count (w, "+LOW_WATER"), 1);
     assert_int_equal (world_count (w, "INQUIRY_PENDING"), 1);
     assert_int_equal (world_count (w, "PHASE2_ROLLBACK"), 0);
 }
@@ -945,7 +945,7 @@ static void a_replica_that_does_not_lead_decides_nothing (void **state)
 
 /* An agent without a branch in a three-phase commit says that it has committed: before the request, or after
  * it. */
-static void only_a_member_reports_the_outcome (void **state)
+static void only_a_participant_reports_the_outcome (void **state)
 {
     world_t *w = *state;
     const branch_ref_t invented = {.rm = "bank_pg", .token = 77};
@@ -957,7 +957,7 @@ static void only_a_member_reports_the_outcome (void **state)
                      .gtrid = world_gtrid (w, tx),
                      .rm = "bank_pg",
                      .token = invented.token,
-                     .member = {.vote = VOTE_YES, .branches = &invented, .n_branches = 1}};
+                     .participant = {.vote = VOTE_YES, .branches = &invented, .n_branches = 1}};
         w->drop = MSG_PREPARE;
         w->drop_too = MSG_PHASE2_COMMIT;
         w->trace[0] = '\0';
@@ -977,7 +977,7 @@ int main (void)
         TEST (commits_that_cannot_be_are_refused),
         TEST (a_full_log_and_a_drain_refuse_new_commits_only),
         TEST (limits_are_kept),
-        TEST (only_a_member_reports_the_outcome),
+        TEST (only_a_participant_reports_the_outcome),
         TEST (a_session_leaves_transactions_for_others),
         TEST (a_peer_leaves_sessions_for_others),
         TEST (branches_that_never_were_are_not_terminated_for_ever),
@@ -986,8 +986,8 @@ int main (void)
         TEST (outcomes_on_record_are_limited_too),
         TEST (a_session_of_another_group_is_not_touched),
         TEST (the_low_water_mark_passes_only_what_is_over),
-        TEST (a_mark_is_logged_once),
-        TEST (the_mark_passes_a_commit_that_waits_for_a_branch),
+        TEST (a_low_water_mark_is_logged_once),
+        TEST (the_low_water_mark_passes_a_commit_that_waits_for_a_branch),
         TEST (registrations_are_checked),
         TEST (two_agents_do_not_have_one_name),
         TEST (a_new_leader_waits_before_a_database_is_replaced),
@@ -996,16 +996,16 @@ int main (void)
         TEST (a_heuristic_against_a_presumed_abort_is_recorded_with_it),
         TEST (a_rollback_waits_for_what_had_voted_yes),
         TEST (a_new_leader_asks_how_a_rollback_ended),
-        TEST (a_commit_by_hand_behind_the_mark_is_not_told_rolled_back),
+        TEST (a_commit_by_hand_behind_the_low_water_mark_is_not_told_rolled_back),
         TEST (rollbacks_through_the_group_are_answered_by_what_is_on_record),
         TEST (a_question_decides_nothing),
-        TEST (outcomes_are_kept_whatever_the_mark_says),
+        TEST (outcomes_are_kept_whatever_the_low_water_mark_says),
         TEST (the_history_knows_which_branches_committed),
         TEST (an_older_copy_is_told_nothing_that_may_be_forgotten),
         TEST (what_has_not_ended_is_never_forgotten),
         TEST (outcomes_grow_old_whatever_their_leader_has_in_flight),
-        TEST (an_agent_that_is_away_holds_back_no_mark),
-        TEST (a_mark_without_all_agents_proves_nothing),
+        TEST (an_agent_that_is_away_holds_back_no_low_water_mark),
+        TEST (a_low_water_mark_without_all_agents_proves_nothing),
         TEST (a_log_that_knows_no_agent_presumes_nothing),
         TEST (an_agent_that_is_away_holds_up_no_new_branch),
         TEST (an_agent_that_is_away_holds_up_no_application),

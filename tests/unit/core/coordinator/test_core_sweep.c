@@ -51,7 +51,7 @@ static void a_restored_database_is_checked_for_every_commit_in_parts (void **sta
     cursor_t backup = w.cursors[A];
     for (uint64_t n = 1; n <= SWEEP_MAX + 10; n++)
         s_commit (n);
-    s_restart_from_snapshot();
+    s_restart_from_checkpoint();
     s_hello();
     for (int restores = 0; restores < 2; restores++) {
         w.cursors[A] = backup;
@@ -94,7 +94,7 @@ static void new_tables_do_not_make_good_commits_lost (void **state)
     s_restore_log (w.log_size);
     s_hello();
     s_expect_due (1, 1);
-    s_restart_from_snapshot();
+    s_restart_from_checkpoint();
     s_hello();
     s_expect_due (1, 1);
 }
@@ -103,7 +103,7 @@ static void s_forget_agent (void)
 {
     s_pass (6000);
     assert_int_equal (s_step ((event_t){.type = EVENT_AGENT_FORGET, .text = "agent"}), TXC_OK);
-    s_restart_from_snapshot();
+    s_restart_from_checkpoint();
 }
 
 static void agent_forget_neither_hides_nor_invents_new_tables (void **state)
@@ -121,16 +121,16 @@ static void agent_forget_neither_hides_nor_invents_new_tables (void **state)
     s_expect_due (1, 0);
 }
 
-static void a_commit_learned_from_members_leaves_no_marker (void **state)
+static void a_commit_learned_from_participants_leaves_no_marker (void **state)
 {
     (void) state;
-    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    const branch_ref_t participants[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
     gtrid_t gtrid = s_gtrid (1);
     gtrid.mode = MODE_3PC;
     msg_t decided = s_about (MSG_DECIDED, A, gtrid);
-    decided.member.vote = VOTE_YES;
-    decided.member.branches = members;
-    decided.member.n_branches = RMS;
+    decided.participant.vote = VOTE_YES;
+    decided.participant.branches = participants;
+    decided.participant.n_branches = RMS;
     s_send (AGENT, decided);
     s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
     s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
@@ -142,13 +142,13 @@ static void a_commit_learned_from_members_leaves_no_marker (void **state)
 static void a_learned_commit_that_an_operator_has_ended_is_still_checked (void **state)
 {
     (void) state;
-    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    const branch_ref_t participants[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
     gtrid_t gtrid = s_gtrid (1);
     gtrid.mode = MODE_3PC;
     msg_t decided = s_about (MSG_DECIDED, A, gtrid);
-    decided.member.vote = VOTE_YES;
-    decided.member.branches = members;
-    decided.member.n_branches = RMS;
+    decided.participant.vote = VOTE_YES;
+    decided.participant.branches = participants;
+    decided.participant.n_branches = RMS;
     s_send (AGENT, decided);
     assert_int_equal (s_resolve (gtrid, VOTE_YES), TXC_OK);
     s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
@@ -176,7 +176,7 @@ static void a_dead_database_loses_no_entry_and_stops_no_forgetting (void **state
     s_sweep (A);
     s_sweep (A); /* the leader learns the new cursor */
     s_forget();
-    s_restart_from_snapshot();
+    s_restart_from_checkpoint();
     s_hello();
     s_ask (MSG_COMMIT, s_gtrid (1), s_yes (false));
     assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_EOVERLOAD);
@@ -208,7 +208,7 @@ static void an_old_backup_does_not_roll_back_a_forgotten_commit (void **state)
     s_sweep (A);
     const msg_t *sweep = s_show (A, gtrid);
     assert_true (sweep->sweep.to.gap);
-    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_ACCEPTED);
     assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
     assert_int_equal (w.records[REC_HEURISTIC], 0);
 }
@@ -255,7 +255,7 @@ static void a_row_with_an_impossible_name_harms_nobody (void **state)
     s_hello();
     s_sweep (A);
     gtrid_t future = {CLUSTER, UINT64_MAX, 1, MODE_2PC, false};
-    assert_int_equal (s_show (A, future)->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_show (A, future)->sweep.rm_state, RM_STATE_ACCEPTED);
     msg_t request = s_about (MSG_SWEEP_REQUEST, A, (gtrid_t){0});
     request.sweep_request.lock = LOCK;
     request.body = blob_new ("x", 1);
@@ -294,10 +294,10 @@ static void a_log_that_lacks_the_cursor_is_rejected_until_it_is_accepted (void *
     s_hello();
     s_open();
     const msg_t *sweep = s_sweep (A);
-    assert_int_equal (sweep->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_REJECTED);
     assert_non_null (strstr (sweep->error->text, "txctl accept-log"));
     sweep = s_request (A, NULL, 0);
-    assert_int_equal (sweep->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_REJECTED);
     assert_true (sweep->sweep.has_markers); /* or the agent would read them again at once */
     assert_false (s_entry (A).up);
     assert_int_equal (s_entry (A).code, TXC_ELOGLOSS);
@@ -320,13 +320,13 @@ static void a_restored_log_does_not_roll_back_half_of_a_commit (void **state)
     s_hello();
     s_accept (B);
     s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1}); /* the library repeats its request */
-    assert_int_equal (s_request (A, NULL, 0)->sweep.standing,
-                      STANDING_CHECKING); /* read before the first sweep */
+    assert_int_equal (s_request (A, NULL, 0)->sweep.rm_state,
+                      RM_STATE_CHECKING); /* read before the first sweep */
     s_vote (A, gtrid, VOTE_NO_NOT_FINAL, LOCK);
     const msg_t *sweep = s_show (A, gtrid);
-    assert_int_equal (sweep->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_REJECTED);
     assert_non_null (strstr (sweep->error->text, gtrid_format (&gtrid, text)));
-    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_REJECTED);
     s_vote (A, gtrid, VOTE_YES, LOCK);
     s_vote (B, gtrid, VOTE_YES, LOCK);
     s_pass (6000);
@@ -334,7 +334,7 @@ static void a_restored_log_does_not_roll_back_half_of_a_commit (void **state)
     assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false), TXC_PENDING);
     assert_int_equal (s_accept_log(), TXC_OK);
     sweep = s_show (A, gtrid);
-    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_ACCEPTED);
     assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
     assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false),
                       TXC_FORGOTTEN); /* an operator decides */
@@ -352,9 +352,9 @@ static void an_operator_can_say_that_a_marker_was_committed_by_hand (void **stat
         s_restore_log (w.log_size);
         s_hello();
         s_sweep (A);
-        assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_REJECTED);
+        assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_REJECTED);
         assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_OK);
-        assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_ACCEPTED);
+        assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_ACCEPTED);
         assert_int_equal (s_outcome (gtrid), TXC_MIXED);
     }
 }
@@ -373,8 +373,8 @@ static void an_intent_does_not_explain_the_other_branches (void **state)
     s_hello();
     s_sweep (A);
     s_sweep (B);
-    assert_int_equal (s_show (B, gtrid)->sweep.standing, STANDING_ACCEPTED);
-    assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_show (B, gtrid)->sweep.rm_state, RM_STATE_ACCEPTED);
+    assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_REJECTED);
     s_vote (B, gtrid, VOTE_NO, LOCK);
     assert_int_equal (w.records[REC_ABORT], 0);
 }
@@ -424,11 +424,11 @@ static void a_cursor_of_a_higher_epoch_is_overtaken_and_rejected (void **state)
 {
     (void) state;
     w.cursors[A].epoch.round += 100000;
-    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_REJECTED);
     assert_true (s_status().epoch.round > w.cursors[A].epoch.round);
 }
 
-static void a_member_without_a_vote_waits_for_an_accepted_leader (void **state)
+static void a_participant_without_a_vote_waits_for_an_accepted_leader (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_gtrid (1);
@@ -438,7 +438,7 @@ static void a_member_without_a_vote_waits_for_an_accepted_leader (void **state)
     s_accept (A);
     assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_PENDING);
     s_sweep (B);
-    assert_int_equal (s_show (B, gtrid)->sweep.standing, STANDING_REJECTED); /* its mode explains no marker */
+    assert_int_equal (s_show (B, gtrid)->sweep.rm_state, RM_STATE_REJECTED); /* its mode explains no marker */
     s_accept (B);
     assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, false), TXC_PENDING);
     assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_ROLLED_BACK);
@@ -447,30 +447,30 @@ static void a_member_without_a_vote_waits_for_an_accepted_leader (void **state)
     assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_PENDING);
 }
 
-static void a_log_learns_the_commit_of_members_before_it_is_accepted (void **state)
+static void a_log_learns_the_commit_of_participants_before_it_is_accepted (void **state)
 {
     (void) state;
-    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    const branch_ref_t participants[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
     gtrid_t gtrid = s_gtrid (1);
     gtrid.mode = MODE_3PC;
     s_restore_log (w.log_size);
     s_hello();
     s_sweep (A);
-    marker_t marker = marker_of (&gtrid, 10, MARKER_MEMBER), of_lost_session = marker;
+    marker_t marker = marker_of (&gtrid, 10, MARKER_PARTICIPANT), of_lost_session = marker;
     of_lost_session.session += 1000;
-    assert_int_equal (s_request (A, &of_lost_session, 1)->sweep.standing, STANDING_REJECTED);
-    assert_int_equal (s_request (A, &marker, 1)->sweep.standing, STANDING_CHECKING);
+    assert_int_equal (s_request (A, &of_lost_session, 1)->sweep.rm_state, RM_STATE_REJECTED);
+    assert_int_equal (s_request (A, &marker, 1)->sweep.rm_state, RM_STATE_CHECKING);
 
     msg_t decided = s_about (MSG_DECIDED, A, gtrid);
-    decided.member.vote = VOTE_YES;
-    decided.member.branches = members;
-    decided.member.n_branches = RMS;
+    decided.participant.vote = VOTE_YES;
+    decided.participant.branches = participants;
+    decided.participant.n_branches = RMS;
     s_send (AGENT, decided);
-    assert_int_equal (s_request (A, &marker, 1)->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_request (A, &marker, 1)->sweep.rm_state, RM_STATE_ACCEPTED);
 }
 
-/* A Heuristic record would let the member forget its commit, and then refuse when the others ask. */
-static void an_operator_cannot_explain_the_marker_of_a_member (void **state)
+/* A Heuristic record would let the participant forget its commit, and then refuse when the others ask. */
+static void an_operator_cannot_explain_the_marker_of_a_participant (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_gtrid (1);
@@ -478,33 +478,34 @@ static void an_operator_cannot_explain_the_marker_of_a_member (void **state)
     s_restore_log (w.log_size);
     s_hello();
     s_sweep (A);
-    assert_int_equal (s_show (A, gtrid)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_REJECTED);
     assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_EPROTO);
     assert_int_equal (w.records[REC_HEURISTIC], 0);
 }
 
-/* The log may be an older copy.  Members that have ended a commit then refuse a member that was away. */
-static void an_unchecked_log_learns_no_abort_from_members (void **state)
+/* The log may be an older copy.  Participants that have ended a commit then refuse a participant that was
+ * away. */
+static void an_unchecked_log_learns_no_abort_from_participants (void **state)
 {
     (void) state;
-    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    const branch_ref_t participants[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
     gtrid_t gtrid = s_gtrid (1);
     gtrid.mode = MODE_3PC;
     s_restore_log (w.log_size);
     s_hello();
     msg_t decided = s_about (MSG_DECIDED, A, gtrid);
-    decided.member.vote = VOTE_NO;
-    decided.member.branches = members;
-    decided.member.n_branches = RMS;
+    decided.participant.vote = VOTE_NO;
+    decided.participant.branches = participants;
+    decided.participant.n_branches = RMS;
     s_send (AGENT, decided);
     assert_int_equal (w.records[REC_ABORT], 0);
 
     s_accept (A);
     s_send (AGENT, decided);
     s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
-    msg_t refusal = s_about (MSG_MEMBER_STATE, A, gtrid);
-    refusal.member.final = true;
-    refusal.member.vote = VOTE_NO;
+    msg_t refusal = s_about (MSG_PARTICIPANT_STATE, A, gtrid);
+    refusal.participant.final = true;
+    refusal.participant.vote = VOTE_NO;
     s_send (AGENT, refusal);
     s_send (AGENT, decided);
     assert_int_equal (w.records[REC_ABORT], 0);
@@ -514,7 +515,7 @@ static void an_unchecked_log_learns_no_abort_from_members (void **state)
     assert_int_equal (w.records[REC_ABORT], 1);
 }
 
-/* The members may have committed meanwhile, although every vote was cast for this leader. */
+/* The participants may have committed meanwhile, although every vote was cast for this leader. */
 static void a_leader_that_has_forgotten_its_precommit_does_not_abort_alone (void **state)
 {
     (void) state;
@@ -525,9 +526,9 @@ static void a_leader_that_has_forgotten_its_precommit_does_not_abort_alone (void
     s_vote (B, gtrid, VOTE_YES, LOCK);
     s_expect (MSG_PRE_DECIDE);
     msg_t refusal = s_about (MSG_PRE_DECIDED, B, gtrid);
-    refusal.member.number = NUMBER_FIRST;
-    refusal.member.elected = 2 * NUMBER_MEMBERS + 1;
-    refusal.member.vote = VOTE_YES;
+    refusal.participant.number = NUMBER_FIRST;
+    refusal.participant.elected = 2 * NUMBER_PARTICIPANTS + 1;
+    refusal.participant.vote = VOTE_YES;
     s_send (AGENT, refusal);
     s_pass (KEEP_MS);
     assert_int_equal (s_status().transactions, 0);
@@ -539,7 +540,7 @@ static void a_leader_that_has_forgotten_its_precommit_does_not_abort_alone (void
     s_expect (MSG_TERMINATE);
 }
 
-static void an_operator_is_not_promised_an_abort_that_only_members_can_decide (void **state)
+static void an_operator_is_not_promised_an_abort_that_only_participants_can_decide (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_gtrid (1);
@@ -551,8 +552,9 @@ static void an_operator_is_not_promised_an_abort_that_only_members_can_decide (v
     assert_int_equal (w.records[REC_ABORT], 0);
 }
 
-/* The members abort, and one of them reports a commit by hand before the leader has recorded the abort. */
-static void an_early_report_of_a_member_is_awaited_again (void **state)
+/* The participants abort, and one of them reports a commit by hand before the leader has recorded the abort.
+ */
+static void an_early_report_of_a_participant_is_awaited_again (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_gtrid (1);
@@ -560,7 +562,7 @@ static void an_early_report_of_a_member_is_awaited_again (void **state)
     s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
     s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_NO, HEUR_COMMITTED);
     msg_t decided = s_about (MSG_DECIDED, A, gtrid);
-    decided.member.vote = VOTE_NO;
+    decided.participant.vote = VOTE_NO;
     s_send (AGENT, decided);
     assert_null (s_sent (MSG_OUTCOME));
     s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_NO, HEUR_COMMITTED);
@@ -575,13 +577,13 @@ static void an_operator_cannot_abort_in_a_log_that_is_known_to_be_old (void **st
     s_sweep (A);
     s_restore_log (copy);
     s_hello();
-    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_REJECTED);
+    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_REJECTED);
     assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_ELOGLOSS);
     assert_int_equal (w.records[REC_ABORT], 0);
 }
 
 /* No sweep will ever check the other branches of this commit, so operators must see it. */
-static void a_commit_of_members_that_the_log_cannot_learn_is_shown (void **state)
+static void a_commit_of_participants_that_the_log_cannot_learn_is_shown (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_gtrid (1);
@@ -593,21 +595,22 @@ static void a_commit_of_members_that_the_log_cannot_learn_is_shown (void **state
     s_restore_log (w.log_size);
     s_hello();
     s_sweep (A);
-    marker_t marker = marker_of (&gtrid, 10, MARKER_MEMBER);
+    marker_t marker = marker_of (&gtrid, 10, MARKER_PARTICIPANT);
     const msg_t *sweep = s_request (A, &marker, 1);
-    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_ACCEPTED);
     assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
 }
 
 /* An operator may delete a marker that is shown.  A later phase 2 would then call its branch rolled back. */
-static void a_commit_of_members_is_not_shown_while_the_log_can_learn_it (void **state)
+static void a_commit_of_participants_is_not_shown_while_the_log_can_learn_it (void **state)
 {
     (void) state;
-    const branch_ref_t members[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
+    const branch_ref_t participants[] = {{.rm = "bank_a", .token = 10}, {.rm = "bank_b", .token = 11}};
     gtrid_t gtrid = s_gtrid (1);
     gtrid.mode = MODE_3PC;
-    marker_t marker = marker_of (&gtrid, 10, MARKER_MEMBER);
-    s_send (CLIENT, (msg_t){.type = MSG_SESSION_CLOSE, .session_close = {w.session, CLUSTER}});
+    marker_t marker = marker_of (&gtrid, 10, MARKER_PARTICIPANT);
+    s_send (CLIENT,
+            (msg_t){.type = MSG_SESSION_CLOSE, .session_close = {.session = w.session, .cluster = CLUSTER}});
     for (int steps = 0; steps < 100; steps++) { /* far beyond the horizon */
         assert_int_equal (s_count (s_request (A, &marker, 1), MARKER_UNLOGGED), 0);
         s_pass (KEEP_MS / 12);
@@ -617,9 +620,9 @@ static void a_commit_of_members_is_not_shown_while_the_log_can_learn_it (void **
     }
 
     msg_t decided = s_about (MSG_DECIDED, A, gtrid);
-    decided.member.vote = VOTE_YES;
-    decided.member.branches = members;
-    decided.member.n_branches = RMS;
+    decided.participant.vote = VOTE_YES;
+    decided.participant.branches = participants;
+    decided.participant.n_branches = RMS;
     s_send (AGENT, decided);
     assert_int_equal (w.records[REC_COMMIT], 1);
 }
@@ -629,7 +632,7 @@ static void a_yes_after_the_abort_is_awaited (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_gtrid (1);
-    branch_ref_t branches[RMS] = {s_yes (true), {.owned = true}};
+    branch_ref_t branches[RMS] = {s_yes (true), {.with_library = true}};
     for (int rm = 0; rm < RMS; rm++) {
         copy_text (branches[rm].rm, sizeof branches[rm].rm, s_rms[rm]);
         branches[rm].token = 10 + (uint64_t) rm;
@@ -641,7 +644,7 @@ static void a_yes_after_the_abort_is_awaited (void **state)
     assert_int_equal (w.records[REC_ABORT], 1);
     branches[B].vote = VOTE_YES;
     s_send (CLIENT, rollback);
-    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_NO, HEUR_NONE);
+    s_done (MSG_ENLISTED_DONE, A, gtrid, VOTE_NO, HEUR_NONE);
     assert_null (s_sent (MSG_OUTCOME));
     s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_NO, HEUR_COMMITTED);
     assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_MIXED);
@@ -655,7 +658,7 @@ static void a_database_without_markers_accepts_by_its_cursor (void **state)
     w.offers[A].markers = false;
     s_hello();
     const msg_t *sweep = s_sweep (A);
-    assert_int_equal (sweep->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_ACCEPTED);
     assert_null (sweep->body);
 }
 
@@ -693,16 +696,16 @@ static void two_agents_never_serve_one_database (void **state)
     s_hello_spare (w.offers[A].database);
     assert_int_equal (s_expect (MSG_AGENT_WELCOME)->agent_welcome.code, TXC_OK);
     s_pass (1999);
-    assert_int_equal (s_request_spare()->sweep.standing, STANDING_STANDBY);
+    assert_int_equal (s_request_spare()->sweep.rm_state, RM_STATE_STANDBY);
     assert_string_equal (s_entry (A).agent, "agent");
     s_pass (1);
     s_request_spare();
-    assert_int_equal (s_request_spare()->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_request_spare()->sweep.rm_state, RM_STATE_ACCEPTED);
     assert_int_equal (s_expect (MSG_PHASE2_COMMIT)->route, SPARE);
     /* The client gets the new directory without asking. */
     assert_int_equal (s_expect (MSG_DIRECTORY_REPLY)->route, CLIENT);
     s_hello();
-    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_STANDBY);
+    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_STANDBY);
     assert_true (s_entry (A).up && s_entry (A).lock == SPARE_LOCK);
     s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_ROLLED_BACK); /* the former primary has never seen it */
     assert_int_equal (w.records[REC_HEURISTIC], 0);
@@ -714,7 +717,7 @@ static void a_standby_replaces_an_agent_without_its_lock_at_once (void **state)
     w.offers[A].up = false; /* it drains */
     s_hello();
     s_hello_spare (w.offers[A].database);
-    assert_int_equal (s_sweep (A)->sweep.standing, STANDING_ACCEPTED);
+    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_ACCEPTED);
     assert_false (s_entry (A).up);
     w.offers[A].lock = 0;
     s_hello();
@@ -738,11 +741,11 @@ static void another_database_never_takes_the_place_of_one_with_its_name (void **
     (void) state;
     s_pass (6000);
     s_hello_spare (99);
-    assert_int_equal (s_request_spare()->sweep.standing, STANDING_STANDBY);
+    assert_int_equal (s_request_spare()->sweep.rm_state, RM_STATE_STANDBY);
     assert_non_null (strstr (s_sent (MSG_SWEEP)->error->text, "txctl agent forget agent"));
     assert_int_equal (s_step ((event_t){.type = EVENT_AGENT_FORGET, .text = "agent"}), TXC_OK);
     s_request_spare();
-    assert_int_equal (s_request_spare()->sweep.standing, STANDING_CHECKING);
+    assert_int_equal (s_request_spare()->sweep.rm_state, RM_STATE_CHECKING);
 }
 
 static void an_agent_with_a_new_connection_gets_its_orders_at_once (void **state)
@@ -925,7 +928,7 @@ static void a_vote_for_a_branch_without_a_token_does_not_commit (void **state)
 static void a_read_only_vote_of_the_library_counts_without_a_lock (void **state)
 {
     (void) state;
-    s_ask (MSG_COMMIT, s_gtrid (1), (branch_ref_t){.vote = VOTE_READ_ONLY, .owned = true});
+    s_ask (MSG_COMMIT, s_gtrid (1), (branch_ref_t){.vote = VOTE_READ_ONLY, .with_library = true});
     assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_OK);
     assert_int_equal (w.n_sent, 1);
 }
@@ -937,15 +940,15 @@ static void the_agent_is_asked_only_for_what_the_library_leaves (void **state)
     s_ask (MSG_COMMIT, gtrid, s_yes (true));
     assert_int_equal (s_expect (MSG_DECISION)->outcome.code, TXC_OK);
     assert_int_equal (w.n_sent, 1);
-    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
-    s_done (MSG_OWNER_DONE, B, gtrid, VOTE_NO, HEUR_NONE); /* this is not what was decided */
+    s_done (MSG_ENLISTED_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+    s_done (MSG_ENLISTED_DONE, B, gtrid, VOTE_NO, HEUR_NONE); /* this is not what was decided */
     s_pass (499);
     assert_int_equal (w.n_sent, 0);
     s_pass (1);
     assert_string_equal (s_expect (MSG_PHASE2_COMMIT)->rm, "bank_b");
     gtrid = s_gtrid (2);
     s_ask (MSG_COMMIT, gtrid, s_yes (true));
-    s_done (MSG_OWNER_DONE, A, gtrid, VOTE_NONE, HEUR_NONE);
+    s_done (MSG_ENLISTED_DONE, A, gtrid, VOTE_NONE, HEUR_NONE);
     assert_true (s_expect (MSG_PHASE2_COMMIT)->phase2.marked);
 }
 
@@ -967,7 +970,7 @@ static void a_late_prepare_that_was_committed_by_hand_is_not_told_rolled_back (v
 {
     (void) state;
     w.disk_is_slow = true;
-    s_ask (MSG_ROLLBACK, s_gtrid (1), (branch_ref_t){.owned = true});
+    s_ask (MSG_ROLLBACK, s_gtrid (1), (branch_ref_t){.with_library = true});
     s_ask (MSG_ROLLBACK, s_gtrid (1), s_yes (false));
     w.disk_is_slow = false;
     s_step ((event_t){.type = EVENT_DURABLE, .number = w.log[w.log_size - 1].number});
@@ -988,7 +991,7 @@ int main (void)
         TEST (a_restored_database_is_checked_for_every_commit_in_parts),
         TEST (new_tables_do_not_make_good_commits_lost),
         TEST (agent_forget_neither_hides_nor_invents_new_tables),
-        TEST (a_commit_learned_from_members_leaves_no_marker),
+        TEST (a_commit_learned_from_participants_leaves_no_marker),
         TEST (a_learned_commit_that_an_operator_has_ended_is_still_checked),
         TEST (one_phase_markers_stay_while_the_library_may_ask),
         TEST (a_dead_database_loses_no_entry_and_stops_no_forgetting),
@@ -1003,17 +1006,17 @@ int main (void)
         TEST (after_a_loss_a_good_commit_is_not_called_lost),
         TEST (a_cursor_of_the_lost_log_skips_no_new_commit),
         TEST (a_cursor_of_a_higher_epoch_is_overtaken_and_rejected),
-        TEST (a_member_without_a_vote_waits_for_an_accepted_leader),
-        TEST (a_log_learns_the_commit_of_members_before_it_is_accepted),
-        TEST (an_operator_cannot_explain_the_marker_of_a_member),
-        TEST (an_unchecked_log_learns_no_abort_from_members),
+        TEST (a_participant_without_a_vote_waits_for_an_accepted_leader),
+        TEST (a_log_learns_the_commit_of_participants_before_it_is_accepted),
+        TEST (an_operator_cannot_explain_the_marker_of_a_participant),
+        TEST (an_unchecked_log_learns_no_abort_from_participants),
         TEST (a_yes_after_the_abort_is_awaited),
-        TEST (a_commit_of_members_that_the_log_cannot_learn_is_shown),
-        TEST (a_commit_of_members_is_not_shown_while_the_log_can_learn_it),
-        TEST (an_early_report_of_a_member_is_awaited_again),
+        TEST (a_commit_of_participants_that_the_log_cannot_learn_is_shown),
+        TEST (a_commit_of_participants_is_not_shown_while_the_log_can_learn_it),
+        TEST (an_early_report_of_a_participant_is_awaited_again),
         TEST (an_operator_cannot_abort_in_a_log_that_is_known_to_be_old),
         TEST (a_leader_that_has_forgotten_its_precommit_does_not_abort_alone),
-        TEST (an_operator_is_not_promised_an_abort_that_only_members_can_decide),
+        TEST (an_operator_is_not_promised_an_abort_that_only_participants_can_decide),
         TEST (a_database_without_markers_accepts_by_its_cursor),
         TEST (a_retired_database_does_not_stop_presumed_abort_for_ever),
         TEST (two_agents_never_serve_one_database),

@@ -67,7 +67,7 @@ static void s_assert_check (const world_t *world, const rec_t *vote, const rec_t
     for (int in_checkpoint = 0; in_checkpoint < 2; in_checkpoint++) {
         uint64_t slot;
         buffer_t checkpoint = {0};
-        parts_t parts = replica_snapshot (world->replica, &slot);
+        parts_t parts = replica_checkpoint (world->replica, &slot);
         for (uint32_t i = 0; i < parts.n; i++)
             buffer_add (&checkpoint, blob_data (parts.blobs[i]), blob_size (parts.blobs[i]));
         parts_clear (&parts);
@@ -108,12 +108,12 @@ static void an_outcome_or_a_close_decides_a_vote (void **state)
     }
 }
 
-static void a_mark_decides_the_votes_below_it (void **state)
+static void a_low_water_mark_decides_the_votes_below_it (void **state)
 {
-    rec_t vote = s_record (*state, REC_VOTE), mark = s_record (*state, REC_MARK);
-    mark.mark.low = vote.gtrid.n;
+    rec_t vote = s_record (*state, REC_VOTE), mark = s_record (*state, REC_LOW_WATER);
+    mark.low_water.low = vote.gtrid.n;
     s_assert_check (*state, &vote, &mark, TXC_ECONFIG);
-    mark.mark.low++;
+    mark.low_water.low++;
     s_assert_check (*state, &vote, &mark, TXC_OK);
 }
 
@@ -145,7 +145,7 @@ int main (void)
     const struct CMUnitTest tests[] = {
         TEST (an_undecided_vote_is_refused),
         TEST (an_outcome_or_a_close_decides_a_vote),
-        TEST (a_mark_decides_the_votes_below_it),
+        TEST (a_low_water_mark_decides_the_votes_below_it),
         TEST (a_commit_in_the_removed_mode_is_refused),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "core/paxos/private.h"
-#include "core/common/hlc.h"
+#include "core/protocol/hlc.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/replica.h"
 #include "wire/codec.h"
@@ -119,7 +119,7 @@ static int s_step (uint32_t id, event_t event)
     if (number && !s_world.slow)
         s_step (id, (event_t){.type = EVENT_DURABLE, .number = number});
     if (checkpoint) {
-        parts_t parts = replica_snapshot (s_world.replicas[id], &slot);
+        parts_t parts = replica_checkpoint (s_world.replicas[id], &slot);
         parts_clear (&parts);
         s_step (id, (event_t){.type = EVENT_CHECKPOINTED, .slot = slot});
     }
@@ -169,7 +169,7 @@ static replica_t *s_new (uint32_t id, uint32_t members)
                                .new_disk = (uint64_t) rand() << 8 | id,
                                .n_members = members ? members : 3,
                                .keep_bytes = 1000,
-                               .snapshot_chunk = 200,
+                               .checkpoint_chunk = 200,
                                .clock_skew = s_world.no_lease ? 1000 : 0,
                                .learn_direct = s_world.learn_direct,
                                .codec = &record_codec};
@@ -192,7 +192,7 @@ static void s_start (uint32_t id, uint32_t members)
     s_deliver();
 }
 
-/* Restarts a replica from its complete log. This does not work if the replica has installed a snapshot. */
+/* Restarts a replica from its complete log. This does not work if the replica has installed a checkpoint. */
 static void s_restart (uint32_t id, uint32_t members)
 {
     assert_int_equal (replica_parts (s_world.replicas[id]).context->paxos->installed, 0);
@@ -234,7 +234,7 @@ static uint64_t s_open (uint32_t id)
     return s_world.session;
 }
 
-/* Cuts the other replica off, and chooses so many values that it will need a snapshot. */
+/* Cuts the other replica off, and chooses so many values that it will need a checkpoint. */
 static void s_leave_behind (uint32_t leader, uint32_t other)
 {
     s_world.cut[other] = true;
@@ -363,10 +363,10 @@ static int s_add (uint32_t leader, uint32_t id)
     return rc;
 }
 
-/* The log of whoever took a snapshot over may hold other values for its slots, which were accepted and never
- * chosen: until the snapshot is durable an entry that says "chosen so far" would be read as speaking of
- * those. */
-static void nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable (void **state)
+/* The log of whoever took a checkpoint over may hold other values for its slots, which were accepted and
+ * never chosen: until the checkpoint is durable an entry that says "chosen so far" would be read as speaking
+ * of those. */
+static void nothing_is_noted_as_chosen_before_the_checkpoint_below_it_is_durable (void **state)
 {
     (void) state;
     uint32_t leader = s_three(), other = leader % 3 + 1;
@@ -375,7 +375,7 @@ static void nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable (
     s_world.no_checkpoints = true;
     uint32_t hints = s_world.hints[other];
     s_pass (3000);
-    s_assert_equal_states (leader, other); /* by a snapshot */
+    s_assert_equal_states (leader, other); /* by a checkpoint */
     member_t moved = {.id = other, .endpoint = "tcp://elsewhere:1"};
     assert_int_equal (s_step (leader, (event_t){.type = EVENT_MEMBER_MOVE, .member = &moved}), TXC_OK);
     s_deliver();
@@ -386,7 +386,7 @@ static void nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable (
     assert_int_equal (s_world.hints[other], hints + 1); /* of the membership that was chosen meanwhile */
 }
 
-static void a_snapshot_that_was_sent_is_not_kept_for_ever (void **state)
+static void a_checkpoint_that_was_sent_is_not_kept_for_ever (void **state)
 {
     (void) state;
     uint32_t leader = s_three(), other = leader % 3 + 1;
@@ -404,22 +404,22 @@ static void a_snapshot_that_was_sent_is_not_kept_for_ever (void **state)
     s_assert_equal_states (leader, other);
 }
 
-static void an_old_snapshot_is_kept_only_while_it_is_fetched (void **state)
+static void an_old_checkpoint_is_kept_only_while_it_is_fetched (void **state)
 {
     (void) state;
     uint32_t leader = s_three(), other = leader % 3 + 1;
     paxos_t *paxos = replica_parts (s_world.replicas[leader]).context->paxos;
-    paxos->config.snapshot_chunk = 16;
+    paxos->config.checkpoint_chunk = 16;
     s_leave_behind (leader, other);
     msg_t fetch = {.type = MSG_PAXOS_FETCH, .paxos = {.replica = other, .fetch.from = 1}};
     fetch.paxos.disk = paxos_peer (paxos, other)->disk;
     assert_int_equal (s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &fetch}), TXC_OK);
 
-    /* The other replica asks for the second chunk again and again, while the snapshot becomes old. */
+    /* The other replica asks for the second chunk again and again, while the checkpoint becomes old. */
     uint64_t slot = paxos->outgoing.slot;
     msg_t next = {
-        .type = MSG_PAXOS_SNAPSHOT_FETCH,
-        .paxos = {.replica = other, .disk = fetch.paxos.disk, .snapshot = {.slot = slot, .offset = 16}}};
+        .type = MSG_PAXOS_CHECKPOINT_FETCH,
+        .paxos = {.replica = other, .disk = fetch.paxos.disk, .checkpoint = {.slot = slot, .offset = 16}}};
     for (int i = 0; i < 40; i++) {
         assert_int_equal (s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &next}), TXC_OK);
         s_pass (100);
@@ -507,8 +507,8 @@ static void each_member_knows_its_group_before_anything_is_chosen (void **state)
         assert_int_equal (s_status (id).cluster, 0xc1);
 }
 
-/* By a snapshot, too: values that tell of it one by one may not be kept any more. */
-static void candidate_whose_snapshot_tells_of_its_removal_does_not_go_on (void **state)
+/* By a checkpoint, too: values that tell of it one by one may not be kept any more. */
+static void candidate_whose_checkpoint_tells_of_its_removal_does_not_go_on (void **state)
 {
     (void) state;
     uint32_t leader = s_three(), gone = leader % 3 + 1, other = gone % 3 + 1;
@@ -567,7 +567,7 @@ static void group_of_one_grows_to_three_and_survives_the_first (void **state)
     s_start (3, 0);
     assert_false (s_status (2).voter);
     s_pass (3000);
-    s_assert_equal_states (1, 2); /* by a snapshot in chunks */
+    s_assert_equal_states (1, 2); /* by a checkpoint in chunks */
     assert_int_equal (s_add (1, 2), TXC_OK);
     assert_true (s_status (2).voter);
     assert_int_equal (s_world.news, 2);
@@ -637,6 +637,45 @@ static void lost_disk_never_votes_and_comes_back_under_a_new_number (void **stat
 static void s_forge (uint32_t to, msg_t message)
 {
     s_step (to, (event_t){.type = EVENT_MESSAGE, .message = &message});
+}
+
+/* Gives replica 1 a promise whose only value is a record of this type. */
+static void s_promise_with (uint32_t from, uint8_t type)
+{
+    uint8_t bytes[RECORD_MAX];
+    rec_t record = {.type = type,
+                    .epoch = {1, 2},
+                    .gtrid = {0xc1, 1, 1, MODE_REMOVED, false},
+                    .rm = "bank_pg",
+                    .token = 7,
+                    .n_branches = 1,
+                    .branches = {{.rm = "bank_pg", .token = 7, .vote = VOTE_YES}}};
+    paxos_value_t value = {.slot = 1, .ballot = record.epoch, .kind = type, .bytes = bytes};
+    value.size = (uint32_t) record_codec.encode (&record, bytes);
+    blob_t *body = blob_new (NULL, paxos_value_size (&value));
+    paxos_value_pack (&value, blob_edit (body));
+    assert_true (paxos_values_are_read (replica_parts (s_world.replicas[1]).context->paxos, body));
+    s_forge (1, (msg_t){.type = MSG_PAXOS_PROMISE,
+                        .paxos = {.replica = from, .promise = {.from = 1, .to = 1, .first = 1, .last = 1}},
+                        .epoch = s_status (1).promised,
+                        .body = body});
+    blob_destroy (&body);
+}
+
+static void candidate_refuses_a_promise_with_a_vote_of_paxos_commit (void **state)
+{
+    (void) state;
+    s_start (1, 3);
+    s_pass (2000);
+    for (uint32_t id = 2; id <= 3; id++)
+        s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED, .paxos = {.replica = id, .prevoted.code = TXC_OK}});
+    const paxos_t *paxos = replica_parts (s_world.replicas[1]).context->paxos;
+    s_promise_with (2, REC_VOTE);
+    s_promise_with (3, REC_VOTE);
+    assert_int_equal (paxos->role, PAXOS_PREPARING);
+    s_promise_with (2, REC_ABORT);
+    s_promise_with (3, REC_ABORT);
+    assert_int_equal (paxos->role, PAXOS_LEADING);
 }
 
 static void candidate_that_learns_of_a_higher_barrier_gives_up (void **state)
@@ -764,8 +803,8 @@ static void value_that_cannot_be_read_is_refused (void **state)
     s_assert_equal_states (leader, other);
 }
 
-/* A snapshot that is not of the slot which the message names, or not as large as it says. */
-static void snapshot_of_another_slot_is_refused (void **state)
+/* A checkpoint that is not of the slot which the message names, or not as large as it says. */
+static void checkpoint_of_another_slot_is_refused (void **state)
 {
     (void) state;
     uint32_t leader = s_three(), other = leader % 3 + 1;
@@ -777,21 +816,21 @@ static void snapshot_of_another_slot_is_refused (void **state)
     void *bytes = state_bytes.bytes;
     blob_t *body = blob_new (bytes, size);
     replica_status_t before = s_status (other);
-    msg_t message = {.type = MSG_PAXOS_SNAPSHOT,
+    msg_t message = {.type = MSG_PAXOS_CHECKPOINT,
                      .paxos = {.replica = leader,
                                .disk = s_status (leader).disk,
-                               .snapshot = {.slot = before.applied_slot + 100,
-                                            .size = size,
-                                            .digest = digest64 (0, bytes, size)}},
+                               .checkpoint = {.slot = before.applied_slot + 100,
+                                              .size = size,
+                                              .digest = digest64 (0, bytes, size)}},
                      .epoch = s_status (leader).epoch,
                      .body = body};
     assert_int_equal (s_step (other, (event_t){.type = EVENT_MESSAGE, .message = &message}), TXC_ECORRUPT);
     assert_true (s_status (other).applied_slot == before.applied_slot);
     assert_true (s_status (other).digest == before.digest);
     /* the same with the slot within, but not that of the sessions' state */
-    uint64_t slot = message.paxos.snapshot.slot;
+    uint64_t slot = message.paxos.checkpoint.slot;
     memcpy (blob_edit (body) + sizeof slot, &slot, sizeof slot); /* behind the magic */
-    message.paxos.snapshot.digest = digest64 (0, blob_data (body), size);
+    message.paxos.checkpoint.digest = digest64 (0, blob_data (body), size);
     assert_int_equal (s_step (other, (event_t){.type = EVENT_MESSAGE, .message = &message}), TXC_ECORRUPT);
     assert_true (s_status (other).applied_slot == before.applied_slot);
     blob_destroy (&body);
@@ -839,7 +878,7 @@ static void outcome_of_an_earlier_leadership_tells_nobody_anything (void **state
     uint64_t slot = s_status (1).proposed_slot;
     assert_int_equal (slot, s_status (1).applied_slot + 1);
     /* Replace the proposed Commit by an Abort from an earlier leader, which is then chosen in this slot. */
-    rec_t abort = {.type = REC_ABORT, .epoch = {1, 1}, .abort.several = true};
+    rec_t abort = {.type = REC_ABORT, .epoch = {1, 1}, .abort.multi_branch = true};
     abort.gtrid = (gtrid_t){.cluster = s_status (1).cluster, .session = session, .n = 1, .mode = MODE_2PC};
     paxos_slot_set (replica_parts (replica).context->paxos, slot, REC_ABORT, bytes,
                     (uint32_t) record_codec.encode (&abort, bytes));
@@ -1136,7 +1175,7 @@ static void leader_changes_no_members_before_its_barrier_is_chosen (void **state
 
 /* Two changes of members that a majority has chosen, and whoever is elected has never heard of: it learns the
  * second one when the first is applied, and then nothing is under way any more that would lead on.  (Its
- * snapshot is not durable: nothing is noted as chosen, either.) */
+ * checkpoint is not durable: nothing is noted as chosen, either.) */
 static void leader_that_finds_two_changes_of_members_goes_on_behind_both (void **state)
 {
     (void) state;
@@ -1224,24 +1263,25 @@ int main (void)
         TEST (leader_that_is_cut_off_answers_nobody_and_is_followed),
         TEST (leadership_is_handed_over_without_an_election_pause),
         TEST (leadership_is_handed_to_the_replica_that_has_learned_most),
-        TEST (nothing_is_noted_as_chosen_before_the_snapshot_below_it_is_durable),
-        TEST (a_snapshot_that_was_sent_is_not_kept_for_ever),
-        TEST (an_old_snapshot_is_kept_only_while_it_is_fetched),
+        TEST (nothing_is_noted_as_chosen_before_the_checkpoint_below_it_is_durable),
+        TEST (a_checkpoint_that_was_sent_is_not_kept_for_ever),
+        TEST (an_old_checkpoint_is_kept_only_while_it_is_fetched),
         TEST (strangers_beyond_number_do_no_harm),
         TEST (leader_without_space_hands_over),
         TEST (candidate_that_is_behind_learns_from_whom_it_asks),
         TEST (each_member_knows_its_group_before_anything_is_chosen),
-        TEST (candidate_whose_snapshot_tells_of_its_removal_does_not_go_on),
+        TEST (candidate_whose_checkpoint_tells_of_its_removal_does_not_go_on),
         TEST (replica_without_a_vote_forgets_a_leader_that_no_longer_leads),
         TEST (group_of_one_grows_to_three_and_survives_the_first),
         TEST (group_that_shrank_to_one_leads_itself_after_a_restart),
         TEST (lost_disk_never_votes_and_comes_back_under_a_new_number),
+        TEST (candidate_refuses_a_promise_with_a_vote_of_paxos_commit),
         TEST (candidate_that_learns_of_a_higher_barrier_gives_up),
         TEST (replica_fetches_more_at_once_only_if_the_answer_brought_progress),
         TEST (replica_does_not_fetch_from_a_candidate_that_knows_nothing_new),
         TEST (leader_does_not_catch_up_with_a_candidate),
         TEST (value_that_cannot_be_read_is_refused),
-        TEST (snapshot_of_another_slot_is_refused),
+        TEST (checkpoint_of_another_slot_is_refused),
         TEST (leader_without_a_lease_answers_when_a_majority_has_confirmed_it),
         TEST (candidate_that_finds_its_own_removal_does_not_lead),
         TEST (member_that_does_not_know_it_learns_from_who_stands_for_election),

@@ -1,0 +1,107 @@
+/*
+ * cluster.h - the whole cluster as operators see it, in JSON: txctl prints it,
+ * txgate serves it.
+ *
+ * Each function asks the leader, and then the agents or replicas that the leader names.  It returns TXC_OK,
+ * or the error of admin_ask if the coordinator gives no answer.  A silent agent is not an error, but is
+ * listed in the answer.  Any thread may call these functions.
+ */
+#ifndef ADMIN_CLUSTER_H
+#define ADMIN_CLUSTER_H
+
+#include <jansson.h>
+
+#include "core/protocol/message.h"
+
+typedef struct cluster {
+    const char *endpoints; /* of the coordinator's replicas, separated by commas */
+    uint32_t timeout_ms;   /* for the coordinator's answer */
+    uint32_t look_ms;      /* how long the agents may search their databases first; 0: no new search */
+} cluster_t;
+
+/* Returns how long to wait for the answers of agents and other replicas. */
+uint32_t cluster_others_ms (const cluster_t *self);
+
+/* Sleeps briefly before the agents are asked again.  Returns false if look_ms have passed since since_ms. */
+bool cluster_wait (const cluster_t *self, uint64_t since_ms);
+
+/* Sends a command, with a gtrid unless that is NULL.  The caller owns the answer.  NULL: see *error. */
+json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtrid, errinfo_t *error);
+
+/* Returns a remark for a daemon that does not answer at this endpoint, if a missing key can be the cause, or
+ * else "". */
+const char *cluster_key_hint (const char *endpoint);
+
+/* Says why this program's key, or the lack of one, keeps it from asking the replicas.  status: the answer to
+ * "status", or NULL.  error: of a request that has failed, or NULL.  Returns NULL if the key is not the
+ * cause; otherwise a text that is valid as long as the arguments are. */
+const char *cluster_key_problem (const json_t *status, const errinfo_t *error);
+
+typedef enum cluster_which {
+    CLUSTER_IN_DOUBT, /* branches that have voted, or are being ended, and wait */
+    CLUSTER_OPEN,     /* those that have not voted */
+    CLUSTER_EVERY
+} cluster_which_t;
+
+/* Adds these lists:
+ *   "branches"   the agents' branches, each with the "command" that ends it by hand
+ *   "foreign"    the prepared branches of other clusters, each with such a "command"
+ *   "rejected"   the resource managers that show commits which the coordinator's log lacks
+ *   "unserved"   the resource managers that could not be searched, or are not compared with the log yet
+ *   "silent"     the agents that did not answer, except standby agents
+ * gtrid selects the branches of one transaction; NULL selects all.  With CLUSTER_IN_DOUBT, a branch of this
+ * cluster is left out if it has waited for less than older_ms, unless it waits for an operator. */
+int cluster_add_branches (const cluster_t *self, cluster_which_t which, const char *gtrid, uint32_t older_ms,
+                          json_t *answer, errinfo_t *error);
+
+/* Adds "open": the transactions whose commit was not requested yet, oldest first, and "silent". */
+int cluster_add_open (const cluster_t *self, json_t *answer, errinfo_t *error);
+
+/* Adds to each element of the list, which has a "gtrid" or an empty one, the "client": its application's
+ * process.  It is "" until the leader has received a keepalive of the session, which carries the name. */
+int cluster_add_clients (const cluster_t *self, json_t *list, errinfo_t *error);
+
+/* Adds "waits" (the waits for locks), "unable" (resource managers that cannot list waits), and "silent". */
+int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error);
+
+/* Asks every replica for its status, and adds the results to `status` as "replicas".  The lists of resource
+ * managers and agents are replaced with the leader's, which are the current ones. */
+void cluster_add_replicas (const cluster_t *self, json_t *status);
+
+/* Like cluster_add_replicas, for a caller that has the answer of each of these members already. */
+void cluster_set_replicas (json_t *status, const json_t *members, const json_t *answers);
+
+/* Returns the number of the leader, or 0.  A follower's opinion counts only if the others were not asked. */
+long long cluster_leader (const json_t *status);
+
+/* Returns how many entries of the list "replicas" have told their state. */
+size_t cluster_count_answers (const json_t *replicas);
+
+/* Copies the facts that only the agent has from its entry `own`, which may be NULL, to the leader's entry. */
+void cluster_set_agent_view (json_t *rm, const json_t *own);
+
+/* Asks the agents of the resource managers in "rms" that are up.  Adds to each of these the "keyring" of its
+ * agent, "n_lost", "n_unsure", and its "warnings".  If the agent does not tell them, "warnings" says so, and
+ * "refusal" has the agent's reason, if it gave one. */
+void cluster_add_warnings (const cluster_t *self, const json_t *status);
+
+/* Asks the daemons in status, after cluster_add_replicas, about the last ten minutes.  Needs no leader. Adds:
+ *   "activity"   {"now_ms", "step_ms", "latency_bounds_ms", "steps": [{"time_ms", "commits", "rollbacks",
+ *                "latency_sum_ms", "latencies"}]}, oldest first, from the earliest time that a replica knows
+ *   "rollbacks"  the newest ones, first to last: [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate"}]
+ */
+void cluster_add_activity (const cluster_t *self, const json_t *status, json_t *answer);
+
+/* Returns the element of "rms" with this name, or NULL. */
+const json_t *cluster_find_rm (const json_t *answer, const char *rm);
+
+/* True if "rms" names this agent as the one that serves a resource manager. */
+bool cluster_agent_serves (const json_t *answer, const char *agent);
+
+/* True if the element of "rms" has this rm_state: "standby", "checking", "accepted" or "rejected". */
+bool cluster_has_rm_state (const json_t *rm, const char *rm_state);
+
+/* Adds "state" to each resource manager in "rms": a word or a sentence for operators. */
+void cluster_explain_rms (const json_t *answer);
+
+#endif

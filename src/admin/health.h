@@ -1,0 +1,42 @@
+/*
+ * health.h - the one list of what can be wrong with a cluster.
+ *
+ * txctl status, txctl doctor and the console all print the findings of health_judge.  The doctor adds those
+ * that need further questions (doctor.c), and the plugins those about a database server (`examine` in
+ * txc_rm.h).
+ *
+ * A finding is a JSON object with these members:
+ *
+ *   subject       "cluster", "replica 2", "agent pg", or the name of a resource manager
+ *   check         the name by which an operator can accept a warning
+ *   result        "failed" or "warning"; the doctor also has "ok", "note" and "accepted"
+ *   text, consequence, remedy
+ *   commands      a list of commands that carry the remedy out; may be absent
+ *
+ * Any thread may call these functions.
+ */
+#ifndef ADMIN_HEALTH_H
+#define ADMIN_HEALTH_H
+
+#include <jansson.h>
+
+/* The fixed part of a finding.  The word NAME in the remedy or a command stands for the subject's last word.
+ */
+typedef struct finding_kind {
+    const char *check, *result, *consequence, *remedy;
+    const char *commands[3];
+} finding_kind_t;
+
+/* Appends a finding to the list.  The format gives its text. */
+void health_add (json_t *findings, const finding_kind_t *kind, const char *subject, const char *format, ...)
+    __attribute__ ((format (printf, 4, 5)));
+
+/* Returns the findings in the status of a replica or an agent; the list is the caller's.  The status has been
+ * through cluster_explain_rms.  The answers of other daemons count if cluster_add_replicas and
+ * cluster_add_warnings have added them. */
+json_t *health_judge (const json_t *status);
+
+/* Appends the findings about the agent itself that its status shows.  A replica's status has none. */
+void health_judge_agent (json_t *findings, const json_t *status);
+
+#endif

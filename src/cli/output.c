@@ -1,0 +1,31 @@
+#include "config.h"
+
+#include "cli/output.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+char *tool_shell_word (const char *text)
+{
+    if (*text && !text[strspn (text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._/:")])
+        return mem_strdup (text);
+    char *word = mem_alloc (4 * strlen (text) + sizeof "''"), *at = stpcpy (word, "'");
+    for (; *text; text++)
+        at += *text == '\'' ? sprintf (at, "'\\''") : sprintf (at, "%c", *text);
+    strcpy (at, "'");
+    return word;
+}
+
+bool tool_output_end (const char *program)
+{
+    bool before = ferror (stdout);
+    errno = 0;
+    if (fflush (stdout) == 0 && !before)
+        return true;
+    fprintf (stderr, "%s: cannot write the output%s%s\n", program, errno ? ": " : "",
+             errno ? strerror (errno) : "");
+    return false;
+}

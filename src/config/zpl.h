@@ -1,0 +1,45 @@
+/*
+ * zpl.h - a ZPL file as a list of lines with paths.
+ *
+ * czmq's zconfig reads the file; but it accepts much silently that is hardly
+ * ever meant (a line of more than 1,024 bytes is cut, a '#' in a password ends
+ * it) and does not tell lines.  So every line is checked before.
+ *
+ * In a value, ${NAME} stands for a variable of the environment, ${CONFIG_DIR}
+ * for the directory of the file, and $${ for "${".  Variables are replaced
+ * after the file is parsed, so their text cannot add a key or end a value.
+ */
+#ifndef CONFIG_ZPL_H
+#define CONFIG_ZPL_H
+
+#include <stddef.h>
+
+#include "base/error.h"
+
+typedef struct zpl_item {
+    char *path;  /* "log/directory" */
+    char *value; /* "" for a section */
+    unsigned line;
+    unsigned children;
+    char *written; /* the value as the file has it, for errors: a variable may hold a secret */
+} zpl_item_t;
+
+typedef struct zpl {
+    zpl_item_t *items; /* in the order of the file */
+    size_t n_items;
+} zpl_t;
+
+/* Reads a file.  TXC_OK, TXC_EIO, TXC_ECONFIG; error names file and line.  After an error self is empty. */
+int zpl_read (zpl_t *self, const char *file, errinfo_t *error);
+
+/* A copy of an item at the end. */
+void zpl_append (zpl_t *self, const zpl_item_t *item);
+
+void zpl_fini (zpl_t *self);
+
+/* Sets error to "FILE:LINE: " and the text; a long file name is cut at its beginning.  line 0: none.  Returns
+ * code. */
+int zpl_error (errinfo_t *error, int code, const char *file, unsigned line, const char *format, ...)
+    __attribute__ ((format (printf, 5, 6)));
+
+#endif

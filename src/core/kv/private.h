@@ -1,0 +1,145 @@
+/*
+ * private.h - the applied state of the store, shared by the files of this folder.
+ *
+ *   names.c     sessions, and what each record does
+ *   nodes.c     nodes, and markers of deleted ones
+ *   locks.c     queues and fences
+ *   checkpoint.c  the state as bytes
+ *
+ * The leader's files (server_private.h) only read it.
+ */
+#ifndef CORE_KV_PRIVATE_H
+#define CORE_KV_PRIVATE_H
+
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/list.h"
+#include "core/kv/kv.h"
+
+enum { KV_AGES_MAX = 64 };
+
+/* A session that has used names. */
+typedef struct kv_user {
+    hash_node_t node;
+    list_t orphan_link; /* while it has lapsed, and still has ephemeral nodes */
+    uint64_t session;
+    uint64_t low;     /* requests below it are ignored */
+    uint64_t highest; /* number of a request with a result */
+    uint32_t lease_ms;
+    uint32_t n_results, n_acquisitions;
+    bool caches, lapsed;
+    bool forgotten; /* the log has forgotten the session; this struct is freed with the last ephemeral node */
+    list_t results, acquisitions, ephemerals;
+} kv_user_t;
+
+typedef struct kv_result {
+    list_t link;
+    uint64_t number;
+    int code; /* TXC_PENDING: the request has joined the queue of a lock, which tells the rest */
+    uint64_t version;
+} kv_result_t;
+
+typedef struct kv_node {
+    hash_node_t node;
+    list_t change_link; /* of all, in the order of versions */
+    list_t link;        /* of its user's ephemeral ones, or of the deleted ones */
+    uint64_t version;
+    uint64_t owner;  /* whose quota it counts against */
+    kv_user_t *user; /* NULL: it is not ephemeral */
+    bool deleted;
+    size_t size;
+    uint8_t *data;
+    char name[];
+} kv_node_t;
+
+typedef struct kv_lock {
+    hash_node_t node;
+    list_t queue;
+    char name[];
+} kv_lock_t;
+
+typedef struct acquisition {
+    list_t link, user_link;
+    list_t fences;
+    kv_lock_t *lock;
+    uint64_t session, number; /* of its request */
+    uint64_t owner;
+    uint64_t sequencer; /* 0: it waits */
+    bool shared, released;
+} acquisition_t;
+
+/* A transaction that was committed under an acquisition, and has not ended. */
+typedef struct kv_fence {
+    hash_node_t node;
+    list_t link;
+    gtrid_t gtrid;
+    acquisition_t *acquisition;
+} kv_fence_t;
+
+/* Is told of effects while a record is applied.  It must not change the state. */
+typedef struct kv_listener {
+    void *arg;
+    void (*granted) (void *arg, const acquisition_t *acquisition); /* to one that had to wait */
+    void (*changed) (void *arg, const kv_node_t *node);
+} kv_listener_t;
+
+struct kv {
+    uint64_t position;  /* the last number that was given as a version or a sequencer */
+    uint64_t forgotten; /* deletions up to this position may be unknown */
+    hash_t users, nodes, locks, fences;
+    hash_t usages;  /* nodes and acquisitions of each owner */
+    uint64_t usage; /* of all */
+    uint64_t n_results, n_deleted;
+    list_t changes, deleted, orphans;
+    uint32_t max_ages, n_ages;
+    uint64_t ages[KV_AGES_MAX]; /* the position at each of the latest steps, oldest first */
+    kv_listener_t listener;     /* all NULL: there is none */
+};
+
+static inline uint64_t kv_hash (const char *name)
+{
+    return digest64 (0, name, strlen (name));
+}
+
+/* --- names.c */
+kv_user_t *kv_user (const kv_t *self, uint64_t session);
+kv_user_t *kv_user_get (kv_t *self, uint64_t session); /* creates a missing user */
+/* Frees the user if nothing is left of it. */
+void kv_user_tidy (kv_t *self, kv_user_t *user);
+const kv_result_t *kv_result (const kv_user_t *user, uint64_t number);
+void kv_result_add (kv_t *self, kv_user_t *user, uint64_t number, int code, uint64_t version);
+/* Returns a number that was never given: the record's position, if that is high enough. */
+uint64_t kv_next (kv_t *self, uint64_t position);
+/* An owner has one node or acquisition more (1), or less (-1). */
+void kv_use (kv_t *self, uint64_t owner, int change);
+
+/* --- nodes.c */
+kv_node_t *kv_node (const kv_t *self, const char *name);  /* also a deleted one */
+uint64_t kv_version (const kv_t *self, const char *name); /* 0: there is no such node */
+/* Puts or deletes, as the item says.  user: of an ephemeral node. */
+void kv_node_set (kv_t *self, const kv_item_t *item, uint64_t version, uint64_t owner, kv_user_t *user);
+/* Adds the node to a list of items. */
+void kv_node_add_item (const kv_node_t *node, buffer_t *to);
+/* Forgets the deletions up to this position. */
+void kv_forget_deletions (kv_t *self, uint64_t position);
+void kv_nodes_fini (kv_t *self);
+
+/* --- locks.c */
+/* True if a new acquisition would get the lock at once. */
+bool kv_lock_is_free (const kv_t *self, const char *name, bool shared);
+/* Appends a copy of `model` to the lock's queue, and does not grant the lock.  user is NULL for a released
+ * acquisition. */
+acquisition_t *kv_acquisition_add (kv_t *self, const char *name, kv_user_t *user, const acquisition_t *model);
+/* Returns the acquisition that the user's request with this number has made.  NULL: there is none, or it was
+ * released. */
+acquisition_t *kv_acquisition_of (const kv_user_t *user, uint64_t number);
+/* Returns the acquisition that holds the lock under this sequencer, or NULL. */
+acquisition_t *kv_holder (const kv_t *self, const char *name, uint64_t sequencer);
+void kv_release (kv_t *self, uint64_t position, kv_user_t *user, acquisition_t *acquisition);
+void kv_fence_add (kv_t *self, acquisition_t *acquisition, const gtrid_t *gtrid);
+/* Removes the fences of the lock's released acquisitions.  False: there were none. */
+bool kv_break (kv_t *self, uint64_t position, const char *name);
+void kv_locks_fini (kv_t *self);
+
+#endif

@@ -1,0 +1,201 @@
+/*
+ * Lists and watches.  A watch is a question that waits here until it has an
+ * answer.  Nothing is queued for a watcher: its next question finds the latest
+ * states in the list of nodes, which is in the order of versions.
+ */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/kv/server_private.h"
+
+enum {
+    LIST_MAX = 16 << 20,  /* bytes of an answer */
+    PAGE_MAX = 256 << 10, /* after so many, the answer to a watch ends with the version that it has reached */
+    WATCHES_MAX = 4096,   /* of one session */
+    ALL_WATCHES_MAX = 100000,
+    NODES_PER_US = 4,  /* that may be searched, */
+    BYTES_PER_US = 64, /* and sent */
+    BURST_US = 200000,
+    FRESH_MS = 5000 /* a watch that was not repeated for so long has been given up */
+};
+
+typedef struct watch {
+    hash_node_t node, prefix_node;
+    list_t link, peer_link; /* link: by age, or woken */
+    kv_peer_t *peer;
+    uint64_t number, after, heard_ms;
+    char prefix[];
+} watch_t;
+
+/* Lists and watches get only a part of the leader's time: it must also send its heartbeats. */
+static bool s_is_busy (const kv_server_t *self)
+{
+    return self->busy_until_us > self->now_ms * 1000 + BURST_US;
+}
+
+static void s_spend (kv_server_t *self, size_t nodes, size_t bytes)
+{
+    if (self->busy_until_us < self->now_ms * 1000)
+        self->busy_until_us = self->now_ms * 1000;
+    self->busy_until_us += nodes / NODES_PER_US + bytes / BYTES_PER_US;
+}
+
+void kv_list (kv_server_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_KV_READ);
+    const kv_t *kv = self->kv;
+    buffer_t items = {0};
+    if (s_is_busy (self)) {
+        kv_reply (self, message->route, message->kv_read.session, message->kv_read.number, TXC_EOVERLOAD);
+        return;
+    }
+    for (list_t *link = kv->changes.next; link != &kv->changes && items.size <= LIST_MAX; link = link->next) {
+        const kv_node_t *node = CONTAINER (link, kv_node_t, change_link);
+        if (!node->deleted && node_name_has_prefix (node->name, message->kv_read.name))
+            kv_node_add_item (node, &items);
+    }
+    s_spend (self, kv->nodes.count, items.size);
+    int code = items.size > LIST_MAX ? TXC_ELIMIT : TXC_OK;
+    items.size = code == TXC_OK ? items.size : 0;
+    msg_t *reply = kv_reply (self, message->route, message->kv_read.session, message->kv_read.number, code);
+    reply->kv_reply.position = kv->position;
+    reply->body = kv_items_finish (&items);
+}
+
+/* Adds the nodes that have changed.  Returns the position up to which it has looked. */
+static uint64_t s_changes (kv_server_t *self, const char *prefix, uint64_t after, buffer_t *items)
+{
+    const kv_t *kv = self->kv;
+    const list_t *link = &kv->changes;
+    size_t passed = 0;
+    while (link->prev != &kv->changes && CONTAINER (link->prev, kv_node_t, change_link)->version > after) {
+        link = link->prev;
+        passed++;
+    }
+    s_spend (self, 2 * passed, 0);
+    for (; link != &kv->changes; link = link->next) {
+        const kv_node_t *node = CONTAINER (link, const kv_node_t, change_link);
+        if (items->size >= PAGE_MAX && node->version > after)
+            return after;
+        after = node->version;
+        if (node_name_has_prefix (node->name, prefix))
+            kv_node_add_item (node, items);
+    }
+    return kv->position;
+}
+
+/* False: nothing has changed yet. */
+static bool s_answer (kv_server_t *self, const kv_peer_t *peer, uint64_t number, const char *prefix,
+                      uint64_t after)
+{
+    const kv_t *kv = self->kv;
+    if (after < kv->forgotten || after > kv->position) {
+        kv_reply (self, peer->route, peer->session, number, TXC_FORGOTTEN);
+        return true;
+    }
+    if (after < kv->position && s_is_busy (self)) { /* its library asks again */
+        kv_reply (self, peer->route, peer->session, number, TXC_EOVERLOAD);
+        return true;
+    }
+    buffer_t items = {0};
+    uint64_t position = s_changes (self, prefix, after, &items);
+    s_spend (self, 0, items.size);
+    if (items.size == 0)
+        return false;
+    msg_t *reply = kv_reply (self, peer->route, peer->session, number, TXC_OK);
+    reply->kv_reply.position = position;
+    reply->body = kv_items_finish (&items);
+    return true;
+}
+
+/* --- watches that wait ------------------------------------------------------------------ */
+
+static uint64_t s_hash (const kv_peer_t *peer, uint64_t number)
+{
+    return mix64 (mix64 (peer->session) ^ number);
+}
+
+static void s_remove (kv_server_t *self, watch_t *watch)
+{
+    hash_remove (&self->watches, &watch->node);
+    hash_remove (&self->watched, &watch->prefix_node);
+    list_remove (&watch->link);
+    list_remove (&watch->peer_link);
+    self->prefix_sizes[strlen (watch->prefix)]--;
+    watch->peer->n_watches--;
+    free (watch);
+}
+
+/* Removes the earlier copy of this question, and the questions that nobody repeats. */
+static void s_make_room (kv_server_t *self, const kv_peer_t *peer, uint64_t number)
+{
+    for (hash_node_t *at = hash_first (&self->watches, s_hash (peer, number)); at; at = hash_next (at)) {
+        watch_t *watch = CONTAINER (at, watch_t, node);
+        if (watch->peer == peer && watch->number == number) {
+            s_remove (self, watch);
+            break;
+        }
+    }
+    LIST_EACH (&self->by_age, link) {
+        if (CONTAINER (link, watch_t, link)->heard_ms + FRESH_MS > self->now_ms)
+            return;
+        s_remove (self, CONTAINER (link, watch_t, link));
+    }
+}
+
+void kv_watch (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
+{
+    const char *prefix = message->kv_read.name;
+    uint64_t number = message->kv_read.number;
+    ASSERT (list_is_empty (&self->woken));
+    s_make_room (self, peer, number);
+    if (s_answer (self, peer, number, prefix, message->kv_read.after))
+        return;
+    if (message->kv_read.again) /* so that its library knows that this is still the leader */
+        kv_reply (self, peer->route, peer->session, number, TXC_PENDING)->kv_reply.position =
+            self->kv->position;
+    if (peer->n_watches == WATCHES_MAX || self->watches.count == ALL_WATCHES_MAX)
+        return; /* the watch is not stored; the library sees changes when it repeats the request */
+    watch_t *watch = mem_calloc (1, sizeof *watch + strlen (prefix) + 1);
+    memcpy (watch->prefix, prefix, strlen (prefix));
+    watch->peer = peer;
+    watch->number = number;
+    watch->after = self->kv->position;
+    watch->heard_ms = self->now_ms;
+    hash_add (&self->watches, &watch->node, s_hash (peer, number));
+    hash_add (&self->watched, &watch->prefix_node, kv_hash (prefix));
+    list_append (&self->by_age, &watch->link);
+    list_append (&peer->watches, &watch->peer_link);
+    self->prefix_sizes[strlen (prefix)]++;
+    peer->n_watches++;
+}
+
+void kv_watches_changed (void *arg, const kv_node_t *node)
+{
+    kv_server_t *self = arg;
+    for (size_t size = strlen (node->name); size > 0; size--) {
+        hash_node_t *at =
+            self->prefix_sizes[size] ? hash_first (&self->watched, digest64 (0, node->name, size)) : NULL;
+        for (; at; at = hash_next (at)) {
+            watch_t *watch = CONTAINER (at, watch_t, prefix_node);
+            list_remove (&watch->link);
+            list_append (&self->woken, &watch->link);
+        }
+    }
+}
+
+void kv_watches_answer (kv_server_t *self)
+{
+    LIST_EACH (&self->woken, link) {
+        watch_t *watch = CONTAINER (link, watch_t, link);
+        s_answer (self, watch->peer, watch->number, watch->prefix, watch->after);
+        s_remove (self, watch);
+    }
+}
+
+void kv_watches_forget (kv_server_t *self, kv_peer_t *peer)
+{
+    LIST_EACH (&peer->watches, link)
+        s_remove (self, CONTAINER (link, watch_t, peer_link));
+}

@@ -1,0 +1,95 @@
+/*
+ * kv_items.h - lists of items about nodes and locks, as the body of a message
+ * or of a record.
+ *
+ * An item is its kind (1 byte), the size of its name (1), the size of its data
+ * (2), a number (8), the name, and the data.  Numbers are little-endian.
+ */
+#ifndef CORE_PROTOCOL_KV_ITEMS_H
+#define CORE_PROTOCOL_KV_ITEMS_H
+
+#include <stdbool.h>
+
+#include "base/blob.h"
+#include "base/bounds.h"
+#include "base/buffer.h"
+
+/* In a change, the number of a node's item is the version that it must have.  In an answer it is the version
+ * that it has. */
+typedef enum kv_item_kind {
+    NAME_NODE = 1,  /* put; a node */
+    NAME_EPHEMERAL, /* the same, for as long as the session */
+    NAME_DELETE,    /* delete; a deleted node; an invalidation */
+    NAME_CHECK,     /* only compare */
+    NAME_GUARD,     /* number: a sequencer that must hold */
+    NAME_LOCK,      /* number 1: wait; 0: only try */
+    NAME_LOCK_SHARED,
+    NAME_UNLOCK, /* number: of the request for the lock */
+    NAME_CACHE,  /* the session will cache nodes; no name is meant */
+    NAME_BREAK   /* an operator lets the lock pass on, although guarded transactions have not ended */
+} kv_item_kind_t;
+
+#define VERSION_ANY UINT64_MAX
+
+#define KV_QUOTA_TEXT                                                                                        \
+    "there are too many nodes and locks: delete some, or raise quota= in the keyring, or names/max"
+
+typedef struct kv_item {
+    uint8_t kind; /* kv_item_kind_t */
+    uint64_t number;
+    char name[NODE_NAME_MAX + 1];
+    const uint8_t *data; /* borrowed */
+    size_t size;
+} kv_item_t;
+
+/* The part of a list that has not been read yet. */
+typedef struct kv_items {
+    const uint8_t *at;
+    size_t left;
+} kv_items_t;
+
+/* '/', and then printable ASCII without space and comma. */
+bool node_name_is_valid (const char *name);
+
+static inline bool node_name_has_prefix (const char *name, const char *prefix)
+{
+    while (*prefix && *prefix == *name) {
+        prefix++;
+        name++;
+    }
+    return !*prefix;
+}
+
+static inline bool name_kind_is_lock (uint8_t kind)
+{
+    return kind == NAME_LOCK || kind == NAME_LOCK_SHARED;
+}
+
+static inline bool kv_item_changes_node (const kv_item_t *self)
+{
+    return self->kind == NAME_NODE || self->kind == NAME_EPHEMERAL || self->kind == NAME_DELETE;
+}
+
+/* The name must be valid, and size at most NODE_DATA_MAX. */
+void kv_items_add (buffer_t *to, kv_item_kind_t kind, const char *name, uint64_t number, const void *data,
+                   size_t size);
+
+/* How many bytes that adds. */
+size_t kv_item_size (const char *name, size_t size);
+
+/* Moves the buffer's contents into a new blob.  Returns NULL if the buffer is empty. */
+blob_t *kv_items_finish (buffer_t *from);
+
+/* NULL is an empty list. */
+kv_items_t kv_items_of (const blob_t *body);
+
+/* Takes the next item.  False at the end, or if it is not valid: then self->left is not 0. */
+bool kv_items_next (kv_items_t *self, kv_item_t *item);
+
+/* True if the whole list is valid, and has only items that a transaction may carry. */
+bool kv_items_fit_commit (kv_items_t items);
+
+/* True if the list is one valid item that a session may ask for, which it takes. */
+bool kv_items_fit_request (kv_items_t items, kv_item_t *item);
+
+#endif

@@ -1,0 +1,138 @@
+/*
+ * message.h - the messages of the protocols, as values.
+ *
+ * A message is a common head and one struct of its own, named like its type.
+ * src/wire/txcoord.proto describes each message and each field, and
+ * message_types.h is generated from it.  Every request is idempotent: it may be
+ * lost, repeated and overtaken.
+ */
+#ifndef CORE_PROTOCOL_MESSAGE_H
+#define CORE_PROTOCOL_MESSAGE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/blob.h"
+#include "base/txc_codes.h"
+#include "base/id.h"
+#include "base/bounds.h"
+#include "base/error.h"
+#include "core/protocol/message_types.h"
+
+#define MESSAGE_ENUM(name, value, ...) MSG_##name = (value),
+typedef enum msg_type { MSG_NONE, MESSAGE_MAP (MESSAGE_ENUM) MSG_TYPES } msg_type_t;
+#undef MESSAGE_ENUM
+
+const char *msg_name (msg_type_t type);
+
+/* The kinds of processes, as bits.  A tool sends commands, and can have the key of any role. */
+enum { PROCESS_CLIENT = 1, PROCESS_REPLICA = 2, PROCESS_AGENT = 4, PROCESS_TOOL = 8 };
+
+/* Return the processes that send or receive this type of message, or 0 if there is no such type. */
+unsigned msg_senders (msg_type_t type);
+unsigned msg_receivers (msg_type_t type);
+
+/* A branch's vote.  NO is final: the branch can never be prepared.  NO_NOT_FINAL says only "absent here,
+ * now": the leader chooses an Abort record before it tells anybody. */
+typedef enum vote { VOTE_NONE, VOTE_YES, VOTE_READ_ONLY, VOTE_NO, VOTE_NO_NOT_FINAL } vote_t;
+
+/* X/Open's heuristic kinds, at a branch. */
+typedef enum heur {
+    HEUR_NONE,
+    HEUR_COMMITTED,   /* XA_HEURCOM */
+    HEUR_ROLLED_BACK, /* XA_HEURRB */
+    HEUR_MIXED,       /* XA_HEURMIX */
+    HEUR_HAZARD       /* XA_HEURHAZ */
+} heur_t;
+
+const char *vote_name (vote_t vote);
+const char *heur_name (heur_t heur);
+
+/* Options of the library's operations (client/session.h), of statements and of work items.  A message has a
+ * bool for each option instead. */
+enum {
+    FLAG_DECISION_LOGGED = 1, /* a commit returns when the decision is durable */
+    FLAG_LAST = 2,            /* the branch's last statement; prepare travels with it */
+    FLAG_RECORDED = 8,        /* the outcome is recorded, however many branches the transaction has */
+    FLAG_CACHED = 32          /* a node may be read from the cache, and kept there */
+};
+
+/* The status that the leader gives to one agent at one database. */
+typedef enum rm_state {
+    RM_STATE_STANDBY,  /* the leader has not chosen this agent, or not with this lock */
+    RM_STATE_CHECKING, /* the agent serves the database, whose markers are not compared with the log yet */
+    RM_STATE_ACCEPTED, /* the agent serves the database, and the log has every commit that it shows */
+    RM_STATE_REJECTED  /* the database shows commits that the log lacks; an operator must accept the log */
+} rm_state_t;
+
+/* The kinds of KV_READ requests. */
+typedef enum kv_read {
+    READ_NODE = 1,
+    READ_LIST,
+    READ_WATCH,
+    READ_LOCK /* whether the request with this number has got its lock */
+} names_read_t;
+
+/* The steps by which a branch gets its snapshot for a cut (coordinator/tables/cut.h).  Each step is a
+ * statement. */
+typedef enum snapshot_step {
+    SNAPSHOT_NONE,
+    SNAPSHOT_RESERVE,      /* takes a connection and checks it, but fixes no snapshot */
+    SNAPSHOT_TAKE,         /* fixes the snapshot */
+    SNAPSHOT_TAKE_POSITION /* fixes the snapshot, and returns the position of the database's log */
+} snapshot_step_t;
+
+/* Routes that mean something to every shell; all others are numbers that the shell gave. */
+#define ROUTE_LEADER      UINT64_C (0) /* clients and agents: the replica believed to lead */
+#define ROUTE_ALL         UINT64_MAX   /* clients and agents: every replica that is known */
+#define ROUTE_PEER(i)     (UINT64_C (1) << 62 | (uint64_t) (i))  /* an agent: agent_peer (i) */
+#define ROUTE_REPLICA(id) (UINT64_C (1) << 63 | (uint64_t) (id)) /* replicas among themselves */
+
+/* The limits that the keyring sets for the key of a message's sender.  All 0: the sender needed no key. */
+typedef struct key_grant {
+    uint64_t key;        /* digest of the key itself; msg_t.sender is the same for all keys of one owner */
+    uint32_t quota;      /* of nodes and locks */
+    uint32_t branches;   /* at one resource manager; 0: three quarters of its max_branches */
+    uint32_t timeout_ms; /* after this time, an agent rolls back a branch that has not voted */
+    bool is_operator;    /* the key may ask for a longer pause than snapshot/pause */
+} key_grant_t;
+
+typedef struct msg {
+    uint8_t type;   /* msg_type_t */
+    uint64_t route; /* where it came from or goes to, given by the shell; 0: the leader (for C and A) */
+    uint64_t peer;  /* names the process or the address that it came from, given by the shell; 0: not known */
+    uint64_t sender;   /* digest of the owner of the sender's key, given by the shell; 0: no key was needed */
+    uint64_t clock;    /* the sender's hybrid clock at the time of sending (protocol/hlc.h) */
+    bool denied;       /* this key may not use one of the message's names, given by the shell */
+    key_grant_t grant; /* of this key, given by the shell */
+    bool may_wait;     /* in an update: it may wait up to 20 ms for other messages to the same peer */
+    epoch_t epoch;     /* the ballot that its sender leads, stands or follows under */
+    gtrid_t gtrid;     /* with rm and token: the branch that it is about */
+    char rm[RM_NAME_MAX + 1];
+    uint64_t token;
+    const errinfo_t *error; /* borrowed; NULL: none */
+    blob_t *body; /* incoming: borrowed, so take a reference to keep it; in an update: one reference */
+
+    union {
+        MESSAGE_STRUCTS
+    };
+} msg_t;
+
+/* The session and its cluster, of KV_CHANGE, KV_READ or KV_RENEW. */
+uint64_t msg_kv_session (const msg_t *self);
+uint64_t msg_kv_cluster (const msg_t *self);
+
+/* Sets branch->read_only if the list `known` says so of this branch, unless the branch is known to have a
+ * marker.  In a three-phase commit this fact travels with PreCommit, so that every pre-committed participant
+ * knows it. */
+void branch_ref_learn_read_only (branch_ref_t *branch, const branch_ref_t *known, uint32_t n_known);
+
+/* Returns a deep copy, for a receiver that needs the message after the call that delivered it. */
+msg_t *msg_copy (const msg_t *self);
+void msg_destroy (msg_t **self_p);
+
+/* Clears the borrowed parts (list, error, body) of a shallow copy, so that the copy can outlive the
+ * original. */
+void msg_strip (msg_t *self);
+
+#endif

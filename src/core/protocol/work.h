@@ -1,0 +1,175 @@
+/*
+ * work.h - the operations that an agent's core requests from a resource
+ * manager.
+ *
+ * The caller runs each work item on a worker, through the plugin, and
+ * returns the result as AGENT_WORK_DONE.  The items of one branch are requested
+ * one after the other, except CANCEL.
+ *
+ * A branch stays on the connection of its first EXEC until UNPIN, or until this
+ * connection is lost.  If it was lost, the caller ends its session at the server
+ * before it runs the next item of this branch.  SETTLE and END_SESSION always
+ * run on another connection.  RECOVER, SCAN and SWEEP run one after the other,
+ * on the connection that holds the agent's lock.
+ *
+ * Each item names the agent's lock.  The caller uses only connections to the
+ * server on which this lock was seen.  Otherwise the result is LOST.
+ */
+#ifndef CORE_PROTOCOL_WORK_H
+#define CORE_PROTOCOL_WORK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/blob.h"
+#include "core/protocol/markers.h"
+#include "core/protocol/message.h"
+
+/* clang-format off */
+#define WORK_MAP(X)                                                                                          \
+    /* Runs the statements in body.  With `first`, begins the branch.  With `last`, also prepares it.        \
+     * With `snapshot` there is no body, and this step of a snapshot runs instead.                           \
+     * Result: OK, ERROR, ROLLED_BACK or LOST; body; with `last` also prepare_status */                      \
+    X (EXEC, 1)                                                                                              \
+    /* Inserts the marker and prepares the branch; a last resource commits it instead.  Result: OK,          \
+     * READ_ONLY, ROLLED_BACK, LOST */                                                                       \
+    X (PREPARE, 2)                                                                                           \
+    /* Commits a prepared branch.  Result: OK, ABSENT, HELD, RETRY, HEURISTIC, LOST */                       \
+    X (COMMIT, 3)                                                                                            \
+    /* Inserts the marker and commits an open branch.  Result: OK, ROLLED_BACK, LOST */                      \
+    X (COMMIT_ONE_PHASE, 4)                                                                                  \
+    /* Rolls a prepared branch back.  Result: as for COMMIT */                                               \
+    X (ROLLBACK, 5)                                                                                          \
+    /* Releases the branch's connection.  No result */                                                       \
+    X (UNPIN, 6)                                                                                             \
+    /* Cancels the running operation of the branch, at once.  No result */                                   \
+    X (CANCEL, 7)                                                                                            \
+    /* Ends a branch that is not prepared: rolls it back, or with `commit` commits a read-only one.  The     \
+     * result is always OK, since a lost connection ends such a branch, too */                               \
+    X (END, 8)                                                                                               \
+    /* Asks the database about a branch, in this order: is it listed as prepared (PREPARED, and `marked`),   \
+     * is it open in a session (HELD), what does its marker say (OK: committed, HELD, ABSENT: never)?        \
+     * Without markers the last answer is UNKNOWN.  With `refuse`, ABSENT also means that the branch can     \
+     * never commit.  Other results: RETRY, LOST */                                                          \
+    X (SETTLE, 9)                                                                                            \
+    /* Checks the database, takes the lock, ends the sessions of earlier agents, and then scans.  Result:    \
+     * as for SCAN */                                                                                        \
+    X (RECOVER, 10)                                                                                          \
+    /* Reads, in this order: the cursor, with `read_markers` the markers, the prepared branches, and the     \
+     * open enlisted branches.  Result: OK and `scan`; any other status means that the lock is given up */   \
+    X (SCAN, 11)                                                                                             \
+    /* Lets the resource manager forget a heuristic end.  The result is ignored: the next scan lists the     \
+     * branch again if necessary */                                                                          \
+    X (FORGET, 12)                                                                                           \
+    /* Deletes the markers in body and moves the cursor, in one transaction.  Result: OK; RETRY: a listed    \
+     * branch is still prepared, or the cursor is not at `from`; ERROR; LOST */                              \
+    X (SWEEP, 13)                                                                                            \
+    /* Closes the connection that holds the agent's lock.  The result is always OK */                        \
+    X (RELEASE, 14)                                                                                          \
+    /* Ends the database session that has this branch, and no other.  With `prepared`, COMMIT or ROLLBACK    \
+     * has just answered HELD; otherwise a prepared branch is left alone.  Result: OK, RETRY, LOST */        \
+    X (END_SESSION, 15)                                                                                      \
+    /* Finds the branches that wait for locks of other branches.  Result: OK and body (wait_pair_t);         \
+     * UNKNOWN: the account may not see them; LOST */                                                        \
+    X (LOCK_WAITS, 16)
+/* clang-format on */
+
+#define WORK_ENUM(name, value) WORK_##name = (value),
+typedef enum work_op { WORK_NONE, WORK_MAP (WORK_ENUM) WORK_OPS } work_op_t;
+#undef WORK_ENUM
+
+const char *work_name (work_op_t op);
+
+typedef enum work_status {
+    WORK_OK,
+    WORK_READ_ONLY,   /* the branch wrote nothing, and is still open */
+    WORK_ERROR,       /* the operation has failed; after EXEC, the branch can still be rolled back */
+    WORK_ROLLED_BACK, /* the resource manager has certainly rolled the branch back */
+    WORK_LOST,        /* the connection was lost, or there is none: the result is unknown */
+    WORK_ABSENT,      /* the resource manager does not have the branch */
+    WORK_RETRY,       /* the operation is not possible now, for example on a read-only server */
+    WORK_UNKNOWN,     /* the resource manager cannot tell */
+    WORK_HEURISTIC,   /* the resource manager reports a heuristic end, in heur */
+    WORK_HELD,        /* another session has the branch */
+    WORK_PREPARED     /* the branch is prepared */
+} work_status_t;
+
+/* Identifies a branch at an agent. */
+typedef struct branch_id {
+    gtrid_t gtrid;
+    uint64_t token;
+    uint8_t rm; /* index in the agent's configuration */
+} branch_id_t;
+
+static inline bool branch_id_equal (const branch_id_t *a, const branch_id_t *b)
+{
+    return a->rm == b->rm && a->token == b->token && gtrid_equal (&a->gtrid, &b->gtrid);
+}
+
+/* A branch that the resource manager lists as prepared, with txcoord's formatID and this resource manager's
+ * name. */
+typedef struct found {
+    gtrid_t gtrid;
+    uint64_t token;
+    uint64_t age_ms; /* 0: not known */
+} found_t;
+
+/* The result of RECOVER and SCAN.  Its lists are borrowed. */
+typedef struct scan {
+    uint64_t database;  /* see rm_entry_t */
+    bool ends_sessions; /* see rm_entry_t */
+    cursor_t cursor;    /* all 0 without markers, before the first sweep, or if the cluster is not known */
+    const found_t *prepared;
+    uint32_t n_prepared;
+    uint32_t n_foreign;   /* prepared branches of other clusters, under any name of a resource manager */
+    const marker_t *open; /* enlisted branches that are open and not prepared, of the kind MARKER_OPEN */
+    uint32_t n_open;
+    /* With read_markers: the markers of the kinds COMMITTED, LOST and UNSURE, and one ONE_PHASE for each
+     * session that has such markers.  At most MARKERS_MAX; if there are more, `truncated` is set */
+    const marker_t *markers;
+    uint32_t n_markers;
+    bool truncated;
+} scan_t;
+
+/* The result of LOCK_WAITS is a list of these. */
+typedef struct wait_pair {
+    branch_id_t waiter, blocker;
+} wait_pair_t;
+
+typedef struct work {
+    uint8_t op; /* work_op_t */
+    /* Items that concern the whole resource manager have only rm and gtrid.cluster, which is 0 until the
+     * agent knows its cluster */
+    branch_id_t id;
+    uint64_t branch;     /* the core's number for the branch, unique in this incarnation; 0: there is none */
+    uint64_t lock;       /* see rm_entry_t; RECOVER takes this lock */
+    uint64_t sender;     /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
+    uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
+    uint8_t isolation;   /* EXEC */
+    uint8_t snapshot;    /* EXEC: snapshot_step_t */
+    bool first, last;    /* EXEC */
+    bool own;            /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
+    bool commit;         /* END */
+    bool refuse;         /* SETTLE */
+    bool prepared;       /* END_SESSION */
+    bool read_markers;   /* SCAN */
+    cursor_t from, to;   /* SWEEP */
+    blob_t *body;        /* EXEC: encoded statements; SWEEP: markers.  The caller releases this reference */
+    char traceparent[TRACEPARENT_SIZE + 1]; /* EXEC, COMMIT, ROLLBACK: of the transaction; "": not known */
+} work_t;
+
+typedef struct work_done {
+    uint8_t op; /* op, id, branch and lock are those of the work item */
+    branch_id_t id;
+    uint64_t branch, lock;
+    uint8_t status;         /* work_status_t */
+    uint8_t prepare_status; /* EXEC with `last`: the result of the prepare */
+    uint8_t heur;           /* heur_t */
+    bool marked;            /* SETTLE, and the prepare of an enlisted branch: the branch has a marker */
+    bool connection_lost;   /* the branch no longer has a connection, whatever the status is */
+    errinfo_t error;        /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
+    blob_t *body;           /* EXEC: the encoded result; LOCK_WAITS.  The core releases this reference */
+    scan_t scan;
+} work_done_t;
+
+#endif

@@ -1,0 +1,26 @@
+/*
+ * any_text.h - texts of databases and applications in the answers to operators.
+ */
+#ifndef DAEMON_ANY_TEXT_H
+#define DAEMON_ANY_TEXT_H
+
+#include <jansson.h>
+
+#include "base/bounds.h"
+#include "base/mem.h"
+
+/* JSON allows only UTF-8, but a database's text can have any encoding, or be cut within a character. */
+static inline json_t *any_text (const char *text)
+{
+    json_t *string = json_string (text);
+    if (string)
+        return string;
+    char copy[2 * TEXT_MAX];
+    copy_text (copy, sizeof copy, text);
+    for (char *c = copy; *c; c++)
+        if ((unsigned char) *c >= 0x80)
+            *c = '?';
+    return json_string (copy);
+}
+
+#endif

@@ -1,0 +1,90 @@
+/*
+ * my_sql.h - the statements that begin, mark and prepare a branch in MariaDB and
+ * MySQL.  The plugin, the library and txgate all use them.
+ *
+ * The procedures and their error numbers are defined in mysql/setup.c.
+ *
+ * [!] Both servers prepare a branch in which a statement has failed.  So a
+ * caller must see that the marker was inserted before it sends XA PREPARE or
+ * XA COMMIT, or must join the statements with my_sql_join (MariaDB only).
+ */
+#ifndef DIALECT_MY_SQL_H
+#define DIALECT_MY_SQL_H
+
+#include <inttypes.h>
+#include <stdbool.h>
+
+#include <txcoord/txc_rm.h>
+
+enum {
+    MY_XID_SIZE = 288,  /* X'gtrid',X'bqual',format */
+    MY_STEP_SIZE = 352, /* one statement */
+    MY_STEPS_MAX = 3,
+    MY_JOINED_SIZE = MY_STEPS_MAX * (MY_STEP_SIZE + 2) + 32
+};
+
+/* The errors that the procedures raise. */
+enum {
+    MY_NOT_SERVED = 31001,     /* the agent's lock is not held for this database on this server */
+    MY_OTHER_DATABASE = 31002, /* the same, and the database has another identity */
+    MY_NOT_LOGGED = 31003,     /* the session has sql_log_bin = 0, or skip_replication = 1 */
+    MY_NO_MARKER = 31004       /* the open transaction did not insert the marker */
+};
+
+/* The names of the user locks that have the number of the agent's lock, as SQL.  The first one says that the
+ * agent serves this server.  User locks belong to the whole server, so the second one adds the database: a
+ * copy under another name has the same identity, but the agent does not serve it.  Both are formats for an
+ * int64_t. */
+#define MY_SERVER_LOCK           "'txcoord.%" PRId64 "'"
+#define MY_DATABASE_LOCK(schema) "CONCAT('txcoord.%" PRId64 ".', CRC32(" schema "))"
+
+/* The arguments of the procedures that insert and change a branch's marker. */
+typedef struct my_marking {
+    const char *schema; /* the agent's database, quoted, at most 95 bytes; NULL: the default database */
+    uint64_t database;  /* the identity of that database */
+    uint64_t lock;      /* the number of the agent's lock */
+    txc_rm_key_t key;
+} my_marking_t;
+
+/* Statements that must run in this order, each only if the previous one has succeeded.  Begin with n = 0. */
+typedef struct my_steps {
+    int n;
+    char sqls[MY_STEPS_MAX][MY_STEP_SIZE];
+} my_steps_t;
+
+/* Prints a branch's XID as the XA statements want it. */
+void my_sql_xid (int32_t format_id, const char *gtrid, const char *bqual, char xid[MY_XID_SIZE]);
+
+/* Adds the statements that begin a branch.  isolation: a txc_isolation_t. */
+void my_sql_start (my_steps_t *steps, const char *xid, int isolation);
+
+/* Adds the statement that tests the agent's lock, and inserts the marker. */
+void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase);
+
+/* The same for a branch that the agent runs, whose marker has a proof (mysql/proof.c). */
+void my_sql_agent_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase, uint64_t proof);
+
+/* Adds the statement that tests the agent's lock, and changes an inserted marker to one-phase. */
+void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking);
+
+/* Adds a statement for a branch without markers, which returns a row, or fails with MY_LOCK_TEST_FAILED
+ * unless the agent's lock is held on this server. */
+void my_sql_test_lock (my_steps_t *steps, uint64_t lock);
+enum { MY_LOCK_TEST_FAILED = 1690 }; /* ER_DATA_OUT_OF_RANGE */
+
+/* Add XA END, and then XA PREPARE or XA COMMIT ... ONE PHASE. */
+void my_sql_prepare (my_steps_t *steps, const char *xid);
+void my_sql_commit_one_phase (my_steps_t *steps, const char *xid);
+
+/* Adds the statements that begin a transaction that only reads, and fix its snapshot.  The last one returns 1
+ * if the agent's lock is held on this server, and otherwise 0, as on a replica. */
+void my_sql_snapshot (my_steps_t *steps, uint64_t lock);
+
+/* Joins the steps into one statement of MariaDB, which stops at the first error.  MySQL has no such
+ * statement. */
+void my_sql_join (const my_steps_t *steps, char sql[MY_JOINED_SIZE]);
+
+/* True if the server's error means that a table, a procedure or a privilege of txctl setup is missing. */
+bool my_sql_lacks_setup (int error);
+
+#endif

@@ -1,0 +1,251 @@
+#include "dialect/pg_sql.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+
+/* A number of 64 bits, as PostgreSQL's int8 with the same bits.  Without quotes, the smallest is a numeric.
+ */
+#define S_INT8 "'%" PRId64 "'"
+
+enum { S_ROLE_SIZE = 64, S_PIECE_SIZE = 256 };
+
+/* --- statements ---------------------------------------------------------------------------------- */
+
+void pg_sql_add (pg_sql_t *self, const char *format, ...)
+{
+    ASSERT (self->n < PG_SQL_STATEMENTS);
+    va_list args;
+    va_start (args, format);
+    int size = vsnprintf (self->statements[self->n++], PG_SQL_STATEMENT_SIZE, format, args);
+    va_end (args);
+    ASSERT (size > 0 && size < PG_SQL_STATEMENT_SIZE);
+}
+
+const char *pg_sql_begin_text (int isolation)
+{
+    static const char *const texts[] = {"BEGIN", "BEGIN ISOLATION LEVEL READ COMMITTED",
+                                        "BEGIN ISOLATION LEVEL REPEATABLE READ",
+                                        "BEGIN ISOLATION LEVEL SERIALIZABLE"};
+    ASSERT (isolation >= 0 && (size_t) isolation < sizeof texts / sizeof *texts);
+    return texts[isolation];
+}
+
+static int s_setting_ms (uint64_t ms)
+{
+    return ms < INT_MAX ? (int) ms : INT_MAX;
+}
+
+void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms)
+{
+    char name[PG_SQL_NAME_SIZE];
+    pg_sql_name (&branch->key, name);
+    pg_sql_add (self, "%s", pg_sql_begin_text (isolation));
+    pg_sql_add (self, "SET LOCAL application_name = '%s'", name);
+    pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
+    pg_sql_add (self, "SET LOCAL " PG_SQL_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));
+}
+
+void pg_sql_begin_and_ask (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms)
+{
+    char name[PG_SQL_NAME_SIZE];
+    pg_sql_name (&branch->key, name);
+    pg_sql_add (self, "%s", pg_sql_begin_text (isolation));
+    int64_t lock = (int64_t) branch->lock;
+    if (branch->markers)
+        pg_sql_add (self, "SELECT current_user, txcoord.begin_enlisted(" S_INT8 ", '%s', '%d')", lock, name,
+                    s_setting_ms (idle_ms));
+    else
+        pg_sql_add (self, "SELECT current_user, " PG_SQL_FACTS (S_INT8) ", " PG_SQL_SETTINGS ("'%s'", "'%d'"),
+                    lock, name, name, s_setting_ms (idle_ms));
+}
+
+/* Writes a role's name as a constant.  An escape string means the same with each value of
+ * standard_conforming_strings. */
+static void s_quote_role (const char *role, char text[S_PIECE_SIZE])
+{
+    ASSERT (strlen (role) < S_ROLE_SIZE);
+    *text++ = 'E';
+    *text++ = '\'';
+    for (; *role; role++) {
+        if (*role == '\'' || *role == '\\')
+            *text++ = *role;
+        *text++ = *role;
+    }
+    strcpy (text, "'");
+}
+
+/* Does the same as txcoord.mark_enlisted, but for the marker. */
+static void s_end_without_marker (pg_sql_t *self, const pg_sql_branch_t *branch, const char *owner)
+{
+    char is_branch[S_PIECE_SIZE];
+    if (branch->began)
+        snprintf (is_branch, sizeof is_branch, PG_SQL_BEGAN " OPERATOR(pg_catalog.=) %s", branch->began);
+    else
+        snprintf (is_branch, sizeof is_branch, PG_SQL_HAS_GID ("'%s'"), branch->gid);
+    pg_sql_add (self, PG_SQL_RUN_DEFERRED);
+    pg_sql_add (self, PG_SQL_LOGIN_ROLE);
+    pg_sql_add (self,
+                "SELECT " PG_SQL_GUARDED ("%s", PG_SQL_NO_MARK (S_INT8)) ", " PG_SQL_DURABLE (
+                    PG_SQL_SYNC_RESTORED) ", pg_catalog.set_config('role', %s, true)",
+                is_branch, (int64_t) branch->lock, owner);
+}
+
+void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker)
+{
+    const txc_rm_key_t *key = &branch->key;
+    char owner[S_PIECE_SIZE] = "session_user";
+    if (branch->owner)
+        s_quote_role (branch->owner, owner);
+    if (!branch->markers) {
+        s_end_without_marker (self, branch, owner);
+        return;
+    }
+    pg_sql_add (self,
+                "SELECT txcoord.mark_enlisted('%s', %s, %s, " S_INT8 ", " S_INT8 ", " S_INT8 ", " S_INT8
+                ", " S_INT8 ", '%c', %s, %s)",
+                branch->gid, branch->began ? branch->began : "NULL", owner, (int64_t) branch->lock,
+                (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, key->mode,
+                marker == PG_SQL_ONE_PHASE ? "true" : "false", marker == PG_SQL_ALWAYS ? "true" : "false");
+}
+
+void pg_sql_prepare (pg_sql_t *self, const char *gid)
+{
+    pg_sql_add (self, PG_SQL_PREPARE, gid);
+}
+
+void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
+{
+    pg_sql_add (self, PG_SQL_BEGIN_SNAPSHOT);
+    pg_sql_add (self, "SELECT (" PG_SQL_IS_SERVED (S_INT8) ")::pg_catalog.int4", (int64_t) lock);
+}
+
+/* The role that has logged in, and the role of the session that holds the agent's lock.  The first one
+ * differs from session_user after SET SESSION AUTHORIZATION, but it decides who may end the session. */
+#define S_ROLES                                                                                              \
+    " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()) me"                                  \
+    " JOIN pg_catalog.pg_roles login ON login.oid = me.usesysid"                                             \
+    " LEFT JOIN pg_catalog.pg_roles agent ON agent.oid = (SELECT holder.usesysid" PG_SQL_HOLDER (S_INT8) ")"
+
+void pg_sql_ask_rights (pg_sql_t *self, const pg_sql_branch_t *branch, const char *more)
+{
+    pg_sql_add (self,
+                "SELECT agent.rolname, pg_catalog.pg_has_role(agent.oid, login.oid, 'USAGE'),"
+                " login.rolsuper AND NOT agent.rolsuper, " PG_SQL_MAY_MARK "%s" S_ROLES,
+                more, (int64_t) branch->lock);
+}
+
+/* A program that has connected to the wrong database must be told that, and not that a schema is missing. */
+void pg_sql_require_rights (pg_sql_t *self, const pg_sql_branch_t *branch)
+{
+    if (branch->markers)
+        pg_sql_add (
+            self,
+            "DO $$BEGIN IF pg_catalog.to_regnamespace('txcoord') IS NULL THEN RAISE '" PG_SQL_NOT_SERVED
+            "' USING ERRCODE = 'TXC01'; END IF; PERFORM txcoord.require_rights(" S_INT8 "); END$$",
+            (int64_t) branch->lock);
+    else
+        pg_sql_add (self, "DO $$" PG_SQL_REQUIRE_RIGHTS (S_INT8) "$$", (int64_t) branch->lock);
+}
+
+/* --- errors -------------------------------------------------------------------------------------- */
+
+/* An application's deferred trigger can fail with the same SQLSTATE as the marker.  So the text must also
+ * name one of our objects.  PostgreSQL does not translate these names, and omits the schema in one message.
+ * Only the first line counts: a driver may add the context, which names the function that ran the trigger. */
+static bool s_names_ours (const char *text)
+{
+    static const char function[] = " mark";
+    size_t size = strcspn (text, "\n"), tail = sizeof function - 1;
+    if (size >= tail && strncmp (text + size - tail, function, tail) == 0)
+        return true;
+    const char *schema = strstr (text, "txcoord");
+    return schema && schema < text + size;
+}
+
+pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text)
+{
+    static const struct {
+        const char *sqlstate, *text;
+        pg_sql_failure_t failure;
+    } known[] = {
+        {"22P02", PG_SQL_NOT_BRANCH, PG_SQL_IS_NOT_BRANCH},
+        {"22P02", PG_SQL_NOT_SERVED, PG_SQL_IS_NOT_SERVED},
+        {"TXC01", "", PG_SQL_IS_NOT_SERVED},
+        {"TXC02", "", PG_SQL_IS_READ_ONLY},
+        {"TXC03", "", PG_SQL_IS_NOT_BRANCH},
+        {"23505", "txcoord_marker", PG_SQL_IS_REFUSED},
+        {"3F000", "", PG_SQL_IS_NOT_SET_UP}, /* no such schema */
+        {"42P01", "", PG_SQL_IS_NOT_SET_UP}, /* no such table */
+        {"42883", "", PG_SQL_IS_NOT_SET_UP}, /* no such function */
+        {"42501", "", PG_SQL_IS_NOT_SET_UP}, /* no privilege */
+    };
+    if (!sqlstate || !text || !s_names_ours (text))
+        return PG_SQL_OTHER;
+    for (size_t i = 0; i < sizeof known / sizeof *known; i++)
+        if (strcmp (sqlstate, known[i].sqlstate) == 0 && strstr (text, known[i].text))
+            return known[i].failure;
+    return PG_SQL_OTHER;
+}
+
+/* --- the name of an enlisted branch's session ---------------------------------------------------- */
+
+static const char s_digits[] = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
+
+enum {
+    S_BITS = 6,
+    S_DIGITS = 11,
+    S_RM_AT = PG_SQL_NAME_PREFIX - S_DIGITS,
+    S_GTRID_AT = PG_SQL_NAME_PREFIX + S_DIGITS + 1
+};
+
+static void s_encode (uint64_t number, char text[S_DIGITS + 1])
+{
+    text[S_DIGITS] = '\0';
+    for (int i = S_DIGITS - 1; i >= 0; i--, number >>= S_BITS)
+        text[i] = s_digits[number % (1u << S_BITS)];
+}
+
+static uint64_t s_decode (const char *text)
+{
+    uint64_t number = 0;
+    for (int i = 0; i < S_DIGITS; i++) {
+        const char *digit = strchr (s_digits, text[i]);
+        number = number << S_BITS | (digit ? (uint64_t) (digit - s_digits) : 0);
+    }
+    return number;
+}
+
+void pg_sql_name (const txc_rm_key_t *key, char name[PG_SQL_NAME_SIZE])
+{
+    char rm[S_DIGITS + 1], token[S_DIGITS + 1];
+    s_encode (key->rm, rm);
+    s_encode (key->token, token);
+    snprintf (name, PG_SQL_NAME_SIZE, "txc:%s%s %" PRIx64 ".%" PRIx64 "%c", rm, token, key->session, key->n,
+              key->mode);
+}
+
+/* Any program can choose any name.  So this reads leniently, and then compares with the name of the result.
+ */
+bool pg_sql_name_parse (const char *name, txc_rm_key_t *key)
+{
+    size_t size = strlen (name);
+    if (size <= S_GTRID_AT || size >= PG_SQL_NAME_SIZE)
+        return false;
+    char numbers[PG_SQL_NAME_SIZE], again[PG_SQL_NAME_SIZE], *end;
+    snprintf (numbers, sizeof numbers, "%.*s", (int) (size - S_GTRID_AT - 1), name + S_GTRID_AT);
+    *key = (txc_rm_key_t){.rm = s_decode (name + S_RM_AT),
+                          .token = s_decode (name + PG_SQL_NAME_PREFIX),
+                          .session = strtoull (numbers, &end, 16),
+                          .mode = name[size - 1]};
+    if (*end != '.' || key->mode < 'a' || key->mode > 'z')
+        return false;
+    key->n = strtoull (end + 1, NULL, 16);
+    pg_sql_name (key, again);
+    return strcmp (name, again) == 0;
+}

@@ -1,0 +1,250 @@
+/*
+ * pg_sql.h - the PostgreSQL statements that begin, mark and prepare a branch.
+ *
+ * The plugin, libtxcoord and txgate all use them.  The plugin builds prepared
+ * statements from the macros, with parameters as arguments.  The others use the
+ * functions, which write the values into the text.
+ *
+ * A branch marks just before it prepares or commits, never when it begins: the
+ * application's own COMMIT or ROLLBACK TO could separate an early marker from the
+ * work.  The statement that marks fails unless the open transaction is still the
+ * branch.  After such an error, PostgreSQL neither prepares nor commits.
+ *
+ * With markers, that statement calls a function which txctl setup has built from
+ * the same macros.  A session keeps the plans of a function, and planning costs
+ * more than running.  A database without markers may have no such functions.
+ *
+ * All names are qualified, because a branch may have set its search_path.
+ */
+#ifndef DIALECT_PG_SQL_H
+#define DIALECT_PG_SQL_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <txcoord/txc_rm.h>
+
+/* --- pieces: each argument is the text of an SQL expression -------------------------------------- */
+
+#define PG_SQL_NOT_BRANCH                                                                                    \
+    "txcoord: this is not the transaction of the branch. If the program has run COMMIT, that part stays "    \
+    "committed"
+#define PG_SQL_NOT_SERVED_TEXT "the agent does not serve this database now: run the transaction again"
+#define PG_SQL_NOT_SERVED      "txcoord: " PG_SQL_NOT_SERVED_TEXT
+#define PG_SQL_REFUSED_TEXT                                                                                  \
+    "the commit came too late, after the agent had ruled it out: run the transaction again"
+
+/* Fails with this text.  Plain SQL cannot raise an error, but a cast can.  concat delays it until it is run.
+ */
+#define PG_SQL_RAISE(text) "pg_catalog.concat('" text "')::pg_catalog.bool"
+
+/* True if the transaction has written.  READ ONLY proves nothing, since it can be declared after a write. */
+#define PG_SQL_WROTE "pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL"
+
+/* When the transaction began, in seconds.  No other transaction of the session began at the same time. */
+#define PG_SQL_BEGAN "extract(epoch FROM pg_catalog.now())"
+
+/* True if another session holds the agent's lock in this database. */
+#define PG_SQL_IS_SERVED(lock) "NOT pg_catalog.pg_try_advisory_xact_lock_shared(" lock ")"
+
+/* The first query after this statement fixes the snapshot.  DEFERRABLE would wait for prepared branches. */
+#define PG_SQL_BEGIN_SNAPSHOT "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
+
+/* Only the first statement of a transaction has the transaction's time. */
+#define PG_SQL_IS_FIRST "pg_catalog.now() = pg_catalog.statement_timestamp()"
+
+/* The library sets this to the session's name in each branch: see script_pg.c. */
+#define PG_SQL_COMMITTED "pg_catalog.current_setting('txcoord.committed', true)"
+
+#define PG_SQL_IDLE_LIMIT "idle_in_transaction_session_timeout"
+
+/* Five facts in one text: see pg_sql_begin_and_ask. */
+#define PG_SQL_FACTS(lock)                                                                                   \
+    "pg_catalog.concat(" PG_SQL_IS_FIRST                                                                     \
+    ", " PG_SQL_IS_SERVED (lock) ", " PG_SQL_BEGAN                                                           \
+                                 ", ' ', pg_catalog.pg_backend_pid(), ' ', " PG_SQL_COMMITTED ")"
+
+/* Three expressions that make the settings of an enlisted branch. */
+#define PG_SQL_SETTINGS(name, idle_ms)                                                                       \
+    "pg_catalog.set_config('txcoord.committed', " name ", false),"                                           \
+    " pg_catalog.set_config('application_name', " name ", true), "                                           \
+    "CASE pg_catalog.current_setting('" PG_SQL_IDLE_LIMIT "')"                                               \
+    " WHEN '0' THEN pg_catalog.set_config('" PG_SQL_IDLE_LIMIT "', " idle_ms ", true) END"
+
+/* True if the open transaction has set txcoord.branch to this gid. */
+#define PG_SQL_HAS_GID(gid) "pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) " gid
+
+#define PG_SQL_GUARDED(is_branch, value)                                                                     \
+    "CASE WHEN " is_branch " THEN " value " ELSE " PG_SQL_RAISE (PG_SQL_NOT_BRANCH) " END"
+
+/* The test for a branch that the agent executes.  The role is a part of it, because only the role that has
+ * prepared a branch can finish it. */
+#define PG_SQL_IS_EXECUTED(gid, role) PG_SQL_HAS_GID (gid) " AND current_user OPERATOR(pg_catalog.=) " role
+
+/* Takes the place of txcoord.mark in a database without markers.  True if the branch has written. */
+#define PG_SQL_NO_MARK(lock)                                                                                 \
+    "CASE WHEN " PG_SQL_IS_SERVED (lock) " THEN " PG_SQL_WROTE                                               \
+                                         " ELSE " PG_SQL_RAISE (PG_SQL_NOT_SERVED) " END"
+
+/* Runs the deferred triggers, so that no code of the application runs after the marker. */
+#define PG_SQL_RUN_DEFERRED "SET CONSTRAINTS ALL IMMEDIATE"
+
+/* Only the role that has logged in needs the privilege to mark, whatever role the application has set. */
+#define PG_SQL_LOGIN_ROLE "SET LOCAL ROLE NONE"
+
+#define PG_SQL_SYNC_NOW "pg_catalog.current_setting('synchronous_commit')"
+
+/* Restores the default of synchronous_commit for this transaction, and is that value.  remote_apply stays. */
+#define PG_SQL_SYNC_RESTORED                                                                                 \
+    "CASE WHEN " PG_SQL_SYNC_NOW " OPERATOR(pg_catalog.=) 'remote_apply' THEN 'remote_apply'"                \
+    " ELSE pg_catalog.set_config('synchronous_commit', NULL, true) END"
+
+/* True if the transaction's end would not wait for the disk and for synchronous standbys.  sync is one of the
+ * two expressions above. */
+#define PG_SQL_IS_HASTY(sync) sync " OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')"
+
+/* True if the server would send no warning.  A cancelled wait for a standby shows only in a warning. */
+#define PG_SQL_IS_SILENT                                                                                     \
+    "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')"
+
+/* Two columns that correct both. */
+#define PG_SQL_DURABLE(sync)                                                                                 \
+    "CASE WHEN " PG_SQL_IS_HASTY (                                                                           \
+        sync) " THEN pg_catalog.set_config('synchronous_commit', 'on', true) END,"                           \
+              " CASE WHEN " PG_SQL_IS_SILENT                                                                 \
+              " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+
+/* A block of PL/pgSQL that fails unless the agent can finish the branches of this session.  It reads the
+ * functions behind pg_locks and pg_stat_activity: the joins of these views take several times as long to
+ * plan. */
+#define PG_SQL_REQUIRE_RIGHTS(lock)                                                                          \
+    "DECLARE db oid; login oid; agent oid; BEGIN"                                                            \
+    " SELECT datid, usesysid INTO db, login"                                                                 \
+    " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid());"                                    \
+    " SELECT (SELECT usesysid FROM pg_catalog.pg_stat_get_activity(l.pid)) INTO agent"                       \
+    " FROM pg_catalog.pg_lock_status() l WHERE l.locktype = 'advisory' AND l.mode = 'ExclusiveLock'"         \
+    " AND l.granted AND l.objsubid = 1 AND l.pid IS NOT NULL AND l.database = db"                            \
+    " AND (l.classid::int8 << 32 | l.objid::int8) = " lock ";"                                               \
+    " IF agent IS NULL THEN RAISE '" PG_SQL_NOT_SERVED "' USING ERRCODE = 'TXC01'; END IF;"                  \
+    " IF NOT pg_catalog.pg_has_role(agent, login, 'USAGE') THEN RAISE USING MESSAGE = pg_catalog.concat("    \
+    "'txcoord: the agent could not end this branch: run txctl setup with --app ',"                           \
+    " pg_catalog.pg_get_userbyid(login)); END IF; END"
+
+/* A format, for the gid. */
+#define PG_SQL_PREPARE "PREPARE TRANSACTION '%s'"
+
+/* True if all functions of txctl setup exist, and the role that has logged in may call them. */
+#define PG_SQL_MAY_MARK                                                                                      \
+    "(SELECT pg_catalog.count(DISTINCT proname) = 5 FROM pg_catalog.pg_proc"                                 \
+    " WHERE proname IN ('mark', 'begin_enlisted', 'mark_executed', 'mark_enlisted', 'require_rights')"       \
+    " AND pronamespace = pg_catalog.to_regnamespace('txcoord')"                                              \
+    " AND pg_catalog.has_function_privilege(session_user, oid, 'EXECUTE')"                                   \
+    " AND pg_catalog.has_schema_privilege(session_user, pronamespace, 'USAGE'))"
+
+/* A regular expression for the texts with which an enlisted branch prepares or commits. */
+#define PG_SQL_ENDS_BRANCH                                                                                   \
+    "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_enlisted|" PG_SQL_RUN_DEFERRED "; " PG_SQL_LOGIN_ROLE  \
+    ";)"
+
+/* The number that identifies the database, with markers and without them. */
+#define PG_SQL_DATABASE "SELECT database FROM txcoord.identity"
+#define PG_SQL_DATABASE_DIGEST                                                                               \
+    "SELECT pg_catalog.hashtextextended(pg_catalog.concat(system_identifier, '/', oid), 0) | 1"              \
+    " FROM pg_catalog.pg_control_system(), pg_catalog.pg_database"                                           \
+    " WHERE datname = pg_catalog.current_database()"
+
+/* The FROM clause of the session that holds this advisory lock: `holder` is its row of pg_stat_activity. */
+#define PG_SQL_HOLDER(lock)                                                                                  \
+    " FROM pg_catalog.pg_locks l JOIN pg_catalog.pg_stat_activity holder USING (pid)"                        \
+    " WHERE l.locktype = 'advisory' AND l.mode = 'ExclusiveLock' AND l.granted AND l.objsubid = 1"           \
+    " AND holder.datname = pg_catalog.current_database() AND (l.classid::int8 << 32 | l.objid::int8) "       \
+    "= " lock
+
+/* --- whole statements ---------------------------------------------------------------------------- */
+
+enum { PG_SQL_STATEMENTS = 6, PG_SQL_STATEMENT_SIZE = 1280 };
+
+/* A list of statements.  Begin with n = 0; each function below appends to it. */
+typedef struct pg_sql {
+    int n;
+    char statements[PG_SQL_STATEMENTS][PG_SQL_STATEMENT_SIZE];
+} pg_sql_t;
+
+/* An enlisted branch. */
+typedef struct pg_sql_branch {
+    const char *gid; /* gtrid ":" bqual */
+    txc_rm_key_t key;
+    uint64_t lock; /* of the agent */
+    bool markers;  /* the database has markers */
+    /* The value of PG_SQL_BEGAN in the branch.  Unlike txcoord.branch, it survives RESET ALL.  NULL: unknown
+     */
+    const char *began;
+    const char *owner; /* the role that will own the prepared branch; NULL: the one that has logged in */
+} pg_sql_branch_t;
+
+typedef enum pg_sql_marker {
+    PG_SQL_IF_WRITTEN, /* the caller reads the result, and prepares only a branch that has written */
+    PG_SQL_ALWAYS,     /* PREPARE TRANSACTION follows in any case */
+    PG_SQL_ONE_PHASE   /* COMMIT follows */
+} pg_sql_marker_t;
+
+void pg_sql_add (pg_sql_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
+/* Returns BEGIN with this txc_isolation_t. */
+const char *pg_sql_begin_text (int isolation);
+
+/* Begins the branch, and names its session for the agent.  idle_ms: the server ends the session if it is idle
+ * for this time in the branch.  No statement returns a row. */
+void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms);
+
+/* The same in only two statements.  A session that has an idle limit of its own keeps it.  The second
+ * statement returns the role, and a text: 't' or 'f' for PG_SQL_IS_FIRST, the same for PG_SQL_IS_SERVED, and
+ * PG_SQL_BEGAN, which identifies the branch; a space and the pid; a space and PG_SQL_COMMITTED from before
+ * the branch.  The text has at most 92 bytes, so it fits into a value of a driver's reply. */
+void pg_sql_begin_and_ask (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms);
+
+/* Marks the branch, and makes its end durable.  The first value of the last statement is true if the branch
+ * has written. */
+void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker);
+
+void pg_sql_prepare (pg_sql_t *self, const char *gid);
+
+/* Begins a transaction that only reads, and fixes its snapshot.  The last statement returns 1 if the agent's
+ * lock is held in this database, and otherwise 0, as on a standby. */
+void pg_sql_snapshot (pg_sql_t *self, uint64_t lock);
+
+/* Asks whether the agent can finish the branches of this session, and end the session.  Returns one row: the
+ * agent's recovery role (NULL: the lock is not held); whether that role has the privileges of the role that
+ * has logged in; whether only the latter is a superuser; whether the latter may mark.  more: further columns,
+ * each after a comma. */
+void pg_sql_ask_rights (pg_sql_t *self, const pg_sql_branch_t *branch, const char *more);
+
+/* Fails unless the agent can finish the branch.  This is for callers that see no results. */
+void pg_sql_require_rights (pg_sql_t *self, const pg_sql_branch_t *branch);
+
+/* --- errors -------------------------------------------------------------------------------------- */
+
+typedef enum pg_sql_failure {
+    PG_SQL_OTHER,         /* not an error of the marker, but for example of a deferred constraint */
+    PG_SQL_IS_NOT_BRANCH, /* the application's own SQL has ended the branch */
+    PG_SQL_IS_NOT_SERVED, /* the agent's lock is not held in this database */
+    PG_SQL_IS_REFUSED,    /* the agent has already answered that the branch can never commit */
+    PG_SQL_IS_READ_ONLY,  /* PG_SQL_ALWAYS in a READ ONLY transaction that has written nothing */
+    PG_SQL_IS_NOT_SET_UP  /* a table, the function or a privilege of txctl setup is missing */
+} pg_sql_failure_t;
+
+/* Tells why the statements that mark have failed.  Both arguments may be NULL. */
+pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text);
+
+/* --- the name of an enlisted branch's session ---------------------------------------------------- */
+
+/* application_name has only 63 bytes.  The name is "txc:", rm and token with 11 characters each, a space, and
+ * the end of the gtrid.  All names of one resource manager have the same first PG_SQL_NAME_PREFIX bytes. */
+enum { PG_SQL_NAME_SIZE = 64, PG_SQL_NAME_PREFIX = 15 };
+
+void pg_sql_name (const txc_rm_key_t *key, char name[PG_SQL_NAME_SIZE]);
+
+/* Returns false if pg_sql_name does not write this name for any key. */
+bool pg_sql_name_parse (const char *name, txc_rm_key_t *key);
+
+#endif

@@ -1,0 +1,28 @@
+/* enlist_xa.h - a branch at an XA switch.  Only enlist_xa.c and the unit test use this header. */
+#ifndef LIBTXCOORD_ENLIST_ENLIST_XA_H
+#define LIBTXCOORD_ENLIST_ENLIST_XA_H
+
+#include <pthread.h>
+#include <stdbool.h>
+
+#include <txcoord/txc_xa.h>
+
+typedef struct xa_branch {
+    struct xa_branch *next; /* of those of this thread */
+    const struct xa_switch_t *xa;
+    int rmid;
+    pthread_t thread;
+    XID xid;
+    bool registers; /* TMREGISTER */
+    /* xa_start or ax_reg was called, so the thread's work belongs to the branch until xa_end. */
+    bool registered;
+    bool listed; /* the branch is in the list of its thread */
+} xa_branch_t;
+
+xa_branch_t *xa_branch_new (const struct xa_switch_t *xa, int rmid);
+
+/* The driver's call and release; see enlisted.h. */
+int xa_branch_call (void *arg, int what, const txc_branch_name_t *name, char *error);
+void xa_branch_release (void *arg);
+
+#endif

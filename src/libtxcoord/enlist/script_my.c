@@ -1,0 +1,484 @@
+/*
+ * script_my.c - the SQL of an enlisted branch in MariaDB and MySQL.
+ *
+ * The branch inserts its marker right after XA START, because the agent finds
+ * the branch's session by this row.  The application cannot separate the marker
+ * from its work: the server refuses COMMIT, ROLLBACK and DDL inside a branch
+ * (1399), and XA END fails unless the library's branch is still the active one.
+ * A READ ONLY branch can insert no marker.  It cannot write either, so it is
+ * never prepared.
+ *
+ * The procedures are in the agent's database, which need not be the connection's
+ * default database.  A client looks its name up once, and remembers it.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "libtxcoord/enlist/enlisted.h"
+#include "dialect/my_sql.h"
+
+enum {
+    TRIES = 3,
+    WARNINGS_MAX = 8 /* so many are read after a commit has failed */
+};
+
+enum {
+    SYNTAX_ERROR = 1064,     /* ER_PARSE_ERROR */
+    SERVER_READ_ONLY = 1290, /* ER_OPTION_PREVENTS_STATEMENT */
+    XA_NOTA = 1397,          /* ER_XAER_NOTA */
+    XA_RMFAIL = 1399,        /* ER_XAER_RMFAIL */
+    XA_OUTSIDE = 1400,       /* ER_XAER_OUTSIDE */
+    XA_RBROLLBACK = 1402,    /* ER_XA_RBROLLBACK */
+    XA_DUPID = 1440,         /* ER_XAER_DUPID */
+    IN_TRANSACTION = 1568,   /* ER_CANT_CHANGE_TX_CHARACTERISTICS */
+    XA_RBTIMEOUT = 1613,     /* ER_XA_RBTIMEOUT */
+    XA_RBDEADLOCK = 1614,    /* ER_XA_RBDEADLOCK */
+    IS_READ_ONLY = 1792      /* ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION */
+};
+
+/* A step names the statement whose reply comes next.  At step 0 nothing was sent yet. */
+enum {
+    STEP_START = 1, /* XA START, and the marker if the database's name is known */
+    STEP_LOOKUP,
+    STEP_MARK,
+    STEP_READ_ONLY,
+    STEP_END,  /* a statement before the verb */
+    STEP_VERB, /* XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
+    STEP_WARNING,
+    STEP_ABANDON, /* XA END before a rollback; the rollback follows in any case */
+    STEP_ROLLBACK,
+    STEP_KILL
+};
+
+static const char s_not_served[] = "the agent does not serve the database on the server of this connection "
+                                   "now: try again, or connect to the agent's server";
+static const char s_other_database[] =
+    "the connection leads to another database than the resource manager's: "
+    "connect to the server of the agent";
+static const char s_lacks_setup[] = "the account cannot call txcoord's procedures in the resource manager's "
+                                    "database: run txctl setup with --app and this account";
+
+static bool s_ok (const txc_sql_reply_t *reply)
+{
+    return reply->native == 0 && reply->sqlstate[0] == '\0';
+}
+
+static bool s_is_true (const txc_sql_reply_t *reply, int column)
+{
+    return strcmp (reply->values[column], "1") == 0;
+}
+
+/* True if the reply shows that the statement has not reached the procedures of the agent's database. */
+static bool s_is_misplaced (const txc_sql_reply_t *reply)
+{
+    return reply->native == MY_NOT_SERVED || reply->native == MY_OTHER_DATABASE ||
+           my_sql_lacks_setup (reply->native);
+}
+
+/* Keeps the reason why a procedure has failed, with advice if the server's own text has none. */
+static void s_set_reason_procedure (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (reply->native == MY_NOT_SERVED)
+        script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
+    else if (reply->native == MY_OTHER_DATABASE)
+        script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
+    else if (reply->native == MY_NOT_LOGGED)
+        script_set_reason (self, TXC_EINVAL, reply, NULL);
+    else if (my_sql_lacks_setup (reply->native))
+        script_set_reason (self, TXC_ECONFIG, reply, s_lacks_setup);
+    else
+        script_set_reason (self, TXC_ERM, reply, NULL);
+}
+
+static my_marking_t s_marking (const enlisted_t *self)
+{
+    return (my_marking_t){self->my.place.schema, self->database, self->lock, self->key};
+}
+
+/* Sends the next of these statements.  MariaDB gets all of them at once. */
+static void s_send_next (enlisted_t *self, const my_steps_t *steps, int step)
+{
+    if (!self->my.place.mariadb || steps->n == 1) {
+        script_sql (self, step, "%s", steps->sqls[self->my.sent++]);
+        return;
+    }
+    char sql[MY_JOINED_SIZE];
+    my_sql_join (steps, sql);
+    self->my.sent = steps->n;
+    script_sql (self, step, "%s", sql);
+}
+
+/* --- rolling an open branch back ---------------------------------------------------------------------- */
+
+static void s_abandon (enlisted_t *self)
+{
+    script_sql (self, STEP_ABANDON, "XA END %s", self->name);
+}
+
+/* A server that has become read-only, as in a switchover, refuses to end a branch that has written.  The
+ * session would keep the branch and its locks, and answer a pool's ping, but could never be enlisted again.
+ */
+static void s_end_session (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    script_set_reason (self, TXC_ERMFAIL, reply, NULL);
+    script_sql (self, STEP_KILL, "KILL CONNECTION CONNECTION_ID()");
+}
+
+/* Returns the result of the script, after the server has said that it no longer has the branch. */
+static work_status_t s_rolled_back (const enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    switch (self->op) {
+    case SCRIPT_BEGIN:
+        return WORK_ERROR;
+    case WORK_PREPARE:
+        return WORK_ROLLED_BACK;
+    case WORK_COMMIT_ONE_PHASE: /* the server does not know a committed branch either */
+        return self->doubtful && reply->native == XA_NOTA ? WORK_LOST : WORK_ROLLED_BACK;
+    default:
+        return WORK_OK;
+    }
+}
+
+static void s_roll_back (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (self->step == STEP_ABANDON && s_ok (reply))
+        self->doubtful = false; /* the branch was still active, so no commit has reached it */
+    if (self->step == STEP_ABANDON)
+        script_sql (self, STEP_ROLLBACK, "XA ROLLBACK %s", self->name);
+    else if (s_ok (reply) || reply->native == XA_RBROLLBACK || reply->native == XA_NOTA)
+        script_end (self, s_rolled_back (self, reply));
+    else if (reply->native == SERVER_READ_ONLY)
+        s_end_session (self, reply);
+    else if (++self->tries < TRIES)
+        s_abandon (self);
+    else
+        script_end (self, WORK_LOST);
+}
+
+/* --- beginning ------------------------------------------------------------------------------------------ */
+
+static void s_forget_place (enlisted_t *self)
+{
+    self->my.place = (my_place_t){.database = self->database};
+    session_cache_save_place (self);
+}
+
+static void s_begun (enlisted_t *self, bool marked)
+{
+    self->my.marked = marked;
+    self->my.tested_lock = self->lock;
+    if (self->markers && self->my.candidates > 0)
+        session_cache_save_place (self);
+    script_end (self, WORK_OK);
+}
+
+/* Asks for the kind of server, for the agent's lock, and for the next database with txcoord's procedures. The
+ * database that the agent serves comes first.  The query runs inside the branch, because before XA START it
+ * would begin a transaction on a connection without autocommit. */
+static void s_look_up (enlisted_t *self)
+{
+#define ASK_SERVER "SELECT VERSION() LIKE '%%MariaDB%%', IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL"
+    int64_t lock = (int64_t) self->lock;
+    if (!self->markers) {
+        script_sql (self, STEP_LOOKUP, ASK_SERVER, lock);
+        return;
+    }
+    script_sql (self, STEP_LOOKUP,
+                ASK_SERVER
+                ", (SELECT CONCAT('`', REPLACE(ROUTINE_SCHEMA, '`', '``'), '`')"
+                " FROM information_schema.ROUTINES WHERE ROUTINE_NAME = 'txcoord_mark'"
+                " ORDER BY IS_USED_LOCK(" MY_DATABASE_LOCK ("ROUTINE_SCHEMA") ") IS NULL,"
+                                                                              " ROUTINE_SCHEMA LIMIT %d, 1)",
+                lock, lock, self->my.candidates++);
+#undef ASK_SERVER
+}
+
+static void s_looked_up (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (!s_ok (reply)) {
+        script_set_reason (self, TXC_ERM, reply, NULL);
+        s_abandon (self);
+        return;
+    }
+    bool is_served = s_is_true (reply, 1);
+    self->my.place = (my_place_t){.database = self->database, .mariadb = s_is_true (reply, 0)};
+    copy_text (self->my.place.schema, sizeof self->my.place.schema, reply->values[2]);
+    if (self->my.place.schema[0]) {
+        my_steps_t steps = {0};
+        my_marking_t marking = s_marking (self);
+        my_sql_mark (&steps, &marking, false);
+        script_sql (self, STEP_MARK, "%s", steps.sqls[0]);
+        return;
+    }
+    if (!self->markers && is_served) {
+        s_begun (self, false);
+        return;
+    }
+    if (!self->markers)
+        script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
+    else if (is_served) /* the procedure is there, but this account cannot see it */
+        script_set_reason (self, TXC_ECONFIG, NULL, s_lacks_setup);
+    else
+        script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
+    s_abandon (self);
+}
+
+/* The procedure tests the lock before it inserts the marker, so a READ ONLY branch has passed that test.  The
+ * driver must not report the marker's error as a failure of the application, so another statement follows. */
+static void s_marked (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (s_ok (reply))
+        s_begun (self, self->step != STEP_READ_ONLY);
+    else if (reply->native == IS_READ_ONLY && self->step != STEP_READ_ONLY)
+        script_sql (self, STEP_READ_ONLY, "DO 0");
+    else if (reply->native == MY_OTHER_DATABASE)
+        s_look_up (self);
+    else {
+        s_set_reason_procedure (self, reply);
+        s_abandon (self);
+    }
+}
+
+/* Sends the next statement of the beginning.  Returns false if all have run. */
+static bool s_send_start (enlisted_t *self)
+{
+    my_steps_t steps = {0};
+    my_marking_t marking = s_marking (self);
+    my_sql_start (&steps, self->name, self->isolation);
+    if (marking.schema[0])
+        my_sql_mark (&steps, &marking, false);
+    if (self->my.sent == steps.n)
+        return false;
+    s_send_next (self, &steps, STEP_START);
+    return true;
+}
+
+static void s_start (enlisted_t *self)
+{
+    memset (&self->my, 0, sizeof self->my);
+    if (self->markers) /* a place is only a hint: the procedure itself tests that the agent serves its
+                          database */
+        session_cache_recall_place (self);
+    s_send_start (self);
+}
+
+/* True if the connection is in a transaction of the application's own, or in another branch. */
+static bool s_is_busy (const txc_sql_reply_t *reply)
+{
+    return reply->native == XA_OUTSIDE || reply->native == XA_RMFAIL || reply->native == IN_TRANSACTION;
+}
+
+static void s_started (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (s_ok (reply) && s_send_start (self))
+        return;
+    if (s_is_busy (reply))
+        script_fail (self, TXC_EPROTO, reply, ENLISTED_IS_BUSY);
+    else if (reply->native == XA_DUPID) /* a rollback by name would end the other branch */
+        script_fail (self, TXC_ERM, reply, NULL);
+    else if (reply->native == SYNTAX_ERROR && self->my.place.mariadb) { /* this server is MySQL */
+        s_forget_place (self);
+        s_start (self);
+    } else if (s_is_misplaced (reply)) {
+        s_forget_place (self);
+        s_look_up (self);
+    } else if (s_ok (reply) && !self->my.place.schema[0])
+        s_look_up (self);
+    else
+        s_marked (self, reply);
+}
+
+static void s_begin (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (self->step == 0)
+        s_start (self);
+    else if (self->step == STEP_START)
+        s_started (self, reply);
+    else if (self->step == STEP_LOOKUP)
+        s_looked_up (self, reply);
+    else
+        s_marked (self, reply);
+}
+
+/* --- preparing, and committing in one phase ------------------------------------------------------ */
+
+static bool s_is_read_only (const enlisted_t *self)
+{
+    return self->markers && !self->my.marked;
+}
+
+/* Returns true, and keeps the reason, if a statement of the application has failed.  The server would prepare
+ * such a branch. */
+static bool s_has_failed (enlisted_t *self)
+{
+    int failed = self->driver.failed ? self->driver.failed (self->arg) : 0;
+    self->failed |= failed != 0;
+    if (self->failed) /* the statement's error number says whether another try can succeed */
+        script_set_reason (self, TXC_ERM, &(txc_sql_reply_t){.native = failed > 1 ? failed : 0},
+                           "a statement of the enlisted branch had failed");
+    return self->failed;
+}
+
+/* Sends the next statement of a prepare or a one-phase commit. */
+static void s_send_end (enlisted_t *self)
+{
+    my_steps_t steps = {0};
+    my_marking_t marking = s_marking (self);
+    if (self->op == WORK_COMMIT_ONE_PHASE) {
+        if (self->my.marked)
+            my_sql_mark_one_phase (&steps, &marking);
+        my_sql_commit_one_phase (&steps, self->name);
+    } else {
+        my_sql_prepare (&steps, self->name);
+        if (s_is_read_only (self))
+            steps.n--; /* XA END alone shows that the branch is still the active one */
+    }
+    s_send_next (self, &steps, STEP_END);
+    if (self->my.sent == steps.n) {
+        self->step = STEP_VERB;
+        self->doubtful = true;
+    }
+}
+
+static void s_ended (enlisted_t *self)
+{
+    if (self->op == WORK_PREPARE && s_is_read_only (self)) {
+        script_end (self, WORK_READ_ONLY);
+        return;
+    }
+    self->done.marked = self->my.marked;
+    self->done.lock = self->my.tested_lock;
+    script_end (self, WORK_OK);
+}
+
+/* A one-phase commit that was killed, or ran out of time, may have been done.  If the server has rolled the
+ * branch back instead, it says so in a warning behind the error. */
+static void s_ask_warning (enlisted_t *self)
+{
+    script_sql (self, STEP_WARNING, "SHOW WARNINGS LIMIT %d, 1", self->my.warnings++);
+}
+
+static void s_read_warning (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    bool has_row = s_ok (reply) && reply->n_values > 1;
+    if (has_row && atoi (reply->values[1]) == XA_RBROLLBACK)
+        script_end (self, WORK_ROLLED_BACK);
+    else if (has_row && self->my.warnings < WARNINGS_MAX)
+        s_ask_warning (self);
+    else
+        s_abandon (self);
+}
+
+/* True if the reply shows that the library's branch is not the connection's active transaction. */
+static bool s_is_gone (const txc_sql_reply_t *reply)
+{
+    return reply->native == XA_NOTA || reply->native == XA_RMFAIL || reply->native == MY_NO_MARKER;
+}
+
+static bool s_is_rollback (const txc_sql_reply_t *reply)
+{
+    return reply->native == XA_RBROLLBACK || reply->native == XA_RBTIMEOUT || reply->native == XA_RBDEADLOCK;
+}
+
+static void s_end_failed (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    /* The application's work may be committed, so the error must not be retryable. */
+    self->gone = s_is_gone (reply);
+    if (self->gone)
+        script_set_reason (
+            self, TXC_EREFUSED, reply,
+            "the enlisted branch is no longer active: the application's own SQL, or the server, "
+            "ended it");
+    else if (s_is_misplaced (reply))
+        s_set_reason_procedure (self, reply);
+    else
+        script_set_reason (self, TXC_EBRANCH, reply, NULL);
+
+    if (self->gone || s_is_misplaced (reply) || s_is_rollback (reply))
+        self->doubtful = false;
+    if (self->op == WORK_COMMIT_ONE_PHASE && self->doubtful)
+        s_ask_warning (self);
+    else
+        s_abandon (self);
+}
+
+static void s_end (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (self->step == 0) {
+        self->my.sent = self->my.warnings = 0;
+        if (s_has_failed (self))
+            s_abandon (self);
+        else
+            s_send_end (self);
+    } else if (self->step == STEP_WARNING)
+        s_read_warning (self, reply);
+    else if (!s_ok (reply))
+        s_end_failed (self, reply);
+    else if (self->step == STEP_END)
+        s_send_end (self);
+    else
+        s_ended (self);
+}
+
+/* --- carrying out the decision ------------------------------------------------------------------- */
+
+/* A branch that has voted read-only may have changed temporary tables, so it is committed, too. */
+static void s_finish_open (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (self->step == 0 && self->op == WORK_COMMIT)
+        script_sql (self, STEP_VERB, "XA COMMIT %s ONE PHASE", self->name);
+    else if (self->step == STEP_VERB && s_ok (reply))
+        script_end (self, WORK_OK);
+    else
+        s_abandon (self);
+}
+
+/* A statement that is killed in its last moment answers with an error although it was done.  The next try
+ * then finds no branch, and the agent asks the marker. */
+static void s_finish_prepared (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    bool commit = self->op == WORK_COMMIT;
+    if (reply && s_ok (reply))
+        script_end (self, WORK_OK);
+    else if (reply && reply->native == XA_RBROLLBACK) /* the server drops a branch that changed nothing */
+        script_end (self, commit && self->my.marked ? WORK_ABSENT : WORK_OK);
+    else if (reply && reply->native == XA_NOTA)
+        script_end (self, WORK_ABSENT);
+    else if (reply && reply->native == SERVER_READ_ONLY)
+        s_end_session (self, reply);
+    else if (self->tries++ < TRIES)
+        script_sql (self, STEP_VERB, "XA %s %s", commit ? "COMMIT" : "ROLLBACK", self->name);
+    else {
+        script_set_reason (self, TXC_ERM, reply, NULL);
+        script_end (self, WORK_LOST);
+    }
+}
+
+void script_my (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    if (self->step == STEP_KILL) {
+        script_end (self, WORK_LOST);
+        return;
+    }
+    if (self->step == STEP_ABANDON || self->step == STEP_ROLLBACK) {
+        s_roll_back (self, reply);
+        return;
+    }
+    switch (self->op) {
+    case SCRIPT_BEGIN:
+        s_begin (self, reply);
+        break;
+    case WORK_PREPARE:
+    case WORK_COMMIT_ONE_PHASE:
+        s_end (self, reply);
+        break;
+    default:
+        if (self->prepared)
+            s_finish_prepared (self, reply);
+        else
+            s_finish_open (self, reply);
+    }
+}

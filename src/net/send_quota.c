@@ -1,0 +1,74 @@
+#include "config.h"
+
+#include "net/send_quota.h"
+
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+enum {
+    SMALL = 16 << 10,   /* smaller frames are not counted */
+    ALL_MAX = 128 << 20 /* bytes that wait for all peers */
+};
+
+struct send_quota {
+    atomic_uint users; /* the route, and each frame that waits */
+    atomic_size_t bytes;
+};
+
+typedef struct parcel {
+    send_quota_t *send_quota;
+    size_t size;
+    uint8_t bytes[];
+} parcel_t;
+
+static atomic_size_t s_all;
+
+static void s_release (send_quota_t *self)
+{
+    if (atomic_fetch_sub (&self->users, 1) == 1)
+        free (self);
+}
+
+/* Called by ZeroMQ, in any thread, when it needs the frame no longer. */
+static void s_sent (void *bytes, void *hint)
+{
+    parcel_t *parcel = hint;
+    (void) bytes;
+    atomic_fetch_sub (&parcel->send_quota->bytes, parcel->size);
+    atomic_fetch_sub (&s_all, parcel->size);
+    s_release (parcel->send_quota);
+    free (parcel);
+}
+
+bool send_quota_has_room (const send_quota_t *self, size_t size)
+{
+    return size < SMALL || !self || atomic_load (&self->bytes) + atomic_load (&s_all) < ALL_MAX;
+}
+
+bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes, size_t size)
+{
+    if (size < SMALL)
+        return socket_send (socket, bytes, size, false);
+    if (!*self_p) {
+        *self_p = mem_calloc (1, sizeof **self_p);
+        atomic_init (&(*self_p)->users, 1);
+    }
+    parcel_t *parcel = mem_alloc (sizeof *parcel + size);
+    parcel->send_quota = *self_p;
+    parcel->size = size;
+    memcpy (parcel->bytes, bytes, size);
+    atomic_fetch_add (&parcel->send_quota->users, 1);
+    atomic_fetch_add (&parcel->send_quota->bytes, size);
+    atomic_fetch_add (&s_all, size);
+    return socket_send_own (socket, parcel->bytes, size, s_sent, parcel);
+}
+
+void send_quota_leave (send_quota_t **self_p)
+{
+    if (*self_p)
+        s_release (*self_p);
+    *self_p = NULL;
+}

@@ -1,0 +1,28 @@
+/*
+ * send_quota.h - limits the memory of what a peer does not read.
+ *
+ * ZeroMQ limits how many frames wait for a peer, not how many bytes.  Small
+ * frames need no other limit.  Large ones are counted until ZeroMQ has sent or
+ * dropped them.  A peer may have as much waiting as it leaves free for others.
+ *
+ * Threads: like net.h; ZeroMQ's threads only give back.
+ */
+#ifndef NET_SEND_QUOTA_H
+#define NET_SEND_QUOTA_H
+
+#include "net/socket.h"
+
+/* Counts the bytes that wait for one peer.  The route and each waiting frame keep the quota alive. */
+typedef struct send_quota send_quota_t;
+
+/* False: too much waits, so a frame of this size must be dropped.  self may be NULL. */
+bool send_quota_has_room (const send_quota_t *self, size_t size);
+
+/* Like socket_send, for the last part of a message.  *self_p: NULL before the first large frame. */
+bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes, size_t size);
+
+/* Releases the route's reference when the route is removed.  Frames that are already queued may still be
+ * sent. */
+void send_quota_leave (send_quota_t **self_p);
+
+#endif

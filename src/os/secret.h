@@ -1,0 +1,21 @@
+/*
+ * secret.h - reads files with passwords, tokens and secret keys, by one rule.
+ *
+ * Such a file is a regular file, or a symbolic link to one, and is not empty.
+ * Only its owner and its group may be able to read or change it.  The
+ * administrator chooses both: a mounted secret belongs to root, and to a
+ * group of the process.
+ */
+#ifndef OS_SECRET_H
+#define OS_SECRET_H
+
+#include <stddef.h>
+
+/* Opens a file that obeys the rule.  Returns NULL, or the reason of a failure; *fd is then -1. */
+const char *secret_open (const char *path, int *fd);
+
+/* Reads the first line of such a file, which must not be empty.  Returns NULL, or the reason of a failure;
+ * line is then "". */
+const char *secret_read_line (const char *path, char *line, size_t size);
+
+#endif

@@ -1,0 +1,336 @@
+#include "config.h"
+
+#include "txagent/recovery.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+
+/* Limits of the waits that are read.  Each waiter for a row waits for all that came before it, so there can
+ * be far more waits than sessions. */
+enum { DESCRIBED_MAX = 1024, WAITS_MAX = 32768 };
+
+/* Returns 0 until the agent knows its cluster. */
+static uint64_t s_cluster (const item_t *item)
+{
+    return item->work.id.gtrid.cluster;
+}
+
+/* --- lists ---------------------------------------------------------------------- */
+
+static void s_add_prepared (void *arg, const txc_rm_found_t *branch)
+{
+    const job_t *job = arg;
+    item_t *item = job->item;
+    listed_t listed;
+    if (!target_parse (branch, &listed))
+        return;
+    if (s_cluster (item) && listed.found.gtrid.cluster != s_cluster (item))
+        buffer_add (&item->foreign, &listed, sizeof listed);
+    else if (strcmp (listed.rm, job->target->name) == 0)
+        buffer_add (&item->prepared, &listed.found, sizeof listed.found);
+}
+
+static txc_rm_status_t s_list_prepared (job_t *job)
+{
+    return job->target->plugin->recovery->list_prepared (job->conn, s_add_prepared, job, &job->error);
+}
+
+/* Any program can give its session a name that looks like a branch, so the key is checked. */
+static void s_add_session (void *arg, const txc_rm_session_t *session)
+{
+    item_t *item = arg;
+    enlisted_session_t one = {
+        .session = session->session,
+        .id = {.gtrid = {.cluster = s_cluster (item), .session = session->key.session, .n = session->key.n},
+               .token = session->key.token,
+               .rm = item->work.id.rm},
+        .prepared = session->prepared};
+    if (session->key.session == 0 || !gtrid_set_letter (&one.id.gtrid, session->key.mode))
+        return;
+    buffer_add (&item->sessions, &one, sizeof one);
+    marker_t open = marker_of (&one.id.gtrid, one.id.token, MARKER_OPEN);
+    if (!one.prepared)
+        buffer_add (&item->open, &open, sizeof open);
+}
+
+static txc_rm_status_t s_list_sessions (job_t *job)
+{
+    const txc_rm_sessions_t *sessions = job->target->plugin->sessions;
+    if (!sessions || !s_cluster (job->item))
+        return TXC_RM_OK;
+    uint64_t rm = rm_key (s_cluster (job->item), job->target->name);
+    return sessions->list_sessions (job->conn, rm, s_add_session, job->item, &job->error);
+}
+
+/* --- settle --------------------------------------------------------------------- */
+
+static bool s_is_prepared (const item_t *item)
+{
+    const found_t *found = ARRAY_OF (found_t, item->prepared);
+    for (uint32_t i = 0; i < ARRAY_COUNT (found_t, item->prepared); i++)
+        if (found[i].token == item->work.id.token && gtrid_equal (&found[i].gtrid, &item->work.id.gtrid))
+            return true;
+    return false;
+}
+
+static bool s_is_in_session (const item_t *item)
+{
+    const enlisted_session_t *sessions = ARRAY_OF (enlisted_session_t, item->sessions);
+    for (uint32_t i = 0; i < ARRAY_COUNT (enlisted_session_t, item->sessions); i++)
+        if (branch_id_equal (&sessions[i].id, &item->work.id))
+            return true;
+    return false;
+}
+
+static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
+{
+    const txc_rm_markers_t *markers = job->target->markers;
+    txc_rm_status_t status =
+        markers ? markers->settle (job->conn, &job->xid->key, refuse, &job->error) : TXC_RM_UNKNOWN;
+    job->item->done.marked = status == TXC_RM_OK || status == TXC_RM_HELD;
+    return status;
+}
+
+/* The marker of a prepared branch is held, or committed if the branch has ended since it was listed. */
+static txc_rm_status_t s_settle_prepared (job_t *job)
+{
+    txc_rm_status_t status = s_ask_marker (job, false);
+    if (!job->item->done.marked && status != TXC_RM_ABSENT && status != TXC_RM_UNKNOWN)
+        return status;
+    job->item->done.status = WORK_PREPARED;
+    return TXC_RM_OK;
+}
+
+/* Most branches are prepared or committed when the agent asks.  These two answers need no list of sessions,
+ * which costs the database several times as much as the rest.  TXC_RM_UNKNOWN: nothing is known yet. */
+static txc_rm_status_t s_settle_quickly (job_t *job)
+{
+    txc_rm_status_t status = s_list_prepared (job);
+    if (status != TXC_RM_OK)
+        return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    if (s_is_prepared (job->item))
+        return s_settle_prepared (job);
+    status = s_ask_marker (job, false);
+    return status == TXC_RM_OK || status == TXC_RM_LOST ? status : TXC_RM_UNKNOWN;
+}
+
+/* A branch is first open, then prepared, and then ended, and it can move on while it is looked for.  So the
+ * sessions, the prepared branches and the marker are read in this same order: in any other order a branch
+ * could be missed in one list before it enters, and in the other one after it has left. */
+txc_rm_status_t recovery_settle (job_t *job)
+{
+    txc_rm_status_t status = job->target->markers ? s_settle_quickly (job) : TXC_RM_UNKNOWN;
+    if (status != TXC_RM_UNKNOWN)
+        return status;
+    job->item->done.marked = false; /* the quick attempt must leave no trace in the answer */
+    job->error = (txc_rm_error_t){0};
+    status = s_list_sessions (job);
+    if (status == TXC_RM_OK)
+        status = s_list_prepared (job);
+    if (status != TXC_RM_OK)
+        return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    if (s_is_prepared (job->item))
+        return s_settle_prepared (job);
+    if (s_is_in_session (job->item))
+        return job_fail (job, TXC_RM_HELD, TXC_ERM, "a session of the application has the branch");
+    return s_ask_marker (job, job->item->work.refuse);
+}
+
+/* --- scan ----------------------------------------------------------------------- */
+
+typedef struct reader {
+    item_t *item;
+    uint32_t n_markers; /* that the plugin has listed, valid or not */
+} reader_t;
+
+static void s_add_marker (void *arg, const txc_rm_marker_t *found)
+{
+    reader_t *reader = arg;
+    marker_t marker = {.session = found->key.session,
+                       .n = found->key.n,
+                       .token = found->key.token,
+                       .letter = found->key.mode};
+    gtrid_t gtrid;
+    if (++reader->n_markers > MARKERS_MAX)
+        return;
+    switch (found->kind) {
+    case TXC_RM_MARKER_COMMITTED:
+        marker.kind = MARKER_COMMITTED;
+        break;
+    case TXC_RM_MARKER_ONE_PHASE:
+        marker = (marker_t){.session = found->key.session, .letter = MODE_2PC, .kind = MARKER_ONE_PHASE};
+        break;
+    case TXC_RM_MARKER_LOST:
+        marker.kind = MARKER_LOST;
+        break;
+    case TXC_RM_MARKER_UNSURE:
+        marker.kind = MARKER_UNSURE;
+        break;
+    default:
+        return;
+    }
+    if (gtrid_set_letter (&gtrid, marker.letter)) /* no branch has written a row with another letter */
+        buffer_add (&reader->item->markers, &marker, sizeof marker);
+}
+
+static txc_rm_status_t s_list_markers (job_t *job)
+{
+    item_t *item = job->item;
+    if (!job->target->markers || !s_cluster (item))
+        return TXC_RM_OK;
+    reader_t reader = {.item = item};
+    txc_rm_cursor_t cursor = {0};
+    txc_rm_status_t status = job->target->markers->list_markers (
+        job->conn, rm_key (s_cluster (item), job->target->name), &cursor, MARKERS_MAX + 1,
+        item->work.read_markers ? s_add_marker : NULL, &reader, &job->error);
+    item->done.scan.cursor = (cursor_t){
+        .epoch = {.round = cursor.round, .replica = cursor.replica}, .slot = cursor.slot, .gap = cursor.gap};
+    item->done.scan.truncated = reader.n_markers > MARKERS_MAX;
+    return status;
+}
+
+txc_rm_status_t recovery_scan (job_t *job)
+{
+    item_t *item = job->item;
+    scan_t *scan = &item->done.scan;
+    txc_rm_identity_t identity = {0};
+    txc_rm_status_t status = job->target->plugin->connection->identify (job->conn, &identity, &job->error);
+    if (status == TXC_RM_OK)
+        status = s_list_markers (job);
+    if (status == TXC_RM_OK)
+        status = s_list_prepared (job);
+    if (status == TXC_RM_OK)
+        status = s_list_sessions (job);
+    if (status != TXC_RM_OK) {
+        *scan = (scan_t){0};
+        return status;
+    }
+    scan->database = identity.database;
+    scan->ends_sessions = identity.ends_sessions;
+    scan->prepared = ARRAY_OF (found_t, item->prepared);
+    scan->n_prepared = ARRAY_COUNT (found_t, item->prepared);
+    scan->n_foreign = ARRAY_COUNT (listed_t, item->foreign);
+    scan->open = ARRAY_OF (marker_t, item->open);
+    scan->n_open = ARRAY_COUNT (marker_t, item->open);
+    scan->markers = ARRAY_OF (marker_t, item->markers);
+    scan->n_markers = ARRAY_COUNT (marker_t, item->markers);
+    return TXC_RM_OK;
+}
+
+/* --- sweep ---------------------------------------------------------------------- */
+
+/* The plugin's action for each kind of marker; 0: the marker is kept. */
+static const txc_rm_marker_kind_t s_swept_as[MARKER_KINDS] = {[MARKER_COMMITTED] = TXC_RM_MARKER_COMMITTED,
+                                                              [MARKER_ONE_PHASE] = TXC_RM_MARKER_ONE_PHASE,
+                                                              [MARKER_UNSURE] = TXC_RM_MARKER_UNSURE,
+                                                              [MARKER_HEURISTIC] = TXC_RM_MARKER_HEURISTIC,
+                                                              [MARKER_REPAIRED] = TXC_RM_MARKER_REPAIRED};
+
+static txc_rm_cursor_t s_cursor (const cursor_t *cursor)
+{
+    return (txc_rm_cursor_t){.round = cursor->epoch.round,
+                             .replica = cursor->epoch.replica,
+                             .slot = cursor->slot,
+                             .gap = cursor->gap};
+}
+
+txc_rm_status_t recovery_sweep (job_t *job)
+{
+    const work_t *work = &job->item->work;
+    if (!job->target->markers)
+        return TXC_RM_OK;
+    ASSERT (markers_are_valid (work->body));
+    uint64_t rm = rm_key (s_cluster (job->item), job->target->name);
+    txc_rm_marker_t *markers = mem_calloc (markers_count (work->body) + 1, sizeof *markers);
+    uint32_t n = 0;
+    for (size_t i = 0; i < markers_count (work->body); i++) {
+        marker_t one = markers_at (work->body, i);
+        if (s_swept_as[one.kind])
+            markers[n++] =
+                (txc_rm_marker_t){{rm, one.session, one.n, one.token, one.letter}, s_swept_as[one.kind]};
+    }
+    txc_rm_cursor_t from = s_cursor (&work->from), to = s_cursor (&work->to);
+    txc_rm_status_t status = job->target->markers->sweep (job->conn, rm, &from, &to, n, markers, &job->error);
+    free (markers);
+    return status;
+}
+
+/* --- waits for locks -------------------------------------------------------------- */
+
+/* Names a prepared branch that blocks, if it is one of this resource manager. */
+static void s_name_prepared (const job_t *job, const txc_rm_found_t *branch, party_t *party)
+{
+    listed_t listed;
+    if (!target_parse (branch, &listed) || listed.found.gtrid.cluster != s_cluster (job->item))
+        return;
+    if (strcmp (listed.rm, job->target->name) == 0)
+        party->id = (branch_id_t){listed.found.gtrid, listed.found.token, job->item->work.id.rm};
+}
+
+static void s_add_wait (void *arg, const txc_rm_wait_t *wait)
+{
+    const job_t *job = arg;
+    item_t *item = job->item;
+    bool describe = item->purpose == ITEM_DESCRIBE;
+    if (ARRAY_COUNT (seen_wait_t, item->waits) == (describe ? DESCRIBED_MAX : WAITS_MAX))
+        return;
+    seen_wait_t seen = {.waiter.session = wait->waiter, .blocker.session = wait->blocker};
+    if (wait->blocker == 0 && wait->prepared)
+        s_name_prepared (job, wait->prepared, &seen.blocker);
+    buffer_add (&item->waits, &seen, sizeof seen);
+    if (!describe)
+        return;
+    wait_text_t text = {.waits_ms = wait->waits_ms};
+    copy_text (text.waiter_is, sizeof text.waiter_is, wait->waiter_is);
+    copy_text (text.blocker_is, sizeof text.blocker_is, wait->blocker_is);
+    buffer_add (&item->texts, &text, sizeof text);
+}
+
+txc_rm_status_t recovery_lock_waits (job_t *job)
+{
+    const txc_rm_sessions_t *sessions = job->target->plugin->sessions;
+    item_t *item = job->item;
+    if (!sessions)
+        return job_fail (job, TXC_RM_UNKNOWN, TXC_ERM, "this kind of resource manager shows no waits");
+    txc_rm_status_t status =
+        sessions->lock_waits (job->conn, item->purpose == ITEM_DESCRIBE, s_add_wait, job, &job->error);
+    if (status == TXC_RM_OK && item->waits.size > 0) /* usually nobody waits, which saves this query */
+        status = s_list_sessions (job);
+    if (status != TXC_RM_OK)
+        item->waits.size = 0;
+    return status;
+}
+
+/* --- examinations ------------------------------------------------------------------ */
+
+static void s_add_finding (void *arg, const txc_rm_finding_t *found)
+{
+    finding_t finding = {.result = found->result > TXC_RM_FAILURE ? TXC_RM_FAILURE : found->result};
+    copy_text (finding.check, sizeof finding.check, found->check);
+    copy_text (finding.text, sizeof finding.text, found->text);
+    copy_text (finding.consequence, sizeof finding.consequence, found->consequence);
+    copy_text (finding.remedy, sizeof finding.remedy, found->remedy);
+    copy_text (finding.failover, sizeof finding.failover, found->failover);
+    buffer_add (arg, &finding, sizeof finding);
+}
+
+void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope_t scope, item_t *item)
+{
+    const txc_rm_connection_t *calls = target->plugin->connection;
+    buffer_t *findings = &item->findings[scope];
+    txc_rm_error_t error = {0};
+    if (!calls->examine)
+        return;
+    txc_rm_status_t status = calls->examine (conn, scope, s_add_finding, findings, &error);
+    if (status == TXC_RM_LOST || !calls->is_alive (conn))
+        findings->size = 0;
+    else if (status != TXC_RM_OK)
+        s_add_finding (findings, &(txc_rm_finding_t){.check = "examination",
+                                                     .result = TXC_RM_WARNING,
+                                                     .text = error.text,
+                                                     .consequence = "the agent has not completed its checks",
+                                                     .remedy = "run txctl doctor again"});
+}

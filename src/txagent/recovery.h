@@ -1,0 +1,27 @@
+/*
+ * recovery.h - the work items that ask a resource manager about its branches,
+ * markers and sessions, and the sweep.
+ *
+ * Each function carries out one operation of core/protocol/work.h on a connection
+ * with the recovery account.  job_t says where its results go.
+ */
+#ifndef TXAGENT_RECOVERY_H
+#define TXAGENT_RECOVERY_H
+
+#include "txagent/target.h"
+
+txc_rm_status_t recovery_settle (job_t *job);
+
+/* Also fills in item->foreign and item->sessions. */
+txc_rm_status_t recovery_scan (job_t *job);
+
+txc_rm_status_t recovery_sweep (job_t *job);
+
+/* Fills in item->waits and item->sessions, and for ITEM_DESCRIBE item->texts.  The waits name only prepared
+ * branches.  The pool adds the branches of sessions, and makes done.body. */
+txc_rm_status_t recovery_lock_waits (job_t *job);
+
+/* Fills in item->findings[scope], unless the connection is lost.  Leaves item->done alone. */
+void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope_t scope, item_t *item);
+
+#endif

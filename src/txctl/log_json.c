@@ -1,0 +1,284 @@
+#include "config.h"
+
+#include "txctl/log_json.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/check.h"
+#include "core/protocol/hlc.h"
+#include "core/protocol/kv_items.h"
+#include "wire/codec.h"
+
+/* --- members: what is zero was not set, and is left out ------------------------------- */
+
+static void s_set_hex (json_t *line, const char *key, uint64_t number)
+{
+    if (number != 0)
+        json_object_set_new (line, key, json_sprintf ("%016" PRIx64, number));
+}
+
+static void s_set_number (json_t *line, const char *key, uint64_t number)
+{
+    if (number != 0)
+        json_object_set_new (line, key, json_integer ((json_int_t) number));
+}
+
+static void s_set_text (json_t *line, const char *key, const char *text)
+{
+    if (*text)
+        json_object_set_new (line, key, json_string (text));
+}
+
+static void s_set_flag (json_t *line, const char *key, bool flag)
+{
+    if (flag)
+        json_object_set_new (line, key, json_true());
+}
+
+static void s_set_epoch (json_t *line, const char *key, epoch_t epoch)
+{
+    if (epoch.round != 0 || epoch.replica != 0)
+        json_object_set_new (line, key, json_sprintf ("%" PRIu64 ".%" PRIu32, epoch.round, epoch.replica));
+}
+
+static void s_set_gtrid (json_t *line, const gtrid_t *gtrid)
+{
+    char text[GTRID_MAX + 1];
+    if (!gtrid_is_none (gtrid))
+        json_object_set_new (line, "gtrid", json_string (gtrid_format (gtrid, text)));
+}
+
+/* Prints a hybrid timestamp: the time in milliseconds, and the counter within this millisecond. */
+static void s_set_stamp (json_t *line, uint64_t stamp)
+{
+    char text[32];
+    time_t seconds = (time_t) (hlc_ms (stamp) / 1000);
+    struct tm utc;
+    if (stamp != 0 && gmtime_r (&seconds, &utc) &&
+        strftime (text, sizeof text, "%Y-%m-%dT%H:%M:%S", &utc) > 0)
+        json_object_set_new (
+            line, "stamp",
+            json_sprintf ("%s.%03" PRIu64 "Z+%05" PRIu64, text, hlc_ms (stamp) % 1000, stamp & UINT16_MAX));
+}
+
+static void s_set_time (json_t *line, uint64_t wall_ms)
+{
+    char text[32];
+    time_t seconds = (time_t) (wall_ms / 1000);
+    struct tm utc;
+    if (wall_ms != 0 && gmtime_r (&seconds, &utc) &&
+        strftime (text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &utc) > 0)
+        json_object_set_new (line, "time", json_string (text));
+}
+
+static void s_set_branches (json_t *line, const branch_ref_t *branches, uint32_t n)
+{
+    if (n == 0)
+        return;
+    json_t *list = json_array();
+    for (uint32_t i = 0; i < n; i++) {
+        json_t *branch = json_object();
+        s_set_text (branch, "rm", branches[i].rm);
+        s_set_hex (branch, "token", branches[i].token);
+        s_set_flag (branch, "marked", branches[i].marked);
+        s_set_flag (branch, "read_only", branches[i].read_only);
+        json_array_append_new (list, branch);
+    }
+    json_object_set_new (line, "branches", list);
+}
+
+static void s_set_members (json_t *line, const member_t *members, uint32_t n)
+{
+    if (n == 0)
+        return;
+    json_t *list = json_array();
+    for (uint32_t i = 0; i < n; i++) {
+        json_t *member = json_object();
+        s_set_number (member, "replica", members[i].id);
+        s_set_text (member, "endpoint", members[i].endpoint);
+        s_set_hex (member, "disk", members[i].disk);
+        json_array_append_new (list, member);
+    }
+    json_object_set_new (line, "members", list);
+}
+
+/* The data of a node is left out: it may be secret. */
+static json_t *s_item (const kv_item_t *item)
+{
+    static const struct {
+        const char *kind, *number; /* number: the JSON key for the item's number */
+    } kinds[] = {[NAME_NODE] = {"put", "expected"},
+                 [NAME_EPHEMERAL] = {"put-ephemeral", "expected"},
+                 [NAME_DELETE] = {"delete", "expected"},
+                 [NAME_CHECK] = {"check", "expected"},
+                 [NAME_GUARD] = {"guard", "sequencer"},
+                 [NAME_LOCK] = {"lock", "wait"},
+                 [NAME_LOCK_SHARED] = {"lock-shared", "wait"},
+                 [NAME_UNLOCK] = {"unlock", "request"},
+                 [NAME_CACHE] = {"cache", NULL},
+                 [NAME_BREAK] = {"break", NULL}};
+    ASSERT (item->kind >= NAME_NODE && item->kind < sizeof kinds / sizeof *kinds);
+    json_t *one = json_pack ("{s:s}", "kind", kinds[item->kind].kind);
+    s_set_text (one, "name", item->kind == NAME_CACHE ? "" : item->name);
+    if (kinds[item->kind].number && item->number != VERSION_ANY)
+        json_object_set_new (one, kinds[item->kind].number, json_integer ((json_int_t) item->number));
+    s_set_number (one, "bytes", item->size);
+    return one;
+}
+
+static void s_set_items (json_t *line, const rec_t *record)
+{
+    if (record->n_items == 0)
+        return;
+    json_t *list = json_array();
+    kv_items_t items = {record->items, record->n_items};
+    for (kv_item_t item; kv_items_next (&items, &item);)
+        json_array_append_new (list, s_item (&item));
+    json_object_set_new (line, "items", list);
+}
+
+/* Sets the fields of the record's own struct. */
+static void s_set_own (json_t *line, const rec_t *record)
+{
+    switch (record->type) {
+    case REC_FORMAT:
+        s_set_hex (line, "cluster", record->format.cluster);
+        break;
+    case REC_MEMBERS:
+        s_set_hex (line, "disk", record->disk.number);
+        s_set_number (line, "replica", record->disk.replica);
+        break;
+    case REC_SESSION_OPEN:
+        s_set_hex (line, "nonce", record->session_open.nonce);
+        s_set_hex (line, "owner", record->session_open.owner);
+        break;
+    case REC_LOW_WATER:
+        s_set_number (line, "low", record->low_water.low);
+        s_set_number (line, "unsure", record->low_water.unsure);
+        break;
+    case REC_END:
+        s_set_number (line, "marked", record->end.marked);
+        break;
+    case REC_HEURISTIC:
+        s_set_text (line, "heur", heur_name (record->heuristic.heur));
+        s_set_number (line, "unseen", record->heuristic.unseen);
+        s_set_text (line, "text", record->heuristic.text);
+        break;
+    case REC_ELECTED:
+    case REC_PRE_DECIDED:
+        s_set_number (line, "number", record->participant.number);
+        s_set_text (line, "vote", record->participant.vote ? vote_name (record->participant.vote) : "");
+        break;
+    case REC_SWEPT:
+        s_set_number (line, "swept_slot", record->swept.slot);
+        break;
+    case REC_AGENT:
+        s_set_text (line, "agent", record->agent.name);
+        s_set_hex (line, "database", record->agent.database);
+        break;
+    case REC_KV:
+        s_set_number (line, "request", record->kv.number);
+        s_set_number (line, "low", record->kv.low);
+        s_set_number (line, "lease_ms", record->kv.lease_ms);
+        break;
+    default:
+        break;
+    }
+}
+
+static void s_set_record (json_t *line, const rec_t *record)
+{
+    s_set_text (line, "type", rec_name (record->type));
+    s_set_epoch (line, "origin", record->epoch);
+    s_set_stamp (line, record->clock);
+    s_set_time (line, record->time_ms);
+    s_set_gtrid (line, &record->gtrid);
+    s_set_number (line, "session", record->session);
+    s_set_text (line, "rm", record->rm);
+    s_set_hex (line, "token", record->token);
+    s_set_own (line, record);
+    s_set_branches (line, record->branches, record->n_branches);
+    s_set_members (line, record->members, record->n_members);
+    s_set_items (line, record);
+}
+
+/* --- entries -------------------------------------------------------------------------------- */
+
+json_t *tool_dump_record (const void *bytes, size_t size)
+{
+    static rec_t record; /* too large for a stack; the tools have one thread */
+    entry_t entry;
+    bool whole = entry_unpack (bytes, size, &entry);
+    memset (&record, 0, offsetof (rec_t, branches));
+    if (!whole || (entry.size && !record_codec.decode (entry.bytes, entry.size, &record)))
+        return NULL;
+    json_t *line = json_object();
+    s_set_number (line, "slot", entry.slot);
+    s_set_epoch (line, "epoch", entry.epoch);
+    s_set_text (line, "form", entry_form_name (entry.form));
+    if (!entry.size)
+        return line;
+    s_set_record (line, &record);
+    if (record.type == REC_COMMIT &&
+        record.n_items) /* only a replay tells whether it was applied as an Abort */
+        s_set_text (line, "type", "COMMIT_IF");
+    return line;
+}
+
+json_t *tool_dump_value (uint64_t slot, const rec_t *record)
+{
+    json_t *line = json_object();
+    s_set_number (line, "slot", slot);
+    s_set_record (line, record);
+    return line;
+}
+
+/* --- an agent's journal --------------------------------------------------------------------- */
+
+static const char *s_direction (vote_t vote)
+{
+    return vote == VOTE_YES ? "commit" : vote == VOTE_NO ? "rollback" : "";
+}
+
+static void s_set_member (json_t *line, const jrec_t *entry)
+{
+    s_set_number (line, "answers", entry->participant.answers);
+    s_set_epoch (line, "epoch", entry->participant.epoch);
+    s_set_number (line, "elected", entry->participant.elected);
+    s_set_number (line, "attempt", entry->participant.attempt);
+    s_set_text (line, "towards", s_direction (entry->participant.vote));
+    s_set_text (line, "final", s_direction (entry->participant.final));
+    s_set_flag (line, "read_only", entry->participant.read_only);
+    s_set_flag (line, "refused", entry->participant.refused);
+    s_set_branches (line, entry->participant.branches, entry->participant.n_branches);
+}
+
+json_t *tool_dump_journal (const void *bytes, size_t size)
+{
+    jrec_t entry;
+    if (!journal_codec.decode (bytes, size, &entry))
+        return NULL;
+    json_t *line = json_object();
+    s_set_text (line, "type", journal_name (entry.kind));
+    s_set_gtrid (line, &entry.gtrid);
+    s_set_text (line, "rm", entry.rm);
+    s_set_hex (line, "token", entry.token);
+    switch (entry.kind) {
+    case JOURNAL_BIRTH:
+        s_set_hex (line, "number", entry.birth.number);
+        s_set_number (line, "answers", entry.birth.answers);
+        break;
+    case JOURNAL_PARTICIPANT:
+        s_set_member (line, &entry);
+        break;
+    case JOURNAL_HEURISTIC:
+        s_set_text (line, "verdict", entry.heuristic.commit ? "commit" : "rollback");
+        s_set_text (line, "heur", entry.heuristic.heur ? heur_name (entry.heuristic.heur) : "");
+        break;
+    default:
+        break;
+    }
+    return line;
+}

@@ -1,0 +1,22 @@
+/*
+ * log_json.h - records of a log and entries of a journal, as JSON for operators.
+ */
+#ifndef TXCTL_LOG_JSON_H
+#define TXCTL_LOG_JSON_H
+
+#include <jansson.h>
+#include <stddef.h>
+
+#include "core/protocol/record.h"
+
+/* Converts an entry of a coordinator's log: the slot, the epoch, and the fields that the record's type uses.
+ * The caller owns the result.  Returns NULL if the entry cannot be decoded. */
+json_t *tool_dump_record (const void *bytes, size_t size);
+
+/* Converts a record that is already decoded. */
+json_t *tool_dump_value (uint64_t slot, const rec_t *record);
+
+/* Like tool_dump_record, for an entry of an agent's journal. */
+json_t *tool_dump_journal (const void *bytes, size_t size);
+
+#endif

@@ -1,0 +1,1028 @@
+/*
+ * The application's side of enlisted branches, of lost one-phase answers, and of
+ * changes in the directory.
+ */
+#include "../../test.h"
+
+#include "app_rig.h"
+#include "base/mem.h"
+
+/* --- the caller */
+
+static unsigned s_start_enlist (app_t *self, int rm, uint64_t stale_lock)
+{
+    return app_start (self, (session_event_t){.op = OP_ENLIST, .rm = app_rms[rm], .lock = stale_lock});
+}
+
+static void s_enlist (app_t *self, int rm)
+{
+    assert_int_equal (self->codes[s_start_enlist (self, rm, 0)], TXC_OK);
+}
+
+static session_work_t s_work (const app_t *self, int rm)
+{
+    session_work_t work[BRANCHES_MAX];
+    uint32_t n = session_work (self->session, self->tx, work);
+    for (uint32_t i = 0; i < n; i++)
+        if (strcmp (work[i].rm, app_rms[rm]) == 0)
+            return work[i];
+    return (session_work_t){.op = WORK_NONE};
+}
+
+static int s_report (app_t *self, int rm, work_done_t done)
+{
+    return app_do (self, (session_event_t){.op = OP_WORK_DONE, .rm = app_rms[rm], .done = &done});
+}
+
+/* The session must request this operation.  The caller runs it, with this result. */
+static void s_run (app_t *self, int rm, work_op_t op, work_status_t status)
+{
+    session_work_t work = s_work (self, rm);
+    assert_int_equal (work.op, op);
+    work_done_t done = {.op = (uint8_t) op, .status = (uint8_t) status, .marked = true, .lock = work.lock};
+    assert_int_equal (s_report (self, rm, done), TXC_OK);
+}
+
+/* Enlists both branches, and prepares them with these results.  The caller then waits in commit again, unless
+ * there is more work. */
+static int s_prepare (app_t *self, work_status_t pg, work_status_t my)
+{
+    s_enlist (self, PG);
+    s_enlist (self, MY);
+    assert_int_equal (app_end (self, OP_COMMIT), SESSION_WORK);
+    work_done_t second = {.op = WORK_PREPARE, .status = (uint8_t) my, .marked = true, .lock = 12};
+    s_run (self, PG, WORK_PREPARE, pg);
+    assert_int_equal (s_report (self, MY, second), TXC_OK);
+    return app_end (self, OP_COMMIT);
+}
+
+/* --- the leader and the agents */
+
+static void s_answer (app_t *self, msg_type_t type, int code)
+{
+    app_hear (self, (msg_t){.type = (uint8_t) type,
+                            .epoch = self->epoch,
+                            .gtrid = session_gtrid (self->session, self->tx),
+                            .outcome.code = code});
+}
+
+static msg_t s_from_agent (const app_t *self, msg_type_t type, int rm, uint64_t token)
+{
+    msg_t message = {.type = (uint8_t) type,
+                     .epoch = self->epoch,
+                     .gtrid = session_gtrid (self->session, self->tx),
+                     .token = token};
+    copy_text (message.rm, sizeof message.rm, app_rms[rm]);
+    return message;
+}
+
+static void s_branch_ended (app_t *self, int rm, uint64_t token, int code, bool unmarked)
+{
+    msg_t message = s_from_agent (self, MSG_BRANCH_ENDED, rm, token);
+    message.branch_ended.code = code;
+    message.branch_ended.unmarked = unmarked;
+    app_hear (self, message);
+}
+
+static uint64_t s_token (const app_t *self, int rm)
+{
+    return session_token (self->session, self->tx, app_rms[rm]);
+}
+
+static msg_t s_alive (const app_t *self, uint64_t probe)
+{
+    return (msg_t){
+        .type = MSG_SESSION_ALIVE,
+        .epoch = self->epoch,
+        .session_alive = {
+            .session = SESSION, .cluster = CLUSTER, .low = 1, .directory = self->version, .probe = probe}};
+}
+
+static unsigned s_start_statement (app_t *self, int rm, uint32_t flags)
+{
+    return app_start (self, (session_event_t){.op = OP_EXEC, .rm = app_rms[rm], .flags = flags});
+}
+
+/* Answers the latest statement. */
+static void s_reply (app_t *self, int rm, uint64_t token, int code, vote_t vote)
+{
+    const msg_t *exec = app_last (self, MSG_EXEC);
+    msg_t reply = s_from_agent (self, MSG_EXEC_REPLY, rm, token);
+    reply.exec_reply.origin = exec->exec.origin;
+    reply.exec_reply.seq = exec->exec.seq;
+    reply.exec_reply.code = code;
+    reply.exec_reply.vote = (uint8_t) vote;
+    reply.exec_reply.marked = true;
+    reply.exec_reply.lock = self->entries[rm].lock;
+    app_hear (self, reply);
+}
+
+static void s_assert_ref (const branch_ref_t *ref, vote_t vote, bool owned)
+{
+    assert_int_equal (ref->vote, vote);
+    assert_int_equal (ref->with_library, owned);
+}
+
+/* --- enlisting ------------------------------------------------------------------------ */
+
+static void enlisting_needs_no_message (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, MY);
+    session_enlistment_t facts = session_enlistment (app->session, app->tx, "bank_my");
+    assert_int_not_equal (facts.token, 0);
+    assert_int_equal (facts.lock, 12);
+    assert_int_equal (facts.database, 22);
+    assert_true (facts.markers);
+    assert_int_equal (facts.left_ms, TIMEOUT_MS);
+    assert_int_equal (app->n_sent, 0);
+}
+
+/* The operation was refused, so the transaction can only be rolled back.  Begins the next transaction. */
+static void s_assert_refused (app_t *self, unsigned operation)
+{
+    assert_int_equal (self->codes[operation], TXC_EPROTO);
+    assert_true (session_rollback_only (self->session, self->tx));
+    app_begin (self, (session_event_t){0});
+}
+
+static void a_branch_has_one_way_to_run_statements (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_assert_refused (app, s_start_enlist (app, PG, 0));
+    s_enlist (app, PG);
+    s_assert_refused (app, s_start_statement (app, PG, 0));
+    s_start_statement (app, MY, 0);
+    s_assert_refused (app, s_start_enlist (app, MY, 0));
+    s_start_statement (app, MY, 0);
+    s_assert_refused (app, s_start_enlist (app, MY, 12));
+}
+
+static void only_two_phase_commit_allows_enlisting (void **state)
+{
+    app_t *app = *state;
+    app_begin (app, (session_event_t){.mode = MODE_3PC});
+    assert_int_equal (app->codes[s_start_enlist (app, PG, 0)], TXC_EMODE);
+}
+
+static void enlisting_waits_until_the_database_is_served (void **state)
+{
+    app_t *app = *state;
+    app->entries[PG].up = false;
+    app->entries[PG].code = TXC_ENOTREADY;
+    app_send_directory (app);
+    unsigned enlist = s_start_enlist (app, PG, 0);
+    app_send_directory (app);
+    app_forget_sent (app);
+    app_pass (app, 5000);
+    assert_true (app_count (app, MSG_DIRECTORY) > 0);
+    app_send_directory (app);
+    assert_int_equal (app->codes[enlist], TXC_PENDING);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_EPROTO);
+    app->entries[PG].up = true;
+    app_send_directory (app);
+    assert_int_equal (app->codes[enlist], TXC_OK);
+}
+
+static void enlisting_waits_at_most_until_the_time_out (void **state)
+{
+    app_t *app = *state;
+    app->entries[PG].up = false;
+    app_send_directory (app);
+    unsigned enlist = s_start_enlist (app, PG, 0);
+    app_pass (app, TIMEOUT_MS);
+    assert_int_equal (app->codes[enlist], TXC_ETIMEDOUT);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+}
+
+static void enlisting_does_not_wait_for_an_operator (void **state)
+{
+    app_t *app = *state;
+    static const int codes[] = {TXC_ELOGLOSS, TXC_ECONFIG, TXC_EMODE, TXC_EPERM};
+    for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
+        rm_entry_t *entry = &app->entries[PG];
+        entry->last_resource = codes[i] == TXC_EMODE;
+        entry->ends_sessions = codes[i] != TXC_EPERM;
+        entry->up = entry->last_resource || !entry->ends_sessions;
+        entry->code = entry->up ? TXC_OK : codes[i];
+        app_send_directory (app);
+        app_begin (app, (session_event_t){0});
+        unsigned enlist = s_start_enlist (app, PG, 0);
+        app_send_directory (app);
+        assert_int_equal (app->codes[enlist], codes[i]);
+        assert_string_equal (app->errors[enlist].rm, "bank_pg");
+    }
+    app_begin (app, (session_event_t){0});
+    unsigned enlist = app_start (app, (session_event_t){.op = OP_ENLIST, .rm = "nowhere"});
+    app_send_directory (app);
+    assert_int_equal (app->codes[enlist], TXC_ENORM);
+}
+
+static void a_cancel_ends_an_enlist_that_waits (void **state)
+{
+    app_t *app = *state;
+    app->entries[PG].up = false;
+    app_send_directory (app);
+    unsigned enlist = s_start_enlist (app, PG, 0);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    assert_int_equal (app->codes[enlist], TXC_EPROTO);
+    assert_int_equal (session_outcome (app->session, app->tx), TXC_ROLLED_BACK);
+}
+
+static void a_lock_that_was_not_held_is_not_tried_again (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    uint64_t token = s_token (app, PG);
+    unsigned again = s_start_enlist (app, PG, 11);
+    assert_int_equal (app_count (app, MSG_DIRECTORY), 1);
+    app_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_PENDING);
+    app->entries[PG].lock = 13;
+    app_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_OK);
+    assert_int_equal (session_enlistment (app->session, app->tx, "bank_pg").lock, 13);
+    assert_int_equal (s_token (app, PG), token);
+}
+
+/* The session runs in another thread, so a directory can arrive before the caller reads the facts. */
+static void a_branch_begins_with_the_facts_that_opened_it (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    app->entries[PG] = (rm_entry_t){.rm = "bank_pg"};
+    app_send_directory (app);
+    session_enlistment_t facts = session_enlistment (app->session, app->tx, "bank_pg");
+    assert_int_equal (facts.lock, 11);
+    assert_int_equal (facts.database, 21);
+    assert_true (facts.markers);
+    unsigned again = s_start_enlist (app, PG, facts.lock);
+    assert_int_equal (app->codes[again], TXC_PENDING);
+}
+
+static void a_connection_to_a_clone_does_not_wait_for_the_time_out (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    unsigned again = s_start_enlist (app, PG, 11);
+    app_pass (app, 3000);
+    assert_int_equal (app->codes[again], TXC_PENDING); /* only a new directory proves that the lock is held */
+    app_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_ERMFAIL);
+    assert_true (session_rollback_only (app->session, app->tx));
+}
+
+static void a_branch_that_could_not_begin_dooms_the_transaction (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    work_done_t done = {.op = WORK_EXEC, .status = WORK_ERROR, .error.code = TXC_EPERM};
+    assert_int_equal (s_report (app, PG, done), TXC_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app->errors[app->end].code, TXC_EPERM);
+    assert_int_equal (app->n_sent, 0);
+}
+
+static void work_that_was_not_requested_is_refused (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    static const work_op_t ops[] = {WORK_NONE, WORK_PREPARE, WORK_COMMIT, WORK_COMMIT_ONE_PHASE,
+                                    WORK_ROLLBACK};
+    for (size_t i = 0; i < sizeof ops / sizeof *ops; i++)
+        assert_int_equal (s_report (app, PG, (work_done_t){.op = (uint8_t) ops[i]}), TXC_EPROTO);
+    assert_int_equal (s_report (app, MY, (work_done_t){.op = WORK_EXEC}), TXC_EPROTO);
+    assert_false (session_rollback_only (app->session, app->tx));
+}
+
+/* --- two-phase commit ------------------------------------------------------------------- */
+
+static void the_library_prepares_votes_and_commits (void **state)
+{
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_OK, WORK_OK), TXC_PENDING);
+    assert_int_equal (app->n_sent, 1);
+    const branch_ref_t *refs = app_last (app, MSG_COMMIT)->commit.branches;
+    for (int rm = 0; rm < RMS; rm++) {
+        s_assert_ref (&refs[rm], VOTE_YES, true);
+        assert_true (refs[rm].marked);
+        assert_int_equal (refs[rm].token, s_token (app, rm));
+        assert_int_equal (s_work (app, rm).op, WORK_NONE);
+    }
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (app_told (app), SESSION_WORK);
+    assert_true (s_work (app, PG).prepared);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    assert_int_equal (session_progress (app->session, app->tx, "bank_pg"), TXC_OK);
+    assert_int_equal (session_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+    s_run (app, MY, WORK_COMMIT, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app->n_sent, 3);
+    const msg_t *done = app_last (app, MSG_ENLISTED_DONE);
+    assert_int_equal (done->route, ROUTE_LEADER);
+    assert_int_equal (done->phase2_done.outcome, VOTE_YES);
+    assert_true (done->may_wait);
+}
+
+/* A reader of a cut waits for these reports, and a repeated DECISION without `hurry` may be an older one. */
+static void a_decision_with_hurry_makes_the_reports_prompt (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    app_hear (app, (msg_t){.type = MSG_DECISION,
+                           .epoch = app->epoch,
+                           .gtrid = session_gtrid (app->session, app->tx),
+                           .outcome = {.code = TXC_OK, .hurry = true}});
+    s_answer (app, MSG_DECISION, TXC_OK);
+    for (int rm = 0; rm < RMS; rm++) {
+        s_run (app, rm, WORK_COMMIT, WORK_OK);
+        assert_int_equal (app_count (app, MSG_ENLISTED_DONE), rm + 1);
+        assert_false (app_last (app, MSG_ENLISTED_DONE)->may_wait);
+    }
+}
+
+/* The agent may have moved to another server in between.  A vote under its new lock would count there. */
+static void a_vote_does_not_name_a_lock_that_was_not_tested (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_enlist (app, MY);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    app->entries[PG].lock = app->entries[MY].lock = 13;
+    app->epoch.round++;
+    app_send_directory (app);
+    s_run (app, PG, WORK_PREPARE, WORK_OK);
+    s_report (app, MY, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK, .lock = 12});
+    const branch_ref_t *refs = app_last (app, MSG_COMMIT)->commit.branches;
+    assert_int_equal (refs[PG].lock, 13);
+    assert_int_equal (refs[MY].lock, 12);
+    assert_false (refs[MY].marked);
+    assert_int_equal (refs[MY].vote_epoch.round, 3); /* the new leader may have presumed a rollback */
+}
+
+/* The agent would vote yes for a branch whose owner still waits for a standby, and may undo it. */
+static void the_leader_does_not_hear_of_a_prepare_that_is_running (void **state)
+{
+    app_t *app = *state;
+    s_start_statement (app, MY, 0);
+    s_reply (app, MY, 77, TXC_OK, VOTE_NONE);
+    s_enlist (app, PG);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    app_pass (app, TIMEOUT_MS / 2);
+    assert_int_equal (app_count (app, MSG_COMMIT), 0);
+    s_run (app, PG, WORK_PREPARE, WORK_OK);
+    assert_int_equal (app_count (app, MSG_COMMIT), 1);
+}
+
+static void a_no_rolls_the_other_branch_back_without_a_commit_request (void **state)
+{
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_ROLLED_BACK, WORK_OK), SESSION_WORK);
+    assert_true (s_work (app, MY).prepared);
+    assert_int_equal (app->n_sent, 0);
+    s_run (app, MY, WORK_ROLLBACK, WORK_OK);
+    const branch_ref_t *refs = app_last (app, MSG_ROLLBACK)->rollback.branches;
+    s_assert_ref (&refs[PG], VOTE_NO, false);
+    s_assert_ref (&refs[MY], VOTE_NO, false);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    app_pass (app, 5000); /* the rollback is certain without the leader */
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
+    assert_int_equal (app_count (app, MSG_COMMIT), 0);
+}
+
+static void a_lost_prepare_is_left_to_the_agent (void **state)
+{
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_LOST, WORK_OK), TXC_PENDING);
+    s_assert_ref (&app_last (app, MSG_COMMIT)->commit.branches[PG], VOTE_NONE, false);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    s_run (app, MY, WORK_COMMIT, WORK_OK);
+    assert_false (app_last (app, MSG_ENLISTED_DONE)->may_wait);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
+}
+
+static void s_hear_committed (app_t *self, int rm)
+{
+    msg_t message = {.type = MSG_BRANCH_ENDED,
+                     .gtrid = session_gtrid (self->session, self->tx),
+                     .token = session_token (self->session, self->tx, app_rms[rm])};
+    copy_text (message.rm, sizeof message.rm, app_rms[rm]);
+    app_hear (self, message);
+}
+
+/* The report of one branch is no decision: a caller would commit another branch because of it. */
+static void a_caller_can_wait_for_one_branch (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_enlist (app, MY);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_PREPARE, WORK_LOST);
+    s_run (app, MY, WORK_PREPARE, WORK_LOST);
+    app->end = app_start (app, (session_event_t){.op = OP_COMMIT, .rm = app_rms[PG]});
+    s_hear_committed (app, PG);
+    assert_int_equal (app_told (app), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
+    assert_int_equal (session_progress (app->session, app->tx, app_rms[PG]), TXC_OK);
+    assert_int_equal (session_progress (app->session, app->tx, app_rms[MY]), TXC_PENDING);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_int_equal (app_told (app), TXC_OK);
+}
+
+static void a_read_only_branch_stays_open_until_the_outcome (void **state)
+{
+    app_t *app = *state;
+    assert_int_equal (s_prepare (app, WORK_READ_ONLY, WORK_READ_ONLY), TXC_PENDING);
+    const branch_ref_t *ref = &app_last (app, MSG_COMMIT)->commit.branches[PG];
+    s_assert_ref (ref, VOTE_READ_ONLY, true);
+    assert_false (ref->marked);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_false (s_work (app, PG).prepared);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_LOST);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+}
+
+static void a_branch_that_was_rolled_back_votes_no_more (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_LOST);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.outcome, VOTE_NO);
+    app_pass (app, 1000);
+    s_assert_ref (&app_last (app, MSG_COMMIT)->commit.branches[PG], VOTE_NO, false);
+}
+
+static void a_prepared_branch_is_not_rolled_back_by_the_time_out (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    app_pass (app, 2 * TIMEOUT_MS);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
+    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+}
+
+static void a_prepared_branch_without_a_decision_is_left_to_the_agent (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_READ_ONLY);
+    s_answer (app, MSG_OUTCOME, TXC_UNKNOWN);
+    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    s_run (app, MY, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_UNKNOWN);
+}
+
+static void a_released_transaction_leaves_its_branches_to_the_agents (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    app_pass (app, 1000);
+    s_assert_ref (&app_last (app, MSG_COMMIT)->commit.branches[MY], VOTE_YES, false);
+    app_begin (app, (session_event_t){0});
+    s_enlist (app, PG);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    s_assert_ref (&app_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_NONE, false);
+}
+
+/* --- branches that somebody else has ended ------------------------------------------------- */
+
+static void s_commit_finds_nothing (app_t *app)
+{
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_ABSENT);
+    const msg_t *done = app_last (app, MSG_ENLISTED_DONE);
+    assert_int_equal (done->phase2_done.outcome, VOTE_NONE);
+    assert_false (done->may_wait);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+}
+
+static void a_branch_that_was_rolled_back_by_hand_is_not_told_ok (void **state)
+{
+    app_t *app = *state;
+    s_commit_finds_nothing (app);
+    s_answer (app, MSG_OUTCOME, TXC_MIXED);
+    assert_int_equal (app_told (app), TXC_MIXED);
+}
+
+static void a_missing_branch_is_not_told_ok_with_the_decision_either (void **state)
+{
+    app_t *app = *state;
+    app_begin (app, (session_event_t){.flags = FLAG_DECISION_LOGGED});
+    s_commit_finds_nothing (app);
+    app_pass (app, 1000);
+    for (unsigned i = 0; i < app->n_sent; i++)
+        assert_false (app->sent[i]->type == MSG_COMMIT && app->sent[i]->commit.decision_logged);
+    assert_int_equal (app_told (app), TXC_PENDING);
+}
+
+static void the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so (void **state)
+{
+    app_t *app = *state;
+    app_begin (app, (session_event_t){.flags = FLAG_DECISION_LOGGED});
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_LOST);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (session_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+}
+
+static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    s_run (app, PG, WORK_COMMIT, WORK_ABSENT);
+    s_run (app, MY, WORK_COMMIT, WORK_LOST);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+}
+
+static void a_branch_that_was_committed_by_hand_is_not_told_rolled_back (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_ROLLED_BACK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_ABSENT);
+    s_assert_ref (&app_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_YES, false);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    app_pass (app, 5000);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
+    s_answer (app, MSG_OUTCOME, TXC_MIXED);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_MIXED);
+}
+
+static void a_commit_by_the_applications_own_sql_is_reported (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_int_equal (app_end (app, OP_ROLLBACK), SESSION_WORK);
+    work_done_t done = {
+        .op = WORK_ROLLBACK, .status = WORK_HEURISTIC, .heur = HEUR_MIXED, .error.code = TXC_EREFUSED};
+    assert_int_equal (s_report (app, PG, done), TXC_OK);
+    s_assert_ref (&app_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_NONE, true);
+    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.heur, HEUR_MIXED);
+    assert_int_equal (app_told (app), TXC_MIXED);
+    assert_int_equal (app->errors[app->end].code, TXC_EREFUSED);
+}
+
+static void a_restored_log_does_not_hide_the_decision_that_was_carried_out (void **state)
+{
+    app_t *app = *state;
+    s_commit_finds_nothing (app);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_MIXED);
+    app_begin (app, (session_event_t){0});
+    s_prepare (app, WORK_OK, WORK_LOST);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_MIXED);
+}
+
+static void branches_that_all_rolled_back_by_themselves_are_no_mixed_outcome (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    for (int rm = 0; rm < RMS; rm++)
+        s_report (app, rm, (work_done_t){.op = WORK_COMMIT, .status = WORK_ERROR, .heur = HEUR_ROLLED_BACK});
+    s_answer (app, MSG_OUTCOME, TXC_MIXED);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+}
+
+/* A switch that answers XAER_RMERR keeps no trace of the branch, so the agent would call it committed. */
+static void a_rollback_in_place_of_the_commit_is_not_told_committed (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, TXC_OK);
+    s_run (app, 0, WORK_COMMIT, WORK_OK);
+    s_report (app, 1, (work_done_t){.op = WORK_COMMIT, .status = WORK_ERROR, .heur = HEUR_ROLLED_BACK});
+    s_answer (app, MSG_OUTCOME, TXC_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_MIXED);
+}
+
+/* --- rollback ------------------------------------------------------------------------------ */
+
+static void a_rollback_of_open_branches_needs_no_message (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_int_equal (app_end (app, OP_ROLLBACK), SESSION_WORK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_ROLLED_BACK);
+    assert_int_equal (app->n_sent, 0);
+}
+
+static void a_lost_connection_does_not_keep_its_locks (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    app_end (app, OP_ROLLBACK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_LOST);
+    const branch_ref_t *ref = &app_last (app, MSG_ROLLBACK)->rollback.branches[PG];
+    s_assert_ref (ref, VOTE_NONE, false);
+    assert_int_equal (ref->token, s_token (app, PG));
+    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_PENDING);
+    s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
+}
+
+/* An XA switch can answer XA_HEURMIX or XA_HEURHAZ to a one-phase commit. */
+static void the_only_branch_can_end_mixed (void **state)
+{
+    app_t *app = *state;
+    for (int mixed = 0; mixed <= 1; mixed++) {
+        app_begin (app, (session_event_t){0});
+        s_enlist (app, PG);
+        assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+        work_done_t done = {
+            .op = WORK_COMMIT_ONE_PHASE, .status = WORK_HEURISTIC, .heur = mixed ? HEUR_MIXED : HEUR_HAZARD};
+        assert_int_equal (s_report (app, PG, done), TXC_OK);
+        app_end (app, OP_COMMIT);
+        app_pass (app, 2 * TIMEOUT_MS); /* the leader is silent */
+        assert_int_equal (app_told (app), mixed ? TXC_MIXED : TXC_HAZARD);
+    }
+}
+
+/* Otherwise the next COMMIT on the connection would commit half of the transaction. */
+static void a_canceled_branch_does_not_stay_open_on_its_connection (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_start_statement (app, MY, FLAG_LAST);
+    s_reply (app, MY, 77, TXC_OK, VOTE_YES);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    app_pass (app, 1000);
+    assert_int_not_equal (app_count (app, MSG_ROLLBACK), 0);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+}
+
+static void s_assert_abort_at_the_time_out (app_t *app)
+{
+    app_pass (app, TIMEOUT_MS - 1);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
+    app_pass (app, 1);
+    assert_int_equal (app_last (app, MSG_ROLLBACK)->rollback.branches[PG].token, s_token (app, PG));
+    app_pass (app, 1000);
+    assert_true (app_count (app, MSG_ROLLBACK) > 1);
+}
+
+static void a_thread_that_hangs_does_not_keep_its_locks (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_assert_abort_at_the_time_out (app);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    unsigned statement = s_start_statement (app, MY, 0);
+    assert_int_equal (app->errors[statement].code, TXC_ETIMEDOUT);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_ROLLBACK, WORK_LOST);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app->errors[app->end].code, TXC_ETIMEDOUT);
+}
+
+static void a_prepare_that_hangs_does_not_keep_its_locks (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    s_enlist (app, MY);
+    app_end (app, OP_COMMIT);
+    s_run (app, MY, WORK_PREPARE, WORK_OK);
+    s_assert_abort_at_the_time_out (app);
+    assert_int_equal (s_report (app, PG, (work_done_t){.op = WORK_PREPARE, .status = WORK_OK}), TXC_OK);
+    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
+    assert_true (s_work (app, PG).prepared);
+    assert_int_equal (app_count (app, MSG_COMMIT), 0);
+}
+
+static void a_canceled_thread_that_hangs_does_not_keep_its_locks (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    s_assert_abort_at_the_time_out (app);
+}
+
+static void a_commit_after_the_time_out_does_not_wait_for_a_tick (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    app->now_ms += TIMEOUT_MS;
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
+}
+
+/* Two last statements run together.  The second one fails, while the first one has no answer yet. */
+static void s_fail_beside_a_last_statement (app_t *app)
+{
+    unsigned first = s_start_statement (app, PG, FLAG_LAST);
+    s_start_statement (app, MY, FLAG_LAST);
+    s_reply (app, MY, 78, TXC_ERM, VOTE_NONE);
+    assert_int_equal (app->codes[first], TXC_EBRANCH);
+    assert_int_equal (app_end (app, OP_ROLLBACK), TXC_PENDING);
+    assert_int_equal (app_count (app, MSG_BRANCH_ROLLBACK), 2);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
+}
+
+static void a_branch_that_was_prepared_early_is_not_left_behind (void **state)
+{
+    app_t *app = *state;
+    s_fail_beside_a_last_statement (app);
+    s_branch_ended (app, PG, 77, TXC_PENDING, false);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0); /* the other branch may be prepared, too */
+    s_branch_ended (app, MY, 78, TXC_ROLLED_BACK, false);
+    const branch_ref_t *refs = app_last (app, MSG_ROLLBACK)->rollback.branches;
+    assert_int_equal (refs[PG].token, 77);
+    assert_int_equal (refs[PG].vote, VOTE_YES); /* so the leader waits for the end of this branch */
+    assert_int_equal (refs[MY].token, 78);
+    assert_int_equal (refs[MY].vote, VOTE_NONE);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
+}
+
+static void a_silent_agent_delays_the_rollback_of_the_others_only_briefly (void **state)
+{
+    app_t *app = *state;
+    s_fail_beside_a_last_statement (app);
+    app_pass (app, 500);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 1);
+}
+
+/* --- one-phase commit ------------------------------------------------------------------------ */
+
+static void s_commit_alone (app_t *app, work_status_t status)
+{
+    s_enlist (app, PG);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    s_run (app, PG, WORK_COMMIT_ONE_PHASE, status);
+    app_end (app, OP_COMMIT);
+}
+
+static void the_only_branch_commits_without_a_message (void **state)
+{
+    app_t *app = *state;
+    s_commit_alone (app, WORK_OK);
+    assert_int_equal (app_told (app), TXC_OK);
+    app_begin (app, (session_event_t){0});
+    s_commit_alone (app, WORK_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
+    assert_int_equal (app->n_sent, 0);
+}
+
+static void a_commit_that_was_never_sent_is_rolled_back (void **state)
+{
+    app_t *app = *state;
+    s_commit_alone (app, WORK_ERROR);
+    assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 0);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 1);
+    s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
+}
+
+static void a_one_phase_commit_that_is_running_is_not_aborted (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    app_end (app, OP_COMMIT);
+    app_pass (app, 2 * TIMEOUT_MS);
+    s_run (app, PG, WORK_COMMIT_ONE_PHASE, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
+}
+
+static void the_agent_tells_how_a_lost_commit_has_ended (void **state)
+{
+    app_t *app = *state;
+    s_commit_alone (app, WORK_LOST);
+    const msg_t *question = app_last (app, MSG_BRANCH_COMMIT);
+    assert_string_equal (session_endpoint (app->session, question->route), "ipc:///pg");
+    assert_false (question->branch_commit.first);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
+    assert_int_equal (app_told (app), TXC_OK);
+}
+
+/* The answer to the commit is lost, and the agent finds no marker.  Returns the probe that follows. */
+static uint64_t s_find_no_marker (app_t *app)
+{
+    s_commit_alone (app, WORK_LOST);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, true);
+    assert_int_equal (app_told (app), TXC_PENDING);
+    return app_last (app, MSG_SESSION_KEEPALIVE)->session_keepalive.probe;
+}
+
+static void an_older_keepalive_does_not_confirm_a_missing_marker (void **state)
+{
+    app_t *app = *state;
+    app_hear (app, s_alive (app, s_find_no_marker (app)));
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
+    app_begin (app, (session_event_t){0});
+    uint64_t probe = s_find_no_marker (app);
+    app_hear (app, s_alive (app, probe - 1));
+    assert_int_equal (app_told (app), TXC_PENDING);
+    app_hear (app, s_alive (app, probe));
+    assert_int_equal (app_told (app), TXC_ROLLED_BACK);
+}
+
+static void a_swept_commit_of_a_closed_session_is_not_told_rolled_back (void **state)
+{
+    app_t *app = *state;
+    msg_t closed = s_alive (app, s_find_no_marker (app));
+    closed.session_alive.code = TXC_ESESSION;
+    app_hear (app, closed);
+    assert_int_equal (app_told (app), TXC_PENDING);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, true);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
+}
+
+static void a_swept_commit_behind_the_low_water_mark_is_not_told_rolled_back (void **state)
+{
+    app_t *app = *state;
+    msg_t passed = s_alive (app, s_find_no_marker (app));
+    passed.session_alive.low = session_gtrid (app->session, app->tx).n + 1;
+    app_hear (app, passed);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
+}
+
+static void a_restored_log_does_not_confirm_a_missing_marker (void **state)
+{
+    app_t *app = *state;
+    uint64_t probe = s_find_no_marker (app);
+    app->epoch.round++;
+    app_hear (app, s_alive (app, probe));
+    assert_int_equal (app_told (app), TXC_PENDING);
+    app_forget_sent (app);
+    app_pass (app, 1000);
+    assert_true (app_count (app, MSG_BRANCH_COMMIT) > 0);
+}
+
+static void the_low_water_mark_does_not_pass_a_commit_whose_answer_is_lost (void **state)
+{
+    app_t *app = *state;
+    s_commit_alone (app, WORK_LOST);
+    app_pass (app, 2 * TIMEOUT_MS);
+    assert_int_equal (app_told (app), TXC_UNKNOWN);
+    assert_int_equal (app_last (app, MSG_SESSION_KEEPALIVE)->session_keepalive.low,
+                      session_gtrid (app->session, app->tx).n);
+}
+
+/* --- the directory ----------------------------------------------------------------------------- */
+
+static void a_pushed_directory_redirects_an_unanswered_request_at_once (void **state)
+{
+    app_t *app = *state;
+    s_commit_alone (app, WORK_LOST);
+    app_forget_sent (app);
+    copy_text (app->entries[PG].endpoint, sizeof app->entries[PG].endpoint, "ipc:///standby");
+    app_send_directory (app);
+    assert_string_equal (session_endpoint (app->session, app_last (app, MSG_BRANCH_COMMIT)->route),
+                         "ipc:///standby");
+}
+
+static void a_statement_is_repeated_at_once_when_its_agent_is_ready (void **state)
+{
+    app_t *app = *state;
+    s_start_statement (app, PG, 0);
+    s_reply (app, PG, 0, TXC_ENOTREADY, VOTE_NONE);
+    app_forget_sent (app);
+    app_send_directory (app);
+    assert_int_equal (app_count (app, MSG_EXEC), 0);
+    app->entries[PG].lock = 13;
+    app_send_directory (app);
+    assert_int_equal (app_count (app, MSG_EXEC), 1);
+}
+
+static void a_statement_waits_quietly_for_an_agent_that_was_not_heard (void **state)
+{
+    app_t *app = *state;
+    rm_entry_t heard = app->entries[PG];
+    app->entries[PG] = (rm_entry_t){.rm = "bank_pg", .code = TXC_ENOTREADY};
+    app_send_directory (app);
+    unsigned statement = s_start_statement (app, PG, 0);
+    app_forget_sent (app);
+    app_send_directory (app);
+    assert_int_equal (app->n_sent, 0);
+    assert_int_equal (app->codes[statement], TXC_PENDING);
+    app->entries[PG] = heard;
+    app_send_directory (app);
+    assert_int_equal (app_count (app, MSG_EXEC), 1);
+}
+
+static void an_overtaken_directory_is_ignored (void **state)
+{
+    app_t *app = *state;
+    app->entries[PG].lock = 10;
+    app->version = 0;
+    app_send_directory (app);
+    app->epoch.round--;
+    app_send_directory (app);
+    s_enlist (app, PG);
+    assert_int_equal (session_enlistment (app->session, app->tx, "bank_pg").lock, 11);
+}
+
+static void the_answer_of_a_new_leader_refreshes_the_directory (void **state)
+{
+    app_t *app = *state;
+    s_prepare (app, WORK_OK, WORK_OK);
+    app->epoch.round++;
+    s_answer (app, MSG_DECISION, TXC_OK);
+    assert_int_equal (app_count (app, MSG_DIRECTORY), 1);
+}
+
+static void an_agents_vote_travels_with_its_lock_and_marker (void **state)
+{
+    app_t *app = *state;
+    s_start_statement (app, PG, FLAG_LAST);
+    s_reply (app, PG, 77, TXC_OK, VOTE_YES);
+    app_end (app, OP_COMMIT);
+    const branch_ref_t *ref = &app_last (app, MSG_COMMIT)->commit.branches[0];
+    s_assert_ref (ref, VOTE_YES, false);
+    assert_int_equal (ref->lock, 11);
+    assert_true (ref->marked);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown (name, app_setup, app_teardown)
+
+int main (void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST (enlisting_needs_no_message),
+        TEST (a_branch_has_one_way_to_run_statements),
+        TEST (only_two_phase_commit_allows_enlisting),
+        TEST (enlisting_waits_until_the_database_is_served),
+        TEST (enlisting_waits_at_most_until_the_time_out),
+        TEST (enlisting_does_not_wait_for_an_operator),
+        TEST (a_cancel_ends_an_enlist_that_waits),
+        TEST (a_lock_that_was_not_held_is_not_tried_again),
+        TEST (a_branch_begins_with_the_facts_that_opened_it),
+        TEST (a_connection_to_a_clone_does_not_wait_for_the_time_out),
+        TEST (a_branch_that_could_not_begin_dooms_the_transaction),
+        TEST (work_that_was_not_requested_is_refused),
+        TEST (the_library_prepares_votes_and_commits),
+        TEST (a_decision_with_hurry_makes_the_reports_prompt),
+        TEST (a_vote_does_not_name_a_lock_that_was_not_tested),
+        TEST (the_leader_does_not_hear_of_a_prepare_that_is_running),
+        TEST (a_no_rolls_the_other_branch_back_without_a_commit_request),
+        TEST (a_lost_prepare_is_left_to_the_agent),
+        TEST (a_caller_can_wait_for_one_branch),
+        TEST (a_read_only_branch_stays_open_until_the_outcome),
+        TEST (a_branch_that_was_rolled_back_votes_no_more),
+        TEST (a_prepared_branch_is_not_rolled_back_by_the_time_out),
+        TEST (a_prepared_branch_without_a_decision_is_left_to_the_agent),
+        TEST (a_released_transaction_leaves_its_branches_to_the_agents),
+        TEST (a_branch_that_was_rolled_back_by_hand_is_not_told_ok),
+        TEST (a_missing_branch_is_not_told_ok_with_the_decision_either),
+        TEST (the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so),
+        TEST (a_branch_that_its_agent_has_committed_is_no_hazard),
+        TEST (a_branch_that_was_committed_by_hand_is_not_told_rolled_back),
+        TEST (a_commit_by_the_applications_own_sql_is_reported),
+        TEST (a_restored_log_does_not_hide_the_decision_that_was_carried_out),
+        TEST (branches_that_all_rolled_back_by_themselves_are_no_mixed_outcome),
+        TEST (a_rollback_in_place_of_the_commit_is_not_told_committed),
+        TEST (a_rollback_of_open_branches_needs_no_message),
+        TEST (a_lost_connection_does_not_keep_its_locks),
+        TEST (the_only_branch_can_end_mixed),
+        TEST (a_canceled_branch_does_not_stay_open_on_its_connection),
+        TEST (a_thread_that_hangs_does_not_keep_its_locks),
+        TEST (a_prepare_that_hangs_does_not_keep_its_locks),
+        TEST (a_canceled_thread_that_hangs_does_not_keep_its_locks),
+        TEST (a_commit_after_the_time_out_does_not_wait_for_a_tick),
+        TEST (a_branch_that_was_prepared_early_is_not_left_behind),
+        TEST (a_silent_agent_delays_the_rollback_of_the_others_only_briefly),
+        TEST (the_only_branch_commits_without_a_message),
+        TEST (a_commit_that_was_never_sent_is_rolled_back),
+        TEST (a_one_phase_commit_that_is_running_is_not_aborted),
+        TEST (the_agent_tells_how_a_lost_commit_has_ended),
+        TEST (an_older_keepalive_does_not_confirm_a_missing_marker),
+        TEST (a_swept_commit_of_a_closed_session_is_not_told_rolled_back),
+        TEST (a_swept_commit_behind_the_low_water_mark_is_not_told_rolled_back),
+        TEST (a_restored_log_does_not_confirm_a_missing_marker),
+        TEST (the_low_water_mark_does_not_pass_a_commit_whose_answer_is_lost),
+        TEST (a_pushed_directory_redirects_an_unanswered_request_at_once),
+        TEST (a_statement_is_repeated_at_once_when_its_agent_is_ready),
+        TEST (a_statement_waits_quietly_for_an_agent_that_was_not_heard),
+        TEST (an_overtaken_directory_is_ignored),
+        TEST (the_answer_of_a_new_leader_refreshes_the_directory),
+        TEST (an_agents_vote_travels_with_its_lock_and_marker),
+    };
+    return cmocka_run_group_tests (tests, NULL, NULL);
+}
