@@ -36,6 +36,9 @@ func (tx *Tx) Conn(ctx context.Context, rm string, db *sql.DB) (c *Conn, err err
 		if err = c.run(ctx, c.script.Begin); err != nil && lacksGrant.MatchString(err.Error()) {
 			return fmt.Errorf("%w: run txctl setup with --app and this account", err)
 		}
+		if err != nil && isInTransaction.MatchString(err.Error()) {
+			return fmt.Errorf("%w: other code has returned the connection to its pool with an open transaction", err)
+		}
 		return err
 	})
 	return c, err

@@ -90,3 +90,6 @@ func isTemporary(err error) bool {
 	}
 	return errors.As(err, new(*net.OpError)) || temporaryText.MatchString(err.Error())
 }
+
+// isInTransaction matches the errors of a branch that begins inside another transaction.
+var isInTransaction = regexp.MustCompile(`DEFERRABLE|XAER_OUTSIDE`)

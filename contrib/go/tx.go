@@ -54,6 +54,7 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 	}()
 	err = work(tx)
 	tx.endWork()
+	isLate := !time.Now().Before(tx.deadline)
 	if err == nil {
 		if tx.failure == nil {
 			tx.failure = tx.prepare(ctx)
@@ -65,6 +66,8 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 		return false, fmt.Errorf("%w: %s: %v", ErrMixed, tx.id, tx.failure)
 	case tx.failure != nil && ctx.Err() != nil: // Drivers have errors of their own for a cancelled statement.
 		return false, interrupted(ctx, err)
+	case tx.failure != nil && isLate: // Work that has used up the time-out would probably do so again.
+		return false, fmt.Errorf("%w: the work took longer than Client.Timeout: %v", context.DeadlineExceeded, err)
 	case err != nil:
 		return tx.failure != nil && isTemporary(tx.failure), err
 	}

@@ -403,6 +403,8 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
         status = my_status (conn, my_read_secret (conn, error), error);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    memcpy (identity->schema, conn->schema, sizeof identity->schema);
+    identity->is_mariadb = conn->mariadb;
     my_kill_method_t ending;
     int rc = my_find_kill_method (conn, &ending, error);
     identity->ends_sessions = ending.way != MY_ENDS_NEVER;

@@ -552,6 +552,7 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0)
         rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
     my_name_locks (conn, database);
+    copy_text (conn->schema, sizeof conn->schema, database);
     if (rc != 0 || conn->mariadb)
         return rc;
     /* Before 8.0.29, MySQL has no such variable, so only a lost connection is an error. */

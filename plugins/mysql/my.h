@@ -159,6 +159,7 @@ struct txc_rm_conn {
     unsigned long session;
     uint64_t server_start; /* when the server was started, by its own clock: numbers repeat after a restart */
     bool mariadb;          /* else MySQL */
+    char schema[SCHEMA_MAX + 1]; /* the default database when the connection was made */
     bool detaches;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
     bool lost;         /* the connection is unusable */
     bool takes_chains; /* the server accepts several statements in one request */

@@ -8,6 +8,7 @@ enum {
     GTRID_MAX = 64,        /* bytes of a gtrid's text, X/Open's MAXGTRIDSIZE */
     BQUAL_MAX = 64,        /* bytes of a bqual's text */
     RM_NAME_MAX = 31,      /* [a-z0-9_-]+ ; with '.' and the token it fits a bqual */
+    SCHEMA_MAX = 192,      /* the name of a database in MariaDB and MySQL: 64 characters of up to 3 bytes */
     AGENT_NAME_MAX = 31,   /* with the same characters as a resource manager's name */
     CLIENT_NAME_MAX = 63,  /* bytes of an application's name for operators */
     ENDPOINT_MAX = 127,    /* bytes of a ZeroMQ endpoint */

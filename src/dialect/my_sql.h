@@ -17,8 +17,9 @@
 #include <txcoord/txc_rm.h>
 
 enum {
-    MY_XID_SIZE = 288,  /* X'gtrid',X'bqual',format */
-    MY_STEP_SIZE = 352, /* one statement */
+    MY_XID_SIZE = 288,    /* X'gtrid',X'bqual',format */
+    MY_QUOTED_SIZE = 195, /* the name of a database, with its quotes */
+    MY_STEP_SIZE = 456,   /* one statement */
     MY_STEPS_MAX = 3,
     MY_JOINED_SIZE = MY_STEPS_MAX * (MY_STEP_SIZE + 2) + 32
 };
@@ -86,5 +87,8 @@ void my_sql_join (const my_steps_t *steps, char sql[MY_JOINED_SIZE]);
 
 /* True if the server's error means that a table, a procedure or a privilege of txctl setup is missing. */
 bool my_sql_lacks_setup (int error);
+
+/* Quotes the name of a database.  A name that is too long for a server is cut short. */
+void my_sql_quote_schema (const char *name, char quoted[MY_QUOTED_SIZE]);
 
 #endif

@@ -45,7 +45,9 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation,
 {
     char name[PG_SQL_NAME_SIZE];
     pg_sql_name (&branch->key, name);
-    pg_sql_add (self, "%s", pg_sql_begin_text (isolation));
+    /* In a transaction that other code has left open, BEGIN only warns, and the branch would commit that
+     * work.  NOT DEFERRABLE fails there, if the transaction has run a query. */
+    pg_sql_add (self, "%s NOT DEFERRABLE", pg_sql_begin_text (isolation));
     pg_sql_add (self, "SET LOCAL application_name = '%s'", name);
     pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
     pg_sql_add (self, "SET LOCAL " PG_SQL_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));

@@ -165,6 +165,10 @@ void txc_tx_destroy (txc_tx_t **self_p)
         return;
     txc_tx_t *self = *self_p;
     *self_p = NULL;
+    /* Only this thread can end the branches on the application's connections.  Left open, they would become a
+     * part of the next transaction there. */
+    if (self->enlisted && self->state == TX_PHASE_COMMITTING && !engine_is_foreign (self->engine))
+        txc_tx_commit (self);
     MAGIC_CLEAR (self, TX_MAGIC);
     /* In a forked child the calls under way are the parent's memory, as the engine is. */
     if (!engine_is_foreign (self->engine) && !self->batched) {

@@ -210,6 +210,8 @@ txc_rm_status_t recovery_scan (job_t *job)
     }
     scan->database = identity.database;
     scan->ends_sessions = identity.ends_sessions;
+    copy_text (scan->schema, sizeof scan->schema, identity.schema);
+    scan->is_mariadb = identity.is_mariadb;
     scan->prepared = ARRAY_OF (found_t, item->prepared);
     scan->n_prepared = ARRAY_COUNT (found_t, item->prepared);
     scan->n_foreign = ARRAY_COUNT (listed_t, item->foreign);

@@ -35,7 +35,9 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_BOOL (markers, markers)},
        {SHAPE_BOOL (ends_sessions, ends_sessions)},
        {SHAPE_U32 (foreign, foreign)},
-       {SHAPE_BOOL (no_snapshots, no_snapshots)})
+       {SHAPE_BOOL (no_snapshots, no_snapshots)},
+       {SHAPE_TEXT (schema, schema, SCHEMA_MAX, TEXT)},
+       {SHAPE_BOOL (is_mariadb, is_mariadb)})
 #undef WIRE
 #undef CORE
 

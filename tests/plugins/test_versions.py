@@ -31,6 +31,13 @@ def test_mysql(version):
     kill_at_random("agent_my", "mariadb", **variables)
 
 
+@pytest.mark.versions
+@pytest.mark.parametrize("version", ["8.4", "9"])
+def test_borrowed_connections_of_mysql(version):
+    server = from_conda(f"mysql-server={version}")
+    run_tests("system/enlist/test_borrowed_connections.py", TXC_MYSQLD=f"{server}/bin/mysqld")
+
+
 @pytest.mark.mysqlclient
 def test_the_client_library_of_mysql(tmp_path):
     mysql = from_conda("mysql-devel=8", "mysql-devel=8", "mysql-server=8")

@@ -58,6 +58,7 @@ class Transaction:
         self._enlisted: list[Enlisted] = []  # which the library calls until the handle is gone
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
         self._reason = ""  # why only a rollback was left, when it was rolled back
+        self._torn: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
         self.gtrid: str = text(lib.txc_tx_gtrid(self._handle))
 
@@ -86,6 +87,9 @@ class Transaction:
                     self.mark(value)
                 if value is not None:
                     self.explain(value)
+            # The program's own error would let it believe that nothing is committed.  An interrupt must still end it.
+            if self._torn is not None and self._torn is not value and isinstance(value, Exception):
+                raise self._torn from value
         finally:
             self.close()
 
@@ -102,7 +106,10 @@ class Transaction:
             if self._handle.value:
                 if cause and self._enlisted:
                     lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
-                self._note_rollback(lib.txc_tx_rollback(self._handle))
+                code = lib.txc_tx_rollback(self._handle)
+                self._note_rollback(code)
+                if code in (Code.MIXED, Code.HAZARD):
+                    self._torn = make_error(lib.txc_tx_error(self._handle), self.gtrid, code)
                 info: ErrorInfo = lib.txc_tx_error(self._handle)
                 self._reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
 

@@ -49,6 +49,8 @@ struct database {
     uint64_t gap_ms; /* since when the cursor has had its gap, under the present lock */
     uint64_t database;
     bool ends_sessions;
+    char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
+    bool is_mariadb;             /* see rm_entry_t */
     uint32_t n_foreign;
     uint64_t scan_began_ms; /* when the latest scan began, even if it still runs or has failed */
     uint64_t scanned_ms;    /* when the last complete scan began; NEVER_MS: there was none */
@@ -514,6 +516,8 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     self->cluster = cluster;
     self->database = scan->database;
     self->ends_sessions = scan->ends_sessions;
+    memcpy (self->schema, scan->schema, sizeof self->schema);
+    self->is_mariadb = scan->is_mariadb;
     self->n_foreign = scan->n_foreign;
     if (cluster != context->cluster) { /* The agent has learned its cluster during the scan. */
         self->scan_due_ms = context->now_ms;
@@ -632,6 +636,8 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     const rm_facts_t *facts = self->facts;
     entry->database = self->database;
     entry->ends_sessions = self->ends_sessions;
+    memcpy (entry->schema, self->schema, sizeof entry->schema);
+    entry->is_mariadb = self->is_mariadb;
     entry->foreign = self->n_foreign;
     memcpy (entry->rm, self->config->name, sizeof entry->rm);
     entry->markers = self->config->markers;

@@ -133,7 +133,9 @@ typedef struct session_enlistment {
     uint64_t token;
     uint64_t lock, database; /* these three are from the directory (rm_entry_t) when ENLIST completed */
     bool markers;
-    uint64_t left_ms; /* of the transaction's time; at least 1 */
+    char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
+    bool is_mariadb;             /* see rm_entry_t */
+    uint64_t left_ms;            /* of the transaction's time; at least 1 */
 } session_enlistment_t;
 
 #endif

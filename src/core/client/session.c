@@ -1,6 +1,7 @@
 #include "core/client/session.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -373,11 +374,17 @@ session_enlistment_t session_enlistment (const session_t *self, uint64_t handle,
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
     if (!branch)
         return (session_enlistment_t){0};
-    return (session_enlistment_t){.token = branch->ref.token,
+    session_enlistment_t facts = {.token = branch->ref.token,
                                   .lock = branch->enlisted.lock,
                                   .database = branch->enlisted.database,
                                   .markers = branch->enlisted.markers,
                                   .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
+    const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
+    if (entry) {
+        memcpy (facts.schema, entry->schema, sizeof facts.schema);
+        facts.is_mariadb = entry->is_mariadb;
+    }
+    return facts;
 }
 
 const char *session_snapshot_rm (const session_t *self, uint64_t handle, uint32_t i)

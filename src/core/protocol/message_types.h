@@ -148,6 +148,10 @@ typedef struct rm_entry {
     uint32_t foreign;
     /* the resource manager cannot take part in a cut; false while that is not known */
     bool no_snapshots;
+    /* MariaDB and MySQL: the database with txcoord's procedures, in UTF-8 */
+    char schema[SCHEMA_MAX + 1];
+    /* the server is MariaDB, which can run several statements as one */
+    bool is_mariadb;
     /* for operators: how long the agent has been unreachable, or 0 */
     uint64_t silent_ms;
 } rm_entry_t;

@@ -116,9 +116,11 @@ typedef struct found {
 
 /* The result of RECOVER and SCAN.  Its lists are borrowed. */
 typedef struct scan {
-    uint64_t database;  /* see rm_entry_t */
-    bool ends_sessions; /* see rm_entry_t */
-    cursor_t cursor;    /* all 0 without markers, before the first sweep, or if the cluster is not known */
+    uint64_t database;           /* see rm_entry_t */
+    bool ends_sessions;          /* see rm_entry_t */
+    char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
+    bool is_mariadb;             /* see rm_entry_t */
+    cursor_t cursor; /* all 0 without markers, before the first sweep, or if the cluster is not known */
     const found_t *prepared;
     uint32_t n_prepared;
     uint32_t n_foreign;   /* prepared branches of other clusters, under any name of a resource manager */

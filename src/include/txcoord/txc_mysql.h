@@ -19,7 +19,7 @@ extern "C" {
 
 /* Makes conn a branch of tx at the resource manager rm.  conn must not be in a transaction.  It still belongs
  * to the caller, who may close it when tx has an outcome or is destroyed.  Returns the same as
- * txc_tx_enlist_cb.
+ * txc_tx_enlist_cb.  MYSQL_OPT_RECONNECT is off until the commit or the rollback.
  *
  * The server would also prepare a branch in which a statement has failed.  The library can see only whether
  * the last statement on conn has failed.  If an earlier one has failed, the application must call

@@ -34,7 +34,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 16
+#define TXC_RM_ABI 17
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -103,6 +103,9 @@ typedef struct txc_rm_login {
 typedef struct txc_rm_identity {
     uint64_t database;  /* identifies the database; the same for its replicas and backups; not 0 */
     bool ends_sessions; /* the account may end the sessions of applications, or never needs to */
+    /* Only for connections that are enlisted with TXC_DIALECT_MARIADB: */
+    char schema[193]; /* the database with txcoord's procedures, in UTF-8 and without quotes */
+    bool is_mariadb;  /* the server is not MySQL */
 } txc_rm_identity_t;
 
 typedef void (txc_rm_warn_fn) (void *arg, const char *text);

@@ -153,7 +153,9 @@ int txc_error_is_retryable (const txc_error_info_t *error);
  * which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */
 txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options);
 
-/* Frees the transaction, and sets *self_p to NULL.  If the transaction is still open, it is rolled back. */
+/* Frees the transaction, and sets *self_p to NULL.  If the transaction is still open, it is rolled back.
+ * After txc_tx_commit_async the commit goes on; with enlisted connections this call waits for it, as
+ * txc_tx_commit does. */
 void txc_tx_destroy (txc_tx_t **self_p);
 
 /* Returns the global identifier of the transaction.  The string is valid as long as tx.  With the option

@@ -72,6 +72,8 @@ static void s_describe (txc_tx_t *tx, enlisted_t *self)
     self->database = facts.database;
     self->markers = facts.markers;
     self->left_ms = facts.left_ms;
+    my_sql_quote_schema (facts.schema, self->my.schema);
+    self->my.joins = facts.is_mariadb;
     char bqual[BQUAL_MAX + 1];
     bqual_format (self->rm, facts.token, bqual);
     snprintf (self->gid, sizeof self->gid, "%s:%s", tx->gtrid, bqual);

@@ -6,6 +6,8 @@
 
 #include <txcoord/txc_mysql.h>
 
+#include "dialect/my_info.h"
+
 /* True for an error of the client library itself, which means that the server has not answered. */
 static bool s_is_client_s (unsigned number)
 {
@@ -58,9 +60,53 @@ static int s_failed (void *arg)
     return (int) mysql_errno (arg);
 }
 
+/*
+ * A new session would be outside of the branch, and would commit each statement by itself.  So a connection
+ * with MYSQL_OPT_RECONNECT has that option off while the application works in the branch, and during each
+ * statement of the library.
+ *
+ * The option comes back with each reply, and not at the release: after an unknown outcome, the application
+ * may close the connection before it destroys the transaction.
+ */
+static void s_set_reconnect (MYSQL *conn, bool reconnect)
+{
+    (void) mysql_options (conn, MYSQL_OPT_RECONNECT, &reconnect);
+}
+
+static void s_send_without_reconnect (void *arg, const char *sql)
+{
+    s_set_reconnect (arg, false);
+    s_send (arg, sql);
+}
+
+static void s_receive_and_restore (void *arg, txc_sql_reply_t *reply)
+{
+    s_receive (arg, reply);
+    s_set_reconnect (arg, true);
+}
+
+static int s_enlist_reconnecting (txc_tx_t *tx, const char *rm, MYSQL *conn)
+{
+    static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_MARIADB,
+                                               .send = s_send_without_reconnect,
+                                               .receive = s_receive_and_restore,
+                                               .failed = s_failed};
+    /* The ping renews a lost session, and its failure shows again at XA START.  A new session would hide the
+     * loss of the application's own transaction. */
+    if (!(my_info (conn).status & SERVER_STATUS_IN_TRANS))
+        (void) mysql_ping (conn);
+    int rc = txc_tx_enlist_cb (tx, rm, &driver, conn);
+    if (rc == TXC_OK)
+        s_set_reconnect (conn, false);
+    return rc;
+}
+
 int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn)
 {
     static const txc_enlist_driver_t driver = {
         .dialect = TXC_DIALECT_MARIADB, .send = s_send, .receive = s_receive, .failed = s_failed};
+    bool reconnects = false;
+    if (conn && mysql_get_option (conn, MYSQL_OPT_RECONNECT, &reconnects) == 0 && reconnects)
+        return s_enlist_reconnecting (tx, rm, conn);
     return txc_tx_enlist_cb (tx, rm, conn ? &driver : NULL, conn);
 }

@@ -17,6 +17,7 @@
 #include <txcoord/txc_rm.h>
 
 #include "core/protocol/work.h"
+#include "dialect/my_sql.h"
 #include "libtxcoord/enlist/session_cache.h"
 
 enum { SQL_SIZE = 2048, BRANCH_NAME_SIZE = 300 };
@@ -35,20 +36,14 @@ typedef struct pg_enlisted {
     int next; /* the running step's next statement; 0: all have been sent */
 } pg_enlisted_t;
 
-/* MariaDB and MySQL: where the procedures of a database are. */
-typedef struct my_place {
-    uint64_t database;               /* its identity */
-    char schema[TXC_SQL_VALUE_SIZE]; /* its quoted name; "": not known */
-    bool mariadb;                    /* the server is known to be MariaDB, which can join statements */
-} my_place_t;
-
 /* MariaDB and MySQL: the state of an enlisted branch. */
 typedef struct my_enlisted {
-    my_place_t place;
-    bool marked;          /* the branch has inserted its marker */
-    uint64_t tested_lock; /* the agent's lock that was held when the branch began */
-    /* The running script has sent so many of its statements, and has read so many databases and warnings. */
-    int sent, candidates, warnings;
+    char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
+    bool joins;                  /* the server takes several statements as one */
+    bool marked;                 /* the branch has inserted its marker */
+    uint64_t tested_lock;        /* the agent's lock that was held when the branch began */
+    /* The running script has sent so many of its statements, and has read so many warnings. */
+    int sent, warnings;
 } my_enlisted_t;
 
 /* An enlisted connection with the branch on it. */

@@ -9,10 +9,13 @@
  * never prepared.
  *
  * The procedures are in the agent's database, which need not be the connection's
- * default database.  A client looks its name up once, and remembers it.
+ * default database.  Its name comes from the directory.  The script must not look it up: in MySQL a query of
+ * information_schema fixes the transaction's snapshot, and the application would then not see what was
+ * committed while it waited for its first lock.
  */
 #include "config.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -41,9 +44,9 @@ enum {
 
 /* A step names the statement whose reply comes next.  At step 0 nothing was sent yet. */
 enum {
-    STEP_START = 1, /* XA START, and the marker if the database's name is known */
-    STEP_LOOKUP,
-    STEP_MARK,
+    STEP_START = 1, /* XA START, and the marker */
+    STEP_SERVER,    /* asks whether the agent holds its lock on this server */
+    STEP_MARK,      /* the marker again, with the database's name in the connection's character set */
     STEP_READ_ONLY,
     STEP_END,  /* a statement before the verb */
     STEP_VERB, /* XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
@@ -93,15 +96,22 @@ static void s_set_reason_procedure (enlisted_t *self, const txc_sql_reply_t *rep
         script_set_reason (self, TXC_ERM, reply, NULL);
 }
 
+/* True if the reply shows that the library's branch is not the connection's active transaction. */
+static bool s_is_gone (const txc_sql_reply_t *reply)
+{
+    return reply->native == XA_NOTA || reply->native == XA_RMFAIL || reply->native == XA_OUTSIDE ||
+           reply->native == MY_NO_MARKER;
+}
+
 static my_marking_t s_marking (const enlisted_t *self)
 {
-    return (my_marking_t){self->my.place.schema, self->database, self->lock, self->key};
+    return (my_marking_t){self->my.schema, self->database, self->lock, self->key};
 }
 
 /* Sends the next of these statements.  MariaDB gets all of them at once. */
 static void s_send_next (enlisted_t *self, const my_steps_t *steps, int step)
 {
-    if (!self->my.place.mariadb || steps->n == 1) {
+    if (!self->my.joins || steps->n == 1) {
         script_sql (self, step, "%s", steps->sqls[self->my.sent++]);
         return;
     }
@@ -142,12 +152,30 @@ static work_status_t s_rolled_back (const enlisted_t *self, const txc_sql_reply_
     }
 }
 
+/* The branch was not active when the script began, and the first XA ROLLBACK does not find it.  The server
+ * keeps a branch that it has rolled back by itself, as after a deadlock.  So the application has ended this
+ * one. */
+static void s_ended_by_application (enlisted_t *self)
+{
+    self->done.heur = HEUR_HAZARD;
+    self->done.error.code = TXC_OK;
+    script_set_reason (self, TXC_EREFUSED, NULL,
+                       "the application has ended the enlisted branch, with its own XA statements, a reset "
+                       "or a new session: its work in this database may be committed, so look at the data");
+    script_end (self, WORK_HEURISTIC);
+}
+
 static void s_roll_back (enlisted_t *self, const txc_sql_reply_t *reply)
 {
     if (self->step == STEP_ABANDON && s_ok (reply))
         self->doubtful = false; /* the branch was still active, so no commit has reached it */
+    bool began_with_rollback = self->op == WORK_ROLLBACK || self->failed;
+    if (self->step == STEP_ABANDON && began_with_rollback)
+        self->gone = s_is_gone (reply);
     if (self->step == STEP_ABANDON)
         script_sql (self, STEP_ROLLBACK, "XA ROLLBACK %s", self->name);
+    else if (self->gone && self->tries == 0 && s_is_gone (reply))
+        s_ended_by_application (self);
     else if (s_ok (reply) || reply->native == XA_RBROLLBACK || reply->native == XA_NOTA)
         script_end (self, s_rolled_back (self, reply));
     else if (reply->native == SERVER_READ_ONLY)
@@ -160,66 +188,55 @@ static void s_roll_back (enlisted_t *self, const txc_sql_reply_t *reply)
 
 /* --- beginning ------------------------------------------------------------------------------------------ */
 
-static void s_forget_place (enlisted_t *self)
-{
-    self->my.place = (my_place_t){.database = self->database};
-    session_cache_save_place (self);
-}
-
 static void s_begun (enlisted_t *self, bool marked)
 {
     self->my.marked = marked;
     self->my.tested_lock = self->lock;
-    if (self->markers && self->my.candidates > 0)
-        session_cache_save_place (self);
     script_end (self, WORK_OK);
 }
 
-/* Asks for the kind of server, for the agent's lock, and for the next database with txcoord's procedures. The
- * database that the agent serves comes first.  The query runs inside the branch, because before XA START it
- * would begin a transaction on a connection without autocommit. */
-static void s_look_up (enlisted_t *self)
+/* Asks whether the agent holds its lock on this server, and how this connection spells the database's name.
+ */
+static void s_ask_server (enlisted_t *self)
 {
-#define ASK_SERVER "SELECT VERSION() LIKE '%%MariaDB%%', IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL"
-    int64_t lock = (int64_t) self->lock;
-    if (!self->markers) {
-        script_sql (self, STEP_LOOKUP, ASK_SERVER, lock);
-        return;
-    }
-    script_sql (self, STEP_LOOKUP,
-                ASK_SERVER
-                ", (SELECT CONCAT('`', REPLACE(ROUTINE_SCHEMA, '`', '``'), '`')"
-                " FROM information_schema.ROUTINES WHERE ROUTINE_NAME = 'txcoord_mark'"
-                " ORDER BY IS_USED_LOCK(" MY_DATABASE_LOCK ("ROUTINE_SCHEMA") ") IS NULL,"
-                                                                              " ROUTINE_SCHEMA LIMIT %d, 1)",
-                lock, lock, self->my.candidates++);
-#undef ASK_SERVER
+    char hex[2 * MY_QUOTED_SIZE] = "";
+    for (size_t i = 0; self->my.schema[i]; i++)
+        snprintf (hex + 2 * i, sizeof hex - 2 * i, "%02x", (unsigned char) self->my.schema[i]);
+    script_sql (self, STEP_SERVER, "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL, _utf8mb4 X'%s'",
+                (int64_t) self->lock, hex);
 }
 
-static void s_looked_up (enlisted_t *self, const txc_sql_reply_t *reply)
+/* The directory has the name in UTF-8.  Marks again if the connection's character set spells it differently.
+ */
+static bool s_mark_respelled (enlisted_t *self, const char *schema)
 {
-    if (!s_ok (reply)) {
-        script_set_reason (self, TXC_ERM, reply, NULL);
-        s_abandon (self);
-        return;
-    }
-    bool is_served = s_is_true (reply, 1);
-    self->my.place = (my_place_t){.database = self->database, .mariadb = s_is_true (reply, 0)};
-    copy_text (self->my.place.schema, sizeof self->my.place.schema, reply->values[2]);
-    if (self->my.place.schema[0]) {
-        my_steps_t steps = {0};
-        my_marking_t marking = s_marking (self);
-        my_sql_mark (&steps, &marking, false);
-        script_sql (self, STEP_MARK, "%s", steps.sqls[0]);
-        return;
-    }
+    bool is_whole = schema[0] == '`' && strlen (schema) < TXC_SQL_VALUE_SIZE - 1;
+    if (!is_whole || strcmp (schema, self->my.schema) == 0)
+        return false;
+    copy_text (self->my.schema, sizeof self->my.schema, schema);
+    my_steps_t steps = {0};
+    my_marking_t marking = s_marking (self);
+    my_sql_mark (&steps, &marking, false);
+    script_sql (self, STEP_MARK, "%s", steps.sqls[0]);
+    return true;
+}
+
+/* Without markers, the answer decides whether the branch may begin.  With markers, the procedure has tested
+ * the lock itself, and the answer only explains why the procedure could not be called. */
+static void s_server_answered (enlisted_t *self, const txc_sql_reply_t *reply)
+{
+    bool is_served = s_ok (reply) && s_is_true (reply, 0);
     if (!self->markers && is_served) {
         s_begun (self, false);
         return;
     }
-    if (!self->markers)
+    if (is_served && s_mark_respelled (self, reply->values[1]))
+        return;
+    if (!s_ok (reply))
+        script_set_reason (self, TXC_ERM, reply, NULL);
+    else if (!self->markers)
         script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
-    else if (is_served) /* the procedure is there, but this account cannot see it */
+    else if (is_served)
         script_set_reason (self, TXC_ECONFIG, NULL, s_lacks_setup);
     else
         script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
@@ -234,8 +251,8 @@ static void s_marked (enlisted_t *self, const txc_sql_reply_t *reply)
         s_begun (self, self->step != STEP_READ_ONLY);
     else if (reply->native == IS_READ_ONLY && self->step != STEP_READ_ONLY)
         script_sql (self, STEP_READ_ONLY, "DO 0");
-    else if (reply->native == MY_OTHER_DATABASE)
-        s_look_up (self);
+    else if (my_sql_lacks_setup (reply->native) && self->step == STEP_START)
+        s_ask_server (self);
     else {
         s_set_reason_procedure (self, reply);
         s_abandon (self);
@@ -248,7 +265,7 @@ static bool s_send_start (enlisted_t *self)
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
     my_sql_start (&steps, self->name, self->isolation);
-    if (marking.schema[0])
+    if (self->markers)
         my_sql_mark (&steps, &marking, false);
     if (self->my.sent == steps.n)
         return false;
@@ -258,11 +275,13 @@ static bool s_send_start (enlisted_t *self)
 
 static void s_start (enlisted_t *self)
 {
-    memset (&self->my, 0, sizeof self->my);
-    if (self->markers) /* a place is only a hint: the procedure itself tests that the agent serves its
-                          database */
-        session_cache_recall_place (self);
-    s_send_start (self);
+    self->my.sent = 0;
+    if (self->markers && strcmp (self->my.schema, "``") == 0)
+        script_fail (self, TXC_EINVAL, NULL,
+                     "the resource manager is no database of MariaDB or MySQL, or its agent or the "
+                     "coordinator has version 0.3: upgrade the daemons before the programs");
+    else
+        s_send_start (self);
 }
 
 /* True if the connection is in a transaction of the application's own, or in another branch. */
@@ -279,14 +298,12 @@ static void s_started (enlisted_t *self, const txc_sql_reply_t *reply)
         script_fail (self, TXC_EPROTO, reply, ENLISTED_IS_BUSY);
     else if (reply->native == XA_DUPID) /* a rollback by name would end the other branch */
         script_fail (self, TXC_ERM, reply, NULL);
-    else if (reply->native == SYNTAX_ERROR && self->my.place.mariadb) { /* this server is MySQL */
-        s_forget_place (self);
+    else if (reply->native == SYNTAX_ERROR &&
+             self->my.joins) { /* the connection may lead to a server of MySQL */
+        self->my.joins = false;
         s_start (self);
-    } else if (s_is_misplaced (reply)) {
-        s_forget_place (self);
-        s_look_up (self);
-    } else if (s_ok (reply) && !self->my.place.schema[0])
-        s_look_up (self);
+    } else if (s_ok (reply) && !self->markers)
+        s_ask_server (self);
     else
         s_marked (self, reply);
 }
@@ -297,8 +314,8 @@ static void s_begin (enlisted_t *self, const txc_sql_reply_t *reply)
         s_start (self);
     else if (self->step == STEP_START)
         s_started (self, reply);
-    else if (self->step == STEP_LOOKUP)
-        s_looked_up (self, reply);
+    else if (self->step == STEP_SERVER)
+        s_server_answered (self, reply);
     else
         s_marked (self, reply);
 }
@@ -370,12 +387,6 @@ static void s_read_warning (enlisted_t *self, const txc_sql_reply_t *reply)
         s_ask_warning (self);
     else
         s_abandon (self);
-}
-
-/* True if the reply shows that the library's branch is not the connection's active transaction. */
-static bool s_is_gone (const txc_sql_reply_t *reply)
-{
-    return reply->native == XA_NOTA || reply->native == XA_RMFAIL || reply->native == MY_NO_MARKER;
 }
 
 static bool s_is_rollback (const txc_sql_reply_t *reply)

@@ -13,7 +13,7 @@
 #include "libtxcoord/enlist/enlisted.h"
 #include "libtxcoord/runner.h"
 
-enum { CACHED_SESSIONS_MAX = 4096, GOOD_FOR_MS = 30000, PLACES_MAX = 64 };
+enum { CACHED_SESSIONS_MAX = 4096, GOOD_FOR_MS = 30000 };
 
 /* Identifies a session.  The struct has no padding, so that it can be hashed and compared as bytes. */
 typedef struct s_key {
@@ -35,8 +35,6 @@ struct session_cache {
     pthread_mutex_t mutex;
     hash_t sessions;
     list_t by_age; /* oldest first */
-    my_place_t places[PLACES_MAX];
-    unsigned next_place; /* the entry that a new database replaces */
 };
 
 session_cache_t *session_cache_new (void)
@@ -133,34 +131,5 @@ void session_cache_save (const enlisted_t *enlisted)
         s_drop (self, old);
     hash_add (&self->sessions, &one->hash, digest64 (0, &key, sizeof key));
     list_append (&self->by_age, &one->list);
-    pthread_mutex_unlock (&self->mutex);
-}
-
-static my_place_t *s_find_place (session_cache_t *self, uint64_t database)
-{
-    for (int i = 0; i < PLACES_MAX; i++)
-        if (self->places[i].database == database)
-            return &self->places[i];
-    return NULL;
-}
-
-void session_cache_recall_place (enlisted_t *enlisted)
-{
-    session_cache_t *self = enlisted->session_cache;
-    pthread_mutex_lock (&self->mutex);
-    const my_place_t *place = s_find_place (self, enlisted->database);
-    if (place)
-        enlisted->my.place = *place;
-    pthread_mutex_unlock (&self->mutex);
-}
-
-void session_cache_save_place (const enlisted_t *enlisted)
-{
-    session_cache_t *self = enlisted->session_cache;
-    pthread_mutex_lock (&self->mutex);
-    my_place_t *place = s_find_place (self, enlisted->database);
-    if (!place)
-        place = &self->places[self->next_place++ % PLACES_MAX];
-    *place = enlisted->my.place;
     pthread_mutex_unlock (&self->mutex);
 }

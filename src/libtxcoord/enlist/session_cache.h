@@ -27,8 +27,4 @@ void session_cache_save (const struct enlisted *enlisted);
 /* Notes whether the session's latest branch has written. */
 void session_cache_note_prepared (const struct enlisted *enlisted, bool wrote);
 
-/* MariaDB and MySQL: sets enlisted->my.place, if the client knows the place of that database. */
-void session_cache_recall_place (struct enlisted *enlisted);
-void session_cache_save_place (const struct enlisted *enlisted);
-
 #endif

@@ -271,6 +271,8 @@ static uint64_t s_identity (const char *database)
     txc_rm_conn_t *conn = fx_recovery (rm);
     assert_status (fx_rm->connection->identify (conn, &identity, &error), TXC_RM_OK);
     assert_true (identity.ends_sessions);
+    assert_string_equal (identity.schema, database);
+    assert_int_equal (identity.is_mariadb, !fx_is_mysql);
     fx_disconnect (&conn);
     fx_rm->connection->close (&rm);
     return identity.database;

@@ -16,8 +16,6 @@ typedef struct s_app {
     int requests; /* of the last script */
 } s_app_t;
 
-static session_cache_t *s_greetings;
-
 static int s_failed (void *arg)
 {
     return (int) mysql_errno (arg);
@@ -61,7 +59,7 @@ static void s_name (s_app_t *app, MYSQL *my)
                      .lock = FX_LOCK,
                      .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
                      .markers = true,
-                     .session_cache = s_greetings};
+                     .my = {.schema = "`bank`", .joins = !fx_is_mysql}};
     snprintf (app->enlisted.name, sizeof app->enlisted.name, "'%s','%s',%d", xid->gtrid, xid->bqual,
               xid->format_id);
 }
@@ -92,14 +90,14 @@ static void s_copy_bank (const char *name)
 
 /* --- the library's SQL ------------------------------------------------------------------------ */
 
-static void known_database_costs_no_more_requests (void **state)
+static void first_branch_costs_no_more_requests (void **state)
 {
     (void) state;
     s_app_t app;
     MYSQL *my = fx_app_connection();
     for (int i = 0; i < 2; i++) {
         s_written (&app, my, 0);
-        assert_true (i == 0 || app.requests == 1 + fx_is_mysql);
+        assert_int_equal (app.requests, 1 + fx_is_mysql);
         assert_int_equal (s_script (&app, WORK_PREPARE, false), WORK_OK);
         assert_int_equal (app.requests, 1 + fx_is_mysql);
         assert_true (app.enlisted.done.marked);
@@ -122,13 +120,11 @@ static void one_phase_marker_is_not_taken_for_a_commit_of_the_log (void **state)
     mysql_close (app.my);
 }
 
-/* The first round looks the database up, because its identity is new.  The second one remembers it. */
 static void marker_does_not_go_to_a_copy_on_the_same_server (void **state)
 {
     (void) state;
     s_app_t app;
     MYSQL *my = fx_app_connection();
-    fx_admin ("UPDATE bank.txcoord_database SET id = id + 1");
     s_copy_bank ("a_copy");
     assert_int_equal (fx_try (my, "USE a_copy"), 0);
     assert_int_equal (fx_try (my, "SET autocommit = 0"), 0);
@@ -208,7 +204,6 @@ static void read_only_branch_is_not_prepared_without_a_marker (void **state)
     (void) state;
     s_app_t app;
     MYSQL *my = fx_app_connection();
-    fx_admin ("UPDATE bank.txcoord_database SET id = id + 1"); /* the first round looks the database up */
     for (int i = 0; i < 2; i++) {
         s_name (&app, my);
         assert_int_equal (fx_try (my, "SET TRANSACTION READ ONLY"), 0);
@@ -252,7 +247,7 @@ static void branch_that_escapes_the_binary_log_is_refused (void **state)
     mysql_close (app.my);
 }
 
-static void branch_that_its_application_ended_is_not_retryable (void **state)
+static void branch_that_its_application_ended_is_a_hazard (void **state)
 {
     (void) state;
     s_app_t app;
@@ -263,7 +258,8 @@ static void branch_that_its_application_ended_is_not_retryable (void **state)
         assert_int_equal (fx_try (my, i < 2 ? "XA COMMIT %s ONE PHASE" : "XA ROLLBACK %s", app.enlisted.name),
                           0);
         assert_int_equal (s_script (&app, i % 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false),
-                          WORK_ROLLED_BACK);
+                          WORK_HEURISTIC);
+        assert_int_equal (app.enlisted.done.heur, HEUR_HAZARD);
         assert_int_equal (app.enlisted.done.error.code, TXC_EREFUSED);
     }
     mysql_close (my);
@@ -496,7 +492,7 @@ static void procedure_or_idle_limit_takes_the_place_of_the_privilege (void **sta
 int my_enlisted_tests (void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup (known_database_costs_no_more_requests, fx_fresh),
+        cmocka_unit_test_setup (first_branch_costs_no_more_requests, fx_fresh),
         cmocka_unit_test_setup (one_phase_marker_is_not_taken_for_a_commit_of_the_log, fx_fresh),
         cmocka_unit_test_setup (marker_does_not_go_to_a_copy_on_the_same_server, fx_fresh),
         cmocka_unit_test_setup (branch_does_not_begin_or_commit_without_the_agents_lock, fx_fresh),
@@ -505,7 +501,7 @@ int my_enlisted_tests (void)
         cmocka_unit_test_setup (read_only_branch_is_not_prepared_without_a_marker, fx_fresh),
         cmocka_unit_test_setup (branch_that_escapes_the_binary_log_is_refused, fx_fresh),
         cmocka_unit_test_setup (branch_that_skips_replication_is_refused, fx_fresh),
-        cmocka_unit_test_setup (branch_that_its_application_ended_is_not_retryable, fx_fresh),
+        cmocka_unit_test_setup (branch_that_its_application_ended_is_a_hazard, fx_fresh),
         cmocka_unit_test_setup (session_is_listed_only_while_it_has_its_branch, fx_fresh),
         cmocka_unit_test_setup (session_with_another_transaction_is_not_ended, fx_fresh),
         cmocka_unit_test_setup (branch_of_a_reset_session_is_really_committed, fx_fresh),
@@ -514,8 +510,5 @@ int my_enlisted_tests (void)
         cmocka_unit_test_setup (session_is_not_taken_for_gone_without_the_privilege, fx_fresh),
         cmocka_unit_test_setup (procedure_or_idle_limit_takes_the_place_of_the_privilege, fx_fresh),
     };
-    s_greetings = session_cache_new();
-    int failed = cmocka_run_group_tests_name ("enlisted branches", tests, fx_setup, fx_teardown);
-    session_cache_destroy (&s_greetings);
-    return failed;
+    return cmocka_run_group_tests_name ("enlisted branches", tests, fx_setup, fx_teardown);
 }

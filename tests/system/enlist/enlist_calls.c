@@ -151,7 +151,7 @@ static void s_async (bool wait)
     txc_tx_destroy (&tx);
 }
 
-/* The application destroys its handle during the commit. The agents must then end the prepared branches. */
+/* The application destroys its handle during the commit. That call must finish the commit. */
 static void s_abandoned (void)
 {
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
@@ -160,18 +160,9 @@ static void s_abandoned (void)
     bool ok = s_transfer (tx) == TXC_OK && txc_tx_commit_async (tx) == TXC_OK;
     ok = ok && txc_tx_commit_poll (tx) <= TXC_PENDING;
     txc_tx_destroy (&tx);
-    int code = TXC_PENDING;
-    for (int i = 0; i < 60 && code != TXC_OK && code != TXC_ROLLED_BACK; i++)
-        code = txc_client_outcome (fixture.client, gtrid, 1000);
-    /* The old MariaDB session may still hold a prepared branch, which no agent can end until it is closed. */
-    mysql_close (fixture.my);
-    fixture.my = mysql_init (NULL);
-    ok = ok && mysql_real_connect (fixture.my, NULL, fixture.user, NULL, "bank", 0, fixture.socket, 0);
-    for (int i = 0; i < 200 && !fixture_moved (code == TXC_OK ? 5 : 0); i++)
-        poll (NULL, 0, 50);
+    ok = ok && fixture_moved (5) && fixture_is_idle();
     fixture_check ("asynchronous, given up: ends as it was decided",
-                   ok && fixture_moved (code == TXC_OK ? 5 : 0), NULL);
-    PQreset (fixture.pg);
+                   ok && txc_client_outcome (fixture.client, gtrid, 30000) == TXC_OK, NULL);
 }
 
 /* --- fork ----------------------------------------------------------------------------------------- */

@@ -70,7 +70,7 @@ void enlist_driver_run_my (void *arg, const char *sql, txc_sql_reply_t *reply)
     reply->lost = 0;
     if (mysql_query (arg, sql)) {
         reply->native = (int) mysql_errno (arg);
-        reply->lost = reply->native >= 2000;
+        reply->lost = reply->native >= 2000 && reply->native <= 2999; /* the client library's errors */
         snprintf (reply->sqlstate, sizeof reply->sqlstate, "%s", mysql_sqlstate (arg));
         snprintf (reply->text, sizeof reply->text, "%s", mysql_error (arg));
         return;

@@ -159,7 +159,8 @@ static void s_enlist_again (void)
     txc_tx_destroy (&tx);
 }
 
-#define OWN "own SQL"
+#define OWN   "own SQL"
+#define ENDED "the application has ended the enlisted branch"
 
 static const s_misuse_t s_misuses[] = {
     {.name = "PostgreSQL: COMMIT", .pg = "COMMIT", .pg_stays = 5, .says = OWN},
@@ -238,8 +239,8 @@ static const s_misuse_t s_misuses[] = {
      .says = "failed"},
     {.name = "MariaDB: XA of its own", .my = "XA START 'mine'", .says = "failed"},
     {.name = "MariaDB: XA ROLLBACK of another branch", .my = "XA ROLLBACK 'mine'", .says = "failed"},
-    {.name = "MariaDB: mysql_reset_connection", .act = s_reset_my, .says = OWN},
-    {.name = "MariaDB: mysql_change_user", .act = s_change_user, .says = OWN},
+    {.name = "MariaDB: mysql_reset_connection", .act = s_reset_my, .hazard = true, .says = ENDED},
+    {.name = "MariaDB: mysql_change_user", .act = s_change_user, .hazard = true, .says = ENDED},
     {.name = "MariaDB: its session ended", .lost = true, .act = s_kill_my},
     {.name = "MariaDB: an answer left unread", .act = s_leave_unread_my, .says = "read all its rows"},
     {.name = "MariaDB: COMMIT is refused by the server, and the branch goes on",
@@ -253,19 +254,25 @@ static const s_misuse_t s_misuses[] = {
 /* Only callbacks see the branch's name. */
 static const s_misuse_t s_misuses_of_xid[] = {
     {.name = "MariaDB: XA END", .my = "XA END XID", .says = OWN},
-    {.name = "MariaDB: XA END, XA ROLLBACK", .my = "XA END XID|XA ROLLBACK XID", .says = OWN},
+    {.name = "MariaDB: XA END, XA ROLLBACK",
+     .my = "XA END XID|XA ROLLBACK XID",
+     .hazard = true,
+     .says = ENDED},
     {.name = "MariaDB: XA END, XA COMMIT ONE PHASE",
      .my = "XA END XID|XA COMMIT XID ONE PHASE",
      .my_stays = 5,
-     .says = OWN},
+     .hazard = true,
+     .says = ENDED},
     {.name = "MariaDB: XA END, XA PREPARE", .my = "XA END XID|XA PREPARE XID", .says = OWN},
     {.name = "MariaDB: XA END, XA PREPARE, XA COMMIT",
      .my = "XA END XID|XA PREPARE XID|XA COMMIT XID",
      .my_stays = 5,
-     .says = OWN},
+     .hazard = true,
+     .says = ENDED},
     {.name = "MariaDB: XA END, XA ROLLBACK, and a branch of its own",
      .my = "XA END XID|XA ROLLBACK XID|XA START 'mine'",
-     .says = OWN},
+     .hazard = true,
+     .says = ENDED},
 };
 
 /* --- running them --------------------------------------------------------------------------- */

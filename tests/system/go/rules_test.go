@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -104,6 +105,24 @@ func TestNoConnectionReturnsToItsPoolInsideABranch(t *testing.T) {
 			b.book(background, func(*txcoord.Tx, *txcoord.Conn, *txcoord.Conn) error { panic(errProgram) })
 		}()
 		b.expect(0)
+	})
+}
+
+func TestATransactionThatWasLeftOpenIsNotCommitted(t *testing.T) {
+	each(t, func(b *bank) {
+		for pool, admin := range map[*sql.DB]*sql.DB{b.my: myAdmin, b.pg: pgAdmin} {
+			foreign := lastOrder.Add(1)
+			b.exec(pool, "BEGIN")
+			b.exec(pool, fmt.Sprintf("INSERT INTO booked VALUES (%d)", foreign))
+			err := b.book(background, nil)
+			if b.number(admin, fmt.Sprint("SELECT count(*) FROM booked WHERE n = ", foreign)) != 0 {
+				b.Fatalf("Run has committed the work of other code, and returned %v", err)
+			}
+			if err == nil || b.calls != 1 {
+				b.Fatalf("%v after %d calls", err, b.calls)
+			}
+			b.expect(0)
+		}
 	})
 }
 
@@ -280,6 +299,38 @@ func TestTemporaryFailuresAreRetried(t *testing.T) {
 		b.expect(1)
 		b.expectError(b.book(background, failWith(io.EOF)), io.EOF) // The program's own error is no lost connection.
 	})
+}
+
+// No server sees this deadlock. An agent ends the victim's session, as it does after a time-out.
+func TestTheVictimOfADeadlockAcrossDatabasesIsRetried(t *testing.T) {
+	const update = "UPDATE acct SET bal = bal WHERE id = 8"
+	one, other := newBank(t, "postgres"), newBank(t, "pgx")
+	var firstLocks sync.WaitGroup
+	firstLocks.Add(2)
+	done := make(chan error, 2)
+	lockBoth := func(b *bank) {
+		var once sync.Once
+		defer once.Do(firstLocks.Done)
+		done <- b.book(background, func(_ *txcoord.Tx, first, second *txcoord.Conn) error {
+			if b == other {
+				first, second = second, first
+			}
+			first.ExecContext(background, update)
+			once.Do(firstLocks.Done)
+			firstLocks.Wait()
+			_, err := second.ExecContext(background, update)
+			return err
+		})
+	}
+	go lockBoth(one)
+	go lockBoth(other)
+	one.must(<-done)
+	one.must(<-done)
+	if one.calls+other.calls < 3 {
+		t.Fatal("there was no victim")
+	}
+	one.expect(1)
+	other.expect(1)
 }
 
 func TestTheTenthAttemptIsTheLast(t *testing.T) {
@@ -496,7 +547,28 @@ func TestALongStatementKeepsItsTransaction(t *testing.T) {
 	b.expect(1)
 }
 
-// No server sees a deadlock across two databases, so only the time-out ends it.
+// The time-out ends the session, so the driver reports a lost connection, which is otherwise retried.
+func TestWorkThatExceedsTheTimeOutRunsOnce(t *testing.T) {
+	t.Parallel()
+	each(t, func(b *bank) {
+		b.Timeout = time.Second
+		var err error
+		runs := 0
+		b.await("the work begins within its time-out", func() bool {
+			err = b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
+				runs++
+				_, err := pg.ExecContext(background, "SELECT pg_sleep(600)")
+				return err
+			})
+			return runs > 0
+		})
+		if err == nil || runs != 1 {
+			b.Fatalf("%v after %d runs", err, runs)
+		}
+		b.expect(0)
+	})
+}
+
 func TestTheTimeOutEndsAWaitForALock(t *testing.T) {
 	t.Parallel()
 	b := newBank(t, "postgres")
@@ -507,10 +579,15 @@ func TestTheTimeOutEndsAWaitForALock(t *testing.T) {
 	_, err = holder.Exec(update)
 	b.must(err)
 	b.Timeout = 10 * time.Second
-	b.must(b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
+	work := func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
 		_, err := pg.ExecContext(background, update)
 		holder.Rollback()
 		return err
-	}))
+	}
+	if err = b.book(background, work); !errors.Is(err, context.DeadlineExceeded) || b.calls != 1 {
+		t.Fatalf("%v after %d calls", err, b.calls)
+	}
+	b.expect(0)
+	b.must(b.book(background, work))
 	b.expect(1)
 }

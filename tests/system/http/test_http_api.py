@@ -674,6 +674,10 @@ def connect_pg(shop, user="app", database="bank"):
     return connection
 
 
+def connect_my(shop):
+    return pymysql.connect(unix_socket=shop.mariadb.socket, user="app", database="bank", autocommit=True)
+
+
 def execute(connection, *statements):
     for sql in statements:
         connection.cursor().execute(sql)
@@ -685,7 +689,7 @@ class Own(contextlib.ExitStack):
     def __init__(self, shop, gate=None, account=1, dialect="mariadb", **options):
         super().__init__()
         self.tx = Tx(gate or shop.gate, **options)
-        self.pg, self.my = connect_pg(shop), pymysql.connect(unix_socket=shop.mariadb.socket, user="app", database="bank", autocommit=True)
+        self.pg, self.my = connect_pg(shop), connect_my(shop)
         self.callback(self.pg.close)
         self.callback(lambda: self.my.open and self.my.close())
         self.sql = {self.pg: enlist(self.tx, "bank_pg", "postgresql"), self.my: enlist(self.tx, "bank_my", dialect)}
@@ -817,6 +821,21 @@ def test_the_program_s_word_is_not_taken(shop):
             execute(prepared, *own.sql[prepared]["prepare"])
             answer = own.tx.commit()
             assert answer.status == 409 and answer.body["state"] == "rolled_back", f"rolled back: {answer.body}"
+
+
+@pytest.mark.parametrize("isolation", ["default", "read committed", "serializable"])
+@pytest.mark.parametrize("rm, dialect, why", [("bank_pg", "postgresql", "before any query"),
+                                              ("bank_my", "mariadb", "XAER_OUTSIDE|transaction is in progress")],
+                         ids=["postgresql", "mariadb"])
+def test_begin_fails_in_a_transaction_that_was_left_open(shop, isolation, rm, dialect, why):
+    tx = Tx(shop.gate, isolation=isolation)
+    sql = enlist(tx, rm, dialect)
+    connect = connect_pg if dialect == "postgresql" else connect_my
+    with moves(shop, 1, 0), contextlib.closing(connect(shop)) as connection:
+        execute(connection, "BEGIN", "UPDATE acct SET bal = bal + 5 WHERE id = 1")
+        with pytest.raises(connection.Error, match=why):
+            execute(connection, *sql["begin"])
+        ok(tx.rollback())
 
 
 def test_prepare_fails_where_the_agent_could_not_end_the_branch(shop):

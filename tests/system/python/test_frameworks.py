@@ -1153,6 +1153,52 @@ def test_a_lost_connection_does_not_hide_the_outcome(cluster, client):
     poll(lambda: balances(cluster, 12) == (before[0] - moved, before[1] + moved), 30, f"the balances agree: {moved} moved")
 
 
+# --- COMMIT as SQL, and then an exception
+
+
+@contextlib.contextmanager
+def commits_only_the_debit(cluster, error):
+    """Expects Mixed with the program's error as its cause.  An interrupt must arrive unchanged."""
+    before, is_interrupt = balances(cluster, 1), isinstance(error, KeyboardInterrupt)
+    with pytest.raises(KeyboardInterrupt if is_interrupt else txcoord.Mixed) as caught:
+        yield
+    assert balances(cluster, 1) == (before[0] - 5, before[1])
+    assert (caught.value if is_interrupt else caught.value.__cause__) is error
+
+
+@pytest.mark.parametrize("own", [Mine, KeyboardInterrupt])
+def test_an_exception_in_django_does_not_hide_a_commit_as_sql(cluster, client, own):
+    def work():
+        move(1)
+        connections["default"].cursor().execute("COMMIT")
+        raise error
+
+    with commits_only_the_debit(cluster, error := own()), atomic(client, GLOBAL):
+        work()
+    with commits_only_the_debit(cluster, error := own()):
+        txcoord.django.run(client, GLOBAL, work)
+    is_as_before()
+
+
+@pytest.mark.parametrize("own", [Mine, KeyboardInterrupt])
+def test_an_exception_in_sqlalchemy_does_not_hide_a_commit_as_sql(cluster, client, own):
+    def work(session):
+        session.get(Payer, 1).bal -= 5
+        session.get(Payee, 1).bal += 5
+        session.flush()
+        on(session, pg, "COMMIT")
+        raise error
+
+    pg, my = engines(cluster)
+    names = {pg: "bank_pg", my: "bank_my"}
+    with Session(binds={Payer: pg, Payee: my}, future=True) as session:
+        with commits_only_the_debit(cluster, error := own()), begin(client, session, names):
+            work(session)
+        with commits_only_the_debit(cluster, error := own()):
+            txcoord.sqlalchemy.run(client, session, names, work)
+    assert pg.pool.checkedout() == my.pool.checkedout() == 0
+
+
 # --- snapshots
 
 

@@ -1517,9 +1517,9 @@ def test_a_function_runs_again(cluster, client):
     with client.begin() as holder, contextlib.closing(psycopg2_connection(cluster)) as pg:
         holder.execute("bank_pg", "SELECT bal FROM acct WHERE id = 2 FOR UPDATE")
         calls.clear()
-        with pytest.raises(txcoord.Error) as caught:
+        with pytest.raises(txcoord.Mixed) as caught:
             txcoord.run(client, lambda tx: commits_on_its_connection(tx, pg))
-        error = caught.value
+        error = caught.value.__cause__
         assert len(calls) == 1 and error.sqlstate == "55P03", \
             f"nor what has committed on its own connection: {len(calls)} {error}"
 

@@ -449,6 +449,41 @@ async def test_a_commit_as_sql_is_noticed(cluster, client):
 
 
 @in_event_loop
+async def test_an_exception_does_not_hide_a_commit_as_sql(cluster, client):
+    async def work(tx):
+        await tx.enlist("bank_pg", pg)
+        await pg.execute("COMMIT")
+        raise error
+
+    async def in_a_block(client, function):
+        async with client.begin() as tx:
+            await function(tx)
+
+    async with connected(cluster, asyncpg_connection) as (pg,):
+        for run in (in_a_block, txcoord.aio.run):
+            error = LookupError()
+            with pytest.raises(txcoord.Mixed, match="own SQL") as caught:
+                await run(client, work)
+            assert caught.value.__cause__ is error
+
+
+@in_event_loop
+async def test_a_task_can_be_cancelled_after_a_commit_as_sql(cluster, client):
+    async def block():
+        async with tx:
+            await tx.enlist("bank_pg", pg)
+            await pg.execute("COMMIT")
+            task.cancel()
+            await asyncio.Event().wait()
+
+    async with connected(cluster, asyncpg_connection) as (pg,):
+        tx = client.begin()
+        task = asyncio.create_task(block())
+        await asyncio.wait([task])
+    assert task.cancelled() and tx.outcome == Code.MIXED
+
+
+@in_event_loop
 async def test_what_went_back_to_its_pool_is_rolled_back(cluster, client):
     async def block():
         async with client.begin() as tx:

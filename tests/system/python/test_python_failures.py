@@ -66,6 +66,42 @@ def client(cluster):
         yield client
 
 
+# --- COMMIT as SQL, and then an exception
+
+
+def in_a_block(client, function):
+    with client.begin() as tx:
+        function(tx)
+
+
+@pytest.mark.parametrize("connect", [psycopg2_connection, psycopg_connection])
+@pytest.mark.parametrize("run", [in_a_block, txcoord.run])
+@pytest.mark.parametrize("sql, own, raised, outcome", [
+    ("COMMIT", LookupError, txcoord.Mixed, Code.MIXED),
+    ("COMMIT", ConnectionError, txcoord.Mixed, Code.MIXED),  # Without the COMMIT, run would try again.
+    ("COMMIT; RESET ALL", LookupError, txcoord.Hazard, Code.HAZARD),
+    ("COMMIT", KeyboardInterrupt, KeyboardInterrupt, Code.MIXED),
+    ("ROLLBACK", LookupError, LookupError, Code.ROLLED_BACK)])
+def test_an_exception_does_not_hide_a_commit_as_sql(cluster, client, connect, run, sql, own, raised, outcome):
+    def work(tx):
+        tries.append(tx)
+        tx.enlist("bank_pg", pg)
+        change(pg, -5, 0)
+        tx.execute("bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", (0,))
+        pg.cursor().execute(sql)
+        raise error
+
+    before, error, tries = balances(cluster, 0), own(), []
+    with contextlib.closing(connect(cluster)) as pg, pytest.raises(raised) as caught:
+        run(client, work)
+    assert [tx.outcome for tx in tries] == [outcome]
+    assert balances(cluster, 0) == (before[0] - (5 if "COMMIT" in sql else 0), before[1])
+    assert not txcoord.is_retryable(caught.value)
+    if raised is not own:
+        assert caught.value.__cause__ is error
+        assert caught.value.gtrid == tries[0].gtrid and "own SQL" in caught.value.text
+
+
 # --- signal handlers that raise
 
 

@@ -2,8 +2,6 @@
  * only rarely.  tests/plugins/mysql/my_enlisted.c runs the same scripts on a server. */
 #include "../test.h"
 
-#include <pthread.h>
-
 #include "libtxcoord/enlist/enlisted.h"
 
 #define XID       "X'67',X'62',1"
@@ -13,25 +11,21 @@
 #define COMMIT    "XA COMMIT " XID
 #define ONE_PHASE "XA COMMIT " XID " ONE PHASE"
 #define ROLLBACK  "XA ROLLBACK " XID
-#define LOOKUP    "SELECT VERSION()"
+#define SERVER    "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL, _utf8mb4 X'"
 #define MARK      "CALL `bank`.txcoord_mark("
 #define CHANGE    "CALL `bank`.txcoord_one_phase("
 #define JOINED    "BEGIN NOT ATOMIC "
 
-static session_cache_t *s_greetings;
-
-/* Each branch has a database of its own, which the client does not remember yet. */
-static enlisted_t s_new (void)
+static enlisted_t s_new (bool mariadb)
 {
-    static uint64_t database;
     return (enlisted_t){.driver = {.dialect = TXC_DIALECT_MARIADB},
                         .rm = "bank",
                         .name = XID,
                         .key = {UINT64_MAX, 2, 3, 4, 'p'},
                         .lock = 77,
-                        .database = ++database,
+                        .database = 9,
                         .markers = true,
-                        .session_cache = s_greetings};
+                        .my = {.schema = "`bank`", .joins = mariadb}};
 }
 
 static void s_run (enlisted_t *self, int op, bool prepared)
@@ -63,12 +57,9 @@ static void s_lost (enlisted_t *self, const char *sql)
     s_reply (self, sql, (txc_sql_reply_t){.lost = 1});
 }
 
-static void s_found (enlisted_t *self, bool mariadb, const char *schema)
+static void s_served (enlisted_t *self, bool is_served)
 {
-    txc_sql_reply_t reply = {.n_values = 3, .values = {"0", "1"}};
-    reply.values[0][0] = mariadb ? '1' : '0';
-    strcpy (reply.values[2], schema);
-    s_reply (self, LOOKUP, reply);
+    s_reply (self, SERVER, (txc_sql_reply_t){.n_values = 1, .values[0][0] = is_served ? '1' : '0'});
 }
 
 static void s_over (const enlisted_t *self, work_status_t status)
@@ -79,22 +70,22 @@ static void s_over (const enlisted_t *self, work_status_t status)
 
 static enlisted_t s_begun (bool mariadb)
 {
-    enlisted_t self = s_new();
+    enlisted_t self = s_new (mariadb);
     s_run (&self, SCRIPT_BEGIN, false);
-    s_ok (&self, START);
-    s_found (&self, mariadb, "`bank`");
-    s_ok (&self, MARK);
+    if (!mariadb)
+        s_ok (&self, START);
+    s_ok (&self, mariadb ? JOINED START "; " MARK : MARK);
     s_over (&self, WORK_OK);
     return self;
 }
 
 /* --- beginning ------------------------------------------------------------------------------- */
 
-static void remembered_database_begins_with_one_statement (void **state)
+static void mariadb_begins_with_one_statement (void **state)
 {
     (void) state;
     char sql[256];
-    enlisted_t self = s_begun (true);
+    enlisted_t self = s_new (true);
     self.isolation = TXC_ISOLATION_SERIALIZABLE;
     snprintf (sql, sizeof sql,
               JOINED "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; " START "; " MARK
@@ -105,35 +96,68 @@ static void remembered_database_begins_with_one_statement (void **state)
     s_over (&self, WORK_OK);
 }
 
-static void *s_begin_on_thread (void *arg)
-{
-    s_run (arg, SCRIPT_BEGIN, false);
-    return NULL;
-}
-
-static void another_thread_does_not_look_the_database_up_again (void **state)
+static void branch_without_markers_needs_the_agents_lock (void **state)
 {
     (void) state;
-    pthread_t thread;
-    enlisted_t self = s_begun (true);
-    assert_int_equal (pthread_create (&thread, NULL, s_begin_on_thread, &self), 0);
-    assert_int_equal (pthread_join (thread, NULL), 0);
-    s_ok (&self, JOINED START "; " MARK);
+    enlisted_t self = s_new (true);
+    self.markers = false;
+    s_run (&self, SCRIPT_BEGIN, false);
+    s_ok (&self, START);
+    s_served (&self, false);
+    s_ok (&self, END);
+    s_ok (&self, ROLLBACK);
+    s_over (&self, WORK_ERROR);
+    assert_int_equal (self.done.error.code, TXC_ENOTREADY);
+    s_run (&self, SCRIPT_BEGIN, false);
+    s_ok (&self, START);
+    s_served (&self, true);
     s_over (&self, WORK_OK);
 }
 
-static void renamed_database_is_looked_up_again (void **state)
+static void missing_procedure_is_told_from_a_wrong_server (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    for (int is_served = 0; is_served < 2; is_served++) {
+        enlisted_t self = s_new (true);
+        s_run (&self, SCRIPT_BEGIN, false);
+        s_error (&self, JOINED START, 1305);
+        s_served (&self, is_served);
+        s_ok (&self, END);
+        s_ok (&self, ROLLBACK);
+        s_over (&self, WORK_ERROR);
+        assert_int_equal (self.done.error.code, is_served ? TXC_ECONFIG : TXC_EINVAL);
+    }
+}
+
+static void directory_of_version_0_3_is_refused_before_any_statement (void **state)
+{
+    (void) state;
+    enlisted_t self = s_new (false);
+    my_sql_quote_schema ("", self.my.schema);
+    s_run (&self, SCRIPT_BEGIN, false);
+    s_over (&self, WORK_ERROR);
+    assert_int_equal (self.done.error.code, TXC_EINVAL);
+    assert_non_null (strstr (self.done.error.text, "upgrade the daemons before the programs"));
+    self.markers = false; /* such a branch calls no procedure */
+    s_run (&self, SCRIPT_BEGIN, false);
+    s_ok (&self, START);
+    s_served (&self, true);
+    s_over (&self, WORK_OK);
+}
+
+static void database_is_respelled_only_once (void **state)
+{
+    (void) state;
+    enlisted_t self = s_new (true);
+    my_sql_quote_schema ("\xc3\xa4", self.my.schema);
     s_run (&self, SCRIPT_BEGIN, false);
     s_error (&self, JOINED START, 1305);
-    s_found (&self, true, "`another`");
-    s_error (&self, "CALL `another`.txcoord_mark(", 31002);
-    assert_non_null (strstr (self.sql, "LIMIT 1, 1"));
-    s_found (&self, true, "`renamed`");
-    s_ok (&self, "CALL `renamed`.txcoord_mark(");
-    s_over (&self, WORK_OK);
+    s_reply (&self, SERVER "60c3a460'", (txc_sql_reply_t){.n_values = 2, .values = {"1", "`\xe4`"}});
+    s_error (&self, "CALL `\xe4`.txcoord_mark(", 1305);
+    s_ok (&self, END);
+    s_ok (&self, ROLLBACK);
+    s_over (&self, WORK_ERROR);
+    assert_int_equal (self.done.error.code, TXC_ECONFIG);
 }
 
 static void database_that_moved_to_mysql_gets_single_statements (void **state)
@@ -142,10 +166,6 @@ static void database_that_moved_to_mysql_gets_single_statements (void **state)
     enlisted_t self = s_begun (true);
     s_run (&self, SCRIPT_BEGIN, false);
     s_error (&self, JOINED START, 1064);
-    s_ok (&self, START);
-    s_found (&self, false, "`bank`");
-    s_ok (&self, MARK);
-    s_run (&self, SCRIPT_BEGIN, false);
     s_ok (&self, START);
     s_ok (&self, MARK);
     s_over (&self, WORK_OK);
@@ -201,6 +221,21 @@ static void failed_branch_is_never_prepared (void **state)
     s_error (&self, END, 1399); /* after a deadlock, for example */
     s_error (&self, END, 1399);
     s_ok (&self, ROLLBACK);
+    s_over (&self, WORK_ROLLED_BACK);
+}
+
+static void failed_statement_does_not_hide_an_ended_branch (void **state)
+{
+    (void) state;
+    enlisted_t self = s_begun (true);
+    self.failed = true;
+    s_run (&self, WORK_PREPARE, false);
+    s_error (&self, END, 1399);
+    s_error (&self, ROLLBACK, 1397);
+    s_over (&self, WORK_HEURISTIC);
+    s_run (&self, WORK_PREPARE, false);
+    s_error (&self, END, 1399);
+    s_ok (&self, ROLLBACK); /* the server keeps the branch of a deadlock's victim */
     s_over (&self, WORK_ROLLED_BACK);
 }
 
@@ -318,6 +353,24 @@ static void commit_that_is_answered_rolled_back_is_no_commit (void **state)
     s_over (&self, WORK_OK);
 }
 
+/* A rollback that is killed in its last moment is done, so the next try finds no branch. */
+static void only_the_first_rollback_shows_a_hazard (void **state)
+{
+    (void) state;
+    enlisted_t self = s_begun (true);
+    s_run (&self, WORK_ROLLBACK, false);
+    s_error (&self, END, 1399);
+    s_error (&self, ROLLBACK, 1397);
+    s_over (&self, WORK_HEURISTIC);
+    assert_int_equal (self.done.heur, HEUR_HAZARD);
+    s_run (&self, WORK_ROLLBACK, false);
+    s_ok (&self, END);
+    s_error (&self, ROLLBACK, 1317);
+    s_error (&self, END, 1399);
+    s_error (&self, ROLLBACK, 1397);
+    s_over (&self, WORK_OK);
+}
+
 static void killed_commit_is_left_to_the_marker (void **state)
 {
     (void) state;
@@ -350,7 +403,7 @@ static void unread_result_is_no_lost_connection (void **state)
 {
     (void) state;
     txc_sql_reply_t reply = {.lost = 1, .native = 2014};
-    enlisted_t self = s_new();
+    enlisted_t self = s_new (false);
     s_run (&self, SCRIPT_BEGIN, false);
     s_reply (&self, START, reply);
     s_over (&self, WORK_ERROR);
@@ -365,14 +418,17 @@ static void unread_result_is_no_lost_connection (void **state)
 int main (void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test (remembered_database_begins_with_one_statement),
-        cmocka_unit_test (another_thread_does_not_look_the_database_up_again),
-        cmocka_unit_test (renamed_database_is_looked_up_again),
+        cmocka_unit_test (mariadb_begins_with_one_statement),
+        cmocka_unit_test (branch_without_markers_needs_the_agents_lock),
+        cmocka_unit_test (missing_procedure_is_told_from_a_wrong_server),
+        cmocka_unit_test (directory_of_version_0_3_is_refused_before_any_statement),
+        cmocka_unit_test (database_is_respelled_only_once),
         cmocka_unit_test (database_that_moved_to_mysql_gets_single_statements),
         cmocka_unit_test (transaction_of_the_application_is_not_rolled_back),
         cmocka_unit_test (branch_does_not_stay_open_without_its_marker),
         cmocka_unit_test (vote_names_the_lock_that_was_tested),
         cmocka_unit_test (failed_branch_is_never_prepared),
+        cmocka_unit_test (failed_statement_does_not_hide_an_ended_branch),
         cmocka_unit_test (refused_rollback_is_not_a_no),
         cmocka_unit_test (mysql_does_not_commit_after_its_marker_has_failed),
         cmocka_unit_test (lost_connection_is_unknown_only_after_the_commit_was_sent),
@@ -380,12 +436,10 @@ int main (void)
         cmocka_unit_test (branch_that_is_still_active_was_not_committed),
         cmocka_unit_test (one_phase_commit_is_a_no_if_the_server_says_rolled_back),
         cmocka_unit_test (commit_that_is_answered_rolled_back_is_no_commit),
+        cmocka_unit_test (only_the_first_rollback_shows_a_hazard),
         cmocka_unit_test (killed_commit_is_left_to_the_marker),
         cmocka_unit_test (lost_connection_is_never_an_outcome),
         cmocka_unit_test (unread_result_is_no_lost_connection),
     };
-    s_greetings = session_cache_new();
-    int failed = cmocka_run_group_tests (tests, NULL, NULL);
-    session_cache_destroy (&s_greetings);
-    return failed;
+    return cmocka_run_group_tests (tests, NULL, NULL);
 }

@@ -125,6 +125,8 @@ static void s_entry (rm_entry_t *entry)
     entry->markers = s_bool();
     entry->ends_sessions = s_bool();
     entry->no_snapshots = s_bool();
+    wire_sample_text (entry->schema, SCHEMA_MAX);
+    entry->is_mariadb = s_bool();
     entry->lock = s_u64();
     entry->database = s_u64();
     entry->foreign = s_u32();
@@ -839,7 +841,8 @@ static void s_assert_entries_equal (const msg_t *a, const msg_t *b)
                      x->last_resource == y->last_resource && x->last_error_ms == y->last_error_ms);
         assert_true (x->markers == y->markers && x->ends_sessions == y->ends_sessions && x->lock == y->lock);
         assert_true (x->database == y->database && x->foreign == y->foreign && x->code == y->code);
-        assert_true (x->no_snapshots == y->no_snapshots);
+        assert_true (x->no_snapshots == y->no_snapshots && x->is_mariadb == y->is_mariadb);
+        assert_string_equal (x->schema, y->schema);
     }
 }
 
