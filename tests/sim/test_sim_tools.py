@@ -10,7 +10,7 @@ from programs import NICE, run
 pytestmark = pytest.mark.timeout(3600)
 
 FLIPS = (*NICE, sys.executable, f"{TOP}/tests/sim/flips")
-ONE_FLIP = (*FLIPS, "--seeds=3", "--last=1", r"--only=event->now_ms <= self->now_ms")  # The clock stands still.
+ONE_FLIP = (*FLIPS, "--seeds=3", "--last=1", r"--only=event->now_ms <= self->context.now_ms")  # The clock stands still.
 
 
 def script(directory, text):
