@@ -321,6 +321,23 @@ static bool s_is_beyond (epoch_t epoch)
     return epoch.round >= ROUND_MAX;
 }
 
+/* A replica can propose safely even if it no longer leads.  But its answers are correct only if no other
+ * replica leads.  So only reports, which get no answer, are served without a lease. */
+static bool s_needs_answer (msg_type_t type)
+{
+    switch (type) {
+    case MSG_VOTE:
+    case MSG_PHASE2_DONE:
+    case MSG_ENLISTED_DONE:
+    case MSG_LOCK_WAITS:
+    case MSG_PARTICIPANT_STATE:
+    case MSG_PRE_DECIDED:
+        return false;
+    default:
+        return true;
+    }
+}
+
 static int s_message (replica_t *self, const msg_t *message)
 {
     if (s_is_beyond (message->epoch)) {
@@ -338,12 +355,7 @@ static int s_message (replica_t *self, const msg_t *message)
     if (!self->leadership)
         return TXC_ENOTREADY; /* the barrier is not applied yet, so nobody is served; the sender will ask
                                  again */
-    /* A replica can propose safely even if it no longer leads.  But its answers are correct only if no other
-     * replica leads. */
-    bool answer = message->type != MSG_VOTE && message->type != MSG_PHASE2_DONE &&
-                  message->type != MSG_ENLISTED_DONE && message->type != MSG_LOCK_WAITS &&
-                  message->type != MSG_PARTICIPANT_STATE && message->type != MSG_PRE_DECIDED;
-    if (answer && !paxos_has_lease (self->context.paxos))
+    if (s_needs_answer (message->type) && !paxos_has_lease (self->context.paxos))
         return read_index_add (self->leadership->read_index, message);
     return dispatch_message (self->leadership, message);
 }

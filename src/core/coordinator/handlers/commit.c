@@ -38,9 +38,9 @@ static void s_tell_why (leadership_t *self, const gtx_t *gtx)
 {
     errinfo_t error;
     bool commits = gtx->state == GTX_COMMITTING;
-    if (gtx->answer != TXC_PENDING || !gtx->route || gtx->recovered ||
-        !paxos_has_lease_at (self->context->paxos, self->context->now_ms) ||
-        !explain_delay (self, gtx, &error))
+    bool is_awaited = gtx->answer == TXC_PENDING && gtx->route;
+    bool knows_best = !gtx->recovered && paxos_has_lease_at (self->context->paxos, self->context->now_ms);
+    if (!is_awaited || !knows_best || !explain_delay (self, gtx, &error))
         return;
     msg_t *message = replies_answer (self, gtx->route, &gtx->gtrid, commits ? TXC_OK : TXC_PENDING, &error);
     if (commits)

@@ -1,4 +1,5 @@
-/* Creates the state, and applies records to it.  state.c only reads it. */
+/* This file creates the state, and applies the log's records.  The functions that only read are in state.c.
+ */
 #include "core/coordinator/state/internal.h"
 
 #include <stdlib.h>
