@@ -122,7 +122,7 @@ static const finding_kind_t s_not_served = {
     .check = "served",
     .result = "failed",
     .consequence = "transactions that use it cannot commit",
-    .remedy = "the log of its agent says more",
+    .remedy = "check that the database runs, and its section in txagent.cfg",
 };
 static const finding_kind_t s_without_agent = {
     .check = "served",
