@@ -35,7 +35,7 @@ static row_t s_rows[] = {
     {SECOND ("'state':'joining'"), "replica 2: group warning []", "is joining"},
     {LEADER ("'space_low':true"), "replica 1: log_space failed []", "nearly full"},
     /* Databases */
-    {LEADER (RMS ("'state':'down'")), "pg: served failed []", "the log of its agent"},
+    {LEADER (RMS ("'state':'down'")), "pg: served failed []", "that the database runs"},
     {LEADER (RMS ("'state':'standby'")), "pg: served failed []", "standby"},
     {LEADER (RMS ("'silent_ms':5") ", " SILENT_AGENT), "pg: served failed []", "start its agent"},
     {LEADER (RMS ("'rm_state':'rejected'")), "pg: served failed [txctl lost pg]", "see txctl lost pg, and"},
