@@ -20,6 +20,7 @@ dist_monitoring_DATA = contrib/monitoring/alerts.yml contrib/monitoring/dashboar
 # The Python package: installed by pip, not by make.
 EXTRA_DIST += contrib/python/README.md contrib/python/pyproject.toml contrib/python/txcoord/__init__.py \
 	contrib/python/txcoord/aio.py contrib/python/txcoord/aio_enlist.py contrib/python/txcoord/block.py \
+	contrib/python/txcoord/drivers.py \
 	contrib/python/txcoord/refusals.py contrib/python/txcoord/psycopg2.py contrib/python/txcoord/snapshot.py \
 	contrib/python/txcoord/client.py contrib/python/txcoord/codes.py contrib/python/txcoord/django.py contrib/python/txcoord/enlist.py \
 	contrib/python/txcoord/errors.py contrib/python/txcoord/native.py contrib/python/txcoord/parameters.py contrib/python/txcoord/py.typed contrib/python/txcoord/result.py \
@@ -31,7 +32,7 @@ EXTRA_DIST += contrib/go/example_test.go
 if HAVE_GO
 gopackagedir = $(datadir)/gocode/src/txcoord
 dist_gopackage_DATA = contrib/go/go.mod contrib/go/branch.go contrib/go/client.go contrib/go/conn.go \
-	contrib/go/errors.go contrib/go/sql.go contrib/go/tx.go
+	contrib/go/errors.go contrib/go/steps.go contrib/go/tx.go
 endif
 
 include contrib/java/local.mk

@@ -9,6 +9,7 @@ include doc/man/tx.mk
 dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
 docpagesdir = $(docdir)/doc
 dist_docpages_DATA = doc/README.md doc/architecture.md doc/bank.md doc/benchmarks.md doc/c.md doc/coming-from.md doc/connections.md \
+	doc/differences.md \
 	doc/backups.md doc/cluster.md doc/doctor.md \
 	doc/outcomes.md doc/failures.md doc/found-bugs.md doc/install.md doc/model.md doc/modes.md doc/operations.md doc/protocols.md \
 	doc/python.md doc/releases.md doc/security.md doc/simulator.md doc/topologies.md doc/xopen.md \

@@ -7,117 +7,129 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"reflect"
+	"regexp"
 	"strings"
+	"sync"
+	"time"
 )
 
+// A branch is a connection that a transaction has taken from a pool.
+type branch struct {
+	tx          *Tx
+	rm, dialect string
+	db          *sql.DB
+	conn        *sql.Conn
+	loan        *loan  // nil before the branch has begun
+	prepare     string // the SQL of its last step in the phase "prepare"
+}
+
+// dialects has the dialect of each resource manager that was used, by the URL of txgate and the name.
+var dialects sync.Map
+
+// process keeps the sessions of this process apart from those of other processes with the same key.
+var process = time.Now().UnixNano()
+
 // Conn takes a connection from db, and makes it the transaction's branch in the resource manager rm. A second call
-// with the same rm must have the same db, and returns the same Conn.
-func (tx *Tx) Conn(ctx context.Context, rm string, db *sql.DB) (c *Conn, err error) {
-	err = tx.use(func() error {
-		if c = tx.conns[rm]; c != nil {
-			if c.db != db {
-				return fmt.Errorf("%w: the transaction already uses %s through another pool", ErrRefused, rm)
+// with the same rm must have the same db, and returns the same Conn. After an error the transaction can only roll back.
+func (tx *Tx) Conn(ctx context.Context, rm string, db *sql.DB) (*Conn, error) {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	if tx.ended {
+		return nil, sql.ErrTxDone
+	}
+	if err := tx.failed(); err != nil {
+		return nil, err
+	}
+	b := tx.branches[rm]
+	if b == nil {
+		b = &branch{tx: tx, rm: rm, db: db}
+		if err := b.begin(ctx); err != nil {
+			return nil, tx.fail(fmt.Errorf("%s: %w", rm, err))
+		}
+	}
+	if b.db != db {
+		return nil, tx.fail(fmt.Errorf("%w: the transaction already uses %s through another pool", ErrRefused, rm))
+	}
+	return b.loan.conn, nil
+}
+
+func (b *branch) begin(ctx context.Context) (err error) {
+	ctx, cancel := context.WithDeadline(ctx, b.tx.deadline)
+	defer cancel()
+	key := [2]string{b.tx.client.URL, b.rm}
+	if dialect, isKnown := dialects.Load(key); isKnown && !b.tx.isRetry {
+		b.dialect = dialect.(string)
+		b.conn, err = b.db.Conn(ctx)
+	} else {
+		err = b.connectAndAsk(ctx)
+	}
+	if err != nil {
+		return connectError{err}
+	}
+	b.tx.branches[b.rm] = b
+	body := map[string]any{"dialect": b.dialect, "session": b.session(), "read_only": b.tx.client.ReadOnly}
+	if _, err = b.tx.operate(ctx, http.MethodPut, "/connections/"+url.PathEscape(b.rm), body); err != nil {
+		dialects.Delete(key)
+		return err
+	}
+	dialects.Store(key, b.dialect)
+	b.loan, err = lend(b)
+	return err
+}
+
+// connectAndAsk takes a live connection, and asks its server for the dialect. After a restart of the server, all idle
+// connections of a pool are dead, so it tries each of them, and then a new one.
+func (b *branch) connectAndAsk(ctx context.Context) (err error) {
+	for idle := b.db.Stats().Idle; idle >= 0; idle-- {
+		if b.conn, err = b.db.Conn(ctx); err != nil {
+			return err
+		}
+		var version string
+		if err = b.conn.QueryRowContext(ctx, "SELECT version()").Scan(&version); err == nil {
+			b.dialect = "mariadb"
+			if strings.HasPrefix(version, "PostgreSQL") {
+				b.dialect = "postgresql"
 			}
 			return nil
 		}
-		ctx, cancel := context.WithDeadline(ctx, tx.deadline)
-		defer cancel()
-		conn, dialect, err := connect(ctx, db)
-		if err != nil {
-			return fmt.Errorf("%s: %w", rm, err)
+		discard(b.conn)
+	}
+	return err
+}
+
+// session names the connection, so that txgate need not check its privileges for each transaction.
+func (b *branch) session() string {
+	var address uintptr
+	b.conn.Raw(func(raw any) error {
+		if value := reflect.ValueOf(raw); value.Kind() == reflect.Pointer {
+			address = value.Pointer()
 		}
-		c = &Conn{tx: tx, rm: rm, dialect: dialect, db: db, conn: conn}
-		tx.conns[rm] = c
-		address := tx.url + "/connections/" + url.PathEscape(rm)
-		c.script, err = tx.client.request(ctx, http.MethodPut, address, map[string]any{"dialect": dialect})
-		if err != nil {
-			return err
-		}
-		if err = c.run(ctx, c.script.Begin); err != nil && lacksGrant.MatchString(err.Error()) {
-			return fmt.Errorf("%w: run txctl setup with --app and this account", err)
-		}
-		if err != nil && isInTransaction.MatchString(err.Error()) {
-			return fmt.Errorf("%w: other code has returned the connection to its pool with an open transaction", err)
-		}
-		return err
+		return nil
 	})
-	return c, err
+	return fmt.Sprintf("%x %p %x", process, b.db, address)
 }
 
-// connect takes a live connection from db. After a restart of the server, all idle connections of a pool are dead, so
-// connect tries each of them, and then a new one.
-func connect(ctx context.Context, db *sql.DB) (conn *sql.Conn, dialect string, err error) {
-	for idle := db.Stats().Idle; idle >= 0; idle-- {
-		if conn, err = db.Conn(ctx); err != nil {
-			break
-		}
-		if dialect, err = findDialect(ctx, conn); err == nil {
-			return conn, dialect, nil
-		}
-		discard(conn)
-	}
-	return nil, "", err
-}
+var preparedName = regexp.MustCompile(`(?:XA PREPARE|PREPARE TRANSACTION) ([^;]+)`)
 
-// findDialect asks the server for its kind. MySQL counts as "mariadb" if xa_detach_on_prepare is off, because a
-// prepared branch then stays bound to its session.
-func findDialect(ctx context.Context, conn *sql.Conn) (dialect string, err error) {
-	var version string
-	err = conn.QueryRowContext(ctx, "SELECT version()").Scan(&version)
-	switch {
-	case err != nil:
-		return "", err
-	case strings.HasPrefix(version, "PostgreSQL"):
-		return "postgresql", nil
-	case strings.Contains(version, "MariaDB"):
-		return "mariadb", nil
-	}
-	err = conn.QueryRowContext(ctx, "SELECT IF(@@xa_detach_on_prepare, 'mysql', 'mariadb')").Scan(&dialect)
-	return dialect, err
-}
-
-func (c *Conn) run(ctx context.Context, statements []string) error {
-	for _, statement := range statements {
-		if _, err := c.conn.ExecContext(ctx, statement); err != nil {
-			return fmt.Errorf("%s: %w", c.rm, err)
-		}
-	}
-	return nil
-}
-
-// finish releases the connection after the commit. In MariaDB it first commits the branch, which is bound to this
-// session. The result is true if other sessions certainly see the change.
-func (c *Conn) finish(ctx context.Context, committed answer) (visible bool) {
-	defer c.conn.Close()
-	if c.dialect != "mariadb" {
-		return !committed.repeated // A txgate that has restarted answers without waiting for the databases.
-	}
-	if rest := committed.Run[c.rm]; len(rest) > 0 && c.run(ctx, rest) == nil {
+// hasEnded returns true if the database does not have the prepared branch.
+func (b *branch) hasEnded(ctx context.Context) bool {
+	name := preparedName.FindStringSubmatch(b.prepare)
+	if name == nil {
 		return true
 	}
-	discard(c.conn) // The agent can commit the branch only after its session has ended.
-	return false
-}
-
-// hasEnded returns true if the database no longer has the prepared branch.
-func (c *Conn) hasEnded(ctx context.Context) bool {
-	if c.dialect == "postgresql" {
-		const query = "SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE starts_with(gid, $1)"
-		return c.db.QueryRowContext(ctx, query, c.tx.id+":").Scan(new(int)) == sql.ErrNoRows
+	if b.dialect == "postgresql" {
+		query := "SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE gid = " + name[1]
+		return b.db.QueryRowContext(ctx, query).Scan(new(int)) == sql.ErrNoRows
 	}
 	// XA RECOVER needs a privilege in MySQL. XA START needs none, and fails while a branch has the same name.
-	conn, err := c.db.Conn(ctx)
+	conn, err := b.db.Conn(ctx)
 	if err != nil {
 		return false
 	}
 	defer discard(conn)
-	for _, statement := range c.script.Begin {
-		if strings.HasPrefix(statement, "XA START") {
-			_, err = conn.ExecContext(ctx, statement)
-			return err == nil
-		}
-	}
-	return false
+	_, err = conn.ExecContext(ctx, "XA START "+name[1])
+	return err == nil
 }
 
 // discard ends the session. Close would return it to the pool inside its branch, where the next user's work vanishes.

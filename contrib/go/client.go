@@ -20,6 +20,7 @@ import (
 
 const (
 	maxAttempts       = 10
+	defaultTimeout    = 30 * time.Second
 	keepAliveInterval = 3 * time.Second  // txgate rolls back after 10 s without a request.
 	requestTimeout    = 15 * time.Second // txgate answers within 10 s.
 	rollbackTimeout   = 5 * time.Second  // txgate also rolls back without being asked.
@@ -31,6 +32,8 @@ type Client struct {
 	Key       string        // the last line of the client's key file
 	Timeout   time.Duration // for the work of one attempt, and again for its commit; 0 means 30 s
 	Isolation string        // "read committed", "repeatable read" or "serializable"; "" means each database's default
+	ReadOnly  bool          // The transactions only read. They then write no marker, and cost no fsync.
+	Recorded  bool          // Resolve can always tell the outcome. A single database then commits in two phases, too.
 	HTTP      *http.Client  // nil means a shared client
 }
 
@@ -46,13 +49,14 @@ var sharedHTTP = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64
 // The end of ctx rolls the transaction back, unless the commit has been requested: then Run waits for the outcome.
 func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 	if c.Timeout == 0 {
-		c.Timeout = 30 * time.Second
+		c.Timeout = defaultTimeout
 	}
 	for attempt := 1; ; attempt++ {
 		tx, err := c.begin(ctx)
 		if err != nil {
 			return err
 		}
+		tx.isRetry = attempt > 1
 		retry, err := tx.run(ctx, work)
 		if !retry || attempt == maxAttempts {
 			return err
@@ -64,8 +68,14 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 }
 
 // Resolve tells whether the transaction with this id is committed. It rolls the transaction back if txgate has not
-// got its commit, so the answer is final. If ctx ends first, Resolve returns an *UnknownError.
+// got its commit, so the answer is final. If ctx or Client.Timeout ends first, Resolve returns an *UnknownError.
+// Without Client.Recorded, that also happens if txgate has forgotten the transaction, and the log has no record of it.
 func (c Client) Resolve(ctx context.Context, id string) (committed bool, err error) {
+	if c.Timeout == 0 {
+		c.Timeout = defaultTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
 	address := c.URL + "/v1/transactions/" + url.PathEscape(id)
 	_, err = c.request(ctx, http.MethodDelete, address, nil)
 	if err == nil {
@@ -82,10 +92,13 @@ func (c Client) Resolve(ctx context.Context, id string) (committed bool, err err
 
 // An answer has the fields of all successful answers of txgate.
 type answer struct {
-	ID, URL        string
-	Begin, Prepare []string
-	Run            map[string][]string
-	repeated       bool // The request was sent more than once.
+	ID, URL      string
+	Round, Phase string
+	Steps        map[string][]string // the statements for each resource manager
+	Last         bool
+	Retry        string
+	Pending      []string
+	Reusable     []string // nil if this txgate has not handed out the steps
 }
 
 // request repeats a request until txgate accepts or refuses it, or ctx ends. Every request is safe to repeat.
@@ -94,7 +107,7 @@ func (c Client) request(ctx context.Context, method, url string, body any) (answ
 		return answer{}, err
 	}
 	for n := 1; ; n++ {
-		got := answer{repeated: n > 1}
+		var got answer
 		err := c.send(ctx, method, url, body, &got)
 		if err == nil || refusal(err).Retry == "transaction" || refusal(err).Retry == "no" {
 			return got, err
@@ -141,10 +154,11 @@ func (c Client) send(ctx context.Context, method, url string, body any, got *ans
 	switch {
 	case err != nil || response.StatusCode == http.StatusNoContent:
 		return err
-	case response.StatusCode == http.StatusOK || response.StatusCode == http.StatusCreated:
+	case response.StatusCode >= http.StatusOK && response.StatusCode <= http.StatusAccepted:
 		return json.Unmarshal(text, got)
 	}
 	if problem := new(Error); json.Unmarshal(text, problem) == nil && problem.Retry != "" {
+		json.Unmarshal(text, got) // A refusal also lists the reusable connections.
 		return problem
 	}
 	return fmt.Errorf("%s answers %s, and not as txgate does", url, response.Status)

@@ -3,126 +3,98 @@ package txcoord
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"fmt"
+	"sync/atomic"
 )
 
-// A Conn runs statements in one database, as a branch of a global transaction. After its first error the transaction
-// can only roll back. Run returns the connection to its pool, so a Conn has no Close.
-type Conn struct {
-	tx          *Tx
-	rm, dialect string
-	db          *sql.DB
-	conn        *sql.Conn
-	script      answer // the statements that begin and prepare the branch
+// A Conn runs statements in one database, as a branch of a global transaction. It is a sql.Tx, so failed statements,
+// savepoints and prepared statements behave as in a local transaction. Only Run may end it: its Commit and Rollback
+// return ErrRefused, and the global transaction then rolls back.
+type Conn = sql.Tx
 
-	// One of these can hold the result of the last query. The transaction's mutex guards them.
-	rows *sql.Rows
-	row  *sql.Row
+// A loan gives the program a sql.Tx for a branch that has already begun. database/sql makes a Tx only by a driver's
+// Begin. So the loan acts as a driver with one connection, which passes on all statements, but begins and ends nothing.
+type loan struct {
+	driver.Conn
+	branch   *branch
+	pool     *sql.DB
+	conn     *Conn
+	isEnding atomic.Bool
+	ended    chan struct{}
+	returned chan error // the result of Raw
 }
 
-// statement runs call, which sends query, unless the query would end the branch or the connection is busy.
-func (c *Conn) statement(query string, call func() error) error {
-	if endsBranch(query, c.dialect) {
-		return c.refuse(query, onlyRunEnds)
+// lend starts a loan. Until its end, only the program uses the branch's connection.
+func lend(b *branch) (*loan, error) {
+	l := &loan{branch: b, ended: make(chan struct{}), returned: make(chan error, 1)}
+	lent := make(chan driver.Conn)
+	go func() { // The driver's connection is valid only while Raw runs.
+		l.returned <- b.conn.Raw(func(raw any) error {
+			lent <- raw.(driver.Conn)
+			<-l.ended
+			return nil
+		})
+	}()
+	select {
+	case err := <-l.returned:
+		return nil, err
+	case l.Conn = <-lent:
 	}
-	return c.tx.use(func() error {
-		// A driver reports a busy connection as a bad one, and database/sql would then wait for the rows for ever.
-		if c.rows != nil {
-			if _, closed := c.rows.Columns(); closed == nil {
-				return fmt.Errorf("%w: %s: first close the rows of the previous query", ErrRefused, query)
-			}
-		}
-		if err := c.closeResult(); err != nil {
-			return err
-		}
-		return call()
-	})
+	l.pool = sql.OpenDB(l)
+	l.conn, _ = l.pool.Begin() // This cannot fail, because neither Connect nor Begin below does.
+	return l, nil
 }
 
-// closeResult closes the result of the last query, and returns its error.
-func (c *Conn) closeResult() (err error) {
-	if c.rows != nil {
-		if err = c.rows.Close(); err == nil {
-			err = c.rows.Err()
-		}
-	} else if c.row != nil {
-		err = c.row.Scan() // Only Scan closes a Row. A second Scan returns the query's error, or else sql.ErrNoRows.
-	}
-	c.rows, c.row = nil, nil
-	// Since Go 1.21, rows can report a cancellation that came after they were closed. If a cancellation has
-	// interrupted the statement itself, the driver has given up the connection, and the next statement fails.
-	if err == sql.ErrNoRows || err == context.Canceled {
+// end waits for a running statement, and closes open rows and prepared statements. Later statements fail, so none can
+// run after the branch, where it would commit by itself.
+func (l *loan) end() {
+	l.isEnding.Store(true)
+	l.conn.Rollback()
+	l.pool.Close()
+	close(l.ended)
+	<-l.returned
+}
+
+func (l *loan) Connect(context.Context) (driver.Conn, error) { return l, nil }
+func (l *loan) Driver() driver.Driver                        { return l.branch.db.Driver() }
+func (l *loan) Close() error                                 { return nil }
+func (l *loan) Begin() (driver.Tx, error)                    { return l, nil }
+func (l *loan) Commit() error                                { return l.refuse("Commit") }
+func (l *loan) Rollback() error                              { return l.refuse("Rollback") }
+
+func (l *loan) refuse(call string) error {
+	if l.isEnding.Load() {
 		return nil
 	}
-	return err
+	const advice = "Run begins and ends the transaction, so turn off the transactions of your ORM"
+	return l.branch.tx.fail(fmt.Errorf("%w: %s: %s", ErrRefused, call, advice))
 }
 
-// The advice for a program that tries to begin or end a transaction itself.
-const onlyRunEnds = "Run begins and ends the transaction, so turn off the transactions of your ORM"
-
-// refuse fails the transaction with ErrRefused.
-func (c *Conn) refuse(call, advice string) error {
-	return c.tx.use(func() error { return fmt.Errorf("%w: %s: %s", ErrRefused, call, advice) })
-}
-
-// ExecContext is like that of sql.Tx.
-func (c *Conn) ExecContext(ctx context.Context, query string, args ...any) (result sql.Result, err error) {
-	err = c.statement(query, func() error {
-		result, err = c.conn.ExecContext(ctx, query, args...)
-		return err
-	})
-	return result, err
-}
-
-// QueryContext is like that of sql.Tx.
-func (c *Conn) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	var rows *sql.Rows
-	err := c.statement(query, func() (err error) {
-		rows, err = c.conn.QueryContext(ctx, query, args...)
-		c.rows = rows
-		return err
-	})
-	return rows, err
-}
-
-// QueryRowContext is like that of sql.Tx. sql.ErrNoRows does not fail the transaction.
-func (c *Conn) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
-	var row *sql.Row
-	err := c.statement(query, func() error {
-		row = c.conn.QueryRowContext(ctx, query, args...)
-		c.row = row
-		return row.Err()
-	})
-	if row != nil {
-		return row
+func (l *loan) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	if conn, ok := l.Conn.(driver.ExecerContext); ok {
+		return conn.ExecContext(ctx, query, args)
 	}
-	// The query has not run, so the Row must carry err. Only database/sql can put an error into a Row. It does so
-	// with the Err of a context that has ended, before it takes a connection.
-	ended, cancel := context.WithCancel(ctx)
-	cancel()
-	return c.db.QueryRowContext(failedContext{ended, err}, "")
+	return nil, driver.ErrSkip
 }
 
-type failedContext struct {
-	context.Context
-	err error
+func (l *loan) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	if conn, ok := l.Conn.(driver.QueryerContext); ok {
+		return conn.QueryContext(ctx, query, args)
+	}
+	return nil, driver.ErrSkip
 }
 
-func (c failedContext) Err() error { return c.err }
-
-// PrepareContext fails with ErrRefused, because Run could see neither the errors nor the open rows of a sql.Stmt.
-// The method exists because the interfaces of ORMs list it.
-func (c *Conn) PrepareContext(context.Context, string) (*sql.Stmt, error) {
-	return nil, c.refuse("PrepareContext", "pass the arguments to ExecContext or QueryContext")
+func (l *loan) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
+	if conn, ok := l.Conn.(driver.ConnPrepareContext); ok {
+		return conn.PrepareContext(ctx, query)
+	}
+	return l.Conn.Prepare(query)
 }
 
-// BeginTx fails with ErrRefused, because the commit of that transaction would commit this database alone.
-func (c *Conn) BeginTx(context.Context, *sql.TxOptions) (*sql.Tx, error) {
-	return nil, c.refuse("BeginTx", onlyRunEnds)
+func (l *loan) CheckNamedValue(value *driver.NamedValue) error {
+	if conn, ok := l.Conn.(driver.NamedValueChecker); ok {
+		return conn.CheckNamedValue(value)
+	}
+	return driver.ErrSkip
 }
-
-// Commit fails with ErrRefused. To commit, return nil to Run.
-func (c *Conn) Commit() error { return c.refuse("Commit", onlyRunEnds) }
-
-// Rollback fails with ErrRefused. To roll back, return an error to Run.
-func (c *Conn) Rollback() error { return c.refuse("Rollback", onlyRunEnds) }

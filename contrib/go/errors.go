@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"regexp"
+	"strings"
 )
 
 var (
@@ -34,6 +34,8 @@ func (e *UnknownError) Error() string {
 type Error struct {
 	Status                     int
 	Code, Detail, Retry, State string
+	SQLState                   string // of the database, if its error is the reason
+	Number                     int    // the same for MariaDB and MySQL
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("txcoord: %s (%s)", e.Detail, e.Code) }
@@ -62,34 +64,15 @@ func interrupted(ctx context.Context, last error) error {
 	return fmt.Errorf("txcoord: %w (last error: %v)", ctx.Err(), last)
 }
 
-// PostgreSQL's prepare fails with this text if the program's own SQL has ended the branch.
-const notTheBranch = "txcoord: this is not the transaction of the branch"
+// A connectError means that a pool has given no connection.
+type connectError struct{ error }
 
-// An account gets these errors if it may not call the routines of txcoord.
-var lacksGrant = regexp.MustCompile(`Error 1370\b|permission denied`)
+func (e connectError) Unwrap() error { return e.error }
 
-// The codes follow txc_error_is_retryable(3). The package imports no driver, so it must find some errors by their text:
-// MySQL's numbers, and "invalid connection" and "conn closed" for a lost connection. The last two texts mean that the
-// agent has restarted, or has given the branch up.
-var (
-	temporaryState = regexp.MustCompile(`^(40001|40P01|55P03|57P0[1235]|53[23]00|25006|25P03|080..)$`)
-	temporaryText  = regexp.MustCompile(`Error (1020|1040|1053|1205|1213|1402|161[34]|1836|1927)\b|` +
-		`Error 1290\b.*read-only|invalid connection|conn closed|the agent does not serve|txcoord_marker`)
-)
-
-// isTemporary returns true if a new attempt can succeed after this error of txgate or of a driver.
-func isTemporary(err error) bool {
-	var server interface{ SQLState() string }
-	switch {
-	case errors.As(err, new(*Error)):
-		return refusal(err).Retry == "transaction"
-	case errors.As(err, &server) && temporaryState.MatchString(server.SQLState()):
-		return true
-	case errors.Is(err, driver.ErrBadConn), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+// isUnreachable returns true if a driver has got no answer from its server. The text is that of MySQL's driver.
+func isUnreachable(err error) bool {
+	if errors.Is(err, driver.ErrBadConn) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return true
 	}
-	return errors.As(err, new(*net.OpError)) || temporaryText.MatchString(err.Error())
+	return errors.As(err, new(*net.OpError)) || strings.Contains(err.Error(), "invalid connection")
 }
-
-// isInTransaction matches the errors of a branch that begins inside another transaction.
-var isInTransaction = regexp.MustCompile(`DEFERRABLE|XAER_OUTSIDE`)

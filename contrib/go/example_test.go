@@ -14,7 +14,7 @@ var shopPool, billingPool *sql.DB // The program opens them with its drivers.
 
 func ExampleClient_Run() {
 	ctx := context.Background()
-	client := txcoord.Client{URL: "http://127.0.0.1:7480", Key: os.Getenv("TXGATE_KEY")}
+	client := txcoord.Client{URL: "http://127.0.0.1:7480", Key: os.Getenv("TXGATE_KEY"), Recorded: true}
 	err := client.Run(ctx, func(tx *txcoord.Tx) error {
 		shop, err := tx.Conn(ctx, "shop", shopPool)
 		if err != nil {

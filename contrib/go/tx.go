@@ -2,26 +2,29 @@ package txcoord
 
 import (
 	"context"
-	"database/sql"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // A Tx is one attempt of a global transaction. It is valid until the function that got it returns. Several goroutines
-// may use it, but their statements run one at a time, and a Conn is busy until the result of its query is read.
+// may use it.
 type Tx struct {
 	client   Client
 	id, url  string
 	deadline time.Time
+	isRetry  bool
+	failure  atomic.Pointer[error] // After a failed or refused call, the transaction can only roll back.
 
-	mu      sync.Mutex       // Each statement holds it, so that no statement can run after the branch is prepared.
-	conns   map[string]*Conn // by resource manager
-	failure error            // After the first error, the transaction can only roll back.
-	ended   bool
+	mu        sync.Mutex         // guards the rest until the work has ended
+	branches  map[string]*branch // by resource manager
+	done      *round             // the replies to the latest steps
+	mayCommit bool               // A step has run that prepares or commits.
+	ended     bool
 }
 
 // ID returns the id of the transaction (its gtrid). Each attempt has a new one.
@@ -33,51 +36,51 @@ func (c Client) begin(ctx context.Context) (*Tx, error) {
 	options := struct {
 		Timeout   int    `json:"timeout"`
 		Isolation string `json:"isolation,omitempty"`
-	}{int(math.Ceil(c.Timeout.Seconds())), c.Isolation}
+		Recorded  bool   `json:"recorded"`
+	}{int(math.Ceil(c.Timeout.Seconds())), c.Isolation, c.Recorded}
 	got, err := c.request(ctx, http.MethodPost, c.URL+"/v1/transactions", options)
-	return &Tx{client: c, id: got.ID, url: got.URL, deadline: time.Now().Add(c.Timeout), conns: map[string]*Conn{}}, err
+	deadline := time.Now().Add(c.Timeout)
+	return &Tx{client: c, id: got.ID, url: got.URL, deadline: deadline, branches: map[string]*branch{}}, err
 }
 
 // run calls work, and ends the transaction. If retry is true, nothing is committed, and the reason is temporary.
 func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err error) {
-	alive, stop := context.WithCancel(ctx)
+	alive, stop := context.WithCancel(context.Background())
 	defer stop()
 	go tx.keepAlive(alive)
 
-	prepared := false
-	defer func() { // This also runs if work panics.
-		if !prepared {
-			if ending := tx.rollBack(); isMixed(ending) {
-				retry, err = false, commitError(tx.id, ending)
-			}
+	defer func() {
+		if !tx.ended { // work has panicked
+			tx.endWork()
+			tx.rollBack(nil)
 		}
 	}()
 	err = work(tx)
 	tx.endWork()
-	isLate := !time.Now().Before(tx.deadline)
 	if err == nil {
-		if tx.failure == nil {
-			tx.failure = tx.prepare(ctx)
-		}
-		err = tx.failure
+		err = tx.failed()
 	}
+	if err == nil {
+		err = ctx.Err()
+	}
+	isLate := !time.Now().Before(tx.deadline)
+	if err == nil && !isLate {
+		return tx.commit()
+	}
+
+	retry, ending := tx.rollBack(err)
 	switch {
-	case tx.failure != nil && strings.Contains(tx.failure.Error(), notTheBranch):
-		return false, fmt.Errorf("%w: %s: %v", ErrMixed, tx.id, tx.failure)
-	case tx.failure != nil && ctx.Err() != nil: // Drivers have errors of their own for a cancelled statement.
+	case isMixed(ending):
+		return false, commitError(tx.id, ending)
+	case ctx.Err() != nil && !errors.Is(err, ctx.Err()): // Drivers have their own errors for a cancelled statement.
 		return false, interrupted(ctx, err)
-	case tx.failure != nil && isLate: // Work that has used up the time-out would probably do so again.
-		return false, fmt.Errorf("%w: the work took longer than Client.Timeout: %v", context.DeadlineExceeded, err)
-	case err != nil:
-		return tx.failure != nil && isTemporary(tx.failure), err
+	case isLate: // Work that has used up the time-out would probably do so again.
+		return false, fmt.Errorf("%w: the work took longer than Client.Timeout (%v)", context.DeadlineExceeded, err)
 	}
-	prepared = true
-	err = tx.commit()
-	return refusal(err).Retry == "transaction", err
+	return retry, err
 }
 
-// keepAlive sends requests until ctx ends, because txgate rolls back the transaction of a silent client. The requests
-// also let txgate notice the time-out. The agents then end the sessions, which ends any wait for a lock.
+// keepAlive sends requests until ctx ends, because txgate rolls back the transaction of a silent client.
 func (tx *Tx) keepAlive(ctx context.Context) {
 	ticker := time.NewTicker(keepAliveInterval)
 	defer ticker.Stop()
@@ -91,76 +94,97 @@ func (tx *Tx) keepAlive(ctx context.Context) {
 	}
 }
 
-// use runs a call of the program, unless the transaction has ended or failed. An error of the call fails it.
-func (tx *Tx) use(call func() error) error {
-	tx.mu.Lock()
-	defer tx.mu.Unlock()
-	if tx.ended {
-		return sql.ErrTxDone
-	}
-	if tx.failure == nil {
-		tx.failure = call()
-	}
-	return tx.failure
-}
-
-// endWork refuses all further calls, and closes open rows, which would block their connection for ever.
-func (tx *Tx) endWork() {
-	tx.mu.Lock()
-	defer tx.mu.Unlock()
-	for _, c := range tx.conns {
-		if err := c.closeResult(); tx.failure == nil {
-			tx.failure = err
-		}
-	}
-	tx.ended = true
-}
-
-func (tx *Tx) prepare(ctx context.Context) error {
-	ctx, cancel := context.WithDeadline(ctx, tx.deadline)
-	defer cancel()
-	for _, c := range tx.conns {
-		if err := c.run(ctx, c.script.Prepare); err != nil {
-			return err
-		}
-	}
-	// If ctx has ended, the driver may have cancelled the wait for a synchronous standby. PREPARE TRANSACTION then
-	// succeeds with a mere warning, although a failover could lose the branch.
-	return ctx.Err()
-}
-
-func (tx *Tx) rollBack() error {
-	tx.endWork()
-	for _, c := range tx.conns {
-		discard(c.conn)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
-	defer cancel()
-	_, err := tx.client.request(ctx, http.MethodDelete, tx.url, nil)
+// fail returns err, and leaves the transaction only a rollback.
+func (tx *Tx) fail(err error) error {
+	tx.failure.CompareAndSwap(nil, &err)
 	return err
 }
 
+func (tx *Tx) failed() error {
+	if failure := tx.failure.Load(); failure != nil {
+		return *failure
+	}
+	return nil
+}
+
+// endWork takes the connections back from the program.
+func (tx *Tx) endWork() {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	tx.ended = true
+	for _, b := range tx.branches {
+		if b.loan != nil {
+			b.loan.end()
+		}
+	}
+}
+
+// release returns the reusable connections to their pools, and discards the others.
+func (tx *Tx) release(got answer) {
+	for _, b := range tx.branches {
+		isReusable := got.Last
+		for _, rm := range got.Reusable {
+			isReusable = isReusable || rm == b.rm
+		}
+		if isReusable {
+			b.conn.Close()
+		} else {
+			discard(b.conn)
+		}
+	}
+}
+
+// rollBack also asks txgate whether cause is temporary.
+func (tx *Tx) rollBack(cause error) (retry bool, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
+	defer cancel()
+	if tx.failed() != nil {
+		cause = tx.failed()
+	}
+	if tx.done == nil && refusal(cause).State == "rolled_back" { // txgate has already rolled back.
+		tx.release(answer{})
+		return refusal(cause).Retry == "transaction", nil
+	}
+	body := map[string]any{}
+	// Drivers give up their connection if the program cancels a statement, but another try would not help.
+	isCancelled := errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded)
+	if cause != nil {
+		body["cause"] = replyOf(cause)
+	}
+	got, err := tx.operate(ctx, http.MethodPost, "/rollback", body)
+	tx.release(got)
+	if refusal(cause).Retry != "" {
+		got.Retry = refusal(cause).Retry
+	}
+	return got.Retry == "transaction" && !isCancelled, err
+}
+
 // commit ignores the program's context, because a cancellation could only make the outcome unknown.
-func (tx *Tx) commit() error {
+func (tx *Tx) commit() (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), tx.client.Timeout)
 	defer cancel()
-	got, err := tx.client.request(ctx, http.MethodPost, tx.url+"/commit", struct{}{})
-	if err != nil {
-		for _, c := range tx.conns {
-			discard(c.conn)
-		}
-		return commitError(tx.id, err)
+	got, err := tx.operate(ctx, http.MethodPost, "/commit", map[string]any{})
+	tx.release(got)
+	switch {
+	case err != nil && !tx.mayCommit && !isMixed(err):
+		return refusal(err).Retry == "transaction", err
+	case err != nil:
+		return refusal(err).Retry == "transaction", commitError(tx.id, err)
+	case got.Last: // Without this report, the agents would find the commits a moment later.
+		report := map[string]any{"done": tx.done}
+		go tx.client.send(context.Background(), http.MethodPost, tx.url+"/commit", report, new(answer))
+	case got.Reusable == nil || len(got.Pending) > 0:
+		return false, tx.awaitDatabases(ctx)
 	}
-	var pending []*Conn
-	for _, c := range tx.conns {
-		if visible := c.finish(ctx, got); !visible {
-			pending = append(pending, c)
-		}
-	}
-	for _, c := range pending {
-		for n := 1; !c.hasEnded(ctx); n++ {
+	return false, nil
+}
+
+// awaitDatabases waits until the agents have committed. A txgate that has restarted knows only the decision.
+func (tx *Tx) awaitDatabases(ctx context.Context) error {
+	for _, b := range tx.branches {
+		for n := 1; !b.hasEnded(ctx); n++ {
 			if !pause(ctx, n) {
-				return &UnknownError{ID: tx.id, Reason: fmt.Errorf("%s does not show the commit yet", c.rm)}
+				return &UnknownError{ID: tx.id, Reason: fmt.Errorf("%s does not show the commit yet", b.rm)}
 			}
 		}
 	}

@@ -392,7 +392,7 @@ void pg_read_clean (txc_rm_conn_t *conn);
 /* --- finish.c ------------------------------------------------------- */
 
 /* The column "gid" of pg_prepared_xacts, spelled as gtrid ":" bqual.  The XA interfaces of pgjdbc and psycopg
- * name a branch FORMAT_BASE64_BASE64 instead, and a driver with TXC_DIALECT_CALLS can use them.  The pattern
+ * name a branch FORMAT_BASE64_BASE64 instead, and a driver with TXC_DIALECT_XA can use them.  The pattern
  * matches only valid base64, because any role can choose a gid, and an error would stop every scan. */
 #define PG_PLAIN_GID                                                                                         \
     "CASE WHEN gid ~ '^1415070513(_([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?){2}$'"         \

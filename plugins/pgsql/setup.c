@@ -99,6 +99,16 @@ static const char *const s_objects[] = {
     "    gap     bool NOT NULL DEFAULT false\n" /* the log had forgotten commits that were never checked */
     ")",
 
+    /* Each enlisted branch locks this view, and is recognized by that lock after RESET ALL.  No reader takes
+     * a lock of that mode, and VACUUM FULL skips views.  The privilege INSERT allows this lock, but no stronger one.
+     * CREATE OR REPLACE would wait for all branches. */
+    "DO $$BEGIN\n"
+    "    IF to_regclass('txcoord.enlisted') IS NULL THEN\n"
+    "        CREATE VIEW txcoord.enlisted AS SELECT true AS unused;\n"
+    "    END IF;\n"
+    "END$$",
+    "GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC",
+
     /* Rows live for about a second.  So autovacuum must come at every opportunity, clean the index each time,
      * and not pause. */
     "ALTER TABLE txcoord.branch SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,\n"
@@ -111,6 +121,7 @@ static const char *const s_objects[] = {
      *
      * The agent holds the advisory lock `agent_lock` on the server that it serves.  The test of this lock
      * keeps a branch from committing in a clone or in a former primary, where the agent would never look.
+     * A branch that has only read there fails, too, because its data may be old.
      *
      * The function runs with the administrator's privileges and the caller's search_path, because setting the
      * path would cost as much as the INSERT.  So it MUST name the schema of each function, type and operator. */
@@ -121,15 +132,15 @@ static const char *const s_objects[] = {
     "DECLARE\n"
     "    wrote pg_catalog.bool := " PG_SQL_WROTE ";\n"
     "BEGIN\n"
+    "    IF pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN\n"
+    "        RAISE '" PG_SQL_NOT_SERVED "' USING ERRCODE = 'TXC01';\n"
+    "    END IF;\n"
     "    IF NOT wrote THEN\n"
     "        IF NOT always THEN\n"
     "            RETURN false;\n"
     "        ELSIF pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool THEN\n"
     "            RAISE 'txcoord: a READ ONLY transaction cannot be prepared as a branch' USING ERRCODE = 'TXC02';\n"
     "        END IF;\n"
-    "    END IF;\n"
-    "    IF pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN\n"
-    "        RAISE '" PG_SQL_NOT_SERVED "' USING ERRCODE = 'TXC01';\n"
     "    END IF;\n"
     "    INSERT INTO txcoord.branch\n"
     "    VALUES (rm, session, n, token, mode, CASE WHEN one_phase THEN 'one-phase' ELSE 'committed' END);\n"
@@ -159,20 +170,21 @@ static const char *const s_objects[] = {
     "END\n"
     "$$",
 
-    /* This one is for the sessions of applications.  The arguments are those of pg_sql_branch_t. */
-    "CREATE OR REPLACE FUNCTION txcoord.mark_enlisted(gid text, began numeric, owner name, agent_lock int8,\n"
+    /* This one is for the sessions of applications.  The arguments are those of pg_sql_branch_t.  Version 0.3
+     * has made other functions for this.  They are not dropped, because its programs may still run. */
+    "CREATE OR REPLACE FUNCTION txcoord.mark_enlisted_branch(gid text, owner name, agent_lock int8,\n"
     "    rm int8, session int8, n int8, token int8, mode text, one_phase bool, always bool) RETURNS bool\n"
     "    LANGUAGE plpgsql\n"
     "    AS $$\n"
     "DECLARE\n"
     "    wrote pg_catalog.bool;\n"
     "BEGIN\n"
-    "    " PG_SQL_RUN_DEFERRED ";\n"
-    "    IF (" PG_SQL_BEGAN " OPERATOR(pg_catalog.=) began) IS NOT TRUE THEN\n"
-    "        IF began IS NOT NULL OR (" PG_SQL_HAS_GID ("gid") ") IS NOT TRUE THEN\n"
+    "    IF (" PG_SQL_HAS_GID ("gid") ") IS NOT TRUE THEN\n"
+    "        IF (" PG_SQL_IS_RESET_BRANCH ") IS NOT TRUE THEN\n"
     "            " S_RAISE_NOT_BRANCH
     "        END IF;\n"
     "    END IF;\n"
+    "    " PG_SQL_RUN_DEFERRED ";\n"
     "    IF current_user OPERATOR(pg_catalog.<>) session_user THEN\n"
     "        " PG_SQL_LOGIN_ROLE ";\n"
     "    END IF;\n"
@@ -185,23 +197,7 @@ static const char *const s_objects[] = {
     "END\n"
     "$$",
 
-    /* The last two functions only spare a session the planning of their statements.  An assignment costs less than
-     * PERFORM. */
-    "CREATE OR REPLACE FUNCTION txcoord.begin_enlisted(agent_lock int8, session_name text, idle_ms text)\n"
-    "    RETURNS text LANGUAGE plpgsql\n"
-    "    AS $$\n"
-    "DECLARE\n"
-    "    facts pg_catalog.text := " PG_SQL_FACTS ("agent_lock") ";\n"
-    "    unused pg_catalog.text[];\n"
-    "BEGIN\n"
-    "    unused := ARRAY[" PG_SQL_SETTINGS ("session_name", "idle_ms") "];\n"
-    "    RETURN facts;\n"
-    "END\n"
-    "$$",
-    "CREATE OR REPLACE FUNCTION txcoord.require_rights(agent_lock int8) RETURNS void LANGUAGE plpgsql\n"
-    "    AS $$" PG_SQL_REQUIRE_RIGHTS ("agent_lock") "$$",
-    "GRANT EXECUTE ON FUNCTION txcoord.mark_executed, txcoord.mark_enlisted, txcoord.begin_enlisted,\n"
-    "    txcoord.require_rights TO PUBLIC",
+    "GRANT EXECUTE ON FUNCTION txcoord.mark_executed, txcoord.mark_enlisted_branch TO PUBLIC",
     "REVOKE ALL ON txcoord.identity, txcoord.branch, txcoord.swept FROM PUBLIC",
     "GRANT SELECT ON txcoord.identity TO PUBLIC",
 };

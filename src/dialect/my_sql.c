@@ -39,6 +39,11 @@ void my_sql_xid (int32_t format_id, const char *gtrid, const char *bqual, char x
     sprintf (s_hex (s_hex (xid, gtrid), bqual), "%" PRId32, format_id);
 }
 
+void my_sql_read_only (my_steps_t *steps)
+{
+    s_add (steps, "SET TRANSACTION READ ONLY");
+}
+
 /* The level holds only for the next transaction. */
 void my_sql_start (my_steps_t *steps, const char *xid, int isolation)
 {

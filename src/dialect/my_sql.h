@@ -1,6 +1,6 @@
 /*
  * my_sql.h - the statements that begin, mark and prepare a branch in MariaDB and
- * MySQL.  The plugin, the library and txgate all use them.
+ * MySQL.  The plugin and the library both use them.
  *
  * The procedures and their error numbers are defined in mysql/setup.c.
  *
@@ -20,7 +20,7 @@ enum {
     MY_XID_SIZE = 288,    /* X'gtrid',X'bqual',format */
     MY_QUOTED_SIZE = 195, /* the name of a database, with its quotes */
     MY_STEP_SIZE = 456,   /* one statement */
-    MY_STEPS_MAX = 3,
+    MY_STEPS_MAX = 4,
     MY_JOINED_SIZE = MY_STEPS_MAX * (MY_STEP_SIZE + 2) + 32
 };
 
@@ -55,6 +55,9 @@ typedef struct my_steps {
 
 /* Prints a branch's XID as the XA statements want it. */
 void my_sql_xid (int32_t format_id, const char *gtrid, const char *bqual, char xid[MY_XID_SIZE]);
+
+/* Adds the statement that makes the next transaction READ ONLY. */
+void my_sql_read_only (my_steps_t *steps);
 
 /* Adds the statements that begin a branch.  isolation: a txc_isolation_t. */
 void my_sql_start (my_steps_t *steps, const char *xid, int isolation);

@@ -13,6 +13,9 @@
  */
 #define S_INT8 "'%" PRId64 "'"
 
+#define S_COMMITTED  "pg_catalog.current_setting('txcoord.committed', true)"
+#define S_IDLE_LIMIT "idle_in_transaction_session_timeout"
+
 enum { S_ROLE_SIZE = 64, S_PIECE_SIZE = 256 };
 
 /* --- statements ---------------------------------------------------------------------------------- */
@@ -41,30 +44,47 @@ static int s_setting_ms (uint64_t ms)
     return ms < INT_MAX ? (int) ms : INT_MAX;
 }
 
-void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms)
+void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_connection_t *connection,
+                   uint64_t idle_ms)
 {
     char name[PG_SQL_NAME_SIZE];
     pg_sql_name (&branch->key, name);
     /* In a transaction that other code has left open, BEGIN only warns, and the branch would commit that
-     * work.  NOT DEFERRABLE fails there, if the transaction has run a query. */
-    pg_sql_add (self, "%s NOT DEFERRABLE", pg_sql_begin_text (isolation));
+     * work.  Both forms of DEFERRABLE fail there, if the transaction has run a query. */
+    pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation),
+                connection->read_only ? " READ ONLY" : "",
+                connection->deferrable ? "DEFERRABLE" : "NOT DEFERRABLE");
     pg_sql_add (self, "SET LOCAL application_name = '%s'", name);
     pg_sql_add (self, "SET LOCAL txcoord.branch = '%s'", branch->gid);
-    pg_sql_add (self, "SET LOCAL " PG_SQL_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));
+    if (idle_ms)
+        pg_sql_add (self, "SET LOCAL " S_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));
+    pg_sql_add (self, "SET txcoord.committed = '%s'", name);
+    if (branch->markers)
+        pg_sql_add (self, "LOCK txcoord.enlisted IN ROW EXCLUSIVE MODE");
+    pg_sql_add (self, "SHOW role");
 }
 
-void pg_sql_begin_and_ask (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms)
+void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch)
+{
+    pg_sql_add (self, "SELECT " PG_SQL_GUARDED (PG_SQL_HAS_GID ("'%s'") "%s", "true"), branch->gid,
+                branch->markers ? " OR " PG_SQL_IS_RESET_BRANCH : "");
+}
+
+void pg_sql_test_not_committed (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
     char name[PG_SQL_NAME_SIZE];
     pg_sql_name (&branch->key, name);
-    pg_sql_add (self, "%s", pg_sql_begin_text (isolation));
-    int64_t lock = (int64_t) branch->lock;
-    if (branch->markers)
-        pg_sql_add (self, "SELECT current_user, txcoord.begin_enlisted(" S_INT8 ", '%s', '%d')", lock, name,
-                    s_setting_ms (idle_ms));
-    else
-        pg_sql_add (self, "SELECT current_user, " PG_SQL_FACTS (S_INT8) ", " PG_SQL_SETTINGS ("'%s'", "'%d'"),
-                    lock, name, name, s_setting_ms (idle_ms));
+    pg_sql_add (self, "SELECT " PG_SQL_GUARDED (S_COMMITTED " IS DISTINCT FROM '%s'", "true"), name);
+}
+
+/* The gids of txcoord end with a token, so any other one was chosen by an application. */
+void pg_sql_find_prepared (pg_sql_t *self, uint64_t age_ms)
+{
+    pg_sql_add (self,
+                "SELECT pg_catalog.min(gid) FROM pg_catalog.pg_prepared_xacts"
+                " WHERE database = pg_catalog.current_database()"
+                " AND prepared >= pg_catalog.now() - interval '%d ms' AND gid !~ '[.][0-9a-f]{16}$'",
+                s_setting_ms (age_ms));
 }
 
 /* Writes a role's name as a constant.  An escape string means the same with each value of
@@ -82,20 +102,16 @@ static void s_quote_role (const char *role, char text[S_PIECE_SIZE])
     strcpy (text, "'");
 }
 
-/* Does the same as txcoord.mark_enlisted, but for the marker. */
+/* Does the same as txcoord.mark_enlisted_branch, but inserts no marker. */
 static void s_end_without_marker (pg_sql_t *self, const pg_sql_branch_t *branch, const char *owner)
 {
-    char is_branch[S_PIECE_SIZE];
-    if (branch->began)
-        snprintf (is_branch, sizeof is_branch, PG_SQL_BEGAN " OPERATOR(pg_catalog.=) %s", branch->began);
-    else
-        snprintf (is_branch, sizeof is_branch, PG_SQL_HAS_GID ("'%s'"), branch->gid);
+    pg_sql_test_branch (self, branch);
     pg_sql_add (self, PG_SQL_RUN_DEFERRED);
     pg_sql_add (self, PG_SQL_LOGIN_ROLE);
     pg_sql_add (self,
-                "SELECT " PG_SQL_GUARDED ("%s", PG_SQL_NO_MARK (S_INT8)) ", " PG_SQL_DURABLE (
+                "SELECT " PG_SQL_NO_MARK (S_INT8) ", " PG_SQL_DURABLE (
                     PG_SQL_SYNC_RESTORED) ", pg_catalog.set_config('role', %s, true)",
-                is_branch, (int64_t) branch->lock, owner);
+                (int64_t) branch->lock, owner);
 }
 
 void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker)
@@ -109,10 +125,10 @@ void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t
         return;
     }
     pg_sql_add (self,
-                "SELECT txcoord.mark_enlisted('%s', %s, %s, " S_INT8 ", " S_INT8 ", " S_INT8 ", " S_INT8
+                "SELECT txcoord.mark_enlisted_branch('%s', %s, " S_INT8 ", " S_INT8 ", " S_INT8 ", " S_INT8
                 ", " S_INT8 ", '%c', %s, %s)",
-                branch->gid, branch->began ? branch->began : "NULL", owner, (int64_t) branch->lock,
-                (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, key->mode,
+                branch->gid, owner, (int64_t) branch->lock, (int64_t) key->rm, (int64_t) key->session,
+                (int64_t) key->n, (int64_t) key->token, key->mode,
                 marker == PG_SQL_ONE_PHASE ? "true" : "false", marker == PG_SQL_ALWAYS ? "true" : "false");
 }
 
@@ -134,25 +150,14 @@ void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
     " JOIN pg_catalog.pg_roles login ON login.oid = me.usesysid"                                             \
     " LEFT JOIN pg_catalog.pg_roles agent ON agent.oid = (SELECT holder.usesysid" PG_SQL_HOLDER (S_INT8) ")"
 
-void pg_sql_ask_rights (pg_sql_t *self, const pg_sql_branch_t *branch, const char *more)
+void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
     pg_sql_add (self,
                 "SELECT agent.rolname, pg_catalog.pg_has_role(agent.oid, login.oid, 'USAGE'),"
-                " login.rolsuper AND NOT agent.rolsuper, " PG_SQL_MAY_MARK "%s" S_ROLES,
-                more, (int64_t) branch->lock);
-}
-
-/* A program that has connected to the wrong database must be told that, and not that a schema is missing. */
-void pg_sql_require_rights (pg_sql_t *self, const pg_sql_branch_t *branch)
-{
-    if (branch->markers)
-        pg_sql_add (
-            self,
-            "DO $$BEGIN IF pg_catalog.to_regnamespace('txcoord') IS NULL THEN RAISE '" PG_SQL_NOT_SERVED
-            "' USING ERRCODE = 'TXC01'; END IF; PERFORM txcoord.require_rights(" S_INT8 "); END$$",
-            (int64_t) branch->lock);
-    else
-        pg_sql_add (self, "DO $$" PG_SQL_REQUIRE_RIGHTS (S_INT8) "$$", (int64_t) branch->lock);
+                " login.rolsuper AND NOT agent.rolsuper, " PG_SQL_MAY_MARK ", session_user,"
+                " pg_catalog.current_setting('role'), pg_catalog.current_setting('" S_IDLE_LIMIT "') <> '0',"
+                " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES,
+                (int64_t) branch->lock);
 }
 
 /* --- errors -------------------------------------------------------------------------------------- */

@@ -1,8 +1,8 @@
 /*
  * pg_sql.h - the PostgreSQL statements that begin, mark and prepare a branch.
  *
- * The plugin, libtxcoord and txgate all use them.  The plugin builds prepared
- * statements from the macros, with parameters as arguments.  The others use the
+ * The plugin and libtxcoord both use them.  The plugin builds prepared
+ * statements from the macros, with parameters as arguments.  The library uses the
  * functions, which write the values into the text.
  *
  * A branch marks just before it prepares or commits, never when it begins: the
@@ -14,6 +14,9 @@
  * the same macros.  A session keeps the plans of a function, and planning costs
  * more than running.  A database without markers may have no such functions.
  *
+ * The clients recognize BEGIN, PREPARE, COMMIT, ROLLBACK, SELECT and SHOW at the
+ * start of a statement, because some drivers need other calls for them.
+ *
  * All names are qualified, because a branch may have set its search_path.
  */
 #ifndef DIALECT_PG_SQL_H
@@ -23,6 +26,7 @@
 #include <stdint.h>
 
 #include <txcoord/txc_rm.h>
+#include <txcoord/txc_steps.h>
 
 /* --- pieces: each argument is the text of an SQL expression -------------------------------------- */
 
@@ -41,38 +45,24 @@
 /* True if the transaction has written.  READ ONLY proves nothing, since it can be declared after a write. */
 #define PG_SQL_WROTE "pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL"
 
-/* When the transaction began, in seconds.  No other transaction of the session began at the same time. */
-#define PG_SQL_BEGAN "extract(epoch FROM pg_catalog.now())"
-
 /* True if another session holds the agent's lock in this database. */
 #define PG_SQL_IS_SERVED(lock) "NOT pg_catalog.pg_try_advisory_xact_lock_shared(" lock ")"
 
 /* The first query after this statement fixes the snapshot.  DEFERRABLE would wait for prepared branches. */
 #define PG_SQL_BEGIN_SNAPSHOT "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
 
-/* Only the first statement of a transaction has the transaction's time. */
-#define PG_SQL_IS_FIRST "pg_catalog.now() = pg_catalog.statement_timestamp()"
-
-/* The library sets this to the session's name in each branch: see script_pg.c. */
-#define PG_SQL_COMMITTED "pg_catalog.current_setting('txcoord.committed', true)"
-
-#define PG_SQL_IDLE_LIMIT "idle_in_transaction_session_timeout"
-
-/* Five facts in one text: see pg_sql_begin_and_ask. */
-#define PG_SQL_FACTS(lock)                                                                                   \
-    "pg_catalog.concat(" PG_SQL_IS_FIRST                                                                     \
-    ", " PG_SQL_IS_SERVED (lock) ", " PG_SQL_BEGAN                                                           \
-                                 ", ' ', pg_catalog.pg_backend_pid(), ' ', " PG_SQL_COMMITTED ")"
-
-/* Three expressions that make the settings of an enlisted branch. */
-#define PG_SQL_SETTINGS(name, idle_ms)                                                                       \
-    "pg_catalog.set_config('txcoord.committed', " name ", false),"                                           \
-    " pg_catalog.set_config('application_name', " name ", true), "                                           \
-    "CASE pg_catalog.current_setting('" PG_SQL_IDLE_LIMIT "')"                                               \
-    " WHEN '0' THEN pg_catalog.set_config('" PG_SQL_IDLE_LIMIT "', " idle_ms ", true) END"
-
 /* True if the open transaction has set txcoord.branch to this gid. */
 #define PG_SQL_HAS_GID(gid) "pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) " gid
+
+/* True if the open transaction is an enlisted branch in which RESET ALL has emptied txcoord.branch.  Such a
+ * branch still has the lock that pg_sql_begin has taken.  Reading all locks is slow, so test the gid first.
+ */
+#define PG_SQL_IS_RESET_BRANCH                                                                               \
+    PG_SQL_HAS_GID ("''")                                                                                    \
+    " AND EXISTS (SELECT FROM pg_catalog.pg_lock_status() l"                                                 \
+    " WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()"                                        \
+    " AND l.relation OPERATOR(pg_catalog.=) pg_catalog.to_regclass('txcoord.enlisted')"                      \
+    " AND l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock')"
 
 #define PG_SQL_GUARDED(is_branch, value)                                                                     \
     "CASE WHEN " is_branch " THEN " value " ELSE " PG_SQL_RAISE (PG_SQL_NOT_BRANCH) " END"
@@ -114,37 +104,21 @@
               " CASE WHEN " PG_SQL_IS_SILENT                                                                 \
               " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 
-/* A block of PL/pgSQL that fails unless the agent can finish the branches of this session.  It reads the
- * functions behind pg_locks and pg_stat_activity: the joins of these views take several times as long to
- * plan. */
-#define PG_SQL_REQUIRE_RIGHTS(lock)                                                                          \
-    "DECLARE db oid; login oid; agent oid; BEGIN"                                                            \
-    " SELECT datid, usesysid INTO db, login"                                                                 \
-    " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid());"                                    \
-    " SELECT (SELECT usesysid FROM pg_catalog.pg_stat_get_activity(l.pid)) INTO agent"                       \
-    " FROM pg_catalog.pg_lock_status() l WHERE l.locktype = 'advisory' AND l.mode = 'ExclusiveLock'"         \
-    " AND l.granted AND l.objsubid = 1 AND l.pid IS NOT NULL AND l.database = db"                            \
-    " AND (l.classid::int8 << 32 | l.objid::int8) = " lock ";"                                               \
-    " IF agent IS NULL THEN RAISE '" PG_SQL_NOT_SERVED "' USING ERRCODE = 'TXC01'; END IF;"                  \
-    " IF NOT pg_catalog.pg_has_role(agent, login, 'USAGE') THEN RAISE USING MESSAGE = pg_catalog.concat("    \
-    "'txcoord: the agent could not end this branch: run txctl setup with --app ',"                           \
-    " pg_catalog.pg_get_userbyid(login)); END IF; END"
-
 /* A format, for the gid. */
 #define PG_SQL_PREPARE "PREPARE TRANSACTION '%s'"
 
 /* True if all functions of txctl setup exist, and the role that has logged in may call them. */
 #define PG_SQL_MAY_MARK                                                                                      \
-    "(SELECT pg_catalog.count(DISTINCT proname) = 5 FROM pg_catalog.pg_proc"                                 \
-    " WHERE proname IN ('mark', 'begin_enlisted', 'mark_executed', 'mark_enlisted', 'require_rights')"       \
+    "(SELECT pg_catalog.count(DISTINCT proname) = 3 FROM pg_catalog.pg_proc"                                 \
+    " WHERE proname IN ('mark', 'mark_executed', 'mark_enlisted_branch')"                                    \
     " AND pronamespace = pg_catalog.to_regnamespace('txcoord')"                                              \
     " AND pg_catalog.has_function_privilege(session_user, oid, 'EXECUTE')"                                   \
     " AND pg_catalog.has_schema_privilege(session_user, pronamespace, 'USAGE'))"
 
 /* A regular expression for the texts with which an enlisted branch prepares or commits. */
 #define PG_SQL_ENDS_BRANCH                                                                                   \
-    "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_enlisted|" PG_SQL_RUN_DEFERRED "; " PG_SQL_LOGIN_ROLE  \
-    ";)"
+    "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_enlisted)|; " PG_SQL_RUN_DEFERRED                      \
+    "; " PG_SQL_LOGIN_ROLE ";"
 
 /* The number that identifies the database, with markers and without them. */
 #define PG_SQL_DATABASE "SELECT database FROM txcoord.identity"
@@ -162,7 +136,7 @@
 
 /* --- whole statements ---------------------------------------------------------------------------- */
 
-enum { PG_SQL_STATEMENTS = 6, PG_SQL_STATEMENT_SIZE = 1280 };
+enum { PG_SQL_STATEMENTS = 7, PG_SQL_STATEMENT_SIZE = 1280 };
 
 /* A list of statements.  Begin with n = 0; each function below appends to it. */
 typedef struct pg_sql {
@@ -174,11 +148,8 @@ typedef struct pg_sql {
 typedef struct pg_sql_branch {
     const char *gid; /* gtrid ":" bqual */
     txc_rm_key_t key;
-    uint64_t lock; /* of the agent */
-    bool markers;  /* the database has markers */
-    /* The value of PG_SQL_BEGAN in the branch.  Unlike txcoord.branch, it survives RESET ALL.  NULL: unknown
-     */
-    const char *began;
+    uint64_t lock;     /* of the agent */
+    bool markers;      /* the database has markers */
     const char *owner; /* the role that will own the prepared branch; NULL: the one that has logged in */
 } pg_sql_branch_t;
 
@@ -193,15 +164,36 @@ void pg_sql_add (pg_sql_t *self, const char *format, ...) __attribute__ ((format
 /* Returns BEGIN with this txc_isolation_t. */
 const char *pg_sql_begin_text (int isolation);
 
-/* Begins the branch, and names its session for the agent.  idle_ms: the server ends the session if it is idle
- * for this time in the branch.  No statement returns a row. */
-void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms);
+/* Asks whether the agent can finish the branches of this session, and end the session.  Returns one row. */
+void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch);
+enum {
+    PG_CHECK_AGENT,        /* the agent's recovery role; NULL: the agent's lock is not held */
+    PG_CHECK_IS_MEMBER,    /* that role has the privileges of the role that has logged in */
+    PG_CHECK_IS_SUPERUSER, /* only the role that has logged in is a superuser */
+    PG_CHECK_MAY_MARK,
+    PG_CHECK_LOGIN,
+    PG_CHECK_ROLE, /* of SET ROLE, or "none" */
+    PG_CHECK_HAS_IDLE_LIMIT,
+    PG_CHECK_IS_DEFERRABLE,
+    PG_CHECK_VALUES
+};
 
-/* The same in only two statements.  A session that has an idle limit of its own keeps it.  The second
- * statement returns the role, and a text: 't' or 'f' for PG_SQL_IS_FIRST, the same for PG_SQL_IS_SERVED, and
- * PG_SQL_BEGAN, which identifies the branch; a space and the pid; a space and PG_SQL_COMMITTED from before
- * the branch.  The text has at most 92 bytes, so it fits into a value of a driver's reply. */
-void pg_sql_begin_and_ask (pg_sql_t *self, const pg_sql_branch_t *branch, int isolation, uint64_t idle_ms);
+/* Begins the branch, and names its session for the agent.  No statement takes a snapshot.  The last one
+ * returns the role of SET ROLE, or "none".  idle_ms: the server ends the session if it is idle for this time
+ * in the branch; 0: the session's own limit stays. */
+void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_connection_t *connection,
+                   uint64_t idle_ms);
+
+/* Fails with PG_SQL_IS_NOT_BRANCH unless the open transaction is the branch. */
+void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch);
+
+/* Fails with PG_SQL_IS_NOT_BRANCH if this session has committed or prepared the branch.  Run it after the
+ * branch. */
+void pg_sql_test_not_committed (pg_sql_t *self, const pg_sql_branch_t *branch);
+
+/* Returns one value: the gid of a transaction that an application has prepared in the last age_ms, or NULL.
+ */
+void pg_sql_find_prepared (pg_sql_t *self, uint64_t age_ms);
 
 /* Marks the branch, and makes its end durable.  The first value of the last statement is true if the branch
  * has written. */
@@ -212,15 +204,6 @@ void pg_sql_prepare (pg_sql_t *self, const char *gid);
 /* Begins a transaction that only reads, and fixes its snapshot.  The last statement returns 1 if the agent's
  * lock is held in this database, and otherwise 0, as on a standby. */
 void pg_sql_snapshot (pg_sql_t *self, uint64_t lock);
-
-/* Asks whether the agent can finish the branches of this session, and end the session.  Returns one row: the
- * agent's recovery role (NULL: the lock is not held); whether that role has the privileges of the role that
- * has logged in; whether only the latter is a superuser; whether the latter may mark.  more: further columns,
- * each after a comma. */
-void pg_sql_ask_rights (pg_sql_t *self, const pg_sql_branch_t *branch, const char *more);
-
-/* Fails unless the agent can finish the branch.  This is for callers that see no results. */
-void pg_sql_require_rights (pg_sql_t *self, const pg_sql_branch_t *branch);
 
 /* --- errors -------------------------------------------------------------------------------------- */
 

@@ -49,12 +49,12 @@ const char *xa_code_name (int rc)
     return "unknown";
 }
 
-static int s_is_rollback (int rc)
+bool xa_code_is_rollback (int rc)
 {
     return rc >= XA_RBBASE && rc <= XA_RBEND;
 }
 
-static int s_is_heuristic (int rc)
+bool xa_code_is_heuristic (int rc)
 {
     return rc >= XA_HEURMIX && rc <= XA_HEURHAZ;
 }
@@ -65,7 +65,7 @@ static txc_rm_status_t s_active (int rc)
 {
     if (rc == XA_OK)
         return TXC_RM_OK;
-    if (s_is_rollback (rc))
+    if (xa_code_is_rollback (rc))
         return TXC_RM_ROLLED_BACK;
     return rc == XAER_RMFAIL ? TXC_RM_LOST : rc == XA_RETRY ? TXC_RM_RETRY : TXC_RM_ERROR;
 }
@@ -88,7 +88,7 @@ static txc_rm_status_t s_commit (int rc, int *heuristic)
         return TXC_RM_ABSENT;
     if (rc == XAER_RMFAIL)
         return TXC_RM_LOST;
-    if (!s_is_heuristic (rc) && rc != XAER_RMERR)
+    if (!xa_code_is_heuristic (rc) && rc != XAER_RMERR)
         return TXC_RM_RETRY;
     *heuristic = rc == XAER_RMERR ? XA_HEURRB : rc;
     return TXC_RM_HEURISTIC;
@@ -96,7 +96,7 @@ static txc_rm_status_t s_commit (int rc, int *heuristic)
 
 static txc_rm_status_t s_commit_one_phase (int rc, int *heuristic)
 {
-    if (s_is_rollback (rc) || rc == XAER_RMERR)
+    if (xa_code_is_rollback (rc) || rc == XAER_RMERR)
         return TXC_RM_ROLLED_BACK;
     txc_rm_status_t status = s_commit (rc, heuristic);
     /* Not known, and there is no second try: the branch may have been committed. */
@@ -106,7 +106,7 @@ static txc_rm_status_t s_commit_one_phase (int rc, int *heuristic)
 /* XA_RB*: rolled back, as was to be.  XAER_RMERR does not say so. */
 static txc_rm_status_t s_rollback (int rc, int *heuristic)
 {
-    if (s_is_rollback (rc))
+    if (xa_code_is_rollback (rc))
         return TXC_RM_OK;
     return rc == XAER_RMERR ? TXC_RM_RETRY : s_commit (rc, heuristic);
 }

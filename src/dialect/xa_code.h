@@ -6,6 +6,8 @@
 #ifndef DIALECT_XA_CODE_H
 #define DIALECT_XA_CODE_H
 
+#include <stdbool.h>
+
 #include <txcoord/txc_rm.h>
 
 typedef enum xa_function {
@@ -24,6 +26,10 @@ typedef enum xa_function {
 /* The meaning of rc; *heuristic takes XA_HEUR* with TXC_RM_HEURISTIC, else 0.  xa_recover's counts are
  * success. */
 txc_rm_status_t xa_code_meaning (xa_function_t function, int rc, int *heuristic);
+
+/* True for XA_RB*, and for XA_HEUR*. */
+bool xa_code_is_rollback (int rc);
+bool xa_code_is_heuristic (int rc);
 
 /* "XAER_RMFAIL"; "unknown" for what the specification does not have.  Static. */
 const char *xa_code_name (int rc);

@@ -177,9 +177,11 @@ static const char *s_outside (void *conn)
                : "autocommit is off on its connection, so every statement begins another transaction";
 }
 
+/* Most errors undo only their statement, but a deadlock undoes the whole branch. */
 static int s_spoiled (void *conn)
 {
-    return mysql_errno (&((opened_t *) conn)->mysql) != 0;
+    enum { DEADLOCK = 1213 };
+    return mysql_errno (&((opened_t *) conn)->mysql) == DEADLOCK || s_lost (conn);
 }
 
 static int s_enlist (txc_tx_t *tx, const char *rm, void *conn)

@@ -194,14 +194,25 @@ void txc_client_destroy (txc_client_t **self_p)
 
 /* --- outcomes ---------------------------------------------------------------------- */
 
-int txc_client_outcome (txc_client_t *self, const char *gtrid, uint32_t timeout_ms)
+static int s_outcome (txc_client_t *self, const char *gtrid, uint32_t timeout_ms, uint32_t flags)
 {
     if (!self || !gtrid)
         return TXC_EINVAL;
     MAGIC_CHECK (self, CLIENT_MAGIC);
-    session_event_t event = {.op = OP_OUTCOME, .timeout_ms = timeout_ms ? timeout_ms : OUTCOME_TIMEOUT_MS};
+    session_event_t event = {
+        .op = OP_OUTCOME, .flags = flags, .timeout_ms = timeout_ms ? timeout_ms : OUTCOME_TIMEOUT_MS};
     if (!gtrid_parse (gtrid, strlen (gtrid), &event.gtrid))
         return TXC_EINVAL;
     errinfo_t error;
     return client_run (self, &event, NULL, NULL, &error);
+}
+
+int txc_client_outcome (txc_client_t *self, const char *gtrid, uint32_t timeout_ms)
+{
+    return s_outcome (self, gtrid, timeout_ms, 0);
+}
+
+int txc_client_two_phase_outcome (txc_client_t *self, const char *gtrid, uint32_t timeout_ms)
+{
+    return s_outcome (self, gtrid, timeout_ms, FLAG_TWO_PHASE);
 }

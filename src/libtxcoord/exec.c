@@ -68,9 +68,7 @@ int tx_pack (txc_tx_t *self, const txc_statement_t *statement, blob_t **body)
     return rc == TXC_OK ? TXC_OK : s_pack_failed (self, rc);
 }
 
-/* Checks and encodes; on success event is ready, with a body that the caller gives up afterwards. */
-static int s_prepare (txc_tx_t *self, const char *rm, const char *sql, int n_params,
-                      const txc_param_t *params, bool last, session_event_t *event)
+int tx_enter_statement (txc_tx_t *self)
 {
     int rc = tx_enter (self);
     if (rc != TXC_OK)
@@ -81,6 +79,16 @@ static int s_prepare (txc_tx_t *self, const char *rm, const char *sql, int n_par
                  "a transaction with the option ordered runs its statements only with txc_tx_oneshot");
         return tx_refuse (self);
     }
+    return TXC_OK;
+}
+
+/* Checks and encodes; on success event is ready, with a body that the caller gives up afterwards. */
+static int s_prepare (txc_tx_t *self, const char *rm, const char *sql, int n_params,
+                      const txc_param_t *params, bool last, session_event_t *event)
+{
+    int rc = tx_enter_statement (self);
+    if (rc != TXC_OK)
+        return rc;
     *event = (session_event_t){.op = OP_EXEC, .tx = self->handle, .rm = rm, .flags = last ? FLAG_LAST : 0};
     txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
     if (tx_pack (self, &statement, &event->body) != TXC_OK)

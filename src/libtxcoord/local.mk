@@ -1,6 +1,6 @@
 # src/libtxcoord: the client library.
 pkginclude_HEADERS += src/include/txcoord/txcoord.h src/include/txcoord/txc_rm.h src/include/txcoord/txc_enlist.h \
-	src/include/txcoord/txc_names.h
+	src/include/txcoord/txc_names.h src/include/txcoord/txc_steps.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord.pc
 EXTRA_DIST += src/libtxcoord/libtxcoord.map
 
@@ -13,13 +13,14 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/client.c src/libtxcoord/client.h \
 	src/libtxcoord/loop.c src/libtxcoord/loop.h \
 	src/libtxcoord/engine.c src/libtxcoord/engine.h \
-	src/libtxcoord/enlist/enlist.c src/libtxcoord/enlist/enlisted.h \
+	src/libtxcoord/enlist/enlist.c src/libtxcoord/enlist/enlist.h src/libtxcoord/enlist/callbacks.c \
+	src/libtxcoord/enlist/script.h src/libtxcoord/steps.c src/dialect/xa_code.c src/dialect/xa_code.h \
 	src/libtxcoord/fork.c src/libtxcoord/fork.h src/libtxcoord/enlist/session_cache.c src/libtxcoord/enlist/session_cache.h \
 	src/libtxcoord/link.c src/libtxcoord/link.h \
 	src/libtxcoord/names.c src/libtxcoord/param.c \
 	src/libtxcoord/runner.c src/libtxcoord/runner.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
-	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_call.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
+	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_xa.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
 	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
 	src/libtxcoord/ticket.c src/libtxcoord/ticket.h \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
@@ -53,8 +54,7 @@ pkginclude_HEADERS += src/include/txcoord/txc_xa.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord-xa.pc
 EXTRA_DIST += src/libtxcoord/libtxcoord-xa.map
 noinst_LTLIBRARIES += src/libtxcoord/libxaclient.la
-src_libtxcoord_libxaclient_la_SOURCES = src/libtxcoord/enlist/enlist_xa.c src/libtxcoord/enlist/enlist_xa.h \
-	src/dialect/xa_code.c src/dialect/xa_code.h
+src_libtxcoord_libxaclient_la_SOURCES = src/libtxcoord/enlist/enlist_xa.c src/libtxcoord/enlist/enlist_xa.h
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-xa.la
 src_libtxcoord_libtxcoord_xa_la_SOURCES =
 src_libtxcoord_libtxcoord_xa_la_LIBADD = src/libtxcoord/libxaclient.la src/libtxcoord/libtxcoord.la

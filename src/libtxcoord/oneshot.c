@@ -43,8 +43,7 @@ static int s_shot_init (shot_t *self, txc_tx_t *tx, int n, const txc_statement_t
     if (n < 1 || !statements)
         return tx_fail (tx, TXC_EINVAL, "the list of statements is missing or empty");
     if (n > STATEMENT_LIST_MAX)
-        return error_set (&tx->error, TXC_ELIMIT, "a one-shot transaction has at most %d statements",
-                          STATEMENT_LIST_MAX);
+        return error_set (&tx->error, TXC_ELIMIT, "a list has at most %d statements", STATEMENT_LIST_MAX);
     self->n = n;
     self->statements = mem_calloc ((size_t) n, sizeof *self->statements);
     for (int i = 0; i < n; i++) {
@@ -239,6 +238,11 @@ int txc_tx_oneshot (txc_tx_t *self, int n, const txc_statement_t *statements, tx
                  "txc_tx_oneshot cannot commit an exported or joined transaction: use txc_tx_exec");
         return tx_refuse (self);
     }
+    if (enlist_needs_host (self)) {
+        tx_fail (self, TXC_EPROTO,
+                 "txc_tx_oneshot cannot run the steps of enlisted connections: use txc_tx_exec");
+        return tx_refuse (self);
+    }
     self->has_statements = true;
     shot_t shot;
     rc = s_shot_init (&shot, self, n, statements, results);
@@ -247,10 +251,40 @@ int txc_tx_oneshot (txc_tx_t *self, int n, const txc_statement_t *statements, tx
     else if (!self->batched)
         tx_refuse (self);
     if (self->batched)
-        self->state = TX_PHASE_OVER;
+        self->state = TX_STATE_OVER;
     self->failed_statement = shot.failed_statement;
     s_shot_fini (&shot);
     return rc;
+}
+
+/* Runs a shot that has room for results, and adds up the changed rows. */
+static int s_run_many (txc_tx_t *self, shot_t *shot, int64_t *affected)
+{
+    if (shot->n_rms > 1)
+        return tx_fail (self, TXC_EINVAL, "txc_tx_exec_many takes the statements of one resource manager");
+    int rc = s_execute_at (self, 1, &shot, 0, 1, false);
+    for (int i = 0; rc == TXC_OK && affected && i < shot->n; i++) {
+        int64_t rows = txc_result_affected (shot->results[i]);
+        *affected += rows > 0 ? rows : 0;
+        txc_result_destroy (&shot->results[i]);
+    }
+    return rc;
+}
+
+int txc_tx_exec_many (txc_tx_t *self, int n, const txc_statement_t *statements, int64_t *affected)
+{
+    if (affected)
+        *affected = 0;
+    int rc = tx_enter_statement (self);
+    if (rc != TXC_OK)
+        return rc;
+    txc_result_t *results[STATEMENT_LIST_MAX];
+    shot_t shot;
+    rc = s_shot_init (&shot, self, n, statements, affected ? results : NULL);
+    if (rc == TXC_OK)
+        rc = s_run_many (self, &shot, affected);
+    s_shot_fini (&shot);
+    return rc == TXC_OK ? TXC_OK : tx_refuse (self);
 }
 
 int txc_tx_failed_statement (const txc_tx_t *self)

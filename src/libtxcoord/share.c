@@ -39,7 +39,7 @@ int txc_tx_detach (txc_tx_t *self, char **ticket)
 {
     int rc = s_issue (self, OP_DETACH, ticket);
     if (rc == TXC_OK)
-        self->state = TX_PHASE_OVER;
+        self->state = TX_STATE_OVER;
     return rc;
 }
 

@@ -19,7 +19,7 @@ static txc_tx_t *s_new (engine_t *engine)
 {
     txc_tx_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, TX_MAGIC);
-    self->state = TX_PHASE_OPEN;
+    self->state = TX_STATE_OPEN;
     self->engine = engine;
     self->failed_statement = -1;
     self->fd = -1;
@@ -85,7 +85,11 @@ txc_tx_t *tx_start (txc_client_t *client, const txc_tx_options_t *options, errin
                              .timeout_ms = options->timeout_ms};
     engine_t *engine;
     engine_answer_t answer;
-    if (client_run (client, &event, &answer, &engine, error) != TXC_OK)
+    int rc = client_run (client, &event, &answer, &engine, error);
+    session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
+    while (rc == TXC_EOVERLOAD && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
+        rc = client_run (client, &event, &answer, &engine, error);
+    if (rc != TXC_OK)
         return NULL;
     txc_tx_t *self = tx_new (engine, answer.tx);
     self->commit_return = options->commit_return;
@@ -129,16 +133,14 @@ txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options)
     return self;
 }
 
-/* Abandons the running calls.  The loop frees each of them when it is done. */
-static void s_orphan_calls (txc_tx_t *self)
+/* Abandons the running statements.  The loop frees each of them when it is done. */
+static void s_orphan_statements (txc_tx_t *self)
 {
     list_t *node;
     while ((node = list_take_first (&self->statements)) != NULL) {
         call_t *call = CONTAINER (node, call_t, owner);
         loop_orphan (&self->engine->loop, &call);
     }
-    if (self->commit)
-        loop_orphan (&self->engine->loop, &self->commit);
 }
 
 /* Runs an operation without arguments, and writes to no field of the handle, because another thread may be
@@ -150,13 +152,14 @@ static int s_run_on_side (txc_tx_t *self, op_t op)
     return engine_run (self->engine, &event, NULL, &error);
 }
 
-/* Rolls back the branches on the application's connections.  After txc_tx_destroy, the library cannot use
- * these connections any more. */
-static void s_roll_back_enlisted (txc_tx_t *self)
+/* Only this thread can end the branches on the application's connections.  Left open, they would become a
+ * part of the next transaction there. */
+static void s_end_enlisted (txc_tx_t *self)
 {
-    session_event_t event = {.op = OP_ROLLBACK};
-    if (tx_run_end (self, &event) == TXC_ROLLED_BACK)
-        tx_report_rollback (self);
+    if (self->state == TX_STATE_COMMITTING)
+        txc_tx_commit (self);
+    if (self->state != TX_STATE_OVER)
+        txc_tx_rollback (self);
 }
 
 void txc_tx_destroy (txc_tx_t **self_p)
@@ -165,19 +168,18 @@ void txc_tx_destroy (txc_tx_t **self_p)
         return;
     txc_tx_t *self = *self_p;
     *self_p = NULL;
-    /* Only this thread can end the branches on the application's connections.  Left open, they would become a
-     * part of the next transaction there. */
-    if (self->enlisted && self->state == TX_PHASE_COMMITTING && !engine_is_foreign (self->engine))
-        txc_tx_commit (self);
-    MAGIC_CLEAR (self, TX_MAGIC);
+    MAGIC_CHECK (self, TX_MAGIC);
     /* In a forked child the calls under way are the parent's memory, as the engine is. */
     if (!engine_is_foreign (self->engine) && !self->batched) {
-        s_orphan_calls (self);
-        if (self->enlisted && self->state == TX_PHASE_OPEN)
-            s_roll_back_enlisted (self);
+        s_orphan_statements (self);
+        if (enlist_has_callbacks (self))
+            s_end_enlisted (self);
+        if (self->call)
+            loop_orphan (&self->engine->loop, &self->call);
         s_run_on_side (self, OP_FORGET);
     }
-    enlist_release (self);
+    MAGIC_CLEAR (self, TX_MAGIC);
+    enlist_destroy (self);
     if (self->fd >= 0)
         close (self->fd);
     engine_unref (&self->engine);
@@ -223,7 +225,7 @@ int txc_tx_has_ended (const txc_tx_t *self)
     if (!self)
         return 0;
     MAGIC_CHECK (self, TX_MAGIC);
-    return self->state == TX_PHASE_OVER;
+    return self->state == TX_STATE_OVER;
 }
 
 int tx_fail (txc_tx_t *self, int code, const char *text)
@@ -239,11 +241,14 @@ int tx_enter_oneshot (txc_tx_t *self)
     memset (&self->error, 0, sizeof self->error);
     if (engine_is_foreign (self->engine))
         return tx_fail (self, TXC_EFORKED, "the transaction belongs to the parent process");
-    if (self->state == TX_PHASE_OVER)
+    if (self->state == TX_STATE_OVER)
         return tx_fail (self, TXC_EPROTO, "the transaction has already ended");
-    if (self->state == TX_PHASE_COMMITTING)
+    if (self->state == TX_STATE_COMMITTING)
         return tx_fail (self, TXC_EPROTO, "the transaction is being committed");
-    return TXC_OK;
+    if (self->state == TX_STATE_OPEN)
+        return TXC_OK;
+    tx_fail (self, TXC_EPROTO, "an enlist or a rollback is running: first send the replies to its steps");
+    return tx_refuse (self);
 }
 
 int tx_enter (txc_tx_t *self)
@@ -252,7 +257,7 @@ int tx_enter (txc_tx_t *self)
     if (rc != TXC_OK || !self->batched)
         return rc;
     /* The refused call may be a guard or a rollback, so the transaction must not run without it. */
-    self->state = TX_PHASE_OVER;
+    self->state = TX_STATE_OVER;
     return tx_fail (self, TXC_EPROTO,
                     "a transaction with the option batch can only be run with txc_tx_oneshot");
 }
@@ -284,14 +289,6 @@ int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body)
     if (body)
         *body = call_take_body (&call);
     call_fini (&call);
-    return rc;
-}
-
-int tx_run_end (txc_tx_t *self, session_event_t *event)
-{
-    int rc;
-    while ((rc = tx_run (self, event, NULL)) == SESSION_WORK)
-        enlist_work (self);
     return rc;
 }
 
@@ -342,32 +339,4 @@ int txc_tx_cancel (txc_tx_t *self)
     if (engine_is_foreign (self->engine))
         return TXC_EFORKED;
     return self->batched ? TXC_EPROTO : s_run_on_side (self, OP_CANCEL);
-}
-
-int txc_tx_rollback (txc_tx_t *self)
-{
-    int rc = tx_enter (self);
-    if (rc != TXC_OK)
-        return rc;
-    tx_settle (self);
-    session_event_t event = {.op = OP_ROLLBACK};
-    rc = tx_run_end (self, &event);
-    if (rc < 0)
-        return rc;
-    if (rc == TXC_UNKNOWN || rc == TXC_PENDING)
-        return tx_fail (self, TXC_ETIMEDOUT, "the rollback is not confirmed yet, and continues by itself");
-    self->state = TX_PHASE_OVER;
-    if (rc == TXC_ROLLED_BACK)
-        tx_report_rollback (self);
-    enlist_release (self);
-    if (rc == TXC_OK)
-        return error_set (&self->error, TXC_EPROTO,
-                          "the transaction cannot be rolled back: it is already committed");
-    if (rc != TXC_ROLLED_BACK)
-        return rc;
-    if (self->error.code == TXC_ROLLED_BACK)
-        /* The error only repeats the outcome.  Any other error is kept, because it says why a commit was
-         * impossible. */
-        memset (&self->error, 0, sizeof self->error);
-    return TXC_OK;
 }

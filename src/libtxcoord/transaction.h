@@ -1,7 +1,8 @@
 /*
  * transaction.h - a transaction's handle, as the library's files share it.
  *
- *   transaction.c        life, errors, rollback
+ *   transaction.c        life and errors
+ *   steps.c  the course of enlist, commit and rollback
  *   exec.c   statements and savepoints
  *   commit.c commit, at once and asynchronous
  *   oneshot.c, batched.c  all statements and the commit in one call (oneshot.h)
@@ -14,15 +15,18 @@
 #include <txcoord/txcoord.h>
 
 #include "libtxcoord/engine.h"
-#include "libtxcoord/enlist/enlisted.h"
+#include "libtxcoord/enlist/enlist.h"
 
 enum { TX_NAME_MAX = 32 };
 
-typedef enum tx_phase {
-    TX_PHASE_OPEN,
-    TX_PHASE_COMMITTING, /* txc_tx_commit_async was called, its outcome was not yet asked for */
-    TX_PHASE_OVER        /* committed, rolled back, or detached */
-} tx_phase_t;
+typedef enum tx_state {
+    TX_STATE_OPEN,
+    /* One of these three operations was started, and the application does not have its result yet. */
+    TX_STATE_ENLISTING,
+    TX_STATE_COMMITTING,
+    TX_STATE_ROLLING_BACK,
+    TX_STATE_OVER /* committed, rolled back, or detached */
+} tx_state_t;
 
 /* The handle of a transaction with the option batch has no transaction in the session.  It only receives the
  * outcome of one that batched.c begins. */
@@ -37,13 +41,14 @@ typedef struct tx_snapshot tx_snapshot_t;
 
 struct txc_tx {
     unsigned magic;
-    tx_phase_t state;
+    tx_state_t state;
     engine_t *engine;
     txc_commit_return_t commit_return;
     uint8_t isolation;       /* txc_isolation_t */
     uint64_t handle;         /* the session's */
     list_t statements;       /* calls of txc_tx_exec_async, in order */
-    call_t *commit;          /* the call of txc_tx_commit_async */
+    call_t *call;            /* of the started operation, if no thread waits for it */
+    uint32_t commit_wait_ms; /* of the started commit; 0: the default */
     int commit_code;         /* the result of the commit; TXC_PENDING until the application has fetched it */
     int fd;                  /* of txc_tx_fd, -1: not asked for */
     errinfo_t error;         /* of the last call */
@@ -71,6 +76,9 @@ int tx_enter (txc_tx_t *self);
 /* Does the same, but accepts the option batch. */
 int tx_enter_oneshot (txc_tx_t *self);
 
+/* Does the same as tx_enter, for a function that runs statements through an agent. */
+int tx_enter_statement (txc_tx_t *self);
+
 /* Sets the last error and returns its code. */
 int tx_fail (txc_tx_t *self, int code, const char *text);
 
@@ -84,9 +92,16 @@ int tx_take (txc_tx_t *self, const call_t *call);
 /* Runs an operation of this transaction; returns its code.  *body, if not NULL, becomes the caller's. */
 int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body);
 
-/* The same for an operation that ends the transaction: enlisted branches are ended on their connections
- * meanwhile. */
-int tx_run_end (txc_tx_t *self, session_event_t *event);
+/* True if the handle is this process's, and in this state.  self can be NULL. */
+bool tx_is_in (const txc_tx_t *self, tx_state_t state);
+
+session_event_t tx_commit_event (const txc_tx_t *self);
+
+/* Makes the started operation's call of the session, without waiting. */
+void tx_begin_call (txc_tx_t *self);
+
+/* Continues the started operation as txc_tx_step does.  The steps for a host count as lost. */
+int tx_step_without_host (txc_tx_t *self, bool blocks);
 
 /* Runs n operations of this transaction at the same time, and waits for all.  commits: if all succeed, the
  * commit follows at once, and txc_tx_commit must be called for its outcome. */

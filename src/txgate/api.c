@@ -79,6 +79,7 @@ static const struct route {
 } s_routes[] = {{"GET", "", transaction_state, NULL},
                 {"DELETE", "", transaction_roll_back, NULL},
                 {"POST", "/commit", transaction_commit, NULL},
+                {"POST", "/rollback", transaction_roll_back_in_steps, NULL},
                 {"PUT", "/statements/", transaction_execute, transaction_expect_statement},
                 {"PUT", "/connections/", transaction_enlist, transaction_expect_connection}};
 
@@ -182,8 +183,13 @@ static answer_t s_create (const api_request_t *request, answer_t (*serve) (const
 static answer_t s_operate (const struct route *route, const api_request_t *request, operation_t operation)
 {
     answer_t answer = s_read_body (request, &operation.body);
+    operation.done = json_incref (json_object_get (operation.body, "done"));
+    json_object_del (operation.body, "done");
+    if (!answer.status && operation.done)
+        answer = own_check_done (operation.done);
     if (!answer.status)
         answer = route->serve (&operation);
+    json_decref (operation.done);
     json_decref (operation.body);
     return answer;
 }
@@ -198,7 +204,7 @@ static answer_t s_unknown (const api_request_t *request)
 static bool s_is_fatal (const api_request_t *request, const char *rest, answer_t answer)
 {
     if (answer.status < 400 || json_object_get (answer.body, "state"))
-        return false; /* a state says that the transaction has ended, or is being committed */
+        return false; /* a state says that the transaction has ended, or can no longer take work */
     bool only_reads = strcmp (request->method, "GET") == 0 || strcmp (request->method, "HEAD") == 0;
     if (only_reads && !rest[0])
         return false;
@@ -213,7 +219,7 @@ void api_expect (const api_request_t *request)
     const char *rest = s_split_path (request->path, id);
     const struct route *route = rest ? s_find_route (request->method, rest) : NULL;
     if (route && route->expect)
-        route->expect (&(operation_t){request->caller, id, rest + strlen (route->path), NULL});
+        route->expect (&(operation_t){request->caller, id, rest + strlen (route->path), NULL, NULL});
 }
 
 answer_t api_serve (const api_request_t *request)
@@ -227,7 +233,7 @@ answer_t api_serve (const api_request_t *request)
     if (!rest)
         return s_unknown (request);
     const struct route *route = s_find_route (request->method, rest);
-    operation_t operation = {request->caller, id, route ? rest + strlen (route->path) : "", NULL};
+    operation_t operation = {request->caller, id, route ? rest + strlen (route->path) : "", NULL, NULL};
     answer_t answer = route ? s_operate (route, request, operation) : s_unknown (request);
     if (s_is_fatal (request, rest, answer))
         transaction_refuse (&operation, &answer);

@@ -8,7 +8,7 @@
  *   snapshot.c      the begin of a transaction that reads a snapshot
  *   statement.c     a statement of a request, and its answer
  *   values.c        parameters and results
- *   own.c           SQL for the program's own connections
+ *   own.c           the steps on the program's own connections
  *
  * doc/http.md and openapi.json describe the interface.  Every function may be
  * called by any thread.
@@ -22,6 +22,7 @@
 
 #include <txcoord/txc_enlist.h>
 
+#include "base/bounds.h"
 #include "base/list.h"
 #include "net/keyring.h"
 
@@ -149,6 +150,7 @@ typedef struct operation {
     const char *gtrid;
     const char *name; /* the last part of the path: a statement's number, or a resource manager */
     json_t *body;
+    json_t *done; /* the member "done" of the body, with the replies to steps; NULL: none */
 } operation_t;
 
 answer_t transaction_begin (const api_request_t *request, json_t *body);
@@ -156,13 +158,15 @@ answer_t transaction_execute (const operation_t *operation);
 answer_t transaction_enlist (const operation_t *operation);
 answer_t transaction_commit (const operation_t *operation);
 answer_t transaction_roll_back (const operation_t *operation);
+/* Unlike transaction_roll_back, this lets the program end the branches on its own connections. */
+answer_t transaction_roll_back_in_steps (const operation_t *operation);
 answer_t transaction_state (const operation_t *operation);
 
 /* The next three functions do nothing unless the caller has begun the transaction, and it is active. */
 
 /* From now on the transaction commits only if this statement has run. */
 void transaction_expect_statement (const operation_t *operation);
-/* From now on the transaction commits only if this connection has got its SQL. */
+/* From now on the transaction commits only if this connection has begun its branch. */
 void transaction_expect_connection (const operation_t *operation);
 /* Rolls the transaction back, because a request was refused.  Adds the state to the refusal. */
 void transaction_refuse (const operation_t *operation, answer_t *refusal);
@@ -210,17 +214,33 @@ json_t *values_result (const txc_result_t *result);
 
 /* --- own.c */
 
-typedef enum own_dialect { OWN_POSTGRESQL, OWN_MARIADB, OWN_MYSQL } own_dialect_t;
+typedef enum own_task { OWN_IDLE, OWN_ENLIST, OWN_COMMIT, OWN_ROLLBACK } own_task_t;
 
+/* The operation of the library that runs for a transaction, and its steps. */
 typedef struct own {
-    own_dialect_t dialect;
-    txc_isolation_t isolation;
-    unsigned timeout_s;
-    const char *rm;
+    own_task_t task;
+    char rm[RM_NAME_MAX + 1]; /* of OWN_ENLIST */
+    txc_step_t *steps;        /* the program has not replied to these; NULL: none */
+    char round[24];           /* the name under which they were handed out */
+    unsigned rounds;
+    bool has_read_only; /* the program has declared a connection read-only */
+    bool has_one_phase; /* a commit in one phase was handed out */
+    bool is_abandoned;  /* the program runs no more steps, so all count as lost */
 } own_t;
 
-/* Makes a connection of the program a branch of tx.  Returns what txc_tx_enlist_cb does.  On success, *sql is
- * {"begin", "prepare", "rollback"}, and *run the statements that follow the decision to commit, or NULL. */
-int own_enlist (txc_tx_t *tx, const own_t *own, json_t **sql, json_t **run);
+/* These three read a part of a request.  Status 0: it is valid. */
+answer_t own_read_connection (json_t *body, txc_connection_t *connection);
+answer_t own_read_reply (json_t *json, txc_sql_reply_t *reply);
+answer_t own_check_done (json_t *done);
+
+/* True if the program has run steps, but no commit in one phase.  done was checked, or is NULL. */
+bool own_is_two_phase (const json_t *done);
+/* Takes the replies, if they are for the present steps.  done was checked, or is NULL. */
+void own_take_replies (own_t *self, const json_t *done);
+/* Continues the task.  Returns its result, or TXC_PENDING: the program must get own_answer. */
+int own_advance (own_t *self, txc_tx_t *tx);
+/* Ends the task without the program, and returns its result. */
+int own_finish (own_t *self, txc_tx_t *tx);
+answer_t own_answer (const own_t *self);
 
 #endif

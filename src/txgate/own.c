@@ -1,104 +1,178 @@
 /*
  * own.c - branches on the program's own connections.
  *
- * txgate cannot see these connections, so it hands the program the SQL that
- * begins, marks and prepares a branch.  It does not trust the program: the agent
- * votes yes only if it finds the branch prepared, with its marker.  The agent
- * also ends the branch.  But in MariaDB only the session that has prepared a
- * branch can commit it, so the program gets XA COMMIT with the decision.  MySQL
- * detaches a prepared branch from its session, so its agent commits it.
+ * The program is the host of txc_steps.h.  An answer with status 202 has a list of
+ * steps, and the name of this round.  The program runs the steps, and repeats its
+ * request with the name and the replies.  A request without the present name gets
+ * the same steps again, so a lost answer or a repeated request runs no SQL twice.
  *
- * The statement that marks fails unless the agent serves this very database.
+ * txgate trusts the replies, as the leader trusts the library.  A false reply can
+ * tear only the program's own transaction.
  */
 #include "config.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/id.h"
 #include "base/mem.h"
-#include "dialect/my_sql.h"
-#include "dialect/pg_sql.h"
 #include "txgate/api.h"
 
-enum { LATE_S = 10 }; /* after the time-out the server ends the session of a program that has stopped */
+/* The name of a round has this end until a commit in one phase is handed out.  So a txgate that does not know
+ * the transaction can tell from the name what the program may have run. */
+#define TWO_PHASE_SUFFIX "-2pc"
 
-static txc_rm_key_t s_key (const txc_branch_name_t *name)
+/* --- requests ------------------------------------------------------------------------------------ */
+
+static bool s_read_values (const json_t *values, txc_sql_reply_t *reply)
 {
-    return (txc_rm_key_t){
-        .rm = name->rm, .session = name->session, .n = name->n, .token = name->token, .mode = name->mode};
+    if (values && (!json_is_array (values) || json_array_size (values) > TXC_SQL_VALUES))
+        return false;
+    reply->n_values = (int) json_array_size (values);
+    for (int i = 0; i < reply->n_values; i++) {
+        const json_t *value = json_array_get (values, (size_t) i);
+        char *text = reply->values[i];
+        if (json_is_integer (value))
+            snprintf (text, TXC_SQL_VALUE_SIZE, "%" JSON_INTEGER_FORMAT, json_integer_value (value));
+        else if (json_is_boolean (value))
+            strcpy (text, json_is_true (value) ? "t" : "f");
+        else if (json_is_string (value) || json_is_null (value))
+            copy_text (text, TXC_SQL_VALUE_SIZE, json_string_value (value));
+        else
+            return false;
+    }
+    return true;
 }
 
-static json_t *s_pg_list (const pg_sql_t *sql)
+static bool s_is_sqlstate (const char *text)
 {
-    json_t *list = json_array();
-    for (int i = 0; i < sql->n; i++)
-        json_array_append_new (list, json_string (sql->statements[i]));
-    return list;
+    size_t size = strspn (text, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+    return text[size] == '\0' && (size == 0 || size == 5);
 }
 
-static json_t *s_postgresql (const own_t *own, const txc_branch_name_t *name)
+answer_t own_read_reply (json_t *json, txc_sql_reply_t *reply)
 {
-    char gid[GTRID_MAX + BQUAL_MAX + 2];
-    snprintf (gid, sizeof gid, "%s:%s", name->gtrid, name->bqual);
-    pg_sql_branch_t branch = {.gid = gid, .key = s_key (name), .lock = name->lock, .markers = name->markers};
-    pg_sql_t begin = {0}, prepare = {0};
-    pg_sql_begin (&begin, &branch, (int) own->isolation, (uint64_t) (own->timeout_s + LATE_S) * 1000);
-    pg_sql_require_rights (&prepare, &branch);
-    pg_sql_mark (&prepare, &branch, PG_SQL_ALWAYS);
-    pg_sql_prepare (&prepare, gid);
-    return json_pack ("{so so s[s]}", "begin", s_pg_list (&begin), "prepare", s_pg_list (&prepare),
-                      "rollback", "ROLLBACK");
+    const char *text = NULL, *sqlstate = "";
+    json_t *values = NULL;
+    json_error_t error;
+    *reply = (txc_sql_reply_t){0};
+    if (json_unpack_ex (json, &error, JSON_STRICT, "{s?s s?s s?i s?b s?o}", "error", &text, "sqlstate",
+                        &sqlstate, "number", &reply->native, "warned", &reply->warned, "values", &values))
+        return api_invalid (&error);
+    if (!s_is_sqlstate (sqlstate))
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "sqlstate must be five digits or capital letters");
+    if (!s_read_values (values, reply))
+        return api_problem (400, TXC_EINVAL, RETRY_NO,
+                            "values must be a list of at most %d strings, integers, booleans or nulls",
+                            TXC_SQL_VALUES);
+    copy_text (reply->text, sizeof reply->text, text);
+    copy_text (reply->sqlstate, sizeof reply->sqlstate, sqlstate);
+    reply->lost = text && !sqlstate[0] && !reply->native; /* each error of a server has a code */
+    return (answer_t){0};
 }
 
-static json_t *s_my_list (const my_steps_t *steps)
+answer_t own_read_connection (json_t *body, txc_connection_t *connection)
 {
-    json_t *list = json_array();
-    for (int i = 0; i < steps->n; i++)
-        json_array_append_new (list, json_string (steps->sqls[i]));
-    return list;
-}
-
-/* Makes the SQL for MariaDB and MySQL.  The branch inserts the marker at the start, because the agent finds
- * the branch's session through the marker. */
-static json_t *s_mariadb (const own_t *own, const txc_branch_name_t *name, json_t **run)
-{
-    char xid[MY_XID_SIZE];
-    my_sql_xid ((int32_t) name->format_id, name->gtrid, name->bqual, xid);
-    my_marking_t marking = {.database = name->database, .lock = name->lock, .key = s_key (name)};
-    my_steps_t begin = {0}, prepare = {0};
-    my_sql_start (&begin, xid, (int) own->isolation);
-    if (name->markers)
-        my_sql_mark (&begin, &marking, false);
+    const char *dialect, *session = NULL;
+    json_error_t error;
+    *connection = (txc_connection_t){0};
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?b}", "dialect", &dialect, "session", &session,
+                        "read_only", &connection->read_only))
+        return api_invalid (&error);
+    if (strcmp (dialect, "postgresql") == 0)
+        connection->dialect = TXC_DIALECT_POSTGRESQL;
+    else if (strcmp (dialect, "mariadb") == 0 || strcmp (dialect, "mysql") == 0)
+        connection->dialect = TXC_DIALECT_MARIADB;
     else
-        my_sql_test_lock (&prepare, name->lock);
-    my_sql_prepare (&prepare, xid);
-    json_t *first = s_my_list (&begin), *reset = json_string ("SET SESSION wait_timeout = DEFAULT");
-    json_array_insert_new (first, 0, json_sprintf ("SET SESSION wait_timeout = %u", own->timeout_s + LATE_S));
-    json_t *last = s_my_list (&prepare);
-    if (own->dialect == OWN_MYSQL)
-        json_array_append (last, reset);
-    else
-        *run = json_pack ("[oO]", json_sprintf ("XA COMMIT %s", xid), reset);
-    return json_pack ("{so so s[ooo]}", "begin", first, "prepare", last, "rollback",
-                      json_sprintf ("XA END %s", xid), json_sprintf ("XA ROLLBACK %s", xid), reset);
+        return api_problem (400, TXC_EINVAL, RETRY_NO,
+                            "dialect must be \"postgresql\", \"mariadb\" or \"mysql\"");
+    connection->session = session ? digest64 (0, session, strlen (session)) : 0;
+    return (answer_t){0};
 }
 
-static int s_call (void *arg, int what, const txc_branch_name_t *name, char *error)
+answer_t own_check_done (json_t *done)
 {
-    (void) what; /* always TXC_CALL_BEGIN */
-    (void) error;
-    *(txc_branch_name_t *) arg = *name;
-    return TXC_CALLED_DONE;
+    const char *round;
+    json_t *replies;
+    json_error_t error;
+    if (json_unpack_ex (done, &error, JSON_STRICT, "{ss so}", "round", &round, "replies", &replies))
+        return api_invalid (&error);
+    if (!json_is_object (replies))
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "replies must be an object, by resource manager");
+    answer_t answer = {0};
+    txc_sql_reply_t reply;
+    for (void *at = json_object_iter (replies); at && !answer.status;
+         at = json_object_iter_next (replies, at))
+        answer = own_read_reply (json_object_iter_value (at), &reply);
+    return answer;
 }
 
-int own_enlist (txc_tx_t *tx, const own_t *own, json_t **sql, json_t **run)
+static const char *s_round_of (const json_t *done)
 {
-    static const txc_enlist_driver_t driver = {
-        .dialect = TXC_DIALECT_ELSEWHERE, .call = s_call, .release = free};
-    txc_branch_name_t *name = mem_calloc (1, sizeof *name);
-    int rc = txc_tx_enlist_cb (tx, own->rm, &driver, name);
-    *run = NULL;
-    if (rc == TXC_OK)
-        *sql = own->dialect == OWN_POSTGRESQL ? s_postgresql (own, name) : s_mariadb (own, name, run);
+    return done ? json_string_value (json_object_get (done, "round")) : "";
+}
+
+bool own_is_two_phase (const json_t *done)
+{
+    return strstr (s_round_of (done), TWO_PHASE_SUFFIX) != NULL;
+}
+
+void own_take_replies (own_t *self, const json_t *done)
+{
+    if (strcmp (s_round_of (done), self->round) != 0)
+        return;
+    for (txc_step_t *step = self->steps; step; step = step->next) {
+        json_t *reply = json_object_get (json_object_get (done, "replies"), step->rm);
+        if (reply)
+            own_read_reply (reply, &step->reply); /* own_check_done has accepted it */
+    }
+    self->steps = NULL;
+}
+
+/* --- steps --------------------------------------------------------------------------------------- */
+
+int own_finish (own_t *self, txc_tx_t *tx)
+{
+    int rc;
+    do
+        rc = txc_tx_step_wait (tx, &self->steps);
+    while (rc == TXC_PENDING);
+    self->task = OWN_IDLE;
     return rc;
+}
+
+int own_advance (own_t *self, txc_tx_t *tx)
+{
+    if (self->is_abandoned)
+        return own_finish (self, tx);
+    if (self->steps)
+        return TXC_PENDING;
+    int rc = txc_tx_step_wait (tx, &self->steps);
+    if (rc != TXC_PENDING) {
+        self->task = OWN_IDLE;
+        return rc;
+    }
+    self->has_one_phase |= self->steps->phase == TXC_PHASE_ONE_PHASE;
+    snprintf (self->round, sizeof self->round, "%u%s", ++self->rounds,
+              self->has_one_phase ? "" : TWO_PHASE_SUFFIX);
+    return TXC_PENDING;
+}
+
+answer_t own_answer (const own_t *self)
+{
+    static const char *const phases[] = {[TXC_PHASE_BEGIN] = "begin",
+                                         [TXC_PHASE_PREPARE] = "prepare",
+                                         [TXC_PHASE_COMMIT] = "commit",
+                                         [TXC_PHASE_ONE_PHASE] = "one_phase",
+                                         [TXC_PHASE_ROLLBACK] = "rollback"};
+    json_t *steps = json_object();
+    for (const txc_step_t *step = self->steps; step; step = step->next) {
+        json_t *sqls = json_array();
+        for (int i = 0; i < step->n_sqls; i++)
+            json_array_append_new (sqls, json_string (step->sqls[i]));
+        json_object_set_new (steps, step->rm, sqls);
+    }
+    return (answer_t){202,
+                      json_pack ("{ss ss so sb}", "round", self->round, "phase", phases[self->steps->phase],
+                                 "steps", steps, "last", self->steps->is_last)};
 }

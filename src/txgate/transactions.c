@@ -1,8 +1,8 @@
 /*
  * transactions.c - the transactions that programs run over HTTP.
  *
- * Every request can be repeated: a transaction keeps its last answer.  All
- * transactions except snapshots are `recorded`, so if this process dies, the coordinator
+ * Every request can be repeated: a transaction keeps its last answer.  By default a
+ * transaction is `recorded`, so if this process dies, the coordinator
  * rolls back what was not committed, and tells any txgate which of the two happened.
  *
  * A refused request rolls its transaction back: s_is_fatal in api.c has the rule.
@@ -36,6 +36,8 @@ enum {
     TIMEOUT_MAX_S = 3600
 };
 
+#define BY_PROGRAM "the program has rolled the transaction back"
+
 typedef struct transaction {
     hash_node_t node;
     list_t link;  /* in the order of used_ms */
@@ -52,14 +54,13 @@ typedef struct transaction {
     gate_client_t *client;
     txc_tx_t *tx; /* NULL: it has ended */
     /* the rest belongs to the request that holds it */
-    txc_isolation_t isolation;
+    own_t own;
     unsigned timeout_s;
     bool is_snapshot, committing;
     json_int_t statements; /* the number of the last one, */
     json_t *statement;     /* its request, */
     json_t *result;        /* and its answer */
-    json_t *rms;           /* by name: the SQL for a connection of the program, "database" or "service" */
-    json_t *run;           /* by name: the SQL that the program must run after the decision */
+    json_t *rms;           /* by name: "connection" (the program's own), "database" or "service" */
     int outcome;           /* TXC_PENDING until it has one */
     answer_t end;          /* then the answer to its commit */
 } transaction_t;
@@ -187,6 +188,7 @@ static void s_drop_tx (transaction_t *self)
     self->tx = NULL;
     s_set_counted (self, false);
     pthread_mutex_unlock (&s.lock);
+    self->own = (own_t){0};
     txc_tx_destroy (&tx);
     client_give_back (&self->client);
     json_decref (self->statement);
@@ -199,7 +201,6 @@ static void s_destroy (transaction_t *self)
     s_drop_tx (self);
     json_decref (self->expected_connections);
     json_decref (self->rms);
-    json_decref (self->run);
     json_decref (self->end.body);
     pthread_cond_destroy (&self->released);
     free (self);
@@ -253,20 +254,49 @@ static answer_t s_again (const transaction_t *self)
     return (answer_t){self->end.status, json_deep_copy (self->end.body)};
 }
 
+static bool s_is_kind (const transaction_t *self, const char *rm, const char *kind)
+{
+    const char *found = json_string_value (json_object_get (self->rms, rm));
+    return found && strcmp (found, kind) == 0;
+}
+
+/* Lists the program's connections that it must discard, or those that it can use again. */
+static json_t *s_connections (const transaction_t *self, bool must_discard)
+{
+    json_t *list = json_array();
+    for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at)) {
+        const char *rm = json_object_iter_key (at);
+        if (s_is_kind (self, rm, "connection") && txc_tx_must_discard (self->tx, rm) == must_discard)
+            json_array_append_new (list, json_string (rm));
+    }
+    return list;
+}
+
+/* True if one of the program's connections has an open branch, or is lost. */
+static bool s_has_open_or_lost_connection (const transaction_t *self)
+{
+    json_t *list = s_connections (self, true);
+    bool has = json_array_size (list) > 0;
+    json_decref (list);
+    return has;
+}
+
 static answer_t s_keep_answer (transaction_t *self, int outcome, answer_t answer)
 {
     ASSERT (self->outcome == TXC_PENDING && outcome != TXC_PENDING);
     self->outcome = outcome;
     self->end = answer;
+    if (self->own.rounds > 0)
+        json_object_set_new (answer.body, "reusable", s_connections (self, false));
     s_drop_tx (self);
     return s_again (self);
 }
 
-/* No commit was requested, and none will be: so it is rolled back, even if that is not confirmed in time. */
-static answer_t s_roll_back (transaction_t *self, answer_t problem)
+/* rc: the result of the library's rollback.  No commit was requested, and none will be.  So the transaction
+ * is rolled back, even if that is not confirmed in time. */
+static answer_t s_keep_rollback (transaction_t *self, int rc, answer_t problem)
 {
     ASSERT (!self->committing);
-    int rc = txc_tx_rollback (self->tx);
     if (rc != TXC_MIXED && rc != TXC_HAZARD)
         return s_keep_answer (self, TXC_ROLLED_BACK, s_with_state (problem, TXC_ROLLED_BACK));
     txc_error_info_t error = txc_tx_error (self->tx);
@@ -274,27 +304,36 @@ static answer_t s_roll_back (transaction_t *self, answer_t problem)
     return s_keep_answer (self, rc, answer_not_committed (rc, &error));
 }
 
+/* The agents end the sessions of the program's connections. */
+static answer_t s_roll_back (transaction_t *self, answer_t problem)
+{
+    return s_keep_rollback (self, txc_tx_rollback (self->tx), problem);
+}
+
 static void s_give_up (transaction_t *self, int code, retry_t retry, const char *why)
 {
     json_decref (s_roll_back (self, api_problem (409, code, retry, "%s", why)).body);
 }
 
-static answer_t s_roll_back_as_told (transaction_t *self)
-{
-    txc_error_info_t error = txc_tx_error (self->tx);
-    return s_roll_back (self, answer_not_committed (TXC_ROLLED_BACK, &error));
-}
-
-/* Asks the coordinator.  TXC_UNKNOWN if it does not answer. */
-static int s_outcome (const operation_t *operation, uint32_t wait_ms)
+/* Asks the coordinator.  TXC_UNKNOWN if it does not answer.  is_two_phase: see txc_client_two_phase_outcome.
+ */
+static int s_ask_outcome (const operation_t *operation, bool is_two_phase, uint32_t wait_ms)
 {
     answer_t problem = {0};
     gate_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
-    int outcome =
-        client ? txc_client_outcome (client_library (client), operation->gtrid, wait_ms) : TXC_UNKNOWN;
+    int outcome = TXC_UNKNOWN;
+    if (client && is_two_phase)
+        outcome = txc_client_two_phase_outcome (client_library (client), operation->gtrid, wait_ms);
+    else if (client)
+        outcome = txc_client_outcome (client_library (client), operation->gtrid, wait_ms);
     client_give_back (&client);
     json_decref (problem.body);
     return outcome;
+}
+
+static int s_outcome (const operation_t *operation, uint32_t wait_ms)
+{
+    return s_ask_outcome (operation, own_is_two_phase (operation->done), wait_ms);
 }
 
 /* --- silence, start and stop ---------------------------------------------------------------- */
@@ -495,13 +534,13 @@ static answer_t s_add (transaction_t *self, const char *base)
 }
 
 /* snapshot: the databases of a snapshot; NULL for an ordinary transaction. */
-static answer_t s_begin (const api_request_t *request, json_t *body, const json_t *snapshot)
+static answer_t s_begin (const api_request_t *request, json_t *body, const json_t *snapshot, bool recorded)
 {
     const caller_t *caller = request->caller;
     txc_tx_options_t options = {0};
     gate_client_t *client = NULL;
     answer_t answer = transaction_options (request, body, &options);
-    options.recorded = !snapshot;
+    options.recorded = recorded && !snapshot;
     txc_tx_t *tx = answer.status ? NULL : client_begin (caller, &options, &client, &answer);
     if (!tx)
         return answer;
@@ -512,11 +551,9 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
                             .client = client,
                             .tx = tx,
                             .is_snapshot = snapshot != NULL,
-                            .isolation = options.isolation,
                             .timeout_s = options.timeout_ms / 1000,
                             .expected_connections = json_object(),
-                            .rms = json_object(),
-                            .run = json_object()};
+                            .rms = json_object()};
     copy_text (self->gtrid, sizeof self->gtrid, txc_tx_gtrid (tx));
     pthread_cond_init (&self->released, NULL);
     list_init (&self->link);
@@ -531,9 +568,14 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
 
 answer_t transaction_begin (const api_request_t *request, json_t *body)
 {
+    const json_t *recorded = json_object_get (body, "recorded");
+    if (recorded && !json_is_boolean (recorded))
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "recorded must be true or false");
+    bool is_recorded = !json_is_false (recorded);
+    json_object_del (body, "recorded");
     json_t *snapshot = json_incref (json_object_get (body, "snapshot"));
     json_object_del (body, "snapshot");
-    answer_t answer = s_begin (request, body, snapshot);
+    answer_t answer = s_begin (request, body, snapshot, is_recorded);
     json_decref (snapshot);
     return answer;
 }
@@ -554,10 +596,37 @@ static transaction_t *s_hold_active (const operation_t *operation, answer_t *ans
     else if (self && !s_admit (self))
         *answer = s_release (self, s_no_room());
     else if (!self && !answer->status) {
-        int outcome = s_outcome (operation, OUTCOME_MS);
+        /* A program that still adds work has not asked for a commit. */
+        int outcome = s_ask_outcome (operation, true, OUTCOME_MS);
         *answer = outcome == TXC_OK ? s_commit_was_requested() : answer_not_committed (outcome, NULL);
     }
     return answer->status ? NULL : self;
+}
+
+static void s_add_connection (transaction_t *self)
+{
+    json_object_set_new (self->rms, self->own.rm, json_string ("connection"));
+}
+
+/* The replies to the last steps of an enlist can come with the program's next request.  If they are missing,
+ * that enlist fails, and the library allows only a rollback. */
+static void s_take_replies (transaction_t *self, const operation_t *operation)
+{
+    own_take_replies (&self->own, operation->done);
+    if (self->own.task == OWN_ENLIST && own_finish (&self->own, self->tx) == TXC_OK)
+        s_add_connection (self);
+}
+
+/* If the program has open branches, the transaction stays active for a rollback in steps.
+ */
+static answer_t s_work_failed (transaction_t *self)
+{
+    txc_error_info_t error = txc_tx_error (self->tx);
+    answer_t answer = answer_not_committed (TXC_ROLLED_BACK, &error);
+    if (!s_has_open_or_lost_connection (self))
+        return s_roll_back (self, answer);
+    json_object_set_new (answer.body, "state", json_string ("active"));
+    return answer;
 }
 
 static answer_t s_execute (transaction_t *self, const statement_t *statement, json_t *request)
@@ -566,7 +635,7 @@ static answer_t s_execute (transaction_t *self, const statement_t *statement, js
     if ((statement->last || statement->call ? txc_tx_exec_last : txc_tx_exec) (
             self->tx, statement->rm, statement->call ? statement->call : statement->sql, statement->n_params,
             statement->params, &result) != TXC_OK)
-        return s_roll_back_as_told (self);
+        return s_work_failed (self);
     int64_t room = API_VALUES_MAX;
     answer_t answer = statement_answer (statement, result, &room);
     txc_result_destroy (&result);
@@ -588,8 +657,10 @@ static answer_t s_execute_once (transaction_t *self, const operation_t *operatio
 {
     char *end;
     json_int_t number = strtoll (operation->name, &end, 10);
-    if (!*end && number == self->statements + 1)
+    if (!*end && number == self->statements + 1) {
+        s_take_replies (self, operation);
         return s_execute (self, statement, operation->body);
+    }
     if (!*end && number == self->statements && json_equal (self->statement, operation->body))
         return (answer_t){200, json_incref (self->result)};
     return api_problem (
@@ -609,38 +680,42 @@ answer_t transaction_execute (const operation_t *operation)
     return answer;
 }
 
-static answer_t s_enlist (transaction_t *self, const char *rm, own_dialect_t dialect)
+static answer_t s_enlist (transaction_t *self, const operation_t *operation,
+                          const txc_connection_t *connection)
 {
-    json_t *sql = json_object_get (self->rms, rm), *run;
+    const char *rm = operation->name;
     if (self->is_snapshot)
         return api_problem (
             400, TXC_EINVAL, RETRY_NO,
             "over HTTP, a snapshot cannot use the program's own connections: send statements");
-    if (json_is_object (sql))
-        return (answer_t){200, json_incref (sql)};
-    if (own_enlist (self->tx, &(own_t){dialect, self->isolation, self->timeout_s, rm}, &sql, &run) != TXC_OK)
-        return s_roll_back_as_told (self);
-    json_object_set (self->rms, rm, sql);
-    if (run)
-        json_object_set_new (self->run, rm, run);
-    return (answer_t){200, sql};
+    if (s_is_kind (self, rm, "connection"))
+        return (answer_t){200, json_object()};
+
+    if (self->own.task == OWN_ENLIST && strcmp (self->own.rm, rm) == 0)
+        own_take_replies (&self->own, operation->done);
+    else {
+        s_take_replies (self, operation);
+        if (txc_tx_enlist_start (self->tx, rm, connection) != TXC_OK)
+            return s_work_failed (self);
+        self->own.task = OWN_ENLIST;
+        self->own.has_read_only |= connection->read_only;
+        copy_text (self->own.rm, sizeof self->own.rm, rm);
+    }
+    int rc = own_advance (&self->own, self->tx);
+    if (rc != TXC_OK)
+        return rc == TXC_PENDING ? own_answer (&self->own) : s_work_failed (self);
+    s_add_connection (self);
+    return (answer_t){200, json_object()};
 }
 
 answer_t transaction_enlist (const operation_t *operation)
 {
-    static const char *const dialects[] = {
-        [OWN_POSTGRESQL] = "postgresql", [OWN_MARIADB] = "mariadb", [OWN_MYSQL] = "mysql", NULL};
-    const char *dialect = json_string_value (json_object_get (operation->body, "dialect"));
-    if (!dialect || s_choose (dialect, dialects) < 0 || json_object_size (operation->body) != 1)
-        return api_problem (
-            400, TXC_EINVAL, RETRY_NO,
-            "the body must be {\"dialect\": D}, with \"postgresql\", \"mariadb\" or \"mysql\"");
-    answer_t answer = caller_check_rm (operation->caller, operation->name);
+    txc_connection_t connection;
+    answer_t answer = own_read_connection (operation->body, &connection);
+    if (!answer.status)
+        answer = caller_check_rm (operation->caller, operation->name);
     transaction_t *self = answer.status ? NULL : s_hold_active (operation, &answer);
-    if (self)
-        answer =
-            s_release (self, s_enlist (self, operation->name, (own_dialect_t) s_choose (dialect, dialects)));
-    return answer;
+    return self ? s_release (self, s_enlist (self, operation, &connection)) : answer;
 }
 
 /* --- work that was not done --------------------------------------------------------------------- */
@@ -686,7 +761,7 @@ static answer_t s_check_expected (const transaction_t *self)
                                (long long) self->expected_statements);
     for (void *at = json_object_iter (connections); at && !problem.status;
          at = json_object_iter_next (connections, at))
-        if (!json_is_object (json_object_get (self->rms, json_object_iter_key (at))))
+        if (!s_is_kind (self, json_object_iter_key (at), "connection"))
             problem = api_problem (409, TXC_ECOUNT, RETRY_TRANSACTION,
                                    "the connection to %s was asked for, but has not been added: repeat a "
                                    "request until it succeeds",
@@ -724,8 +799,7 @@ static answer_t s_committed (const transaction_t *self)
     for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at))
         if (txc_tx_progress (self->tx, json_object_iter_key (at)) != TXC_OK)
             json_array_append_new (pending, json_string (json_object_iter_key (at)));
-    return (answer_t){200,
-                      json_pack ("{ss so sO}", "state", "committed", "pending", pending, "run", self->run)};
+    return (answer_t){200, json_pack ("{ss so}", "state", "committed", "pending", pending)};
 }
 
 static bool s_is_decided (const transaction_t *self)
@@ -734,31 +808,36 @@ static bool s_is_decided (const transaction_t *self)
     return first && txc_tx_progress (self->tx, json_object_iter_key (first)) != TXC_UNKNOWN;
 }
 
-/* Returns a database that the answer to the commit must still wait for, or NULL.  The answer waits neither
- * for services, nor for the branches that the program commits itself when it has the answer. */
+/* Returns a database that the answer to the commit must still wait for, or NULL.  It waits for no service. */
 static const char *s_awaited_database (const transaction_t *self)
 {
     for (void *at = json_object_iter (self->rms); at; at = json_object_iter_next (self->rms, at)) {
-        const char *rm = json_object_iter_key (at), *kind = json_string_value (json_object_iter_value (at));
-        bool is_service = kind && strcmp (kind, "service") == 0;
-        if (is_service || json_object_get (self->run, rm))
-            continue;
-        if (txc_tx_progress (self->tx, rm) != TXC_OK)
+        const char *rm = json_object_iter_key (at);
+        if (!s_is_kind (self, rm, "service") && txc_tx_progress (self->tx, rm) != TXC_OK)
             return rm;
     }
     return NULL;
 }
 
-/* Commits, and waits until the databases show the change.  Returns the outcome, or TXC_UNKNOWN. */
-static int s_await_commit (const transaction_t *self, bool waits)
+static int s_continue_commit (transaction_t *self, bool waits)
 {
-    /* If the program commits a branch itself, the whole transaction cannot end before the answer. */
-    bool program_commits = json_object_size (self->run) > 0;
-    if (!waits || (program_commits && !s_awaited_database (self)))
-        txc_tx_set_commit_return (self->tx, TXC_DECISION_LOGGED);
+    if (self->own.task != OWN_COMMIT) {
+        if (!waits)
+            txc_tx_set_commit_return (self->tx, TXC_DECISION_LOGGED);
+        int rc = txc_tx_commit_start (self->tx, PENDING_MS);
+        if (rc != TXC_OK)
+            return rc;
+        self->own.task = OWN_COMMIT;
+    }
+    return own_advance (&self->own, self->tx);
+}
+
+/* Commits, and waits until the databases show the change.  Returns the outcome, TXC_UNKNOWN, or TXC_PENDING
+ * if the program must run steps. */
+static int s_await_commit (transaction_t *self, bool waits)
+{
     for (uint64_t until_ms = clock_ms() + COMMIT_MS; clock_ms() < until_ms;) {
-        int rc =
-            txc_tx_commit_until (self->tx, program_commits ? s_awaited_database (self) : NULL, PENDING_MS);
+        int rc = s_continue_commit (self, waits);
         if (rc != TXC_UNKNOWN || txc_tx_has_ended (self->tx))
             return rc;
         if (s_is_decided (self) && !s_awaited_database (self))
@@ -767,12 +846,26 @@ static int s_await_commit (const transaction_t *self, bool waits)
     return TXC_UNKNOWN;
 }
 
+/* A program may end without reporting its last steps, so the transaction gives up its place with them. */
+static answer_t s_commit_steps (transaction_t *self)
+{
+    pthread_mutex_lock (&s.lock);
+    if (self->own.steps->is_last)
+        s_set_counted (self, false);
+    pthread_mutex_unlock (&s.lock);
+    return own_answer (&self->own);
+}
+
 static answer_t s_commit (transaction_t *self, bool waits)
 {
     self->committing = true;
     int rc = s_await_commit (self, waits);
+    if (rc == TXC_PENDING)
+        return s_commit_steps (self);
     if (rc == TXC_OK)
         return s_keep_answer (self, TXC_OK, s_committed (self));
+    if (rc == TXC_ROLLED_BACK && self->own.is_abandoned) /* the sender of DELETE wants no other try */
+        return s_keep_answer (self, rc, s_with_state (api_problem (409, rc, RETRY_NO, BY_PROGRAM), rc));
     const char *database = s_awaited_database (self);
     if (rc == TXC_UNKNOWN && database && s_is_decided (self))
         return s_with_state (api_problem (504, TXC_PENDING, RETRY_REQUEST,
@@ -794,6 +887,8 @@ static answer_t s_commit_checked (transaction_t *self, json_int_t statements, bo
 {
     if (self->committing)
         return s_commit (self, waits);
+    if (self->own.task == OWN_ROLLBACK)
+        return s_roll_back (self, api_problem (409, TXC_ROLLED_BACK, RETRY_NO, BY_PROGRAM));
     answer_t problem = s_check_expected (self);
     if (problem.status)
         return s_roll_back (self, problem);
@@ -827,8 +922,10 @@ answer_t transaction_commit (const operation_t *operation)
         int now = s_outcome_now (self, operation);
         return s_release (self, now == self->outcome ? s_again (self) : answer_not_committed (now, NULL));
     }
-    if (self && self->tx)
+    if (self && self->tx) {
+        s_take_replies (self, operation);
         return s_release (self, s_commit_checked (self, statements, waits));
+    }
     if (self)
         s_release (self, answer);
     else if (answer.status)
@@ -836,7 +933,7 @@ answer_t transaction_commit (const operation_t *operation)
     int outcome = s_outcome (operation, COMMIT_MS);
     if (outcome != TXC_OK)
         return answer_not_committed (outcome, NULL);
-    return (answer_t){200, json_pack ("{ss s[] s{}}", "state", "committed", "pending", "run")};
+    return (answer_t){200, json_pack ("{ss s[]}", "state", "committed", "pending")};
 }
 
 answer_t transaction_roll_back (const operation_t *operation)
@@ -846,7 +943,9 @@ answer_t transaction_roll_back (const operation_t *operation)
     if (problem.status)
         return problem;
     if (self && s_is_active (self))
-        s_give_up (self, TXC_ROLLED_BACK, RETRY_NO, "the program has rolled the transaction back");
+        s_give_up (self, TXC_ROLLED_BACK, RETRY_NO, BY_PROGRAM);
+    else if (self)
+        self->own.is_abandoned = true;
     int outcome = self ? self->outcome : s_outcome (operation, COMMIT_MS);
     answer_t answer = {.status = 204};
     if (outcome == TXC_OK || (self && outcome == TXC_PENDING))
@@ -854,6 +953,93 @@ answer_t transaction_roll_back (const operation_t *operation)
     else if (outcome != TXC_ROLLED_BACK)
         answer = answer_not_committed (outcome, NULL);
     return self ? s_release (self, answer) : answer;
+}
+
+/* cause: the program's error, or all zero.  An error without a code of a server may come from the program
+ * itself, so it counts only if a connection was lost. */
+static bool s_is_temporary (const txc_sql_reply_t *cause, bool has_lost_connection)
+{
+    txc_error_info_t error = {
+        .code = TXC_ERM, .native = cause->native, .sqlstate = cause->sqlstate, .text = cause->text};
+    return cause->lost ? has_lost_connection : txc_error_is_retryable (&error);
+}
+
+static retry_t s_retry_after (const transaction_t *self, const txc_sql_reply_t *cause)
+{
+    /* A refused write is otherwise a sign of a failover. */
+    if (self->own.has_read_only && strcmp (cause->sqlstate, "25006") == 0)
+        return RETRY_NO;
+    txc_error_info_t earlier = txc_tx_error (self->tx);
+    if (txc_error_is_retryable (&earlier) || s_is_temporary (cause, s_has_open_or_lost_connection (self)))
+        return RETRY_TRANSACTION;
+    return RETRY_NO;
+}
+
+/* Returns false if the program must run steps first. */
+static bool s_continue_rollback (transaction_t *self, const txc_sql_reply_t *cause)
+{
+    if (self->own.task != OWN_ROLLBACK) {
+        if (cause->text[0] && !cause->lost) /* the console shows the errors of databases */
+            txc_tx_set_rollback_only (self->tx, cause->text);
+        txc_tx_rollback_start (self->tx);
+        self->own.task = OWN_ROLLBACK;
+    }
+    int rc = own_advance (&self->own, self->tx);
+    if (rc == TXC_PENDING)
+        return false;
+    answer_t problem = api_problem (409, TXC_ROLLED_BACK, s_retry_after (self, cause), BY_PROGRAM);
+    json_decref (s_keep_rollback (self, rc, problem).body);
+    return true;
+}
+
+/* Turns the answer that a commit would get into that of a rollback. */
+static answer_t s_rollback_answer (int outcome, answer_t end)
+{
+    answer_t answer;
+    if (outcome == TXC_OK)
+        answer = s_commit_was_requested();
+    else if (outcome == TXC_ROLLED_BACK)
+        answer = (answer_t){200, json_pack ("{ss sO sO*}", "state", "rolled_back", "retry",
+                                            json_object_get (end.body, "retry"), "reusable",
+                                            json_object_get (end.body, "reusable"))};
+    else
+        return end;
+    json_decref (end.body);
+    return answer;
+}
+
+static answer_t s_read_cause (json_t *body, txc_sql_reply_t *cause)
+{
+    json_t *json = NULL;
+    json_error_t error;
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{s?o}", "cause", &json))
+        return api_invalid (&error);
+    return json ? own_read_reply (json, cause) : (answer_t){0};
+}
+
+answer_t transaction_roll_back_in_steps (const operation_t *operation)
+{
+    txc_sql_reply_t cause = {0};
+    answer_t problem = s_read_cause (operation->body, &cause);
+    transaction_t *self = problem.status ? NULL : s_hold (operation, false, &problem);
+    if (problem.status)
+        return problem;
+    if (!self) {
+        int outcome = s_outcome (operation, COMMIT_MS);
+        answer_t end = answer_not_committed (outcome, NULL);
+        if (outcome == TXC_ROLLED_BACK &&
+            !s_is_temporary (&cause, true)) /* the agents have ended the sessions */
+            json_object_set_new (end.body, "retry", json_string ("no"));
+        return s_rollback_answer (outcome, end);
+    }
+    if (s_is_active (self)) {
+        s_take_replies (self, operation);
+        if (!s_continue_rollback (self, &cause))
+            return s_release (self, own_answer (&self->own));
+    }
+    if (self->outcome == TXC_PENDING)
+        return s_release (self, s_commit_was_requested());
+    return s_release (self, s_rollback_answer (self->outcome, s_again (self)));
 }
 
 static answer_t s_state (const char *name)
@@ -867,7 +1053,10 @@ answer_t transaction_state (const operation_t *operation)
     transaction_t *self = s_hold (operation, false, &problem);
     if (!self)
         return problem.status ? problem : s_state (s_state_name (s_outcome (operation, OUTCOME_MS)));
-    if (s_is_active (self) && clock_ms() - self->begun_ms >= self->timeout_s * UINT64_C (1000))
+    /* With connections of the program, the library watches the time-out.  Only the steps of a rollback can
+     * then show whether the program has committed a part by itself. */
+    bool is_late = clock_ms() - self->begun_ms >= self->timeout_s * UINT64_C (1000);
+    if (is_late && s_is_active (self) && self->own.rounds == 0)
         s_give_up (self, TXC_ETIMEDOUT, RETRY_TRANSACTION, "the transaction's time-out has passed");
     return s_release (
         self, s_state (s_is_active (self) ? "active" : s_state_name (s_outcome_now (self, operation))));

@@ -211,7 +211,8 @@ SHAPE (s_outcome, outcome,
        {SHAPE_LOAN (error, error, errinfo_t)},
        {SHAPE_U64 (low, outcome.low)},
        {SHAPE_U64 (question, outcome.question)},
-       {SHAPE_BOOL (hurry, outcome.hurry)})
+       {SHAPE_BOOL (hurry, outcome.hurry)},
+       {SHAPE_U64 (presumed_set, outcome.presumed_set)})
 #undef WIRE
 #undef CORE
 
@@ -373,7 +374,8 @@ SHAPE (s_phase2_done, phase2_done,
        {SHAPE_ENUM (heur, phase2_done.heur, 0, 4)},
        {SHAPE_U64 (lock, phase2_done.lock)},
        {SHAPE_BOOL (marked, phase2_done.marked)},
-       {SHAPE_ENUM (outcome, phase2_done.outcome, 0, 4)})
+       {SHAPE_ENUM (outcome, phase2_done.outcome, 0, 4)},
+       {SHAPE_BOOL (presumed, phase2_done.presumed)})
 #undef WIRE
 #undef CORE
 

@@ -39,8 +39,7 @@ typedef struct worker {
     uint64_t random;
     PGconn *pg;
     MYSQL *my;
-    /* MariaDB is enlisted through callbacks, so the library must be told when a statement has failed. */
-    bool my_by_callbacks;
+    bool my_votes_no; /* in the present transfer */
 } worker_t;
 
 typedef struct order {
@@ -124,14 +123,21 @@ static void s_run_my (void *arg, const char *sql, txc_sql_reply_t *reply)
     bank_crash_pass ("after", sql);
 }
 
+/* A failed statement of the application does not stop MariaDB's prepare, so this driver lets it fail. */
+static void s_run_refusing_my (void *arg, const char *sql, txc_sql_reply_t *reply)
+{
+    s_run_my (arg, strstr (sql, "XA PREPARE") ? "DO no_such_column" : sql, reply);
+}
+
 static int s_enlist (worker_t *self, txc_tx_t *tx, bool pg)
 {
     static const txc_enlist_driver_t of_pg = {.dialect = TXC_DIALECT_POSTGRESQL, .run = s_run_pg};
     static const txc_enlist_driver_t of_my = {.dialect = TXC_DIALECT_MARIADB, .run = s_run_my};
+    static const txc_enlist_driver_t refusing = {.dialect = TXC_DIALECT_MARIADB, .run = s_run_refusing_my};
     const char *rm = pg ? "bank_pg" : "bank_my";
+    if (!pg && self->my_votes_no)
+        return txc_tx_enlist_cb (tx, rm, &refusing, self->my);
     bool by_callbacks = s_draw (self, 5) == 0;
-    if (!pg)
-        self->my_by_callbacks = by_callbacks;
     if (by_callbacks)
         return pg ? txc_tx_enlist_cb (tx, rm, &of_pg, self->pg) : txc_tx_enlist_cb (tx, rm, &of_my, self->my);
     return pg ? txc_tx_enlist_pg (tx, rm, self->pg) : txc_tx_enlist_mysql (tx, rm, self->my);
@@ -161,7 +167,7 @@ static int s_side (worker_t *self, txc_tx_t *tx, bool pg, bool enlisted, const o
 
 /* A statement fails, and the commit is asked for all the same: this branch's vote is no, while the other one
  * is prepared. */
-static int s_spoil (worker_t *self, txc_tx_t *tx, bool pg, bool enlisted)
+static void s_spoil (worker_t *self, txc_tx_t *tx, bool pg, bool enlisted)
 {
     const char *sql = pg ? "SELECT 1 / 0" : "UPDATE acct SET bal = -1 WHERE id = 0";
     if (!enlisted)
@@ -170,13 +176,13 @@ static int s_spoil (worker_t *self, txc_tx_t *tx, bool pg, bool enlisted)
         s_pg (self, sql);
     else
         mysql_query (self->my, sql);
-    return enlisted && !pg && self->my_by_callbacks ? txc_tx_enlist_failed (tx, "bank_my") : TXC_OK;
 }
 
 static int s_work (worker_t *self, txc_tx_t *tx, unsigned drawn, const order_t *order)
 {
     bool one = drawn < 3; /* one branch, which moves nothing */
     bool pg = drawn % 2 == 0 && s_mix != ONLY_MY;
+    self->my_votes_no = drawn == 3;
     if (one)
         return s_side (self, tx, pg, true, order, false);
     bool pg_enlisted = true, my_enlisted = true;
@@ -188,7 +194,7 @@ static int s_work (worker_t *self, txc_tx_t *tx, unsigned drawn, const order_t *
     if (rc == TXC_OK)
         rc = s_side (self, tx, false, my_enlisted, order, true);
     if (rc == TXC_OK && (drawn == 3 || drawn == 5))
-        rc = s_spoil (self, tx, drawn == 5, drawn == 5 ? pg_enlisted : my_enlisted);
+        s_spoil (self, tx, drawn == 5, drawn == 5 ? pg_enlisted : my_enlisted);
     return rc == TXC_OK && drawn == 4 ? TXC_EBRANCH : rc;
 }
 

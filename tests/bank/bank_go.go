@@ -134,6 +134,7 @@ func (w worker) resolve(id string) {
 }
 
 func main() {
+	client.Recorded = true // Resolve must also know the rollbacks.
 	history = must(os.OpenFile(os.Args[1], os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644))
 	threads, seed := must(strconv.Atoi(os.Args[2])), must(strconv.Atoi(os.Args[4]))
 	accounts = must(strconv.Atoi(os.Args[3]))

@@ -109,8 +109,11 @@ class OwnConnections:
         self.connections["bank_pg"].autocommit = True
 
     def run(self, rm, statements):
-        for sql in statements:
-            self.connections[rm].cursor().execute(sql)
+        """Returns the reply for txgate."""
+        cursor = self.connections[rm].cursor()
+        for sql in ["; ".join(statements)] if rm == "bank_pg" else statements:
+            cursor.execute(sql)
+        return {"values": cursor.fetchone()} if cursor.description else {}
 
     def work(self, account):
         self.run("bank_pg", [f"UPDATE acct SET bal = bal - 1 WHERE id = {account}"])
@@ -123,17 +126,21 @@ class OwnConnections:
             raise Failure(answer.read())
         return json.load(answer)
 
+    def operate(self, method, path, done, **body):
+        """Runs the steps of a request.  Returns the last replies, for the next request."""
+        while "steps" in (answer := self.request(method, path, **body, **done)):
+            replies = {rm: self.run(rm, statements) for rm, statements in answer["steps"].items()}
+            done = {"done": {"round": answer["round"], "replies": replies}}
+            if answer["last"] and answer["phase"] == "begin":
+                break
+        return done
+
     def txgate(self, account):
-        path = "/v1/transactions/" + self.request("POST", "/v1/transactions")["id"]
-        sql = {rm: self.request("PUT", f"{path}/connections/{rm}", dialect=dialect)
-               for rm, dialect in (("bank_pg", "postgresql"), ("bank_my", "mariadb"))}
-        for rm, lists in sql.items():
-            self.run(rm, lists["begin"])
+        path, done = "/v1/transactions/" + self.request("POST", "/v1/transactions")["id"], {}
+        for rm, dialect in (("bank_pg", "postgresql"), ("bank_my", "mariadb")):
+            done = self.operate("PUT", f"{path}/connections/{rm}", done, dialect=dialect, session=rm)
         self.work(account)
-        for rm, lists in sql.items():
-            self.run(rm, lists["prepare"])
-        for rm, statements in self.request("POST", f"{path}/commit")["run"].items():
-            self.run(rm, statements)
+        self.operate("POST", f"{path}/commit", done)
 
     def library(self, account):
         with self.client.begin() as tx:

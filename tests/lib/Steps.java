@@ -6,6 +6,7 @@ import java.io.OutputStream;
 import java.net.InetAddress;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.regex.MatchResult;
 import java.util.regex.Pattern;
@@ -13,14 +14,33 @@ import java.util.stream.Collectors;
 import javax.net.SocketFactory;
 
 /**
- * Sockets for JDBC drivers that report each step to the calling thread's listener, which can block. Each request that
+ * Sockets for JDBC drivers that report each step to the listener of its transaction, which can block. Each request that
  * prepares or ends a branch has three steps: "before", "sent" and "answered". So a test finds all steps of a commit,
  * without hooks in the transaction manager.
  *
  * <p>Other requests have no steps, because they vary: only the first commit on a connection sends its marker apart.
+ *
+ * <p>A manager may send its requests on other threads, and at the same time. So a socket keeps the listener of the last
+ * transaction that has used it, and the requests of one listener take turns, in any order.
  */
 public final class Steps extends SocketFactory {
-    static final ThreadLocal<Consumer<String>> LISTENER = ThreadLocal.withInitial(() -> step -> { });
+    /** The thread of a transaction sets this before its first statement. */
+    static final ThreadLocal<Listener> LISTENER = new ThreadLocal<>();
+
+    static final class Listener {
+        volatile Consumer<String> consumer = step -> { };
+        private final ReentrantLock turn = new ReentrantLock();
+
+        private void report(String when, String verbs) {
+            if (verbs.isEmpty()) return;
+            if (!turn.isHeldByCurrentThread()) turn.lock();
+            consumer.accept(when + " " + verbs);
+        }
+
+        private void endTurn() {
+            if (turn.isHeldByCurrentThread()) turn.unlock();
+        }
+    }
 
     private static final Pattern VERB = Pattern.compile(
             "PREPARE TRANSACTION|(XA )?(COMMIT|ROLLBACK)( PREPARED)?|XA END|XA PREPARE|ONE PHASE");
@@ -28,6 +48,7 @@ public final class Steps extends SocketFactory {
     @Override
     public Socket createSocket() {
         return new Socket() {
+            private Listener listener = new Listener();
             private String unanswered = "";
 
             @Override
@@ -36,10 +57,16 @@ public final class Steps extends SocketFactory {
                     @Override
                     public void write(byte[] bytes, int offset, int length) throws IOException {
                         String request = verbs(new String(bytes, offset, length, StandardCharsets.ISO_8859_1));
-                        report("before", request);
-                        out.write(bytes, offset, length);
+                        if (LISTENER.get() != null) listener = LISTENER.get();
+                        listener.report("before", request);
+                        try {
+                            out.write(bytes, offset, length);
+                        } catch (IOException e) {
+                            listener.endTurn();
+                            throw e;
+                        }
                         unanswered = request;
-                        report("sent", request);
+                        listener.report("sent", request);
                     }
                 };
             }
@@ -49,10 +76,14 @@ public final class Steps extends SocketFactory {
                 return new FilterInputStream(super.getInputStream()) {
                     @Override
                     public int read(byte[] bytes, int offset, int length) throws IOException {
-                        int count = in.read(bytes, offset, length);
-                        report("answered", unanswered);
-                        unanswered = "";
-                        return count;
+                        try {
+                            int count = in.read(bytes, offset, length);
+                            listener.report("answered", unanswered);
+                            unanswered = "";
+                            return count;
+                        } finally {
+                            listener.endTurn();
+                        }
                     }
                 };
             }
@@ -61,10 +92,6 @@ public final class Steps extends SocketFactory {
 
     private static String verbs(String request) {
         return VERB.matcher(request).results().map(MatchResult::group).collect(Collectors.joining(" + "));
-    }
-
-    private static void report(String when, String verbs) {
-        if (!verbs.isEmpty()) LISTENER.get().accept(when + " " + verbs);
     }
 
     // Both drivers ask only for sockets that are not connected.

@@ -94,6 +94,8 @@ public final class Teller {
 
     /** Returns the outcome. The listener hears "worked" before the commit, and then each of its steps. */
     private String transfer(String route, int account, String name, Consumer<String> listener) throws Exception {
+        var sockets = new Steps.Listener();
+        Steps.LISTENER.set(sockets);
         manager.begin();
         try {
             work(route, account, name);
@@ -103,7 +105,7 @@ public final class Teller {
             return "rolled-back";
         }
         listener.accept("worked");
-        Steps.LISTENER.set(listener);
+        sockets.consumer = listener;
         try {
             manager.commit();
             return "committed";
@@ -112,7 +114,7 @@ public final class Teller {
         } catch (OutcomeUnknownException e) {
             return "unknown";
         } finally {
-            Steps.LISTENER.remove();
+            sockets.consumer = step -> { };
         }
     }
 

@@ -18,6 +18,7 @@ TESTS = f"{TOP}/contrib/java/src/test/java"
 
 JTA = "geronimo-jta-1.2-spec"
 JDBC = ["postgresql", "mariadb-java-client", "HikariCP", "slf4j-api", "slf4j-nop"]
+POOLS = [*(f"commons-{name}" for name in "dbcp dbcp2 pool pool2 logging".split()), "tomcat10-jdbc", "tomcat10-juli"]
 JUNIT = ["apiguardian-api", "opentest4j", "opentest4j-reporting-events", "opentest4j-reporting-schema", "picocli",
          "univocity-parsers", *(f"junit-jupiter-{name}" for name in ("api", "engine", "params")),
          *(f"junit-platform-{name}" for name in ("commons", "console", "engine", "launcher", "reporting"))]
@@ -68,6 +69,17 @@ def junit(path, classes, properties):
     subprocess.run(java(path, "org.junit.platform.console.ConsoleLauncher", "--disable-banner", "--disable-ansi-colors",
                         "--fail-if-no-tests", *(f"--select-class=txcoord.{name}" for name in classes), properties=properties),
                    check=True)
+
+
+def purse(cluster, name):
+    """Makes the directory of a Purse.java, and returns the section of its agent."""
+    os.mkdir(cluster.path(name))
+    return f"""    {name}
+        plugin = xa
+        switch = "{cluster.build}/tests/lib/.libs/txc_file_xa.so"
+        symbol = file_xa
+        open_info = "{cluster.path(name)}"
+"""
 
 
 class Jvm:

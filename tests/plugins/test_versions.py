@@ -38,6 +38,12 @@ def test_borrowed_connections_of_mysql(version):
     run_tests("system/enlist/test_borrowed_connections.py", TXC_MYSQLD=f"{server}/bin/mysqld")
 
 
+@pytest.mark.versions
+def test_every_client_with_mysql():
+    # MySQL flushes its log in a thread of its own, so its fsyncs do not belong to single commits.
+    run_tests("system/connections", "-k", "not test_fsyncs", TXC_MYSQLD=f"{from_conda('mysql-server=8.4')}/bin/mysqld")
+
+
 @pytest.mark.mysqlclient
 def test_the_client_library_of_mysql(tmp_path):
     mysql = from_conda("mysql-devel=8", "mysql-devel=8", "mysql-server=8")

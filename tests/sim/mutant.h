@@ -76,7 +76,12 @@
     X (OWNER_COMMITS_EARLY, "the application commits its enlisted branches when they are prepared")                  \
     X (OWNER_FAILURE_IS_YES, "an enlisted branch that the resource manager refused to prepare is told prepared")     \
     X (OWNER_ANY_ANSWER_ENDS, "the application is told committed whatever its connections have answered to the commit") \
+    X (OWNER_WRITER_PRESUMED, "a missing record proves the rollback of a sole writer that has readers")                 \
+    X (OWNER_READER_DECIDES, "a reader's lost connection rolls back a commit in one phase")                             \
+    X (OWNER_GUESS_TRUSTED, "the probable writer commits in one phase although another branch is prepared")             \
+    X (OWNER_VANISHED_IS_NO, "a commit in one phase is rolled back if its application vanishes")                        \
     X (STALLED_NOT_ENDED, "an agent leaves the enlisted branches of a closed session open")                          \
+    X (STALLED_IN_ONE_PHASE, "a library waits without a limit for its caller's commit in one phase")                 \
     X (OWNER_VOTE_ALWAYS_COUNTS, "a library's vote counts whatever its epoch, its lock and the database's standing are") \
     X (ATTACHED_IGNORED, "a transaction commits while another process is attached")                                  \
     X (SHARED_ONE_PHASE, "a transaction of several branches commits its first in one phase")                         \

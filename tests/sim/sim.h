@@ -76,6 +76,7 @@ enum {
     X (RESTORED_BACKUP, 0, "all replicas restored from old copies of their disks")              \
     X (CLIENT_CRASH, 0, "application process killed")                                           \
     X (CLIENT_ABANDON, 60000, "application forgot a transaction")                               \
+    X (HOST_VANISHED, 60000, "application forgot a transaction during work on its connections") \
     X (SESSION_LAPSE, 0, "client silent beyond its lease")                                      \
     X (RM_CRASH, 0, "resource manager killed and restarted")                                    \
     X (RM_CRASH_AT_COMMIT, 300000, "resource manager killed in front of a one-phase commit")    \
@@ -144,6 +145,7 @@ struct sim_event {
 
 /* Totals over all seeds of a run. */
 typedef struct sim_stats {
+    uint64_t sole_writers; /* commits in one phase of transactions that also have readers */
     uint64_t seeds, violations, commits, aborts, one_phase, read_only, heuristic, unknown, steps, messages,
         records;
     uint64_t lost_named, tears_reported; /* by a LOST marker; by a Heuristic record or an unlogged marker */

@@ -534,6 +534,7 @@ static void s_phase2_done (sim_t *sim, const msg_t *message)
     uint8_t heur = message->phase2_done.heur, outcome = message->phase2_done.outcome;
     if (!branch)
         return;
+    branch->presumed |= message->phase2_done.presumed && outcome == VOTE_YES;
     if (heur == HEUR_COMMITTED || (heur == HEUR_NONE && outcome == VOTE_YES && !branch->tx->logged_end))
         s_said_committed (sim, branch, "done-not-committed");
     bool is_still_prepared =
@@ -825,13 +826,29 @@ static void s_told_rolled_back (sim_t *sim, const char *who, sim_tx_t *tx, sim_p
     tx->told_rolled_back = true;
 }
 
+/* True if the library has missed a branch without markers, and an agent has missed one with the same bit. */
+static bool s_is_missed_twice (const sim_tx_t *tx)
+{
+    uint64_t by_library = 0, by_agents = 0;
+    SIM_EACH_BRANCH (branch, tx) {
+        uint64_t bit = branch->rm->markers ? 0 : token_bit (branch->token);
+        by_library |= branch->missed ? bit : 0;
+        by_agents |= branch->presumed ? bit : 0;
+    }
+    return (by_library & by_agents) != 0;
+}
+
 void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, sim_promise_t promise)
 {
     if (code == TXC_OK)
         s_told_committed (sim, who, tx, promise);
     else if (code == TXC_ROLLED_BACK)
         s_told_rolled_back (sim, who, tx, promise);
-    else if (!sim_check_may_be_heuristic (sim, tx))
+    else if (sim_check_may_be_heuristic (sim, tx))
+        return;
+    else if (code == TXC_HAZARD && s_is_missed_twice (tx))
+        sim_waive (sim, tx, SIM_WAIVER_MISSED_TWICE);
+    else
         sim_violation (sim, "needless-heuristic", "%s is told %s to %s, no heuristic happened",
                        sim_tx_name (tx), txc_code_name (code), who);
 }

@@ -161,6 +161,12 @@ static void s_check_one_phase (sim_t *sim, const sim_branch_t *branch)
         sim_violation (sim, "one-phase-of-several",
                        "%s commits in one phase, the transaction has more branches",
                        sim_branch_name (branch));
+    for (uint32_t i = 0; i < tx->n_issued; i++) {
+        const sim_issued_t *issued = &tx->issued[i];
+        if (issued->ok && issued->statement.writes && !s_has_statement (branch, issued->statement.id))
+            sim_violation (sim, "update-lost", "%s commits in one phase, without a write at %s",
+                           sim_branch_name (branch), issued->rm);
+    }
     tx->rollback_sent = false;
     if (tx->told_rolled_back && s_has_two_primaries (branch))
         sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);

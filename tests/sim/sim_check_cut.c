@@ -68,6 +68,15 @@ static bool s_is_lost (const sim_t *sim, const s_cut_t *cut, const sim_branch_t 
            branch->tx->limit;
 }
 
+/* True if both have committed in one phase, in different databases.  The leader has seen neither commit. */
+static bool s_are_unordered (const sim_branch_t *branch, const sim_tx_t *later)
+{
+    SIM_EACH_BRANCH (writer, later)
+        if (writer->one_phase && writer->rm != branch->rm)
+            return branch->one_phase && branch->tx != later;
+    return false;
+}
+
 /* The cut must show this branch, because of the transaction `cause`. */
 static void s_require (sim_t *sim, const s_cut_t *cut, const sim_branch_t *branch, const sim_tx_t *cause,
                        const char *name)
@@ -81,6 +90,8 @@ static void s_require (sim_t *sim, const s_cut_t *cut, const sim_branch_t *branc
         sim_waive (sim, branch->tx, SIM_WAIVER_CUT_BY_HAND);
     else if (s_is_split (branch->tx))
         sim_waive (sim, branch->tx, SIM_WAIVER_CUT_TWO_PRIMARIES);
+    else if (s_are_unordered (branch, cause))
+        sim_waive (sim, branch->tx, SIM_WAIVER_CUT_SOLE_WRITER);
     else
         sim_violation (sim, name, "the cut of %s lacks %s, which %s requires",
                        gtrid_format (&cut->reader->gtrid, reader), sim_branch_name (branch),

@@ -5,6 +5,7 @@
  * difference: a missing commit by its LOST marker, and a surplus one by a Heuristic record.
  */
 #include <inttypes.h>
+#include <string.h>
 
 #include "sim_agent.h"
 #include "sim_check.h"
@@ -202,6 +203,14 @@ static void s_check_answers (sim_t *sim, sim_tx_t *tx, const sim_branch_t *commi
                            "%s was told rolled back, it is committed", sim_branch_name (committed));
 }
 
+static bool s_has_several_rms (const sim_tx_t *tx)
+{
+    for (uint32_t i = 1; i < tx->n_issued; i++)
+        if (strcmp (tx->issued[i].rm, tx->issued[0].rm) != 0)
+            return true;
+    return false;
+}
+
 static void s_transaction (sim_t *sim, sim_tx_t *tx)
 {
     const sim_branch_t *committed = NULL;
@@ -231,6 +240,7 @@ static void s_transaction (sim_t *sim, sim_tx_t *tx)
     else
         sim->stats->read_only++;
     sim->stats->one_phase += committed && committed->one_phase;
+    sim->stats->sole_writers += committed && committed->one_phase && s_has_several_rms (tx);
 }
 
 static bool s_lists (const blob_t *markers, const sim_branch_t *branch, marker_kind_t kind)

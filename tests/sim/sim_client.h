@@ -63,6 +63,7 @@ typedef struct sim_slot {
     uint32_t asked;
     uint32_t timeout_ms; /* of its transaction */
     bool hangs;          /* its thread never goes on, while the library keeps the session alive */
+    bool may_stall;      /* it may hang before a step of the end */
     sim_own_t own[SIM_RMS_MAX];
     uint32_t works;       /* pieces of work under way there, for the end */
     op_t end_op;          /* COMMIT or ROLLBACK, */
@@ -118,8 +119,8 @@ void sim_workload_resume (sim_t *sim, uint64_t delay_us);
 void sim_enlisted_enlist (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
 /* Runs a statement.  The first one begins the branch. */
 void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t slot, sim_rm_t *rm, uint32_t issued);
-/* Does the work that the library lists. */
-void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t slot);
+/* Does about this share of the work that the library lists.  The rest is never answered. */
+void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t slot, uint32_t percent);
 /* Closes the connections of a slot's transaction, or with NULL all connections. */
 void sim_enlisted_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *slot);
 

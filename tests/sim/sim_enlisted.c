@@ -103,9 +103,19 @@ static void s_on_answer (sim_t *sim, sim_event_t *event)
         sim_client_end_again (sim, self, job->slot);
 }
 
+/* With --enlisted, some one-phase commits, or their answers, come after the transaction's time-out. */
+static bool s_is_delayed (sim_t *sim, const s_job_t *job)
+{
+    if (!sim_enlisted || sim->healed || !sim->enabled[SIM_FAULT_HOST_VANISHED])
+        return false;
+    return job->op == WORK_COMMIT_ONE_PHASE && sim_percent (sim, 15);
+}
+
 static void s_answer (sim_t *sim, s_job_t *job)
 {
-    s_later (sim, job, sim_between (sim, 5, 100), s_on_answer);
+    bool is_slow = s_is_delayed (sim, job);
+    s_later (sim, job, is_slow ? sim_between (sim, SIM_S, 4 * SIM_S) : sim_between (sim, 5, 100),
+             s_on_answer);
 }
 
 static void s_lose (sim_t *sim, s_job_t *job)
@@ -148,6 +158,8 @@ static void s_run (sim_t *sim, s_job_t *job, sim_branch_t *branch)
     if (refuses)
         request->work.op = WORK_END;
     sim_rm_run (sim, request);
+    if (branch && job->op == WORK_COMMIT && request->result.status == WORK_ABSENT)
+        branch->missed = true;
     if (refuses)
         request->result.status = WORK_ROLLED_BACK;
 }
@@ -229,6 +241,7 @@ static void s_launch (sim_t *sim, s_job_t *job)
     /* A former primary is slow, so that the leader can choose another agent before the branch votes. */
     bool is_former = request->link.server != request->rm->primary;
     bool is_slow = sim_enlisted && is_former && job->op == WORK_PREPARE && sim_percent (sim, 50);
+    is_slow |= s_is_delayed (sim, job);
     s_later (sim, job, is_slow ? sim_between (sim, SIM_S, 4 * SIM_S) : sim_between (sim, 10, 300),
              s_on_arrive);
 }
@@ -295,7 +308,7 @@ void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
     s_launch (sim, job);
 }
 
-void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t index)
+void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t percent)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
     session_work_t work[BRANCHES_MAX];
@@ -304,6 +317,11 @@ void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t index)
     if (n == 0)
         sim_violation (sim, "no-work", "%s is told that there is work, there is none", self->proc.name);
     for (uint32_t i = 0; i < n; i++) {
+        if (n > 1 && work[i].op == WORK_COMMIT_ONE_PHASE)
+            sim_violation (sim, "locks-released-early", "%s must end a reader while its writer commits",
+                           self->proc.name);
+        if (percent < 100 && !sim_percent (sim, percent))
+            continue;
         s_job_t *job = s_job (self, index, sim_rm_named (sim, work[i].rm), (work_op_t) work[i].op);
         sim_trace (sim, self->proc.name, "does %s of %s at %s", work_name (job->op),
                    sim_tx_name (sim_tx_get (sim, &slot->gtrid)), work[i].rm);

@@ -29,6 +29,8 @@ void sim_faults_draw (sim_t *sim)
     for (int i = 0; i < SIM_FAULTS; i++) {
         if (i == SIM_FAULT_JOURNAL_LOST && (sim_mode != MODE_3PC || sim_gone))
             continue; /* only members of three-phase commits need a journal */
+        if (i == SIM_FAULT_HOST_VANISHED && sim_mode == MODE_3PC)
+            continue; /* this mode has no enlisted branches */
         sim->enabled[i] = sim_percent (sim, share);
         uint32_t rate = most[i] >> sim_below (sim, 4);
         sim->rate[i] = sim->enabled[i] ? rate : 0;

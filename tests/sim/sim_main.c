@@ -105,8 +105,9 @@ static bool s_is_possible (int fault)
 {
     if (fault == SIM_FAULT_JOURNAL_LOST && sim_mode != MODE_3PC)
         return false;
-    /* An application's own commit needs an enlisted branch, which this mode does not have. */
-    if (fault == SIM_FAULT_OWN_COMMIT && sim_mode != MODE_2PC && sim_mode != 0)
+    /* These faults need an enlisted branch, which this mode does not have. */
+    if ((fault == SIM_FAULT_OWN_COMMIT || fault == SIM_FAULT_HOST_VANISHED) && sim_mode != MODE_2PC &&
+        sim_mode != 0)
         return false;
     if (fault == SIM_FAULT_DISK_LOST || fault == SIM_FAULT_MEMBERS_CHANGED ||
         fault == SIM_FAULT_MEMBER_MISTYPED)
@@ -134,10 +135,11 @@ static unsigned s_summary (const sim_stats_t *stats)
     unsigned missing = 0;
     printf ("%" PRIu64 " events, %" PRIu64 " messages, %" PRIu64 " log records\n", stats->steps,
             stats->messages, stats->records);
-    printf (
-        "transactions: %" PRIu64 " committed (%" PRIu64 " in one phase), %" PRIu64 " rolled back, %" PRIu64
-        " read only or empty, %" PRIu64 " heuristic; %" PRIu64 " answers \"unknown\"\n",
-        stats->commits, stats->one_phase, stats->aborts, stats->read_only, stats->heuristic, stats->unknown);
+    printf ("transactions: %" PRIu64 " committed (%" PRIu64 " in one phase, %" PRIu64
+            " of these beside readers), %" PRIu64 " rolled back, %" PRIu64 " read only or empty, %" PRIu64
+            " heuristic; %" PRIu64 " answers \"unknown\"\n",
+            stats->commits, stats->one_phase, stats->sole_writers, stats->aborts, stats->read_only,
+            stats->heuristic, stats->unknown);
     if (sim_services)
         printf ("%" PRIu64 " tries, %" PRIu64 " refused after their deadline; %" PRIu64 " calls repeated\n",
                 stats->tries, stats->expired_tries, stats->repeated_calls);

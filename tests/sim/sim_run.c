@@ -463,18 +463,38 @@ static bool s_can_hang (const sim_t *sim)
     return s_enlisted_of (sim, &slot->gtrid) != NULL;
 }
 
+/* Without markers, a commit in one phase has no time-out: nobody else could tell how it has ended. */
+static bool s_times_out (const sim_t *sim, const sim_slot_t *slot)
+{
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        if (slot->own[i].begun && !sim->rms[i]->markers)
+            return false;
+    return slot->timeout_ms != UINT32_MAX;
+}
+
+static bool s_has_stalled (const sim_t *sim)
+{
+    return sim->clients[0]->slots[0].hangs;
+}
+
 /* One thread of the first application hangs for good.  Its session lives on, so only the transaction's
- * time-out can end its locks. */
+ * time-out can end its locks.  Or the library forgets the transaction, as txgate does. */
 static void s_live_hung (sim_t *sim)
 {
-    if (!s_run_until_at (sim, 10 * SIM_S, sim_between (sim, 1, 2000), s_can_hang))
-        return;
     sim_slot_t *slot = &sim->clients[0]->slots[0];
+    slot->may_stall = sim_percent (sim, 50);
+    if (!s_run_until_at (sim, 10 * SIM_S, sim_between (sim, 1, 2000),
+                         slot->may_stall ? s_has_stalled : s_can_hang))
+        return;
     gtrid_t gtrid = slot->gtrid;
     sim_trace (sim, sim->clients[0]->proc.name, "has a thread that hangs for good");
     slot->hangs = true;
     sim->stats->stopped++;
-    s_run_until (sim, slot->timeout_ms * (uint64_t) SIM_MS + STOPPED_S * SIM_S, s_never);
+    bool forgets = slot->may_stall && (!s_times_out (sim, slot) || sim_percent (sim, 30));
+    if (forgets)
+        sim_client_do (sim, sim->clients[0], &(session_event_t){.op = OP_FORGET, .tx = slot->tx}, 0, 0, NULL);
+    uint64_t timeout_ms = forgets ? 0 : slot->timeout_ms;
+    s_run_until (sim, timeout_ms * SIM_MS + STOPPED_S * SIM_S, s_never);
     const sim_branch_t *branch = s_enlisted_of (sim, &gtrid);
     if (branch)
         sim_violation (sim, "held-by-hung", "%s is open long after its transaction's time-out",

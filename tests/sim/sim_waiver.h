@@ -22,6 +22,7 @@
     X (EARLY_ANSWER, "an answer left before a commit by hand was reported")                                    \
     X (OPERATOR_WORD, "an answer rests on what an operator said about a branch")                               \
     X (OWN_COMMIT, "an application committed a branch by its own SQL, which only it knows")                    \
+    X (MISSED_TWICE, "a commit is called a hazard: library and agent missed a branch without markers")         \
     X (MEMBER_HAZARD, "a member that only read is called perhaps lost: no log or journal knows it")     \
     X (MEMBER_UNDECIDED, "a three-phase commit stays pending: it has lost its majority, or its records")       \
     X (MEMBER_BLOCKED, "with the group gone, a branch waits because no member answers for it")                 \
@@ -33,6 +34,7 @@
     X (CUT_LOST, "a snapshot lacks a branch that its database had lost, or that was rolled back by hand")      \
     X (CUT_BY_HAND, "a snapshot shows a branch that was committed by hand, or against an operator's word")     \
     X (CUT_TWO_PRIMARIES, "a snapshot shows a last resource that committed on only one of two primaries")      \
+    X (CUT_SOLE_WRITER, "a snapshot shows a one-phase commit without another one that it has read")            \
     X (ACCEPTED_OLD_LOG, "the operator accepted a restored log")                                               \
     X (ACCEPTED_BY_HAND, "the operator accepted the log, because a commit by hand has no outcome in it")       \
     X (ACCEPTED_MEMBER, "the operator accepted the log, because it has not learned a three-phase commit")      \

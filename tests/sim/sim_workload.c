@@ -48,6 +48,8 @@ static void s_plan (sim_t *sim, sim_slot_t *slot)
     uint32_t first = sim_below (sim, sim->n_rms);
     bool reads_only = sim_percent (sim, 10);
     uint32_t readers = n > 1 && sim_percent (sim, 25) ? 1 : 0;
+    if (sim_enlisted && sim_percent (sim, 20))
+        readers = n - 1;
     uint32_t writers = n - readers;
     int32_t amount = (int32_t) sim_between (sim, 1, 50);
     slot->n_statements = slot->next = 0;
@@ -424,6 +426,15 @@ static void s_roll_back (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
 
+/* Returns the application's guess of the only writer, or NULL.  A plan begins with its writers.  A wrong
+ * guess names one of several writers, a reader, or a resource manager without a branch. */
+static const char *s_guess_writer (sim_t *sim, const sim_slot_t *slot)
+{
+    if (slot->n_statements == 0 || !slot->own[slot->plan[0].rm].wanted || sim_percent (sim, 20))
+        return NULL;
+    return sim->rms[sim_percent (sim, 75) ? slot->plan[0].rm : sim_below (sim, sim->n_rms)]->proc.name;
+}
+
 static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = &self->slots[index];
@@ -441,6 +452,7 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
                              .tx = slot->tx,
                              .timeout_ms =
                                  sim_percent (sim, 20) ? (uint32_t) sim_between (sim, 50, 1000) : 0};
+    event.rm = s_guess_writer (sim, slot);
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
     slot->end_op = OP_COMMIT;
@@ -456,6 +468,38 @@ void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
 
+/* The program that runs the steps vanishes, while the library lives on, as in txgate.  Each step may be
+ * unsent, under way, done or reported.  Somebody then asks the library for the outcome. */
+static void s_on_vanish (sim_t *sim, sim_event_t *event)
+{
+    sim_client_t *self = sim->clients[event->owner->index];
+    uint32_t index = (uint32_t) event->a;
+    const sim_slot_t *slot = &self->slots[index];
+    if (slot->generation != event->b || slot->works == 0)
+        return;
+    session_event_t query = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
+    s_over (sim, self, index);
+    if (self->proc.up)
+        sim_client_do (sim, self, &query, SIM_SLOTS, 1, NULL);
+}
+
+static void s_work (sim_t *sim, sim_client_t *self, uint32_t index)
+{
+    sim_slot_t *slot = &self->slots[index];
+    if (slot->may_stall && sim_percent (sim, 30)) { /* its connections stay open */
+        slot->hangs = true;
+        return;
+    }
+    bool vanishes = sim_strikes (sim, SIM_FAULT_HOST_VANISHED);
+    sim_enlisted_work (sim, self, index, vanishes ? 70 : 100);
+    if (!vanishes)
+        return;
+    sim_event_t *event =
+        sim_after (sim, sim_between (sim, 1, 300), &self->proc, self->proc.life, s_on_vanish);
+    event->a = index;
+    event->b = slot->generation;
+}
+
 static bool s_is_outcome (int code)
 {
     return code == TXC_OK || code == TXC_ROLLED_BACK || code == TXC_MIXED || code == TXC_HAZARD;
@@ -468,7 +512,7 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
     bool has_waited = pending->op != OP_OUTCOME && !slot->decision_logged;
     if (completion->code == SESSION_WORK) {
-        sim_enlisted_work (sim, self, index);
+        s_work (sim, self, index);
         return;
     }
     if (slot->failed && completion->code == TXC_OK && pending->op == OP_COMMIT)

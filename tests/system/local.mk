@@ -1,5 +1,6 @@
 # The C programs of the system tests.  tests/conftest.py says how to write such a test.
 
+include tests/system/connections/local.mk
 include tests/system/crashes/local.mk
 include tests/system/documentation/local.mk
 include tests/system/enlist/local.mk

@@ -17,7 +17,7 @@ another file.
 """
 from .client import Client, is_retryable, run
 from .codes import Code, CommitReturn, Isolation, LockState, Mode
-from .enlist import MARIADB, POSTGRESQL, Driver, Reply
+from .drivers import MARIADB, POSTGRESQL, Driver, Reply
 from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoNode, OutcomeError, OutcomeUnknown, RolledBack,
                      UnexpectedRows)
 from .names import NO_NODE, Lock, Node, Nodes, Watch

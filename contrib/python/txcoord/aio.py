@@ -354,7 +354,7 @@ class Transaction:
         await self._do(self._transaction.enlist, rm, driver)
 
     async def fail(self, rm: str) -> None:
-        """Says that a statement on the enlisted connection failed, where its driver cannot tell: the branch votes no."""
+        """Says that a statement on the enlisted connection has failed, and that the transaction must not commit."""
         await self._do(self._transaction.fail, rm)
 
     async def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:

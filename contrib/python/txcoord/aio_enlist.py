@@ -6,37 +6,38 @@ import concurrent.futures
 import contextlib
 import csv
 import importlib
+import select
 import threading
-from collections.abc import AsyncIterator, Coroutine, Generator
+from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from .codes import Code
-from .enlist import (IN_TRANSACTION, MARIADB, MYSQL_LOST, POSTGRESQL, PSYCOPG_ENDS, Driver, RefusesEnd, Reply, TellsLoss,
-                     after_begin, is_driver, leaves_prepared, psycopg_failure, psycopg_has_pipeline, psycopg_no_pipeline,
-                     psycopg_reply, psycopg_warnings, refuse_closed)
-from .errors import server_number
-from .native import plain_error
+from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, Adapter, Driver, MySql, Psycopg3, Reply, after_begin, is_driver,
+                      last_reply, refuse_closed)
+from .enlist import RefusesEnd
+from .native import ConnectionInfo, plain_error
 
 Returned = TypeVar("Returned")
 
 
-class _OnLoop:
-    """A Driver made of coroutines: _begin, _run, _end."""
+class _OnLoop(Adapter):
+    """An Adapter whose work is done by coroutines.  A subclass must have _run or _run_all."""
 
-    dialect: int
-    ENDS: tuple[str, ...] = ()  # as for the drivers of enlist.py
+    NEEDS_LOOP = SENDS = True
 
-    def __init__(self, connection: Any) -> None:
-        self.connection = connection
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self._loop = asyncio.get_running_loop()
         self._thread = threading.get_ident()
 
-    def _wait(self, work: Coroutine[Any, Any, Returned]) -> Returned:
+    def _submit(self, work: Coroutine[Any, Any, Returned]) -> concurrent.futures.Future[Returned]:
         """Has the event loop do it.  ConnectionError: there is none any more."""
         if self._loop.is_closed() or threading.get_ident() == self._thread:  # a forgotten transaction is collected there
             work.close()
             raise ConnectionError("the connection's event loop cannot end the transaction any more")
-        doing = asyncio.run_coroutine_threadsafe(work, self._loop)
+        return asyncio.run_coroutine_threadsafe(work, self._loop)
+
+    def _wait(self, doing: concurrent.futures.Future[Returned]) -> Returned:
         while not concurrent.futures.wait([doing], timeout=1).done:
             if not self._loop.is_running():
                 if not self._loop.is_closed():
@@ -44,41 +45,49 @@ class _OnLoop:
                 raise ConnectionError("the connection's event loop has stopped in the middle of a transaction")
         return doing.result()
 
-    def begin(self) -> None:
-        self._wait(self._begin())
-
     def run(self, sql: str) -> Reply:
-        try:
-            return self._wait(self._run(sql))
-        except (Exception, concurrent.futures.CancelledError) as error:  # no answer of a server: those are replies
-            return Reply(lost=True, text=str(error) or type(error).__name__)
+        return self.start([sql])()
 
-    def failed(self) -> int:
-        return 0  # PostgreSQL knows
+    def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
+        doing = self._submit(self._run_all(sqls))
 
-    def backend_pid(self) -> int:
-        return 0
+        def finish() -> Reply:
+            try:
+                return self._wait(doing)
+            except (Exception, concurrent.futures.CancelledError) as error:  # the errors of a server are replies
+                return Reply(lost=True, text=str(error) or type(error).__name__)
+
+        return finish
+
+    def discard(self) -> None:
+        with contextlib.suppress(ConnectionError):
+            self._wait(self._submit(self._discard()))
 
     def end(self) -> None:
         with contextlib.suppress(ConnectionError):
-            self._wait(self._end())
+            self._wait(self._submit(self._end()))
 
-    async def _begin(self) -> None:
-        raise NotImplementedError
+    async def _run_all(self, sqls: Sequence[str]) -> Reply:
+        replies = []
+        for sql in sqls:
+            replies.append(await self._run(sql))
+            if replies[-1].has_failed:
+                break
+        return last_reply(replies)
 
     async def _run(self, sql: str) -> Reply:
         raise NotImplementedError
 
-    async def _end(self) -> None:
+    async def _discard(self) -> None:
         raise NotImplementedError
+
+    async def _end(self) -> None:
+        pass
 
 
 class _Asyncpg(_OnLoop):
-    """asyncpg, and what its pool lends.  In its eyes the branch is a Transaction, so that the application's own are
-    savepoints in it.
-
-    Its connection has no commit or rollback.  Its reset rolls back, and cannot be refused, because the connection accepts no
-    attributes.  So the next statement of the library looks for the trace of a reset."""
+    """asyncpg, and what its pool lends.  The branch is a Transaction of the driver, so that the application's own ones are
+    savepoints in it.  Its reset cannot be refused, because the connection accepts no attributes."""
 
     dialect = POSTGRESQL
 
@@ -87,12 +96,14 @@ class _Asyncpg(_OnLoop):
         self._module = importlib.import_module("asyncpg")
         self._block: Any = None
 
-    def backend_pid(self) -> int:
-        return 0 if self._is_returned() or self.connection.is_closed() else int(self.connection.get_server_pid())
-
-    async def _begin(self) -> None:
+    def begin(self) -> None:
+        refuse_closed(self.connection.is_closed(), False)  # this driver does not tell who has closed it
         if self.connection.is_in_transaction():
             raise plain_error(Code.EPROTO, IN_TRANSACTION)
+
+    def describe(self) -> ConnectionInfo:
+        user = getattr(self.connection.get_settings(), "session_authorization", "")
+        return ConnectionInfo(self.dialect, session=hash((self.connection.get_server_pid(), user)))
 
     def _is_returned(self) -> bool:
         """To its pool, which rolls back what is open, and lends it to others."""
@@ -101,16 +112,6 @@ class _Asyncpg(_OnLoop):
         except self._module.InterfaceError:
             return True
         return False
-
-    def _was_reset(self) -> bool:
-        """A reset makes the connection forget its Transaction."""
-        return self._block is not None and self._block._connection._top_xact is not self._block
-
-    async def _begin_branch(self, sql: str) -> None:
-        self._block = self.connection.transaction()
-        await self._block.start()
-        if after_begin(sql):
-            await self.connection.execute(after_begin(sql))
 
     async def _select(self, sql: str) -> tuple[str, ...]:
         """The first row, by COPY: asyncpg would prepare the statement, and keep it in the place of one of the application's."""
@@ -122,33 +123,37 @@ class _Asyncpg(_OnLoop):
         await self.connection.copy_from_query(sql, output=take, format="csv")
         return tuple(next(csv.reader([data.decode()]), ()))
 
+    async def _run_all(self, sqls: Sequence[str]) -> Reply:
+        """This driver returns no row for a joined text.  The beginning and the rollback can do without one."""
+        return await super()._run_all(["; ".join(sqls)] if sqls[0].startswith(("BEGIN", "ROLLBACK")) else sqls)
+
     async def _run(self, sql: str) -> Reply:
         if self._is_returned():
-            if sql == "ROLLBACK":
-                return Reply(tag=sql)
             return Reply(sqlstate="55000", text="the enlisted connection was returned to its pool, which rolled its work back, "
                                                 "before the transaction had ended")
-        if self._was_reset() and sql != "ROLLBACK":
-            return Reply(sqlstate="55000", text="the program called reset on the enlisted connection, which rolled its work back.  "
-                                                "Statements after the reset may have committed by themselves")
-        warnings: list[Any] = []
+        warnings: list[bool] = []
 
         def notice(_connection: Any, message: Any) -> None:
-            warnings.extend([message] if message.severity_en == "WARNING" else [])
+            warnings.append(message.severity_en == "WARNING" and message.server_source_filename == STANDBY_FILE)
 
         self.connection.add_log_listener(notice)
         try:
-            if sql.startswith("BEGIN"):
-                await self._begin_branch(sql)
-                return Reply(tag="BEGIN")
             if sql.startswith("SELECT"):
                 return Reply(values=await self._select(sql))
+            if sql.startswith("BEGIN"):
+                self._block = self.connection.transaction()
+                await self._block.start()
+                sql = after_begin(sql)
             tag = await self.connection.execute(sql)
-            return Reply(tag=tag, warned=bool(warnings))
+            return Reply(tag=tag, warned=any(warnings))
         except self._module.PostgresError as error:
             return Reply(lost=self.connection.is_closed(), sqlstate=error.sqlstate or "", text=str(error))
         finally:
             self.connection.remove_log_listener(notice)
+
+    async def _discard(self) -> None:
+        if not self._is_returned():
+            self.connection.terminate()
 
     async def _end(self) -> None:
         if self._block is not None and not self._is_returned():
@@ -156,145 +161,63 @@ class _Asyncpg(_OnLoop):
             self._block._connection._top_xact = None
 
 
-class _Psycopg(_OnLoop, TellsLoss):
-    """psycopg's AsyncConnection; as the synchronous one, a two-phase transaction in its eyes."""
+class _Psycopg(_OnLoop, Psycopg3):
+    """psycopg's AsyncConnection."""
 
-    dialect = POSTGRESQL
-    ENDS = PSYCOPG_ENDS
-
-    def __init__(self, connection: Any) -> None:
-        super().__init__(connection)
-        self._module = importlib.import_module("psycopg")
-        self._execute = importlib.import_module("psycopg.generators").execute
-        self._autocommit = connection.autocommit
-        self._begun = self._rolled_back = False
-        self._given_up = False  # closed here, and not by the application
-
-    def is_lost(self) -> bool:
-        return self._given_up or bool(self.connection.broken)
-
-    def is_closed(self) -> bool:
-        return bool(self.connection.closed) and not self.is_lost()
-
-    def backend_pid(self) -> int:
-        return 0 if self.connection.closed else int(self.connection.info.backend_pid)
-
-    async def _begin(self) -> None:
-        refuse_closed(self.is_lost(), self.is_closed())
+    async def _await_socket(self, event: int) -> None:
+        loop, socket, ready = self._loop, self.connection.fileno(), asyncio.Event()
+        (loop.add_reader if event == select.POLLIN else loop.add_writer)(socket, ready.set)
         try:
-            await self.connection.set_autocommit(True)  # refused inside of a transaction
-        except self._module.ProgrammingError as error:
-            raise plain_error(Code.EPROTO, IN_TRANSACTION) from error
+            await ready.wait()
+        finally:
+            (loop.remove_reader if event == select.POLLIN else loop.remove_writer)(socket)
 
-    async def _begin_branch(self, sql: str) -> str:
-        """Does what BEGIN says; what is left to run of it."""
-        await self.connection.set_autocommit(False)
-        await self.connection.tpc_begin(self.connection.xid(0, "txcoord", ""))
-        self._begun = True
-        return after_begin(sql)
-
-    def _ask(self, sql: str) -> Generator[Any, Any, Any]:
-        """Without the BEGIN that a cursor would put in front."""
-        self.connection.pgconn.send_query(sql.encode())
-        results = yield from self._execute(self.connection.pgconn)
-        return results[-1]
-
-    @contextlib.asynccontextmanager
-    async def _no_pipeline(self) -> AsyncIterator[None]:
-        while psycopg_has_pipeline(self._module, self.connection):
-            with contextlib.suppress(self._module.Error):
-                async with self.connection.pipeline():
-                    break
-        with psycopg_no_pipeline(self._module, self.connection):
-            yield
-
-    async def _run(self, sql: str) -> Reply:
-        connection = self.connection
+    async def _run_all(self, sqls: Sequence[str]) -> Reply:
+        replies: list[Reply] = []
         try:
-            if sql.startswith("BEGIN"):
-                sql = await self._begin_branch(sql)
-                if not sql:
-                    return Reply(tag="BEGIN")
-            with psycopg_warnings(connection) as warnings:
-                async with self._no_pipeline(), connection.lock:
-                    result = await connection.wait(self._ask(sql))
-            self._rolled_back |= result.command_status == b"ROLLBACK"
-            return psycopg_reply(self._module, connection, result, bool(warnings))
-        except self._module.Error as error:
-            return psycopg_failure(connection, error)
+            while self._has_pipeline():
+                with contextlib.suppress(self.connection.Error):
+                    async with self.connection.pipeline():
+                        break
+            async with self.connection.lock:
+                with contextlib.ExitStack() as undo:
+                    self._send(sqls, undo)
+                    for event in self._receive(replies):
+                        await self._await_socket(event)
+        except self.connection.Error as error:
+            return self._failure(error)
+        return last_reply(replies)
+
+    async def _discard(self) -> None:
+        if not self.connection.closed:
+            self._is_discarded = True
+            await self.connection.close()
 
     async def _end(self) -> None:
-        if self.connection.closed:
-            return
-        try:
-            if self._rolled_back:  # by the driver, which forgets its prepared statements then, as the synchronous one
-                async with self._no_pipeline(), self.connection.lock:
-                    await self.connection.wait(self._ask("BEGIN"))
-            if self._begun:
-                await self.connection.tpc_rollback()  # nothing is open any more but in the driver's eyes
-            await self.connection.set_autocommit(self._autocommit)
-        except self._module.Error:
-            self._given_up = True
-            await self.connection.close()  # so that its program connects anew
+        if self._needs_rollback and not (await self._run_all(["BEGIN"])).has_failed:
+            with contextlib.suppress(self.connection.Error):
+                await self.connection.rollback()
 
 
-class _Aiomysql(_OnLoop):
+class _Aiomysql(_OnLoop, MySql):
     """aiomysql, and what its pool lends."""
 
-    dialect = MARIADB
-    ENDS = ("commit", "rollback")
-
     def __init__(self, connection: Any) -> None:
-        super().__init__(connection)
-        self._errors = importlib.import_module("pymysql").err.Error
-        self._cursor = importlib.import_module("aiomysql").Cursor
-        self._autocommit = connection.get_autocommit()
-        self._failed = 0
-        self._mine = False  # the library's statement runs, not the application's
+        super().__init__(connection, "aiomysql")
 
-    async def _begin(self) -> None:
-        refuse_closed(self.connection.closed, False)  # this driver does not tell who has closed it
-        if self.connection.get_transaction_status():
-            raise plain_error(Code.EPROTO, IN_TRANSACTION)
-        try:
-            await self.connection.autocommit(True)
-        except self._errors as error:
-            refuse_closed(server_number(error) in (0, *MYSQL_LOST), False)
-            raise
-        query = self.connection.query
-
-        async def watched(*arguments: Any, **more: Any) -> Any:
-            try:
-                return await query(*arguments, **more)
-            except BaseException as error:
-                if not self._mine:
-                    self._failed = self._failed or server_number(error) or 1
-                raise
-
-        self.connection.query = watched  # every cursor's statements go through it
+    def _is_closed(self) -> bool:
+        return False  # this driver does not tell who has closed it
 
     async def _run(self, sql: str) -> Reply:
-        self._mine = True
         try:
-            async with self.connection.cursor(self._cursor) as cursor:
+            async with self._new_cursor() as cursor:
                 await cursor.execute(sql)
-                row = await cursor.fetchone() if cursor.description else None
-                return Reply(values=tuple(row or ()))
-        except self._errors as error:
-            number = server_number(error)
-            return Reply(lost=number in (0, *MYSQL_LOST), native=number, text=str(error.args[-1]))
-        finally:
-            self._mine = False
+                return Reply(values=tuple(await cursor.fetchone() or ()) if cursor.description else ())
+        except self._module.Error as error:
+            return self._failure(error)
 
-    def failed(self) -> int:
-        return self._failed
-
-    async def _end(self) -> None:
-        vars(self.connection).pop("query", None)
-        try:
-            await self.connection.autocommit(self._autocommit)
-        except self._errors:
-            self.connection.close()  # so that its program connects anew
+    async def _discard(self) -> None:
+        self.connection.close()
 
 
 class _SqlAlchemy(_OnLoop):
@@ -307,29 +230,32 @@ class _SqlAlchemy(_OnLoop):
         self._alchemist = connection
         self._guard = RefusesEnd(connection.sync_connection)
         self._had_transaction = connection.in_transaction()
-        self._is_spoiled = False  # the connection is lost, or has a prepared branch of MariaDB
+        self._is_spoiled = False
         # For asyncpg SQLAlchemy would begin a block, a savepoint here, and end that after the transaction.
         self._beginner = pooled.dbapi_connection if isinstance(driver, _Asyncpg) else None
 
+    def begin(self) -> None:
+        self._driver.begin()
+        self._wait(self._submit(self._begin()))
+
+    def describe(self) -> ConnectionInfo:
+        return self._driver.describe()
+
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        return self._driver.hooks()
+
     async def _begin(self) -> None:
-        await self._driver._begin()
         if not self._had_transaction:
             self._alchemist.sync_connection.begin()  # so that it rolls back, which is refused, before it returns to its pool
         if self._beginner is not None:
             self._beginner.autocommit = True
         self._guard.begin()
 
-    async def _run(self, sql: str) -> Reply:
-        reply = await self._driver._run(sql)
-        if reply.lost or not reply.native:
-            self._is_spoiled = reply.lost or leaves_prepared(sql, self._is_spoiled)
-        return reply
+    async def _run_all(self, sqls: Sequence[str]) -> Reply:
+        return await self._driver._run_all(sqls)
 
-    def failed(self) -> int:
-        return self._driver.failed()
-
-    def backend_pid(self) -> int:
-        return self._driver.backend_pid()
+    async def _discard(self) -> None:
+        self._is_spoiled = True
 
     async def _end(self) -> None:
         self._guard.end()

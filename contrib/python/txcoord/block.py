@@ -5,6 +5,7 @@ Any other connection to such a database is an *outsider*: it would commit by its
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import threading
 from collections.abc import Iterator, Mapping
@@ -12,8 +13,10 @@ from contextvars import ContextVar
 from typing import Any, NamedTuple, NoReturn, Optional, Union
 
 from .codes import Code, Isolation
-from .enlist import MARIADB, POSTGRESQL, Watched
+from .drivers import MARIADB, POSTGRESQL, MySql
+from .enlist import Watched
 from .errors import Error
+from .refusals import Replacement
 from .transaction import Transaction
 
 DIALECTS = {"postgresql": POSTGRESQL, "mysql": MARIADB, "mariadb": MARIADB}  # by the names that the frameworks use
@@ -53,6 +56,7 @@ class Link(NamedTuple):
     connection: Any  # the driver's
     dialect: Optional[int]  # None for a kind of database that cannot be enlisted, such as SQLite
     notes: dict[Any, Any]  # keeps the Place for as long as the driver's connection lives
+    pool: Any = None  # SQLAlchemy's
 
     def place(self) -> Place:
         """Asks the server, once for each connection."""
@@ -105,6 +109,27 @@ class Block:
         self.tx.enlist(rm, Watched(link.connection))
         self.branches.append(Branch(rm, link, place))
 
+    @contextlib.contextmanager
+    def enlist_at_first_use(self, rm: str, link: Link) -> Iterator[None]:
+        """Does the same as enlist, but only when the driver's connection gets its first statement.  This needs a driver whose cursors
+        all call the connection's `query`.  An unused branch of MariaDB would write its marker, and force two-phase commit."""
+        hooks = contextlib.ExitStack()
+
+        def first_use(method: str, /, *arguments: Any, **more: Any) -> Any:
+            hooks.close()
+            try:
+                self.tx.enlist(rm, Watched(link.connection))
+            except BaseException:  # the program may ignore the error, and its next statement must not commit by itself
+                hooks.callback(Replacement(link.connection, methods).remove)
+                raise
+            return getattr(link.connection, method)(*arguments, **more)
+
+        self.branches.append(Branch(rm, link, link.place()))
+        methods = {name: functools.partial(first_use, name) for name in ("query", *MySql.ENDS) if hasattr(link.connection, name)}
+        with hooks:
+            hooks.callback(Replacement(link.connection, methods).remove)
+            yield
+
     def open(self) -> None:
         """From now on outsiders are refused."""
         self._owner = os.getpid(), threading.get_ident()
@@ -129,19 +154,21 @@ class Block:
         self.set_rollback_only(reason)
         raise Error(Code.EPROTO, reason, rm=rm, gtrid=self.tx.gtrid)
 
+    def places(self, link: Link) -> Iterator[tuple[str, Place]]:
+        """Yields the block's databases of the same kind as the link's, with their names."""
+        return ((branch.rm, branch.place) for branch in self.branches if branch.link.dialect == link.dialect)
+
     def refuse_outsider(self, link: Link, who: str, advice: str) -> None:
         """Refuses the connection if it is an outsider.  who, advice: the beginning and the end of the error's text."""
         was_enlisted = any(branch.link.connection is link.connection for branch in self.branches)
         if was_enlisted and not self.has_ended:  # after a rollback, the pool may lend the same connection again
             return
-        candidates = [branch for branch in self.branches if branch.link.dialect == link.dialect]
-        if not candidates or link.has_failed():
+        if link.has_failed():
             return
-        place = link.place()
-        for branch in candidates:
-            if branch.place.overlaps(place):
-                self.refuse(f"{who} leads to the database of '{branch.rm}', but would commit by itself, outside of the global "
-                            f"transaction: {advice}", branch.rm)
+        for rm, named in self.places(link):
+            if named.overlaps(link.place()):
+                self.refuse(f"{who} leads to the database of '{rm}', but would commit by itself, outside of the global "
+                            f"transaction: {advice}", rm)
 
 
 _blocks: ContextVar[tuple[Block, ...]] = ContextVar("txcoord.blocks", default=())

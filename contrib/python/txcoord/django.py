@@ -130,7 +130,7 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
             stack.callback(block.close)
             for connection in used:
                 with connection.wrap_database_errors:
-                    block.enlist(databases[connection.alias], _link(connection))
+                    _enlist(block, databases[connection.alias], _link(connection), stack)
                 stack.enter_context(_in_atomic_block(connection, block, hooks))
             if guard is not None:
                 block.tx.guard(guard)
@@ -142,9 +142,20 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
         for connection in used:
             _close_if_broken(connection)
         raise
+    if any(one.is_discarded for one in block.tx._enlisted):
+        for connection in used:
+            _close_if_broken(connection)
     for connection in used:
         connection.run_on_commit = hooks[connection]
         connection.run_and_clear_commit_hooks()
+
+
+def _enlist(block: Block, rm: str, link: Link, stack: contextlib.ExitStack) -> None:
+    """A snapshot needs its connections at once, and PostgreSQL's drivers have no method that each statement passes."""
+    if isinstance(block.tx, Snapshot) or not hasattr(link.connection, "query"):
+        block.enlist(rm, link)
+    else:
+        stack.enter_context(block.enlist_at_first_use(rm, link))
 
 
 def _make_ready(connection: Any) -> None:

@@ -5,7 +5,7 @@ import ctypes
 import ctypes.util
 import enum
 import os
-from ctypes import CFUNCTYPE, POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint, c_uint32, c_uint64, c_ulong, c_void_p
+from ctypes import POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint, c_uint32, c_uint64, c_ulong, c_void_p
 from typing import Any, Optional
 
 from .codes import Code
@@ -71,17 +71,15 @@ class NodesInfo(ctypes.Structure):
     _fields_ = [("items", POINTER(NodeInfo)), ("count", c_size_t), ("position", c_uint64)]
 
 
-RunFunction = CFUNCTYPE(None, c_void_p, c_char_p, POINTER(SqlReply))
-ReleaseFunction = CFUNCTYPE(None, c_void_p)
-FailedFunction = CFUNCTYPE(c_int, c_void_p)
-SessionFunction = CFUNCTYPE(c_uint64, c_void_p)
+class ConnectionInfo(ctypes.Structure):
+    _fields_ = [("dialect", c_int), ("in_transaction", c_int), ("isolation", c_int), ("read_only", c_int), ("deferrable", c_int),
+                ("session", c_uint64)]
 
 
-class EnlistDriver(ctypes.Structure):
-    # send, receive, call, in_transaction: NULL; several: 0
-    _fields_ = [("dialect", c_int), ("run", RunFunction), ("send", c_void_p), ("receive", c_void_p), ("release", ReleaseFunction),
-                ("failed", FailedFunction), ("several", c_int), ("session", SessionFunction),
-                ("call", c_void_p), ("in_transaction", c_void_p)]
+class Step(ctypes.Structure):
+    _fields_ = [("reply", SqlReply), ("phase", c_int), ("is_last", c_int), ("needs_autocommit", c_int), ("n_sqls", c_int),
+                ("call", c_int), ("flags", c_int), ("format_id", c_int), ("gtrid", c_char_p), ("bqual", c_char_p),
+                ("sqls", POINTER(c_char_p)), ("rm", c_char_p), ("next", c_void_p)]
 
 
 # name: result, arguments
@@ -101,6 +99,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_exec": (c_int, (*_EXEC, POINTER(c_void_p))),
     "txc_tx_exec_last": (c_int, (*_EXEC, POINTER(c_void_p))),
     "txc_tx_exec_async": (c_int, (*_EXEC, c_int)),
+    "txc_tx_exec_many": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_int64))),
     "txc_tx_wait": (c_int, (c_void_p,)),
     "txc_tx_oneshot": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_void_p))),
     "txc_tx_failed_statement": (c_int, (c_void_p,)),
@@ -110,8 +109,8 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_savepoint": (c_int, (c_void_p, c_char_p, c_char_p)),
     "txc_tx_rollback_to_savepoint": (c_int, (c_void_p, c_char_p, c_char_p)),
     "txc_tx_release_savepoint": (c_int, (c_void_p, c_char_p, c_char_p)),
-    "txc_tx_commit_within": (c_int, (c_void_p, c_uint32)),
-    "txc_tx_rollback": (c_int, (c_void_p,)),
+    "txc_tx_commit_start": (c_int, (c_void_p, c_uint32)),
+    "txc_tx_rollback_start": (c_int, (c_void_p,)),
     "txc_tx_set_rollback_only": (c_int, (c_void_p, c_char_p)),
     "txc_tx_cancel": (c_int, (c_void_p,)),
     "txc_client_outcome": (c_int, (c_void_p, c_char_p, c_uint32)),
@@ -119,7 +118,10 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_join": (c_void_p, (c_void_p, c_char_p)),
     "txc_tx_detach": (c_int, (c_void_p, POINTER(c_void_p))),
     "txc_tx_reattach": (c_int, (c_void_p, c_char_p)),
-    "txc_tx_enlist_cb": (c_int, (c_void_p, c_char_p, POINTER(EnlistDriver), c_void_p)),
+    "txc_tx_enlist_start": (c_int, (c_void_p, c_char_p, POINTER(ConnectionInfo))),
+    "txc_tx_step_wait": (c_int, (c_void_p, POINTER(c_void_p))),
+    "txc_tx_must_discard": (c_int, (c_void_p, c_char_p)),
+    "txc_tx_has_ended": (c_int, (c_void_p,)),
     "txc_tx_enlist_failed": (c_int, (c_void_p, c_char_p)),
     "txc_result_destroy": (None, (POINTER(c_void_p),)),
     "txc_result_rows": (c_int, (c_void_p,)),

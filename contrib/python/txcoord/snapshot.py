@@ -9,14 +9,14 @@ from ctypes import byref
 from typing import Any, NamedTuple, Optional
 
 from .codes import Code
-from .enlist import IN_TRANSACTION, POSTGRESQL, Enlisted, Reply
+from .drivers import IN_TRANSACTION, MYSQL_LOST, POSTGRESQL, Reply
+from .enlist import Enlisted
 from .errors import Error, RolledBack
 from .native import ErrorInfo, Server, SnapshotOptions, encode, lib, make_error, milliseconds, plain_error, text
 from .transaction import Transaction
 from .uninterrupted import in_callers_hub, interruptible, uninterrupted
 
 _SAVEPOINT = "txcoord_snapshot"  # it exists for as long as the connection's transaction is the one that has the snapshot
-_LIBPQ_IN_TRANSACTION = (2, 3)
 _MYSQL_IN_TRANSACTION = 1568
 
 
@@ -37,8 +37,8 @@ class Reader(Enlisted):
     REFUSAL = "the program called {} on a connection that reads a snapshot: leave the snapshot's block instead"
 
     def __init__(self, rm: str, connection: Any, gtrid: str) -> None:
-        super().__init__(connection)
-        self.rm, self._gtrid = rm, gtrid
+        super().__init__(rm, connection)
+        self._gtrid = gtrid
         self.server = Server.POSTGRESQL
         self._has_begun = False
         self._undo_setting = ""
@@ -48,26 +48,24 @@ class Reader(Enlisted):
 
     def _execute(self, sql: str) -> str:
         """Returns the first value of the result as text, or ""."""
-        reply = self._driver.run(sql)
+        reply = self.driver.run(sql)
         if reply.native == _MYSQL_IN_TRANSACTION:
             raise self._error(Code.EPROTO, IN_TRANSACTION)
-        if reply.lost or reply.native or reply.sqlstate:
-            raise self._error(Code.ERMFAIL if reply.lost else Code.ERM, reply.text or "the connection was lost", reply)
+        if reply.has_failed:
+            raise self._error(Code.ERMFAIL if reply.lost or reply.native in MYSQL_LOST else Code.ERM,
+                              reply.text or "the connection was lost", reply)
         value = reply.values[0] if reply.values else ""
         return text(bytes(value)) if isinstance(value, (bytes, bytearray)) else str(value)
 
     @in_callers_hub
     def open(self) -> None:
-        """Does all that need not happen while commits pause.  close must follow, also after an error."""
-        # psycopg2 does not know of a BEGIN that the program has sent as SQL.  Such a transaction can have an older snapshot.
-        if getattr(getattr(self._connection, "info", None), "transaction_status", None) in _LIBPQ_IN_TRANSACTION:
-            raise self._error(Code.EPROTO, IN_TRANSACTION)
+        """Does all that need not happen while commits pause.  release must follow, also after an error."""
         self.begin()
-        if self._driver.dialect == POSTGRESQL:
+        if self.driver.dialect == POSTGRESQL:
             return
         self.server = Server.MARIADB if "MariaDB" in self._execute("SELECT VERSION()") else Server.MYSQL
         # Without this setting, a locking read returns newer rows.  MySQL and older versions of MariaDB lack it.
-        if self._driver.run("SELECT 1 FROM DUAL WHERE NOT @@innodb_snapshot_isolation").values:
+        if self.driver.run("SELECT 1 FROM DUAL WHERE NOT @@innodb_snapshot_isolation").values:
             self._execute("SET SESSION innodb_snapshot_isolation = ON")
             self._undo_setting = "SET SESSION innodb_snapshot_isolation = OFF"
 
@@ -101,15 +99,15 @@ class Reader(Enlisted):
                              retryable=error.retryable, cause=error.code) from None
 
     @in_callers_hub
-    def close(self) -> None:
+    def release(self, discard: bool = False) -> None:
         """Gives the connection back as it was.  May be called again."""
         if self._process == os.getpid():
             with self._kept():
                 if self._has_begun:
-                    self._driver.run("ROLLBACK")
+                    self.driver.run("ROLLBACK")
                 if self._undo_setting:
-                    self._driver.run(self._undo_setting)
-        self._release(None)
+                    self.driver.run(self._undo_setting)
+        super().release(discard)
 
 
 class Snapshot(Transaction):
@@ -206,4 +204,4 @@ class Snapshot(Transaction):
     def _close_readers(self) -> None:
         with self._lock:
             while self._readers:
-                self._readers.pop().close()
+                self._readers.pop().release()

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
@@ -10,11 +11,11 @@ from typing import Any, Optional, TypeVar
 
 from sqlalchemy import event
 from sqlalchemy.engine import Connection, Engine
-from sqlalchemy.exc import InvalidRequestError
-from sqlalchemy.orm import scoped_session
+from sqlalchemy.exc import DBAPIError, InvalidRequestError
+from sqlalchemy.orm import Session, scoped_session
 from sqlalchemy.pool import Pool
 
-from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, strength
+from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, Place, open_blocks, outside_of_blocks, strength
 from .client import Client
 from .client import run as run_transaction
 from .codes import Code
@@ -31,7 +32,7 @@ Returned = TypeVar("Returned")
 
 # These execution options do not change what a statement does.  So the copies of an engine may differ in them.
 _HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer", "stream_results", "yield_per"}
-_GTRID = "txcoord.gtrid"  # the key in Session.info
+_BLOCK = "txcoord.block"  # the key in Session.info
 _CHANGE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
 
 
@@ -43,6 +44,9 @@ def begin(client: Client, session: Any, engines: Mapping[Any, str], *, guard: Op
     engines: the resource manager of each, {Engine: "bank_pg", Engine: "bank_my"}; guard: a Lock, as for Transaction.guard;
     options: of Client.begin.  Gives the transaction's gtrid.  Raises what Client.begin, Transaction.enlist and
     Transaction.commit do, and RolledBack if the session was rolled back or closed inside of the block.
+
+    An engine is enlisted when the session first uses it.  If only one database is changed, it commits in one phase, and the
+    coordinator keeps no record unless `recorded` is set.
 
     Inside of the block, only the session may use these databases.  Every other connection to them is refused.  From other
     databases the session may only read.
@@ -79,13 +83,29 @@ def gtrid(session: Any) -> str:
 
     Raises InvalidRequestError outside of a block of begin or run.
     """
-    if _GTRID not in session.info:
+    if _BLOCK not in session.info:
         raise InvalidRequestError("the session is in no global transaction: call gtrid inside of txcoord.sqlalchemy.begin or run")
-    return str(session.info[_GTRID])
+    return str(session.info[_BLOCK].tx.gtrid)
 
 
 def _already_in_transaction(rm: str) -> InvalidRequestError:
     return InvalidRequestError(f"the connection for '{rm}' is already in a transaction: end that first, and name each engine only once")
+
+
+class _Named:
+    """An engine that a block names."""
+
+    def __init__(self, bind: Any, rm: str) -> None:
+        self.bind, self.rm = bind, rm
+        self.dialect = DIALECTS.get(bind.dialect.name)
+        self._place: Optional[Place] = None
+
+    def place(self) -> Place:
+        """Borrows a connection to ask where the engine leads."""
+        if self._place is None:
+            with outside_of_blocks(), self.bind.connect() as connection:
+                self._place = _link(connection.connection, connection.dialect).place()
+        return self._place
 
 
 class _SessionBlock(Block):
@@ -94,7 +114,9 @@ class _SessionBlock(Block):
     def __init__(self, tx: Transaction, session: Any, options: Mapping[str, Any]) -> None:
         super().__init__(tx, options)
         self._session: Any = session() if isinstance(session, scoped_session) else session
+        self._connection_for_bind = self._session._connection_for_bind  # _watch_session replaces it
         self._connections: dict[Pool, Any] = {}  # SQLAlchemy's enlisted Connection from each pool
+        self._waiting: list[_Named] = []  # the engines that are not enlisted yet
         self._undo = contextlib.ExitStack()  # removes the listeners when the session's transaction has ended
         self._failure: Optional[BaseException] = None  # of the commit
 
@@ -107,11 +129,11 @@ class _SessionBlock(Block):
         try:
             with self._undo, self._session.begin() as self._root:
                 self._undo.callback(self.close)
-                self._session.info[_GTRID] = self.tx.gtrid
-                self._undo.callback(self._session.info.pop, _GTRID, None)
+                self._session.info[_BLOCK] = self
+                self._undo.callback(self._session.info.pop, _BLOCK, None)
                 if guard is not None:
                     self.tx.guard(guard)
-                self._enlist_engines(engines)
+                self._add_engines(engines, is_guarded=guard is not None)
                 self._watch_session()
                 try:
                     yield
@@ -132,8 +154,8 @@ class _SessionBlock(Block):
     def _raise_unless_committed(self) -> None:
         if self._failure is not None:
             raise self._failure
-        if not self.has_ended:  # the block names no engine
-            self.tx.commit()
+        if not self.has_ended:  # the session had no connection, and has not committed
+            self.tx._roll_back(None)
         if self.tx.outcome != Code.OK:
             outcome = self.tx.outcome or Code.ROLLED_BACK
             reason = self.tx._reason or ("the session was rolled back or closed inside of the block, by the program or after a "
@@ -141,6 +163,11 @@ class _SessionBlock(Block):
             raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO)
 
     # --- the beginning
+
+    @property
+    def _unused(self) -> dict[Pool, _Named]:
+        """The waiting engines, by their present pools.  Engine.dispose replaces a pool."""
+        return {named.bind.engine.pool: named for named in self._waiting}
 
     def _binds(self, pool: Any) -> list[Any]:
         """Returns the session's binds that use this pool.  The copies of Engine.execution_options share the pool of their engine."""
@@ -152,57 +179,76 @@ class _SessionBlock(Block):
         binds = [*self._binds(engine.engine.pool), engine]
         return max(binds, key=lambda one: strength(one.get_execution_options().get("isolation_level")))
 
-    def _enlist_engines(self, engines: Mapping[Any, str]) -> None:
+    def _add_engines(self, engines: Mapping[Any, str], is_guarded: bool) -> None:
+        # A lost guard must fail the session's commit, which only a connection can do.  An outer block must refuse an engine now.
+        is_urgent = is_guarded or bool(open_blocks())
         for engine, rm in engines.items():
-            self._enlist_bind(self._bind_for(engine), rm)
+            if engine.engine.pool in self._unused or engine.engine.pool in self._connections:
+                raise _already_in_transaction(rm)
+            named = _Named(self._bind_for(engine), rm)
+            self._waiting.append(named)
+            if is_urgent or isinstance(named.bind, Connection) or named.dialect is None:
+                self._enlist_named(named)
 
-    def _enlist_bind(self, bind: Any, rm: str) -> None:
-        known = len(self.branches)
-        token = _on_begin.set(lambda connection: self._enlist_connection(connection, rm))
+    def _enlist_named(self, named: _Named) -> None:
+        token = _on_begin.set(lambda connection: self._enlist_connection(connection, named.rm))
         try:
-            self._session.connection(bind_arguments={"bind": bind})
+            self._connection_for_bind(named.bind)
+            if named in self._waiting:
+                raise _already_in_transaction(named.rm)
+        except BaseException as error:  # the program may ignore it, and go on without this database
+            self.tx._refuse(error)
+            raise
         finally:
             _on_begin.reset(token)
-        if len(self.branches) == known:
-            raise _already_in_transaction(rm)
+
+    def places(self, link: Link) -> Iterator[tuple[str, Place]]:
+        yield from super().places(link)
+        for pool, named in self._unused.items():
+            if named.dialect == link.dialect:
+                yield named.rm, link.place() if link.pool is pool else named.place()
 
     def _enlist_connection(self, connection: Any, rm: str) -> None:
         """Runs before the program's listeners of "begin" and "after_begin", so that their statements are part of the branch."""
         _on_begin.set(None)
         pooled = connection.connection
         for outer in open_blocks():
-            outer.refuse_outsider(_link(pooled, connection.dialect), _WHO, _ADVICE)
+            if outer is not self:
+                outer.refuse_outsider(_link(pooled, connection.dialect), _WHO, _ADVICE)
         try:
             self.enlist(rm, _link(pooled, connection.dialect))
         except connection.dialect.dbapi.Error as error:
             connection._handle_dbapi_exception(error, None, None, None, None)  # raises, and tells the pool of a lost connection
         self._connections[connection.engine.pool] = connection
+        self._waiting = [named for named in self._waiting if named.bind.engine.pool is not connection.engine.pool]
         # The events "commit" and "rollback" do not work on every Connection before SQLAlchemy 2.0.38.
-        self._undo.callback(intercept(connection, ["_commit_impl", "_rollback_impl"], self._end).remove)
+        ends = {name: functools.partial(self._end_connection, connection, name, getattr(connection, name))
+                for name in ("_commit_impl", "_rollback_impl")}
+        self._undo.callback(Replacement(connection, ends).remove)
 
     def _watch_session(self) -> None:
         """Makes the session use the enlisted connections, in whichever thread it runs."""
-        get_bind, connection_for_bind = self._session.get_bind, self._session._connection_for_bind
+        get_bind, connection_for_bind = self._session.get_bind, self._connection_for_bind
 
         def get_enlisted_bind(*arguments: Any, **more: Any) -> Any:
             return self._enlisted_bind(get_bind(*arguments, **more), {})
 
         def enlisted_connection(bind: Any, execution_options: Any = None, **more: Any) -> Any:
             """Session.connection calls this with the bind and the options that the program gave, and does not ask get_bind."""
-            if bind.engine.pool not in self._connections:
+            if bind.engine.pool not in self._connections and bind.engine.pool not in self._unused:
                 return connection_for_bind(bind, execution_options, **more)
             return connection_for_bind(self._enlisted_bind(bind, execution_options or {}), **more)
 
         methods = Replacement(self._session, {"get_bind": get_enlisted_bind, "_connection_for_bind": enlisted_connection})
         self._undo.callback(methods.remove)
-        event.listen(self._session, "after_begin", self._after_begin)
-        self._undo.callback(event.remove, self._session, "after_begin", self._after_begin)
         self.open()
 
     # --- the session's connections
 
     def _enlisted_bind(self, bind: Any, more_options: Mapping[str, Any]) -> Any:
         """For a named engine or a copy of it, returns the engine of the enlisted connection.  Other binds stay as they are."""
+        if bind.engine.pool in self._unused and self._root.is_active and self._session.is_active:
+            self._enlist_named(self._unused[bind.engine.pool])
         connection = self._connections.get(bind.engine.pool)
         if connection is None or self.has_ended:
             return bind
@@ -213,6 +259,8 @@ class _SessionBlock(Block):
 
     def _check_options(self, wanted: Mapping[str, Any], connection: Any) -> None:
         """Refuses execution options that the enlisted connection does not fulfil."""
+        if not wanted and not connection.get_execution_options():
+            return
         default = connection.default_isolation_level
         begun_with = self.isolation or strength(connection.get_execution_options().get("isolation_level")) or strength(default)
         level = wanted.get("isolation_level", None if self.isolation else default)
@@ -225,7 +273,7 @@ class _SessionBlock(Block):
                 self.refuse(f"the session asks for {name}={wanted.get(name)!r}, but its one connection to this database has "
                             f"{present.get(name)!r}: bind the session to one copy of the engine, or give the option to the statement")
 
-    def _after_begin(self, _session: Any, transaction: Any, connection: Any) -> None:
+    def after_begin(self, transaction: Any, connection: Any) -> None:
         """Refuses an outsider of the session.  The listeners below miss it if the session runs in another thread than the block."""
         if transaction is not self._root or not self.is_open:
             return
@@ -246,6 +294,20 @@ class _SessionBlock(Block):
                         "so the change would commit by itself: add its engine to engines, or use another session")
 
     # --- the end
+
+    def after_commit(self) -> None:
+        """Commits if the session has used no engine.  An error is raised at the end of the block."""
+        if not self.has_ended and not self._session.in_nested_transaction():
+            with contextlib.suppress(Error):
+                self._end("_commit_impl")
+
+    def _end_connection(self, connection: Any, name: str, method: Callable[..., None], **options: Any) -> None:
+        """SQLAlchemy's own commit or rollback follows the global one, and finds nothing to do.  Its error must not hide the outcome."""
+        self._end(name)
+        try:
+            method(**options)
+        except DBAPIError:
+            connection.invalidate()
 
     def _end(self, method: str) -> None:
         """An enlisted connection is about to commit or to roll back."""
@@ -277,7 +339,7 @@ class _SnapshotBlock(_SessionBlock):
 
     tx: Snapshot
 
-    def _enlist_engines(self, engines: Mapping[Any, str]) -> None:
+    def _add_engines(self, engines: Mapping[Any, str], is_guarded: bool) -> None:
         """The session begins on the connections only afterwards.  So the statements of the program's listeners, such as SET LOCAL,
         run in the transaction of the last attempt."""
         binds = [self._bind_for(engine) for engine in engines]
@@ -306,7 +368,7 @@ _on_begin: ContextVar[Optional[Callable[[Any], None]]] = ContextVar("txcoord.on_
 
 
 def _link(pooled: Any, dialect: Any) -> Link:
-    return Link(pooled.dbapi_connection, DIALECTS.get(getattr(dialect, "name", "")), pooled.info)
+    return Link(pooled.dbapi_connection, DIALECTS.get(getattr(dialect, "name", "")), pooled.info, pooled._pool)
 
 
 def _refuse_outsider(pooled: Any, dialect: Any) -> None:
@@ -321,14 +383,28 @@ def _begins(connection: Any) -> None:
 
 
 def _checks_out(_connection: Any, _record: Any, pooled: Any) -> None:
-    _refuse_outsider(pooled, pooled._pool._dialect)
+    if _on_begin.get() is None:  # otherwise a block takes this connection to enlist it
+        _refuse_outsider(pooled, pooled._pool._dialect)
 
 
 def _executes(connection: Any, *_statement: Any) -> None:
     """Finds the outsiders that were checked out before the block."""
-    _refuse_outsider(connection.connection, connection.dialect)
+    if _on_begin.get() is None:
+        _refuse_outsider(connection.connection, connection.dialect)
 
 
+def _session_has_begun(session: Any, transaction: Any, connection: Any) -> None:
+    if _BLOCK in session.info:
+        session.info[_BLOCK].after_begin(transaction, connection)
+
+
+def _session_has_committed(session: Any) -> None:
+    if _BLOCK in session.info:
+        session.info[_BLOCK].after_commit()
+
+
+event.listen(Session, "after_begin", _session_has_begun)
+event.listen(Session, "after_commit", _session_has_committed, insert=True)
 event.listen(Engine, "begin", _begins)
 event.listen(Pool, "checkout", _checks_out)
 event.listen(Engine, "before_cursor_execute", _executes)

@@ -4,26 +4,28 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-from collections.abc import Callable, Iterable, Sequence
-from ctypes import byref, c_void_p
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from ctypes import byref, c_int64, c_void_p
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Optional, TypeVar, Union, cast
 
 from .codes import Code
-from .enlist import Enlisted
+from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, with_causes
 from .names import Acquisition, Data, expected_version, number, put_arguments
-from .native import ErrorInfo, encode, lib, make_error, milliseconds, plain_error, take_string, text
+from .native import ErrorInfo, StatementInfo, Step, encode, lib, make_error, milliseconds, plain_error, take_string, text
 from .parameters import Json, Parameter, parameters
 from .result import Result, read_result
 from .statement import Results, Statements, convert_statements, read_results
-from .uninterrupted import PerProcess, RLock, brief, finalize, interruptible, uninterrupted
+from .uninterrupted import PerProcess, RLock, brief, finalize_in_background, interruptible, uninterrupted
 
 if TYPE_CHECKING:
     from .client import Client
 
 MARK = "_txcoord_retryable"  # the attribute of an error that Transaction.mark sets
 _CAUSE_MAX = 255  # the library keeps this many bytes of a reason
+_LIST_STATEMENTS, _LIST_BYTES = 250, 32 << 10  # of one round trip of executemany; far below the agent's default statement_size
+_PARAMETER_BYTES = 16  # the encoding adds at most this to a parameter
 Method = TypeVar("Method", bound=Callable[..., Any])
 
 
@@ -42,6 +44,22 @@ def _adds_work(method: Method) -> Method:
     return cast(Method, call)
 
 
+def _lists(rm: bytes, sql: bytes, rows: Iterable[Sequence[Parameter]]) -> Iterator[list[StatementInfo]]:
+    """Divides the statements of executemany into lists.  A large statement gets a list of its own."""
+    statements: list[StatementInfo] = []
+    room = _LIST_BYTES
+    for row in rows:
+        values = parameters(row)
+        size = len(sql) + sum(value.size + _PARAMETER_BYTES for value in values)
+        if statements and (size > room or len(statements) == _LIST_STATEMENTS):
+            yield statements
+            statements, room = [], _LIST_BYTES
+        statements.append(StatementInfo(rm, sql, len(values), values))
+        room -= size
+    if statements:
+        yield statements
+
+
 class Transaction:
     """A transaction; Client.begin makes one.
 
@@ -55,8 +73,9 @@ class Transaction:
         self._pid = os.getpid()
         self._locks = PerProcess(RLock)
         self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
-        self._enlisted: list[Enlisted] = []  # which the library calls until the handle is gone
+        self._enlisted: list[Enlisted] = []
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
+        self._has_async_statements = False
         self._reason = ""  # why only a rollback was left, when it was rolled back
         self._torn: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
@@ -106,7 +125,7 @@ class Transaction:
             if self._handle.value:
                 if cause and self._enlisted:
                     lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
-                code = lib.txc_tx_rollback(self._handle)
+                code = self._operate(lib.txc_tx_rollback_start)
                 self._note_rollback(code)
                 if code in (Code.MIXED, Code.HAZARD):
                     self._torn = make_error(lib.txc_tx_error(self._handle), self.gtrid, code)
@@ -126,7 +145,7 @@ class Transaction:
         committed.  A driver's error is retryable if an enlisted connection was lost."""
         if self._may_be_committed():
             setattr(error, MARK, False)
-        elif any(map(is_driver_error, with_causes(error))) and any(one.is_lost() for one in self._enlisted):
+        elif any(map(is_driver_error, with_causes(error))) and any(one.driver.is_lost() for one in self._enlisted):
             setattr(error, MARK, True)
 
     def explain(self, error: BaseException) -> None:
@@ -138,7 +157,11 @@ class Transaction:
 
     def __del__(self) -> None:
         if hasattr(self, "gtrid") and self._handle.value:
-            finalize(self._free)
+            finalize_in_background(self._free, self._delay_use)
+
+    def _delay_use(self, wait: Callable[[str], None]) -> None:
+        for one in self._enlisted:
+            one.delay_use(wait)
 
     @uninterrupted
     def close(self) -> None:
@@ -147,6 +170,11 @@ class Transaction:
 
     def _free(self) -> None:
         with self._lock:
+            if self._handle.value and any(one.is_held for one in self._enlisted):
+                if self._has_async_statements:  # the rollback would wait for them
+                    self.cancel()
+                self._operate(lib.txc_tx_rollback_start)
+                self._release(self._enlisted)
             with self._alive.get():
                 handle, self._handle = self._handle, c_void_p()
             if handle.value:
@@ -166,13 +194,33 @@ class Transaction:
         if self._ask(function, *arguments) != Code.OK:
             raise self._error()
 
+    def _operate(self, start: Callable[..., int], *arguments: object) -> int:
+        """Starts an enlist, a commit or a rollback, runs its steps on the enlisted connections, and returns its code."""
+        code = self._ask(start, *arguments)
+        if code != Code.OK:
+            return code
+        held = {one.rm.encode(): one for one in self._enlisted if one.is_held}
+        first = c_void_p()
+        while (code := lib.txc_tx_step_wait(self._handle, byref(first))) == Code.PENDING:
+            steps = [Step.from_address(first.value or 0)]
+            while steps[-1].next:
+                steps.append(Step.from_address(steps[-1].next))
+            run_steps([(held[step.rm], step) for step in steps])
+        if held and lib.txc_tx_has_ended(self._handle):
+            self._release(self._enlisted)
+        return code
+
+    def _release(self, connections: Iterable[Enlisted]) -> None:
+        for one in connections:
+            one.release(discard=bool(lib.txc_tx_must_discard(self._handle, one.rm.encode())))
+
     def _error(self, code: Optional[int] = None) -> BaseException:
         info: ErrorInfo = lib.txc_tx_error(self._handle)
         error = make_error(info, self.gtrid, code)
         index = lib.txc_tx_failed_statement(self._handle)
         error.statement = index if index >= 0 else None
         # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT before.
-        closed = any(one.is_closed() for one in self._enlisted)
+        closed = any(one.driver.is_closed() for one in self._enlisted)
         error.retryable = error.retryable and not self._may_be_committed() and not closed
         failure = self._take_failure()
         if failure is None or isinstance(failure, Exception):
@@ -182,7 +230,7 @@ class Transaction:
         return failure
 
     def _take_failure(self) -> Optional[BaseException]:
-        """What a driver of an enlisted connection raised while the library called it."""
+        """What a driver of an enlisted connection has raised during a step."""
         failures = [one.failure for one in self._enlisted if one.failure]
         for one in self._enlisted:
             one.failure = None
@@ -208,13 +256,21 @@ class Transaction:
     def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
         """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
 
-        Each takes one round trip.  After an error, also one that rows raises, only rollback is left.
+        Up to 250 of them share a round trip, so rows is read ahead of the database.  After an error, also one that rows raises,
+        only rollback is left.
         """
         try:
-            return sum(max(self.execute(rm, sql, params).affected, 0) for params in rows)
+            return sum(map(self._execute_list, _lists(encode(rm, "rm"), encode(sql, "sql"), rows)))
         except BaseException as error:
             self._refuse(error)
             raise
+
+    @interruptible
+    def _execute_list(self, statements: list[StatementInfo]) -> int:
+        affected = c_int64()
+        with self._lock:
+            self._call(lib.txc_tx_exec_many, len(statements), (StatementInfo * len(statements))(*statements), byref(affected))
+        return affected.value
 
     def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service (doc/services.md), and returns its result.  body: what json.dumps takes; send money as a str.
@@ -229,6 +285,7 @@ class Transaction:
         """Starts a statement, without its result: those at several resource managers run at the same time.  See wait."""
         values = parameters(params)
         with self._lock:
+            self._has_async_statements = True
             self._call(lib.txc_tx_exec_async, encode(rm, "rm"), encode(sql, "sql"), len(values), values, int(last))
 
     @interruptible
@@ -271,15 +328,20 @@ class Transaction:
         self._refuse_forked()
         with self._lock:
             try:
-                enlisted, name = Enlisted(connection), encode(rm, "rm")
+                enlisted, name = Enlisted(rm, connection), encode(rm, "rm")
                 if self._over or not self._handle.value:  # the connection is not touched
                     raise plain_error(Code.EPROTO, "the transaction is over", self.gtrid)
-                enlisted.begin()
+                if any(one.is_held and one.rm == rm for one in self._enlisted):
+                    raise plain_error(Code.EPROTO, "a connection is already enlisted for this resource manager: run the statements on it",
+                                      self.gtrid)
+                described = enlisted.begin()
             except Exception as error:
                 self._refuse(error)
                 raise
-            self._enlisted.append(enlisted)  # before the library calls it
-            self._call(lib.txc_tx_enlist_cb, name, byref(enlisted.table), None)
+            self._enlisted.append(enlisted)
+            if self._operate(lib.txc_tx_enlist_start, name, byref(described)) != Code.OK:
+                self._release([enlisted])
+                raise self._error()
 
     def _refuse_forked(self) -> None:
         """In a forked child, a statement on the program's connection would disturb the parent's session."""
@@ -289,7 +351,7 @@ class Transaction:
     @_adds_work
     @interruptible
     def fail(self, rm: str) -> None:
-        """Says that a statement on the enlisted connection failed, where its driver cannot tell: the branch votes no."""
+        """Says that a statement on the enlisted connection has failed, and that the transaction must not commit."""
         with self._lock:
             self._call(lib.txc_tx_enlist_failed, encode(rm, "rm"))
 
@@ -342,7 +404,7 @@ class Transaction:
             for one in self._enlisted:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
-            code = self._ask(lib.txc_tx_commit_within, milliseconds(wait, "wait"))
+            code = self._operate(lib.txc_tx_commit_start, milliseconds(wait, "wait"))
             if code >= 0:
                 self.outcome = Code(code)
                 self._over = code not in (Code.UNKNOWN, Code.PENDING)
@@ -370,7 +432,7 @@ class Transaction:
     def rollback(self) -> None:
         """Rolls back.  The transaction is never committed then, unless commit was called before."""
         with self._lock:
-            code = self._ask(lib.txc_tx_rollback)
+            code = self._operate(lib.txc_tx_rollback_start)
             self._note_rollback(code)
             if code != Code.OK:
                 raise self._error()

@@ -3,7 +3,7 @@
 There are three such callers:
 
 - The main thread.  Python runs signal handlers there, between any two steps.  An exception of a handler could leave a handle
-  without an owner, or end a callback of the library before the callback has reported how a statement ended.
+  without an owner, or end a step of the library before the step has reported how its statements ended.
 - A greenlet of gevent.  A call that blocks would stop all greenlets of the thread, including the holder of the lock that it waits for.
 - A task of asyncio, for the same reason (aio.py).
 
@@ -37,8 +37,8 @@ else:
     from _queue import Empty, SimpleQueue
     from _thread import RLock
 
-__all__ = ["Call", "PerProcess", "RLock", "brief", "finalize", "in_background", "in_callers_hub", "interruptible", "sleep",
-           "uninterrupted"]
+__all__ = ["Call", "PerProcess", "RLock", "brief", "finalize", "finalize_in_background", "in_background", "in_callers_hub",
+           "interruptible", "sleep", "uninterrupted"]
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 Value = TypeVar("Value")
@@ -70,7 +70,7 @@ class PerProcess(Generic[Value]):
 
 # --- workers
 
-# The inboxes of idle workers.  The last one is used first, because the library remembers facts about connections per thread.
+# The inboxes of idle workers.
 _idle: PerProcess[list[SimpleQueue[_Job]]] = PerProcess(list)
 os.register_at_fork(after_in_child=_idle.forget)  # a descendant may get the id of a process that has ended
 _is_worker = contextvars.ContextVar("txcoord.is_worker", default=False)
@@ -350,6 +350,28 @@ def finalize(function: Callable[[], object]) -> None:
         function()
     else:
         in_background(function)
+
+
+def finalize_in_background(function: Callable[[], object], announce: Callable[[Callable[[str], None]], None]) -> None:
+    """Runs the work of a __del__ in a worker, because __del__ must not block, and would swallow an interrupt.  announce first gets a
+    function that waits for the end of that work."""
+    running: SimpleQueue[None] = SimpleQueue()
+    workers, pid = [], os.getpid()
+
+    def work() -> None:
+        workers.append(_thread.get_native_id())
+        try:
+            function()
+        finally:
+            running.put(None)
+
+    def wait(_reason: str) -> None:
+        if pid == os.getpid() and _thread.get_native_id() not in workers:
+            running.put(running.get())
+
+    if _current_hub() is None:  # with gevent the work needs the caller's thread, which therefore must not block
+        announce(wait)
+    in_background(work)
 
 
 def in_callers_hub(method: Method) -> Method:

@@ -29,39 +29,68 @@ async function request(method, url, body) {
   }
 }
 
-async function run(connection, statements) {
-  for (const sql of statements) await connection.query(sql);
+// These two run the statements of a step, and return the reply for txgate.
+async function runInPostgreSQL(client, statements) {
+  const reply = {};
+  const onNotice = ({ routine }) => (reply.warned ||= routine === "SyncRepWaitForLSN");
+  client.on("notice", onNotice);
+  try {
+    const results = await client.query({ text: statements.join("; "), rowMode: "array" });
+    for (const { rows } of [results].flat()) reply.values = rows[0] ?? reply.values;
+    return reply;
+  } catch (error) {
+    return { error: error.message, sqlstate: error.severity && error.code }; // Only the server sets a severity.
+  } finally {
+    client.off("notice", onNotice);
+  }
+}
+
+async function runInMariaDB(connection, statements) {
+  try {
+    let rows;
+    for (const sql of statements) [rows] = await connection.query({ sql, rowsAsArray: true });
+    return { values: rows[0] };
+  } catch (error) {
+    return { error: error.message, number: error.sqlState ? error.errno : 0 };
+  }
 }
 
 // Calls work(pgClient, myConnection) in a global transaction, and commits it. work must not run COMMIT.
 async function transaction(work) {
   const { id, url } = await request("POST", `${process.env.TXGATE}/v1/transactions`, { timeout: 30 });
   const keepAlive = setInterval(() => request("GET", url).catch(() => {}), 3000);
-  let pgClient, myConnection;
-  let requested = false, pgIsClean = false, myIsClean = false;
+  let pgClient, myConnection, done, end;
+  const run = (rm, sqls) => (rm === "bank_pg" ? runInPostgreSQL(pgClient, sqls) : runInMariaDB(myConnection, sqls));
+
+  // Repeats a request with the replies, for as long as its answer has steps.
+  async function operate(method, path, body) {
+    for (;;) {
+      const answer = await request(method, url + path, { ...body, done });
+      if (!answer.steps) return answer;
+      const running = Object.entries(answer.steps).map(async ([rm, sqls]) => [rm, await run(rm, sqls)]);
+      done = { round: answer.round, replies: Object.fromEntries(await Promise.all(running)) };
+    }
+  }
+
   try {
     pgClient = await pgPool.connect();
     myConnection = await myPool.getConnection();
-    const pgSql = await request("PUT", `${url}/connections/bank_pg`, { dialect: "postgresql" });
-    const mySql = await request("PUT", `${url}/connections/bank_my`, { dialect: "mariadb" });
-    await Promise.all([run(pgClient, pgSql.begin), run(myConnection, mySql.begin)]);
+    await operate("PUT", "/connections/bank_pg", { dialect: "postgresql" });
+    await operate("PUT", "/connections/bank_my", { dialect: "mariadb" });
     await work(pgClient, myConnection);
-    await Promise.all([run(pgClient, pgSql.prepare), run(myConnection, mySql.prepare)]);
-    pgIsClean = requested = true;
-    const { run: rest } = await request("POST", `${url}/commit`, {}).catch((error) => {
-      if (["rolled_back", "mixed", "hazard"].includes(error.state)) throw error;
-      throw new Error(`${id}: outcome unknown: do not repeat it, but ask txctl show`);
-    });
-    // It is committed. If this fails, or there is nothing to run, the agent does it when the connection is closed.
-    if (rest.bank_my) myIsClean = await run(myConnection, rest.bank_my).then(() => true, () => false);
+    end = await operate("POST", "/commit").catch((problem) => problem);
+  } catch (error) {
+    end = await operate("POST", "/rollback").catch((problem) => problem);
+    throw ["mixed", "hazard"].includes(end.state) ? end : error;
   } finally {
     clearInterval(keepAlive);
     // Closing a connection rolls back its open work, and leaves a prepared branch to the agent.
-    pgClient?.release(!pgIsClean);
-    if (myIsClean) myConnection.release();
+    pgClient?.release(!end.reusable?.includes("bank_pg"));
+    if (end.reusable?.includes("bank_my")) myConnection.release();
     else myConnection?.destroy();
-    if (!requested) await request("DELETE", url);
   }
+  if (["rolled_back", "mixed", "hazard"].includes(end.state)) throw end;
+  if (end.state !== "committed") throw new Error(`${id}: outcome unknown: do not repeat it, but ask txctl show`);
 }
 
 const amount = Number(process.argv[2] ?? 5);

@@ -187,8 +187,10 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
         s_decide (self, id, request);
         break;
     case MSG_INQUIRY_PENDING:
-        if (request->inquiry_pending.code == TXC_FORGOTTEN)
+        if (request->inquiry_pending.code == TXC_FORGOTTEN) {
             open_release (self->open, id, TXC_EBRANCH, "the coordinator no longer knows the transaction");
+            db_sessions_end (self->sessions[id->rm], id);
+        }
         resolve_pending (self->resolve, id, request);
         break;
     case MSG_ENDED:

@@ -42,7 +42,7 @@ void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lo
 /* The leader has chosen an enlisted branch as the victim of a deadlock. */
 void db_sessions_deadlock (db_sessions_t *self, const branch_id_t *id, const msg_t *message);
 
-/* An operator rolls back an open enlisted branch.  Returns false if the last scan has not listed it. */
+/* Ends the session of an open enlisted branch.  Returns false if the last scan has not listed it. */
 bool db_sessions_end (db_sessions_t *self, const branch_id_t *id);
 
 /* Takes the open enlisted branches that a scan has found.  NULL: the database is no longer served. */

@@ -75,6 +75,7 @@ typedef struct branch {
     msg_t *request;      /* a PREPARE or BRANCH_COMMIT that waits for the database's answer */
     char *label;         /* the application's name for the transaction, or NULL */
     errinfo_t *obstacle; /* why the last work item has failed, or NULL */
+    bool is_unlisted;    /* somebody else has ended the branch, and no marker tells how */
 } branch_t;
 
 /* A database's answer about a branch that is neither prepared nor held. */
@@ -336,6 +337,7 @@ static void s_acknowledge (resolve_t *self, const branch_t *branch, bool commit,
 
     msg_t *done = context_acknowledge (context, &branch->id, commit, lock);
     done->phase2_done.marked = branch->marked;
+    done->phase2_done.presumed = branch->is_unlisted;
     done->phase2_done.client_told = tells_client;
     done->may_wait = tells_client && !branch->verdict.hurry;
     if (is_as_decided)
@@ -529,6 +531,7 @@ static void s_conclude (resolve_t *self, branch_t *branch, heur_t end, uint64_t 
 static void s_is_over (resolve_t *self, branch_t *branch, answer_t answer, uint64_t lock)
 {
     branch->marked |= answer == ANSWER_COMMITTED;
+    branch->is_unlisted = answer == ANSWER_UNLISTED;
     if (branch->request && branch->request->type == MSG_PREPARE)
         s_answer_prepare (self, branch, answer, lock);
     else if (branch->request)
@@ -620,6 +623,7 @@ static void s_finished (resolve_t *self, branch_t *branch, const work_done_t *do
         break;
     case WORK_ABSENT:
         if (!s_rm (self, branch)->markers) {
+            branch->is_unlisted = true;
             s_conclude (self, branch, s_end_of (branch, ANSWER_UNLISTED), done->lock);
             break;
         }

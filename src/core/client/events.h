@@ -10,6 +10,7 @@
 #include "core/protocol/work.h"
 
 enum { SESSION_TIMEOUT_MS = 60000 }; /* the default time-out of a transaction */
+enum { ONE_PHASE_LATE_MS = 500 };    /* a commit in one phase may end this long after the time-out */
 
 typedef struct session_config {
     uint64_t nonce; /* random, not 0 */
@@ -34,17 +35,21 @@ typedef enum op {
     /* timeout_ms isolation mode label flags(DECISION_LOGGED) -> tx; sends no message, and completes at once
      */
     OP_BEGIN,
+    /* timeout_ms: follows a BEGIN that has failed with EOVERLOAD.  Completes when BEGIN can succeed, or with
+     * EOVERLOAD if waiting does not help */
+    OP_AWAIT_WINDOW,
     /* tx rm flags(LAST) body -> body: the encoded result; the statements of a branch run in order */
     OP_EXEC,
     /* tx flags(DECISION_LOGGED, if not set by BEGIN) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN;
-     * EATTACHED, EPROTO: nothing was done.  With rm: UNKNOWN as soon as session_progress says OK for it */
+     * EATTACHED, EPROTO: nothing was done.  rm: probably the only branch that has written, or NULL */
     OP_COMMIT,
     OP_ROLLBACK, /* tx -> TXC_ROLLED_BACK; an error if a commit was sent */
     /* tx: cancels its statements and begins to roll back; completes at once; an error if a commit was sent */
     OP_CANCEL,
     /* tx error: a later commit rolls back, and reports the first such error; completes at once */
     OP_SET_ROLLBACK_ONLY,
-    OP_OUTCOME,  /* gtrid -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
+    OP_OUTCOME,  /* gtrid flags(TWO_PHASE) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING
+                  */
     OP_FORGET,   /* tx: the application releases its handle; completes at once */
     OP_EXPORT,   /* tx -> body: a ticket for another process */
     OP_JOIN,     /* body: a ticket -> tx */
@@ -108,6 +113,9 @@ enum { SESSION_WORK = 100 };
 /* The flags of SNAPSHOT.  With FLAG_POSITIONS the agents also read the positions of their databases' logs. */
 enum { FLAG_DURING = 64, FLAG_POSITIONS = 128 };
 
+/* The flag of OUTCOME: the caller knows that no branch was committed in one phase. */
+enum { FLAG_TWO_PHASE = 256 };
+
 /* SNAPSHOT with FLAG_DURING completes with this code in each attempt, while commits pause.  The caller takes
  * its own snapshots, and then repeats SNAPSHOT, whose arguments are ignored this time. */
 enum { SESSION_DURING = 101 };
@@ -119,7 +127,8 @@ enum { SESSION_DURING = 101 };
  *                     HEURISTIC; any other: the branch may be prepared
  *   COMMIT_ONE_PHASE  OK; ROLLED_BACK; HEURISTIC; ERROR: the connection was lost before the commit was sent;
  *                     any other: the branch may be committed
- *   COMMIT, ROLLBACK  OK; any other, also ABSENT: the agent must end the branch, or find out how it ended
+ *   COMMIT, ROLLBACK  OK; any other, also ABSENT: the agent must end the branch, or find out how it ended.
+ *                     `heur` says that the resource manager may have ended it against the decision
  */
 typedef struct session_work {
     char rm[RM_NAME_MAX + 1];

@@ -224,6 +224,9 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
     case OP_CLOSE:
         s_close (self, event);
         break;
+    case OP_AWAIT_WINDOW:
+        lease_await_window (self->lease, event);
+        break;
     case OP_BEGIN:
         *handle = operations_begin (self, event);
         break;

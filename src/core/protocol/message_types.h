@@ -369,6 +369,8 @@ typedef struct msg_outcome {
     uint64_t question;
     /* readers wait for commits to end, so enlisted_done must be sent at once */
     bool hurry;
+    /* has bit (token / 2) % 64 for each branch whose Phase2Done has said `presumed` */
+    uint64_t presumed_set;
 } msg_outcome_t;
 
 /* EXEC */
@@ -500,6 +502,8 @@ typedef struct msg_phase2_done {
     /* enum Vote.  the outcome that it acknowledges.  YES: commit, NO: rollback.  NONE, only in
      * enlisted_done: the library could not end the branch, so the agent must do it */
     uint8_t outcome;
+    /* the agent has not found the branch, and no marker tells how it has ended */
+    bool presumed;
 } msg_phase2_done_t;
 
 /* INQUIRY */

@@ -21,9 +21,8 @@ extern "C" {
  * to the caller, who may close it when tx has an outcome or is destroyed.  Returns the same as
  * txc_tx_enlist_cb.  MYSQL_OPT_RECONNECT is off until the commit or the rollback.
  *
- * The server would also prepare a branch in which a statement has failed.  The library can see only whether
- * the last statement on conn has failed.  If an earlier one has failed, the application must call
- * txc_tx_enlist_failed, or roll back. */
+ * As in a local transaction, a failed statement does not stop the commit of the others.  To stop it, roll
+ * back, or call txc_tx_set_rollback_only. */
 int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn);
 
 #if defined __GNUC__

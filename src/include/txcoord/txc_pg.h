@@ -22,6 +22,11 @@ extern "C" {
  * destroyed.  Returns the same as txc_tx_enlist_cb. */
 int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn);
 
+/* A program with its own PQsetNoticeReceiver must pass each notice to this function, because the library
+ * leaves that receiver in place.  Otherwise the library does not see when PostgreSQL stops waiting for a
+ * synchronous standby.  A PQsetNoticeProcessor needs nothing.  Any thread. */
+void txc_pg_notice (const PGresult *notice);
+
 #if defined __GNUC__
 #pragma GCC visibility pop
 #endif

@@ -234,10 +234,6 @@ int txc_tx_commit (txc_tx_t *tx);
  * 0: the same time as txc_tx_commit.  Returns the same, and TXC_EPROTO after txc_tx_commit_async. */
 int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms);
 
-/* Does the same as txc_tx_commit_within, but returns TXC_UNKNOWN as soon as the branch at rm is committed,
- * if other branches have not ended yet.  txc_tx_progress then returns TXC_OK for rm.  rm can be NULL. */
-int txc_tx_commit_until (txc_tx_t *tx, const char *rm, uint32_t wait_ms);
-
 /* Says how far the commit has come at one resource manager, for example after txc_tx_commit_within has
  * returned TXC_UNKNOWN.  TXC_OK: the branch is committed.  TXC_PENDING: the commit is decided, and the branch
  * may not have ended yet.  TXC_UNKNOWN: no commit is known to be decided, or there is no such branch.  Does
@@ -259,7 +255,7 @@ int txc_tx_cancel (txc_tx_t *tx);
 int txc_tx_commit_async (txc_tx_t *tx);
 /* Returns TXC_PENDING until the outcome is known.  Then it returns the same as txc_tx_commit. */
 int txc_tx_commit_poll (txc_tx_t *tx);
-/* Returns a file descriptor that becomes readable when txc_tx_commit_poll no longer returns TXC_PENDING.  It
+/* Returns a file descriptor that becomes readable when txc_tx_commit_poll or txc_tx_step can go on.  It
  * belongs to tx: only wait for it, for example with poll(2), and do not read or close it. */
 int txc_tx_fd (txc_tx_t *tx);
 
@@ -267,6 +263,13 @@ int txc_tx_fd (txc_tx_t *tx);
  * has not ended.  TXC_UNKNOWN: no answer in time, or no record.  TXC_FORGOTTEN: the outcome is no longer
  * kept.  Or an error.  Waits up to timeout_ms for the end; 0: 10,000.  Any thread. */
 int txc_client_outcome (txc_client_t *client, const char *gtrid, uint32_t timeout_ms);
+
+/* --- lists of statements -------------------------------------------------- */
+
+/* Runs n statements (1 to 1,000) of one resource manager in order, with one round trip to its agent.  They
+ * count together for the agent's statement_size.  Returns the same as txc_tx_exec.  *affected, unless NULL,
+ * receives the number of rows that they have changed in all. */
+int txc_tx_exec_many (txc_tx_t *tx, int n, const txc_statement_t *statements, int64_t *affected);
 
 /* --- one-shot transactions ----------------------------------------------- */
 

@@ -1,236 +1,289 @@
 #include "config.h"
 
-#include <stdio.h>
+#include "libtxcoord/enlist/enlist.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/transaction.h"
-#include "dialect/my_sql.h"
-
-/* --- running scripts ------------------------------------------------------------ */
-
-static void s_send (enlisted_t *self)
-{
-    if (self->driver.send)
-        self->driver.send (self->arg, self->sql);
-}
-
-/* Reads the reply to the last statement, and sends the next one. */
-static void s_receive (enlisted_t *self)
-{
-    txc_sql_reply_t reply = {.lost = 1}; /* a driver that says nothing has not succeeded */
-    if (self->driver.send)
-        self->driver.receive (self->arg, &reply);
-    else
-        self->driver.run (self->arg, self->sql, &reply);
-    script_next (self, &reply);
-    if (!self->over)
-        s_send (self);
-}
-
-static void s_run_begin (enlisted_t *self)
-{
-    script_begin (self, SCRIPT_BEGIN, false);
-    if (!self->over)
-        s_send (self);
-    while (!self->over)
-        s_receive (self);
-}
-
-/* --- enlisting -------------------------------------------------------------------- */
 
 static enlisted_t *s_find (const txc_tx_t *tx, const char *rm)
 {
-    enlisted_t *one = tx->enlisted;
-    while (one && strcmp (one->rm, rm) != 0)
+    enlisted_t *one = rm ? tx->enlisted : NULL;
+    while (one && strcmp (one->script.rm, rm) != 0)
         one = one->next;
     return one;
 }
 
-static void s_free (enlisted_t *self)
+static bool s_is_held (const enlisted_t *one)
 {
-    if (self->driver.release)
-        self->driver.release (self->arg);
-    free (self);
+    return one && one->state != CONNECTION_RELEASED;
 }
 
-/* Takes the facts that the session has about a branch whose ENLIST has completed. */
-static void s_describe (txc_tx_t *tx, enlisted_t *self)
+static void s_report (txc_tx_t *tx, const script_t *script)
 {
-    const session_t *session = loop_lock (&tx->engine->loop);
-    session_enlistment_t facts = session_enlistment (session, tx->handle, self->rm);
-    gtrid_t gtrid = session_gtrid (session, tx->handle);
-    loop_unlock (&tx->engine->loop);
-    self->key = (txc_rm_key_t){.rm = rm_key (gtrid.cluster, self->rm),
-                               .session = gtrid.session,
-                               .n = gtrid.n,
-                               .token = facts.token,
-                               .mode = gtrid_letter (&gtrid)};
-    self->lock = facts.lock;
-    self->database = facts.database;
-    self->markers = facts.markers;
-    self->left_ms = facts.left_ms;
-    my_sql_quote_schema (facts.schema, self->my.schema);
-    self->my.joins = facts.is_mariadb;
-    char bqual[BQUAL_MAX + 1];
-    bqual_format (self->rm, facts.token, bqual);
-    snprintf (self->gid, sizeof self->gid, "%s:%s", tx->gtrid, bqual);
-    my_sql_xid (FORMAT_ID, tx->gtrid, bqual, self->name);
-}
-
-static int s_report (txc_tx_t *tx, enlisted_t *self)
-{
-    session_event_t event = {.op = OP_WORK_DONE, .rm = self->rm, .done = &self->done};
+    session_event_t event = {.op = OP_WORK_DONE, .rm = script->rm, .done = &script->done};
     errinfo_t kept = tx->error;
-    int rc = tx_run (tx, &event, NULL);
+    tx_run (tx, &event, NULL);
     tx->error = kept;
-    return rc;
 }
 
-/* Begins the branch.  If the agent has taken a new lock since the last directory, waits for the next
- * directory, and tries again. */
-static int s_begin (txc_tx_t *tx, enlisted_t *self)
+static void s_release (enlisted_t *self)
 {
-    session_event_t event = {.op = OP_ENLIST, .rm = self->rm};
-    int rc = tx_run (tx, &event, NULL);
-    if (rc != TXC_OK)
-        return rc;
-    if (self->driver.dialect == TXC_DIALECT_POSTGRESQL)
-        session_cache_recall (self);
-    do {
-        s_describe (tx, self);
-        s_run_begin (self);
-        if (self->done.status == WORK_OK)
-            return TXC_OK;
-        tx->error = self->done.error;
-        event.lock = self->lock;
-    } while (tx->error.code == TXC_ENOTREADY && tx_run (tx, &event, NULL) == TXC_OK);
-    /* A part of the work is missing, so the transaction can only be rolled back.  If the session itself has
-     * given the branch up, it ignores this report. */
-    self->done.error = tx->error;
-    s_report (tx, self);
-    return tx->error.code;
+    if (s_is_held (self) && self->driver.release)
+        self->driver.release (self->arg);
+    self->state = CONNECTION_RELEASED;
 }
 
-static bool s_is_complete (const txc_enlist_driver_t *driver)
-{
-    switch (driver->dialect) {
-    case TXC_DIALECT_POSTGRESQL:
-    case TXC_DIALECT_MARIADB:
-        return driver->run || (driver->send && driver->receive);
-    case TXC_DIALECT_CALLS:
-    case TXC_DIALECT_ELSEWHERE:
-        return driver->call != NULL;
-    }
-    return false;
-}
+/* --- enlisting -------------------------------------------------------------------- */
 
-static int s_check_arguments (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver)
+int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection)
 {
     if (!rm || !name_is_valid (rm))
         return tx_fail (tx, TXC_EINVAL,
                         "the name of a resource manager must be 1 to 31 characters of [a-z0-9_-]");
-    if (s_find (tx, rm))
+    if (s_is_held (s_find (tx, rm)))
         return tx_fail (
             tx, TXC_EPROTO,
             "a connection is already enlisted for this resource manager: run the statements on it");
-    if (!driver)
-        return tx_fail (
-            tx, TXC_EINVAL,
-            "the connection cannot be enlisted: it is missing, non-blocking, or in pipeline mode");
-    if (!s_is_complete (driver))
-        return tx_fail (tx, TXC_EINVAL,
-                        "the driver must have a dialect, and one of: run; send and receive; call");
-    return TXC_OK;
-}
+    if (!connection || connection->dialect < TXC_DIALECT_POSTGRESQL || connection->dialect > TXC_DIALECT_JTA)
+        return tx_fail (tx, TXC_EINVAL, "the connection must have a dialect of txc_dialect_t");
+    if ((unsigned) connection->isolation > TXC_ISOLATION_SERIALIZABLE)
+        return tx_fail (tx, TXC_EINVAL, "the connection's isolation is not one of txc_isolation_t");
 
-int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver, void *arg)
-{
-    int rc = tx_enter (tx);
-    if (rc == TXC_OK && s_check_arguments (tx, rm, driver) != TXC_OK)
-        rc = tx_refuse (tx);
-    if (rc != TXC_OK) {
-        if (driver && driver->release)
-            driver->release (arg);
-        return rc;
-    }
     enlisted_t *self = mem_calloc (1, sizeof *self);
-    copy_text (self->rm, sizeof self->rm, rm);
-    self->driver = *driver;
-    self->arg = arg;
-    self->session_cache = tx->engine->session_cache;
-    self->isolation = tx->isolation;
-    rc = s_begin (tx, self);
-    if (rc != TXC_OK) {
-        s_free (self);
-        return rc;
-    }
+    script_t *script = &self->script;
+    copy_text (script->rm, sizeof script->rm, rm);
+    copy_text (script->gtrid, sizeof script->gtrid, tx->gtrid);
+    script->connection = *connection;
+    if (tx->isolation)
+        script->connection.isolation = (txc_isolation_t) tx->isolation;
+    script->is_reusable = true;
+    session_cache_recall (tx->engine->session_cache, script);
     self->next = tx->enlisted;
     tx->enlisted = self;
     return TXC_OK;
 }
+
+void enlist_start_begin (txc_tx_t *tx)
+{
+    script_t *script = &tx->enlisted->script;
+    const session_t *session = loop_lock (&tx->engine->loop);
+    session_enlistment_t facts = session_enlistment (session, tx->handle, script->rm);
+    gtrid_t gtrid = session_gtrid (session, tx->handle);
+    loop_unlock (&tx->engine->loop);
+
+    script->key = (txc_rm_key_t){.rm = rm_key (gtrid.cluster, script->rm),
+                                 .session = gtrid.session,
+                                 .n = gtrid.n,
+                                 .token = facts.token,
+                                 .mode = gtrid_letter (&gtrid)};
+    script->lock = facts.lock;
+    script->database = facts.database;
+    script->markers = facts.markers;
+    script->began_ms = runner_now_ms();
+    script->left_ms = facts.left_ms;
+    bqual_format (script->rm, facts.token, script->bqual);
+    my_sql_quote_schema (facts.schema, script->my.schema);
+    my_sql_xid (FORMAT_ID, script->gtrid, script->bqual, script->my.xid);
+    script->my.joins = facts.is_mariadb;
+
+    script_start (script, SCRIPT_BEGIN, false);
+    tx->enlisted->state = CONNECTION_DUE;
+}
+
+int enlist_give_up (txc_tx_t *tx)
+{
+    script_t *script = &tx->enlisted->script;
+    /* A part of the work is missing, so the report leaves only a rollback.  If the session itself has refused
+     * the branch, it ignores the report. */
+    script->done.error = tx->error;
+    s_report (tx, script);
+    s_release (tx->enlisted);
+    return tx->error.code;
+}
+
+/* --- the session's requests ---------------------------------------------------------- */
+
+void enlist_start_work (txc_tx_t *tx)
+{
+    session_work_t work[BRANCHES_MAX];
+    uint32_t n = session_work (loop_lock (&tx->engine->loop), tx->handle, work);
+    loop_unlock (&tx->engine->loop);
+    for (uint32_t i = 0; i < n; i++) {
+        enlisted_t *one = s_find (tx, work[i].rm);
+        ASSERT (one != NULL && one->state == CONNECTION_IDLE);
+        one->script.lock = work[i].lock;
+        script_start (&one->script, work[i].op, work[i].prepared);
+        one->state = CONNECTION_DUE;
+    }
+}
+
+bool enlist_start_cleanup (txc_tx_t *tx)
+{
+    bool has_started = false;
+    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        bool is_open = one->script.op == SCRIPT_BEGIN || one->script.done.status == WORK_READ_ONLY;
+        if (!s_is_held (one) || !is_open)
+            continue;
+        script_start (&one->script, WORK_ROLLBACK, false);
+        one->state = CONNECTION_DUE;
+        has_started = true;
+    }
+    return has_started;
+}
+
+static void s_read_replies (txc_tx_t *tx)
+{
+    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        if (one->state != CONNECTION_WORKING)
+            continue;
+        one->script.now_ms = runner_now_ms();
+        script_next (&one->script);
+        one->state = CONNECTION_DUE;
+    }
+}
+
+/* Marks the due steps of one kind of connection as handed out.  Returns the number of connections in due. */
+static int s_hand_out (txc_tx_t *tx, bool has_callbacks, enlisted_t *due[BRANCHES_MAX])
+{
+    int n = 0;
+    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        if (one->state != CONNECTION_DUE || one->script.over)
+            continue;
+        if ((one->driver.dialect != 0) != has_callbacks)
+            continue;
+        one->state = CONNECTION_WORKING;
+        memmove (due + 1, due, (size_t) n++ * sizeof *due); /* the oldest connection comes first */
+        due[0] = one;
+    }
+    return n;
+}
+
+/* True if the transaction is committed when the present steps have succeeded. */
+static bool s_is_last_of_commit (const txc_tx_t *tx)
+{
+    if (tx->has_statements || tx->is_shared)
+        return false;
+    for (const enlisted_t *one = tx->enlisted; one; one = one->next) {
+        const script_t *script = &one->script;
+        if (script->op != WORK_COMMIT && script->op != WORK_COMMIT_ONE_PHASE)
+            return false;
+        if (script->over ? script->done.status != WORK_OK : !script->step.is_last)
+            return false;
+    }
+    return true;
+}
+
+static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int n)
+{
+    bool may_be_last = due[0]->script.op == SCRIPT_BEGIN || s_is_last_of_commit (tx);
+    for (int i = 0; i < n; i++) {
+        due[i]->script.step.is_last &= may_be_last;
+        due[i]->script.step.next = i + 1 < n ? &due[i + 1]->script.step : NULL;
+    }
+    return &due[0]->script.step;
+}
+
+txc_step_t *enlist_advance (txc_tx_t *tx)
+{
+    enlisted_t *due[BRANCHES_MAX];
+    int n;
+    s_read_replies (tx);
+    while ((n = s_hand_out (tx, true, due)) > 0) {
+        callbacks_run (due, n);
+        s_read_replies (tx);
+    }
+    if ((n = s_hand_out (tx, false, due)) > 0)
+        return s_link_steps (tx, due, n);
+
+    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        if (one->state != CONNECTION_DUE)
+            continue;
+        one->state = CONNECTION_IDLE;
+        session_cache_save (tx->engine->session_cache, &one->script);
+        if (one->script.op != SCRIPT_BEGIN)
+            s_report (tx, &one->script);
+    }
+    return NULL;
+}
+
+const char *enlist_probable_writer (const txc_tx_t *tx)
+{
+    const enlisted_t *writer = NULL;
+    for (const enlisted_t *one = tx->enlisted; one; one = one->next) {
+        if (script_probably_reads (&one->script))
+            continue;
+        if (writer)
+            return NULL;
+        writer = one;
+    }
+    /* If all are readers, one of them commits in one phase, which saves the request to the leader. */
+    if (!writer)
+        writer = tx->enlisted;
+    return writer ? writer->script.rm : NULL;
+}
+
+/* --- the end ------------------------------------------------------------------------- */
+
+static bool s_holds_any (const txc_tx_t *tx, bool has_callbacks)
+{
+    for (const enlisted_t *one = tx->enlisted; one; one = one->next)
+        if (s_is_held (one) && (one->driver.dialect != 0) == has_callbacks)
+            return true;
+    return false;
+}
+
+bool enlist_has_callbacks (const txc_tx_t *tx)
+{
+    return s_holds_any (tx, true);
+}
+
+bool enlist_needs_host (const txc_tx_t *tx)
+{
+    return s_holds_any (tx, false);
+}
+
+void enlist_release (txc_tx_t *tx)
+{
+    for (enlisted_t *one = tx->enlisted; one; one = one->next)
+        s_release (one);
+}
+
+void enlist_destroy (txc_tx_t *tx)
+{
+    enlist_release (tx);
+    while (tx->enlisted) {
+        enlisted_t *one = tx->enlisted;
+        tx->enlisted = one->next;
+        free (one);
+    }
+}
+
+/* --- the application's calls --------------------------------------------------------- */
 
 int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm)
 {
     int rc = tx_enter (tx);
     if (rc != TXC_OK)
         return rc;
-    enlisted_t *self = rm ? s_find (tx, rm) : NULL;
-    if (!self) {
+    if (!s_is_held (s_find (tx, rm))) {
         tx_fail (tx, TXC_ENORM, "no connection is enlisted for that resource manager");
         return tx_refuse (tx);
     }
-    self->failed = true;
-    return TXC_OK;
+    errinfo_t reason;
+    error_set (&reason, TXC_ERM, "the application said that a statement of the enlisted branch had failed");
+    copy_text (reason.rm, sizeof reason.rm, rm);
+    session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
+    return tx_run (tx, &event, NULL);
 }
 
-/* --- the session's requests ---------------------------------------------------------- */
-
-/* Runs the scripts at the same time, each with one statement at its server.  MariaDB's answers are read
- * first: its XA PREPARE follows XA END, and would otherwise wait for PostgreSQL's forced write. */
-static void s_run_all (enlisted_t *const *all, uint32_t n)
+int txc_tx_must_discard (const txc_tx_t *tx, const char *rm)
 {
-    for (uint32_t i = 0; i < n; i++)
-        if (!all[i]->over && all[i]->driver.dialect == TXC_DIALECT_MARIADB)
-            s_receive (all[i]);
-    for (bool any = true; any;) {
-        any = false;
-        for (uint32_t i = 0; i < n; i++) {
-            if (all[i]->over)
-                continue;
-            s_receive (all[i]);
-            any = true;
-        }
-    }
-}
-
-void enlist_work (txc_tx_t *tx)
-{
-    session_work_t work[BRANCHES_MAX];
-    enlisted_t *all[BRANCHES_MAX];
-    const session_t *session = loop_lock (&tx->engine->loop);
-    uint32_t n = session_work (session, tx->handle, work);
-    loop_unlock (&tx->engine->loop);
-    for (uint32_t i = 0; i < n; i++) {
-        all[i] = s_find (tx, work[i].rm);
-        ASSERT (all[i] != NULL);
-        all[i]->lock = work[i].lock;
-        script_begin (all[i], work[i].op, work[i].prepared);
-        if (!all[i]->over)
-            s_send (all[i]);
-    }
-    s_run_all (all, n);
-    for (uint32_t i = 0; i < n; i++)
-        s_report (tx, all[i]);
-}
-
-void enlist_release (txc_tx_t *tx)
-{
-    while (tx->enlisted) {
-        enlisted_t *self = tx->enlisted;
-        tx->enlisted = self->next;
-        s_free (self);
-    }
+    for (const enlisted_t *one = tx && rm ? tx->enlisted : NULL; one; one = one->next)
+        if (strcmp (one->script.rm, rm) == 0 && !one->script.is_reusable)
+            return 1;
+    return 0;
 }

@@ -8,17 +8,9 @@
 
 #include "dialect/my_info.h"
 
-/* True for an error of the client library itself, which means that the server has not answered. */
-static bool s_is_client_s (unsigned number)
-{
-    return (number >= 2000 && number <= 2999) || (number >= 5000 && number <= 5999);
-}
-
 static void s_error (MYSQL *conn, txc_sql_reply_t *reply)
 {
-    unsigned number = mysql_errno (conn);
-    reply->native = (int) number;
-    reply->lost = s_is_client_s (number) || number == 1927 || number == 1053;
+    reply->native = (int) mysql_errno (conn);
     snprintf (reply->sqlstate, sizeof reply->sqlstate, "%s", mysql_sqlstate (conn));
     snprintf (reply->text, sizeof reply->text, "%s", mysql_error (conn));
 }
@@ -55,11 +47,6 @@ static void s_receive (void *arg, txc_sql_reply_t *reply)
         s_error (conn, reply);
 }
 
-static int s_failed (void *arg)
-{
-    return (int) mysql_errno (arg);
-}
-
 /*
  * A new session would be outside of the branch, and would commit each statement by itself.  So a connection
  * with MYSQL_OPT_RECONNECT has that option off while the application works in the branch, and during each
@@ -87,10 +74,8 @@ static void s_receive_and_restore (void *arg, txc_sql_reply_t *reply)
 
 static int s_enlist_reconnecting (txc_tx_t *tx, const char *rm, MYSQL *conn)
 {
-    static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_MARIADB,
-                                               .send = s_send_without_reconnect,
-                                               .receive = s_receive_and_restore,
-                                               .failed = s_failed};
+    static const txc_enlist_driver_t driver = {
+        .dialect = TXC_DIALECT_MARIADB, .send = s_send_without_reconnect, .receive = s_receive_and_restore};
     /* The ping renews a lost session, and its failure shows again at XA START.  A new session would hide the
      * loss of the application's own transaction. */
     if (!(my_info (conn).status & SERVER_STATUS_IN_TRANS))
@@ -104,7 +89,7 @@ static int s_enlist_reconnecting (txc_tx_t *tx, const char *rm, MYSQL *conn)
 int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn)
 {
     static const txc_enlist_driver_t driver = {
-        .dialect = TXC_DIALECT_MARIADB, .send = s_send, .receive = s_receive, .failed = s_failed};
+        .dialect = TXC_DIALECT_MARIADB, .send = s_send, .receive = s_receive};
     bool reconnects = false;
     if (conn && mysql_get_option (conn, MYSQL_OPT_RECONNECT, &reconnects) == 0 && reconnects)
         return s_enlist_reconnecting (tx, rm, conn);

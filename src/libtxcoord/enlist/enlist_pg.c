@@ -1,5 +1,6 @@
 #include "config.h"
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -7,19 +8,47 @@
 
 #include <txcoord/txc_pg.h>
 
-/* Two warnings count: the server has given up waiting for a synchronous standby, or a ROLLBACK has found no
- * transaction.  A warning of the program's own triggers must not roll the branch back. */
-static void s_notice (void *arg, const PGresult *notice)
+/* The reply that this thread is reading, or NULL. */
+static _Thread_local txc_sql_reply_t *s_reading;
+
+static PQnoticeReceiver s_default_receiver;
+
+static bool s_has_field (const PGresult *notice, int field, const char *value)
 {
-    const char *file = PQresultErrorField (notice, PG_DIAG_SOURCE_FILE);
-    const char *severity = PQresultErrorField (notice, PG_DIAG_SEVERITY_NONLOCALIZED);
-    const char *sqlstate = PQresultErrorField (notice, PG_DIAG_SQLSTATE);
-    if (!severity || strcmp (severity, "WARNING") != 0)
-        return;
-    bool lacks_standby = file == NULL || strcmp (file, "syncrep.c") == 0;
-    bool lacks_transaction = sqlstate && strcmp (sqlstate, "25P01") == 0;
-    if (lacks_standby || lacks_transaction)
-        *(int *) arg = 1;
+    const char *found = PQresultErrorField (notice, field);
+    return found && strcmp (found, value) == 0;
+}
+
+/* A warning of the program's own triggers must not roll the branch back, so the source file is tested. */
+void txc_pg_notice (const PGresult *notice)
+{
+    if (s_reading && s_has_field (notice, PG_DIAG_SEVERITY_NONLOCALIZED, "WARNING"))
+        s_reading->warned |= s_has_field (notice, PG_DIAG_SOURCE_FILE, "syncrep.c");
+}
+
+/* The program gets the notices of its deferred triggers, but not the warning of the library's needless
+ * ROLLBACK. */
+static void s_receive_notice (void *unused, const PGresult *notice)
+{
+    txc_pg_notice (notice);
+    if (!s_has_field (notice, PG_DIAG_SQLSTATE, "25P01"))
+        s_default_receiver (unused, notice);
+}
+
+/* The options are not valid, so libpq makes a handle without connecting. */
+static void s_find_default_receiver (void)
+{
+    PGconn *conn = PQconnectStart ("=");
+    s_default_receiver = PQsetNoticeReceiver (conn, NULL, NULL);
+    PQfinish (conn);
+}
+
+/* libpq does not tell the argument of a notice receiver, so the program's own one could not be restored. */
+static bool s_may_replace_receiver (PGconn *conn)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once (&once, s_find_default_receiver);
+    return PQsetNoticeReceiver (conn, NULL, NULL) == s_default_receiver;
 }
 
 static void s_copy (char *to, size_t size, const char *from)
@@ -96,8 +125,10 @@ static void s_receive (void *arg, txc_sql_reply_t *reply)
                   "(PQexitPipelineMode) before the transaction");
         return;
     }
-    PQnoticeReceiver theirs = PQsetNoticeReceiver (conn, NULL, NULL);
-    PQsetNoticeReceiver (conn, s_notice, &reply->warned);
+    bool replaces = s_may_replace_receiver (conn);
+    if (replaces)
+        PQsetNoticeReceiver (conn, s_receive_notice, NULL);
+    s_reading = reply;
     int n = 0;
     for (PGresult *result; (result = PQgetResult (conn)) != NULL;) {
         ExecStatusType status = PQresultStatus (result);
@@ -107,7 +138,9 @@ static void s_receive (void *arg, txc_sql_reply_t *reply)
         if (s_is_copy (status))
             break;
     }
-    PQsetNoticeReceiver (conn, theirs, NULL);
+    s_reading = NULL;
+    if (replaces)
+        PQsetNoticeReceiver (conn, s_default_receiver, NULL);
     reply->lost = n == 0 || PQstatus (conn) != CONNECTION_OK;
     if (reply->lost)
         s_copy (reply->text, sizeof reply->text, PQerrorMessage (conn));

@@ -7,9 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "dialect/xa_code.h"
-
-enum { TEXT = 256, OUTSIDE_MAX = 64 };
+enum { OUTSIDE_MAX = 64 };
 
 /* --- resource managers that register by themselves --------------------------------- */
 
@@ -96,208 +94,75 @@ __attribute__ ((visibility ("default"))) int ax_unreg (int rmid, long flags)
 
 /* --- calls ----------------------------------------------------------------------------- */
 
-static void s_xid (const txc_branch_name_t *name, XID *xid)
+static void s_xid (const txc_step_t *step, XID *xid)
 {
-    size_t gtrid = strlen (name->gtrid), bqual = strlen (name->bqual);
+    size_t gtrid = strlen (step->gtrid), bqual = strlen (step->bqual);
     memset (xid, 0, sizeof *xid);
-    xid->formatID = name->format_id;
+    xid->formatID = step->format_id;
     xid->gtrid_length = (long) gtrid;
     xid->bqual_length = (long) bqual;
-    memcpy (xid->data, name->gtrid, gtrid);
-    memcpy (xid->data + gtrid, name->bqual, bqual);
+    memcpy (xid->data, step->gtrid, gtrid);
+    memcpy (xid->data + gtrid, step->bqual, bqual);
 }
 
-/* Returns the meaning of the switch's return code rc.  Keeps the first error's text in `error`. */
-static txc_rm_status_t s_means (const xa_branch_t *self, xa_function_t function, int rc, int *heuristic,
-                                char *error)
+/* A resource manager with TMREGISTER gets no xa_start.  It calls ax_reg when the thread first uses it. */
+static int s_await_registration (xa_branch_t *self, txc_sql_reply_t *reply)
 {
-    txc_rm_status_t status = xa_code_meaning (function, rc, heuristic);
-    if (status != TXC_RM_OK && !error[0])
-        snprintf (error, TEXT, "%s of %.32s: %s (%d)", xa_function_name (function), self->xa->name,
-                  xa_code_name (rc), rc);
-    return status;
-}
-
-static txc_rm_status_t s_end (xa_branch_t *self, long flags, char *error)
-{
-    int unused;
-    self->registered = false;
-    s_forget (self);
-    return s_means (self, XA_FN_END, self->xa->xa_end_entry (&self->xid, self->rmid, flags), &unused, error);
-}
-
-/* Rolls the branch back.  NEVER: it is certainly gone.  UNKNOWN: the agent must look. */
-static txc_driver_called_t s_undo (xa_branch_t *self, char *error)
-{
-    int heuristic;
-    int rc = self->xa->xa_rollback_entry (&self->xid, self->rmid, TMNOFLAGS);
-    txc_rm_status_t status = s_means (self, XA_FN_ROLLBACK, rc, &heuristic, error);
-    bool gone = status == TXC_RM_OK || status == TXC_RM_ABSENT;
-    return gone ? TXC_CALLED_NEVER : TXC_CALLED_UNKNOWN;
-}
-
-/* The resource manager answered a prepare or a commit with an error.  The branch is where it was, and holds
- * its locks; that it can be rolled back proves it.  One that is not known may have been ended. */
-static txc_driver_called_t s_undo_refused (xa_branch_t *self, int refusal, char *error)
-{
-    int heuristic;
-    if (refusal == XAER_RMFAIL || refusal == XAER_NOTA)
-        return TXC_CALLED_UNKNOWN;
-    int rc = self->xa->xa_rollback_entry (&self->xid, self->rmid, TMNOFLAGS);
-    bool gone = s_means (self, XA_FN_ROLLBACK, rc, &heuristic, error) == TXC_RM_OK;
-    return gone ? TXC_CALLED_NEVER : TXC_CALLED_UNKNOWN;
-}
-
-/* Ends the thread's work on the branch.  DONE, or what becomes of a branch whose work cannot be ended well.
- */
-static txc_driver_called_t s_close (xa_branch_t *self, char *error)
-{
-    txc_rm_status_t status = s_end (self, TMSUCCESS, error);
-    if (status == TXC_RM_OK)
-        return TXC_CALLED_DONE;
-    return status == TXC_RM_LOST ? TXC_CALLED_UNKNOWN : s_undo (self, error);
-}
-
-static txc_driver_called_t s_begin (xa_branch_t *self, const txc_branch_name_t *name, char *error)
-{
-    int unused;
-    s_xid (name, &self->xid);
-    if (self->registers) {
-        if (s_registered_outside (self->rmid)) {
-            snprintf (error, TEXT,
-                      "resource manager %d has registered work outside of transactions (ax_reg), and has not "
-                      "ended it (ax_unreg)",
-                      self->rmid);
-            return TXC_CALLED_OUTSIDE;
-        }
-        if (s_of_thread (self->rmid)) {
-            snprintf (error, TEXT, "this thread already works for another transaction at resource manager %d",
-                      self->rmid);
-            return TXC_CALLED_NEVER;
-        }
-        s_keep (self, false);
-        return TXC_CALLED_DONE;
+    if (s_registered_outside (self->rmid)) {
+        snprintf (reply->text, sizeof reply->text,
+                  "resource manager %d has registered work outside of transactions (ax_reg), and has not "
+                  "ended it (ax_unreg)",
+                  self->rmid);
+        return XAER_OUTSIDE;
     }
-    int rc = self->xa->xa_start_entry (&self->xid, self->rmid, TMNOFLAGS);
-    txc_rm_status_t status = s_means (self, XA_FN_START, rc, &unused, error);
-    if (status == TXC_RM_OK)
+    if (s_of_thread (self->rmid)) {
+        snprintf (reply->text, sizeof reply->text,
+                  "this thread already works for another transaction at resource manager %d", self->rmid);
+        return XAER_PROTO;
+    }
+    s_keep (self, false);
+    return XA_OK;
+}
+
+static int s_start (xa_branch_t *self, txc_step_t *step)
+{
+    s_xid (step, &self->xid);
+    if (self->registers)
+        return s_await_registration (self, &step->reply);
+    int rc = self->xa->xa_start_entry (&self->xid, self->rmid, step->flags);
+    if (rc == XA_OK)
         s_keep (self, true);
-    return status == TXC_RM_OK     ? TXC_CALLED_DONE
-           : status == TXC_RM_LOST ? TXC_CALLED_UNKNOWN
-           : rc == XAER_OUTSIDE    ? TXC_CALLED_OUTSIDE
-                                   : TXC_CALLED_NEVER;
+    return rc;
 }
 
-static txc_driver_called_t s_prepare (xa_branch_t *self, char *error)
+static int s_call (xa_branch_t *self, txc_step_t *step)
 {
-    int unused;
-    if (self->registers &&
-        !self->registered) { /* the resource manager has not registered, so it has no work */
-        s_forget (self);
-        return TXC_CALLED_READ_ONLY;
-    }
-    txc_driver_called_t closed = s_close (self, error);
-    if (closed != TXC_CALLED_DONE)
-        return closed;
-    int rc = self->xa->xa_prepare_entry (&self->xid, self->rmid, TMNOFLAGS);
-    switch (s_means (self, XA_FN_PREPARE, rc, &unused, error)) {
-    case TXC_RM_OK:
-        return TXC_CALLED_DONE;
-    case TXC_RM_READ_ONLY:
-        return TXC_CALLED_READ_ONLY;
-    case TXC_RM_ROLLED_BACK:
-        return TXC_CALLED_NEVER;
-    default:
-        return s_undo_refused (self, rc, error);
-    }
+    if (step->call == TXC_XA_START)
+        return s_start (self, step);
+    s_forget (self);
+    if (!self->registered) /* the resource manager has no work, and does not know the branch */
+        return step->call == TXC_XA_PREPARE ? XA_RDONLY : XA_OK;
+    int (*const entries[]) (XID *, int, long) = {[TXC_XA_END] = self->xa->xa_end_entry,
+                                                 [TXC_XA_PREPARE] = self->xa->xa_prepare_entry,
+                                                 [TXC_XA_COMMIT] = self->xa->xa_commit_entry,
+                                                 [TXC_XA_ROLLBACK] = self->xa->xa_rollback_entry,
+                                                 [TXC_XA_FORGET] = self->xa->xa_forget_entry};
+    return entries[step->call](&self->xid, self->rmid, step->flags);
 }
 
-static txc_driver_called_t s_one_phase (xa_branch_t *self, char *error)
-{
-    int heuristic;
-    if (self->registers && !self->registered) {
-        s_forget (self);
-        return TXC_CALLED_DONE;
-    }
-    txc_driver_called_t closed = s_close (self, error);
-    if (closed != TXC_CALLED_DONE) /* xa_commit was not called */
-        return closed == TXC_CALLED_UNKNOWN ? TXC_CALLED_REFUSED : closed;
-    int rc = self->xa->xa_commit_entry (&self->xid, self->rmid, TMONEPHASE);
-    txc_rm_status_t status = s_means (self, XA_FN_COMMIT_ONE_PHASE, rc, &heuristic, error);
-    if (status == TXC_RM_HEURISTIC) { /* no scan will list this heuristic end */
-        self->xa->xa_forget_entry (&self->xid, self->rmid, TMNOFLAGS);
-        return heuristic == XA_HEURCOM   ? TXC_CALLED_DONE
-               : heuristic == XA_HEURRB  ? TXC_CALLED_NEVER
-               : heuristic == XA_HEURMIX ? TXC_CALLED_MIXED
-                                         : TXC_CALLED_HAZARD;
-    }
-    if (status == TXC_RM_OK || status == TXC_RM_ROLLED_BACK)
-        return status == TXC_RM_OK ? TXC_CALLED_DONE : TXC_CALLED_NEVER;
-    return s_undo_refused (self, rc, error);
-}
-
-static txc_driver_called_t s_finish (xa_branch_t *self, bool commit, char *error)
-{
-    int heuristic;
-    int rc = (commit ? self->xa->xa_commit_entry : self->xa->xa_rollback_entry) (&self->xid, self->rmid,
-                                                                                 TMNOFLAGS);
-    txc_rm_status_t status = s_means (self, commit ? XA_FN_COMMIT : XA_FN_ROLLBACK, rc, &heuristic, error);
-    switch (status) {
-    case TXC_RM_OK:
-        return TXC_CALLED_DONE;
-    case TXC_RM_ABSENT:
-        return TXC_CALLED_ABSENT;
-    case TXC_RM_LOST: /* the branch may have ended */
-        return TXC_CALLED_UNKNOWN;
-    case TXC_RM_HEURISTIC:
-        if (commit && heuristic == XA_HEURRB)
-            return TXC_CALLED_NEVER;
-        /* fall through */
-    default: /* the agent repeats the call, and reports a heuristic end */
-        return TXC_CALLED_REFUSED;
-    }
-}
-
-static txc_driver_called_t s_roll_back_open (xa_branch_t *self, char *error)
-{
-    if (self->registers && !self->registered) {
-        s_forget (self);
-        return TXC_CALLED_DONE;
-    }
-    s_end (self, TMFAIL, error); /* whatever it says, the branch is to go */
-    return s_undo (self, error) == TXC_CALLED_NEVER ? TXC_CALLED_DONE : TXC_CALLED_UNKNOWN;
-}
-
-static txc_driver_called_t s_call (xa_branch_t *self, txc_driver_call_t what, const txc_branch_name_t *name,
-                                   char *error)
-{
-    switch (what) {
-    case TXC_CALL_BEGIN:
-        return s_begin (self, name, error);
-    case TXC_CALL_PREPARE:
-        return s_prepare (self, error);
-    case TXC_CALL_COMMIT:
-        return s_finish (self, true, error);
-    case TXC_CALL_ONE_PHASE:
-        return s_one_phase (self, error);
-    case TXC_CALL_ROLLBACK:
-        return s_finish (self, false, error);
-    case TXC_CALL_ROLLBACK_OPEN:
-        return s_roll_back_open (self, error);
-    }
-    return TXC_CALLED_UNKNOWN;
-}
-
-int xa_branch_call (void *arg, int what, const txc_branch_name_t *name, char *error)
+void xa_branch_call (void *arg, txc_step_t *step)
 {
     xa_branch_t *self = arg;
+    txc_sql_reply_t *reply = &step->reply;
     if (!pthread_equal (self->thread, pthread_self())) {
-        snprintf (error, TEXT,
+        snprintf (reply->text, sizeof reply->text,
                   "XA binds work to a thread: only the thread that enlisted the resource manager can call "
                   "this function");
-        return TXC_CALLED_UNKNOWN;
+        return;
     }
-    return (int) s_call (self, (txc_driver_call_t) what, name, error);
+    snprintf (reply->text, sizeof reply->text, "from the switch %.32s", self->xa->name);
+    reply->native = s_call (self, step);
+    reply->lost = 0;
 }
 
 void xa_branch_release (void *arg)
@@ -349,7 +214,7 @@ static bool s_is_whole (const struct xa_switch_t *xa)
 int txc_tx_enlist_xa (txc_tx_t *tx, const char *rm, const struct xa_switch_t *xa, int rmid)
 {
     static const txc_enlist_driver_t driver = {
-        .dialect = TXC_DIALECT_CALLS, .call = xa_branch_call, .release = xa_branch_release};
+        .dialect = TXC_DIALECT_XA, .call = xa_branch_call, .release = xa_branch_release};
     xa_branch_t *branch = s_is_whole (xa) ? xa_branch_new (xa, rmid) : NULL;
     return txc_tx_enlist_cb (tx, rm, branch ? &driver : NULL, branch);
 }

@@ -14,15 +14,15 @@ typedef struct xa_branch {
     pthread_t thread;
     XID xid;
     bool registers; /* TMREGISTER */
-    /* xa_start or ax_reg was called, so the thread's work belongs to the branch until xa_end. */
+    /* xa_start or ax_reg was called, so the resource manager knows the branch. */
     bool registered;
     bool listed; /* the branch is in the list of its thread */
 } xa_branch_t;
 
 xa_branch_t *xa_branch_new (const struct xa_switch_t *xa, int rmid);
 
-/* The driver's call and release; see enlisted.h. */
-int xa_branch_call (void *arg, int what, const txc_branch_name_t *name, char *error);
+/* The driver's call and release; see txc_enlist.h. */
+void xa_branch_call (void *arg, txc_step_t *step);
 void xa_branch_release (void *arg);
 
 #endif

@@ -1,33 +1,66 @@
 #include "config.h"
 
+#include "libtxcoord/enlist/script.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "libtxcoord/enlist/enlisted.h"
 
-void script_sql (enlisted_t *self, int step, const char *format, ...)
+/* --- steps --------------------------------------------------------------------------------------- */
+
+static txc_phase_t s_phase (uint8_t op)
 {
+    switch (op) {
+    case SCRIPT_BEGIN:
+        return TXC_PHASE_BEGIN;
+    case WORK_PREPARE:
+        return TXC_PHASE_PREPARE;
+    case WORK_COMMIT:
+        return TXC_PHASE_COMMIT;
+    case WORK_COMMIT_ONE_PHASE:
+        return TXC_PHASE_ONE_PHASE;
+    default:
+        return TXC_PHASE_ROLLBACK;
+    }
+}
+
+void script_step (script_t *self, int state)
+{
+    self->state = state;
+    self->is_reusable = false;
+    self->step = (txc_step_t){.reply.lost = 1,
+                              .phase = s_phase (self->op),
+                              .format_id = FORMAT_ID,
+                              .gtrid = self->gtrid,
+                              .bqual = self->bqual,
+                              .sqls = self->sqls,
+                              .rm = self->rm};
+}
+
+void script_add (script_t *self, const char *format, ...)
+{
+    int n = self->step.n_sqls++;
+    ASSERT (n < SCRIPT_SQLS);
+    size_t used = n == 0 ? 0 : (size_t) (self->sqls[n - 1] - self->text) + strlen (self->sqls[n - 1]) + 1;
     va_list args;
     va_start (args, format);
-    int size = vsnprintf (self->sql, sizeof self->sql, format, args);
+    int size = vsnprintf (self->text + used, sizeof self->text - used, format, args);
     va_end (args);
-    ASSERT (size > 0 && size < (int) sizeof self->sql);
-    self->step = step;
+    ASSERT (size > 0 && used + (size_t) size < sizeof self->text);
+    self->sqls[n] = self->text + used;
 }
 
-void script_end (enlisted_t *self, work_status_t status)
+bool script_ok (const txc_sql_reply_t *reply)
 {
-    bool unsent = self->op == WORK_COMMIT_ONE_PHASE && !self->doubtful && !self->gone;
-    self->over = true;
-    self->done.status = (uint8_t) (status == WORK_LOST && unsent ? WORK_ERROR : status);
-    if (status == WORK_OK || status == WORK_READ_ONLY)
-        memset (&self->done.error, 0, sizeof self->done.error);
+    return reply->native == 0 && reply->sqlstate[0] == '\0';
 }
 
-void script_set_reason (enlisted_t *self, int code, const txc_sql_reply_t *reply, const char *text)
+/* --- ends ---------------------------------------------------------------------------------------- */
+
+void script_set_reason (script_t *self, int code, const txc_sql_reply_t *reply, const char *text)
 {
     errinfo_t *error = &self->done.error;
     if (error->code != TXC_OK)
@@ -43,67 +76,82 @@ void script_set_reason (enlisted_t *self, int code, const txc_sql_reply_t *reply
     copy_text (error->sqlstate, sizeof error->sqlstate, reply->sqlstate);
 }
 
-void script_fail (enlisted_t *self, int code, const txc_sql_reply_t *reply, const char *text)
+void script_end (script_t *self, work_status_t status)
 {
+    bool commit_was_not_sent = self->op == WORK_COMMIT_ONE_PHASE && !self->doubtful && !self->gone;
+    self->over = true;
+    self->done.status = (uint8_t) (status == WORK_LOST && commit_was_not_sent ? WORK_ERROR : status);
+    if (status == WORK_OK || status == WORK_READ_ONLY)
+        memset (&self->done.error, 0, sizeof self->done.error);
+}
+
+void script_end_reusable (script_t *self, work_status_t status)
+{
+    self->is_reusable = true;
+    script_end (self, status);
+}
+
+void script_refuse (script_t *self, int code, const txc_sql_reply_t *reply, const char *text)
+{
+    ASSERT (self->op == SCRIPT_BEGIN);
     script_set_reason (self, code, reply, text);
-    script_end (self, WORK_ERROR);
+    script_end_reusable (self, WORK_ERROR);
 }
 
-static void s_dialect (enlisted_t *self, const txc_sql_reply_t *reply)
+void script_end_torn (script_t *self, heur_t heur, const char *text)
 {
-    if (self->driver.dialect == TXC_DIALECT_CALLS || self->driver.dialect == TXC_DIALECT_ELSEWHERE)
-        script_call (self);
-    else if (self->driver.dialect == TXC_DIALECT_POSTGRESQL)
-        script_pg (self, reply);
-    else
-        script_my (self, reply);
+    self->done.heur = (uint8_t) heur;
+    self->done.error.code = TXC_OK;
+    script_set_reason (self, TXC_EREFUSED, NULL, text);
+    script_end (self, WORK_HEURISTIC);
 }
 
-void script_begin (enlisted_t *self, uint8_t op, bool prepared)
-{
-    memset (&self->done, 0, sizeof self->done);
-    self->done.op = self->op = op;
-    self->prepared = prepared;
-    self->over = self->doubtful = self->found = self->gone = false;
-    self->step = self->tries = 0;
-    s_dialect (self, NULL);
-}
-
-static bool s_is_enlisting (const enlisted_t *self)
-{
-    return self->op == SCRIPT_BEGIN;
-}
-
-static void s_lose (enlisted_t *self, const txc_sql_reply_t *reply)
+void script_lose (script_t *self, const txc_sql_reply_t *reply)
 {
     char text[TEXT_MAX + 1];
     int size = (int) strcspn (reply->text, "\n");
     snprintf (text, sizeof text, "the connection was lost%s%s%.*s%s",
-              s_is_enlisting (self) ? ": open a new one, and run the transaction again on it" : "",
+              self->op == SCRIPT_BEGIN ? ": open a new one, and run the transaction again on it" : "",
               size ? " (" : "", size, reply->text, size ? ")" : "");
     script_set_reason (self, TXC_ERMFAIL, reply, text);
     script_end (self, WORK_LOST);
 }
 
-/* The client library of MariaDB and MySQL has sent nothing (CR_COMMANDS_OUT_OF_SYNC).  So the branch
- * cannot be ended on this connection. */
-static bool s_is_unread (const enlisted_t *self, const txc_sql_reply_t *reply)
+/* --- running ------------------------------------------------------------------------------------- */
+
+static void s_dialect (script_t *self, const txc_sql_reply_t *reply)
 {
-    return self->driver.dialect == TXC_DIALECT_MARIADB && reply->native == 2014;
+    if (self->connection.dialect == TXC_DIALECT_POSTGRESQL)
+        script_pg (self, reply);
+    else if (self->connection.dialect == TXC_DIALECT_MARIADB)
+        script_my (self, reply);
+    else
+        script_xa (self, reply);
 }
 
-void script_next (enlisted_t *self, const txc_sql_reply_t *reply)
+void script_start (script_t *self, uint8_t op, bool prepared)
 {
-    if (s_is_unread (self, reply)) {
-        script_set_reason (self, TXC_EPROTO, reply,
-                           "the application has not read the whole result of its last statement on the "
-                           "connection: read all its rows, or close its cursor, before this call");
-        script_end (self, s_is_enlisting (self) ? WORK_ERROR : WORK_LOST);
-        return;
-    }
-    if (reply->lost) {
-        s_lose (self, reply);
-        return;
-    }
-    s_dialect (self, reply);
+    memset (&self->done, 0, sizeof self->done);
+    self->done.op = self->op = op;
+    self->prepared = prepared;
+    self->over = self->doubtful = self->gone = false;
+    self->state = self->tries = 0;
+    if (op == SCRIPT_BEGIN && self->connection.in_transaction)
+        script_refuse (self, TXC_EPROTO, NULL, SCRIPT_IS_BUSY);
+    else
+        s_dialect (self, NULL);
+}
+
+void script_next (script_t *self)
+{
+    ASSERT (!self->over);
+    txc_sql_reply_t reply = self->step.reply; /* the next step overwrites the original */
+    s_dialect (self, &reply);
+}
+
+bool script_probably_reads (const script_t *self)
+{
+    if (self->connection.dialect == TXC_DIALECT_POSTGRESQL)
+        return self->connection.read_only || self->pg.habit == HABIT_READS;
+    return self->connection.dialect == TXC_DIALECT_MARIADB && self->markers && !self->my.marked;
 }

@@ -8,6 +8,9 @@
  * A READ ONLY branch can insert no marker.  It cannot write either, so it is
  * never prepared.
  *
+ * A failed statement of the application follows the server's own rule: the server undoes
+ * this statement, and the branch can commit the others.
+ *
  * The procedures are in the agent's database, which need not be the connection's
  * default database.  Its name comes from the directory.  The script must not look it up: in MySQL a query of
  * information_schema fixes the transaction's snapshot, and the application would then not see what was
@@ -20,8 +23,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "libtxcoord/enlist/enlisted.h"
-#include "dialect/my_sql.h"
+#include "libtxcoord/enlist/script.h"
 
 enum {
     TRIES = 3,
@@ -29,6 +31,7 @@ enum {
 };
 
 enum {
+    SHUTDOWN = 1053,         /* ER_SERVER_SHUTDOWN */
     SYNTAX_ERROR = 1064,     /* ER_PARSE_ERROR */
     SERVER_READ_ONLY = 1290, /* ER_OPTION_PREVENTS_STATEMENT */
     XA_NOTA = 1397,          /* ER_XAER_NOTA */
@@ -39,17 +42,18 @@ enum {
     IN_TRANSACTION = 1568,   /* ER_CANT_CHANGE_TX_CHARACTERISTICS */
     XA_RBTIMEOUT = 1613,     /* ER_XA_RBTIMEOUT */
     XA_RBDEADLOCK = 1614,    /* ER_XA_RBDEADLOCK */
-    IS_READ_ONLY = 1792      /* ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION */
+    IS_READ_ONLY = 1792,     /* ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION */
+    KILLED = 1927,           /* ER_CONNECTION_KILLED */
+    OUT_OF_SYNC = 2014,      /* CR_COMMANDS_OUT_OF_SYNC: the client library has sent nothing */
+    WAS_IDLE = 4031          /* MySQL's ER_CLIENT_INTERACTION_TIMEOUT */
 };
 
-/* A step names the statement whose reply comes next.  At step 0 nothing was sent yet. */
+/* Each state names the step whose reply comes next. */
 enum {
     STEP_START = 1, /* XA START, and the marker */
     STEP_SERVER,    /* asks whether the agent holds its lock on this server */
     STEP_MARK,      /* the marker again, with the database's name in the connection's character set */
-    STEP_READ_ONLY,
-    STEP_END,  /* a statement before the verb */
-    STEP_VERB, /* XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
+    STEP_VERB,      /* ends with XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
     STEP_WARNING,
     STEP_ABANDON, /* XA END before a rollback; the rollback follows in any case */
     STEP_ROLLBACK,
@@ -64,11 +68,6 @@ static const char s_other_database[] =
 static const char s_lacks_setup[] = "the account cannot call txcoord's procedures in the resource manager's "
                                     "database: run txctl setup with --app and this account";
 
-static bool s_ok (const txc_sql_reply_t *reply)
-{
-    return reply->native == 0 && reply->sqlstate[0] == '\0';
-}
-
 static bool s_is_true (const txc_sql_reply_t *reply, int column)
 {
     return strcmp (reply->values[column], "1") == 0;
@@ -82,7 +81,7 @@ static bool s_is_misplaced (const txc_sql_reply_t *reply)
 }
 
 /* Keeps the reason why a procedure has failed, with advice if the server's own text has none. */
-static void s_set_reason_procedure (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_set_reason_procedure (script_t *self, const txc_sql_reply_t *reply)
 {
     if (reply->native == MY_NOT_SERVED)
         script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
@@ -103,42 +102,65 @@ static bool s_is_gone (const txc_sql_reply_t *reply)
            reply->native == MY_NO_MARKER;
 }
 
-static my_marking_t s_marking (const enlisted_t *self)
+static bool s_is_rollback (const txc_sql_reply_t *reply)
+{
+    return reply->native == XA_RBROLLBACK || reply->native == XA_RBTIMEOUT || reply->native == XA_RBDEADLOCK;
+}
+
+static my_marking_t s_marking (const script_t *self)
 {
     return (my_marking_t){self->my.schema, self->database, self->lock, self->key};
 }
 
-/* Sends the next of these statements.  MariaDB gets all of them at once. */
-static void s_send_next (enlisted_t *self, const my_steps_t *steps, int step)
+/* True if the server has not answered, or is ending the session.  The statement may have been done. */
+static bool s_is_lost (const txc_sql_reply_t *reply)
 {
+    int number = reply->native;
+    bool is_from_client_library = number / 1000 == 2 || number / 1000 == 5;
+    bool ends_session = number == SHUTDOWN || number == KILLED || number == WAS_IDLE;
+    return reply->lost || is_from_client_library || ends_session || strncmp (reply->sqlstate, "08", 2) == 0;
+}
+
+/* Makes a step of these statements.  MariaDB gets all of them as one. */
+static void s_send (script_t *self, int state, const my_steps_t *steps)
+{
+    script_step (self, state);
     if (!self->my.joins || steps->n == 1) {
-        script_sql (self, step, "%s", steps->sqls[self->my.sent++]);
+        for (int i = 0; i < steps->n; i++)
+            script_add (self, "%s", steps->sqls[i]);
         return;
     }
     char sql[MY_JOINED_SIZE];
     my_sql_join (steps, sql);
-    self->my.sent = steps->n;
-    script_sql (self, step, "%s", sql);
+    script_add (self, "%s", sql);
+}
+
+static void s_send_xa (script_t *self, int state, const char *verb, const char *option)
+{
+    script_step (self, state);
+    script_add (self, "XA %s %s%s", verb, self->my.xid, option);
+    self->step.is_last = state == STEP_VERB;
 }
 
 /* --- rolling an open branch back ---------------------------------------------------------------------- */
 
-static void s_abandon (enlisted_t *self)
+static void s_abandon (script_t *self)
 {
-    script_sql (self, STEP_ABANDON, "XA END %s", self->name);
+    s_send_xa (self, STEP_ABANDON, "END", "");
 }
 
 /* A server that has become read-only, as in a switchover, refuses to end a branch that has written.  The
  * session would keep the branch and its locks, and answer a pool's ping, but could never be enlisted again.
  */
-static void s_end_session (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_end_session (script_t *self, const txc_sql_reply_t *reply)
 {
     script_set_reason (self, TXC_ERMFAIL, reply, NULL);
-    script_sql (self, STEP_KILL, "KILL CONNECTION CONNECTION_ID()");
+    script_step (self, STEP_KILL);
+    script_add (self, "KILL CONNECTION CONNECTION_ID()");
 }
 
 /* Returns the result of the script, after the server has said that it no longer has the branch. */
-static work_status_t s_rolled_back (const enlisted_t *self, const txc_sql_reply_t *reply)
+static work_status_t s_rolled_back (const script_t *self, const txc_sql_reply_t *reply)
 {
     switch (self->op) {
     case SCRIPT_BEGIN:
@@ -152,32 +174,37 @@ static work_status_t s_rolled_back (const enlisted_t *self, const txc_sql_reply_
     }
 }
 
-/* The branch was not active when the script began, and the first XA ROLLBACK does not find it.  The server
- * keeps a branch that it has rolled back by itself, as after a deadlock.  So the application has ended this
- * one. */
-static void s_ended_by_application (enlisted_t *self)
+static void s_abandoned (script_t *self, const txc_sql_reply_t *reply)
 {
-    self->done.heur = HEUR_HAZARD;
-    self->done.error.code = TXC_OK;
-    script_set_reason (self, TXC_EREFUSED, NULL,
-                       "the application has ended the enlisted branch, with its own XA statements, a reset "
-                       "or a new session: its work in this database may be committed, so look at the data");
-    script_end (self, WORK_HEURISTIC);
+    if (script_ok (reply))
+        self->doubtful = false; /* the branch was still active, so no commit has reached it */
+    if (self->op == WORK_ROLLBACK)
+        self->gone = s_is_gone (reply);
+    s_send_xa (self, STEP_ROLLBACK, "ROLLBACK", "");
 }
 
-static void s_roll_back (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_end_rolled_back (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (self->step == STEP_ABANDON && s_ok (reply))
-        self->doubtful = false; /* the branch was still active, so no commit has reached it */
-    bool began_with_rollback = self->op == WORK_ROLLBACK || self->failed;
-    if (self->step == STEP_ABANDON && began_with_rollback)
-        self->gone = s_is_gone (reply);
-    if (self->step == STEP_ABANDON)
-        script_sql (self, STEP_ROLLBACK, "XA ROLLBACK %s", self->name);
-    else if (self->gone && self->tries == 0 && s_is_gone (reply))
-        s_ended_by_application (self);
-    else if (s_ok (reply) || reply->native == XA_RBROLLBACK || reply->native == XA_NOTA)
-        script_end (self, s_rolled_back (self, reply));
+    if (self->gone && !s_is_gone (reply)) { /* nothing of the branch is committed, so another try is safe */
+        self->done.error.code = TXC_OK;
+        script_set_reason (
+            self, TXC_EBRANCH, NULL,
+            "the enlisted branch was no longer active: the server had rolled it back, as after "
+            "a deadlock, or the application had run XA END");
+    }
+    script_end_reusable (self, s_rolled_back (self, reply));
+}
+
+/* The server keeps a branch that it has rolled back by itself, as after a deadlock.  So if the branch was not
+ * active, and the first XA ROLLBACK does not find it either, the application has ended it. */
+static void s_rollback_answered (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (self->gone && self->tries == 0 && s_is_gone (reply))
+        script_end_torn (self, HEUR_HAZARD,
+                         "the application has ended the enlisted branch, with its own XA statements, a reset "
+                         "or a new session: its work in this database may be committed, so look at the data");
+    else if (script_ok (reply) || s_is_rollback (reply) || reply->native == XA_NOTA)
+        s_end_rolled_back (self, reply);
     else if (reply->native == SERVER_READ_ONLY)
         s_end_session (self, reply);
     else if (++self->tries < TRIES)
@@ -188,7 +215,7 @@ static void s_roll_back (enlisted_t *self, const txc_sql_reply_t *reply)
 
 /* --- beginning ------------------------------------------------------------------------------------------ */
 
-static void s_begun (enlisted_t *self, bool marked)
+static void s_begun (script_t *self, bool marked)
 {
     self->my.marked = marked;
     self->my.tested_lock = self->lock;
@@ -197,18 +224,19 @@ static void s_begun (enlisted_t *self, bool marked)
 
 /* Asks whether the agent holds its lock on this server, and how this connection spells the database's name.
  */
-static void s_ask_server (enlisted_t *self)
+static void s_ask_server (script_t *self)
 {
     char hex[2 * MY_QUOTED_SIZE] = "";
     for (size_t i = 0; self->my.schema[i]; i++)
         snprintf (hex + 2 * i, sizeof hex - 2 * i, "%02x", (unsigned char) self->my.schema[i]);
-    script_sql (self, STEP_SERVER, "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL, _utf8mb4 X'%s'",
+    script_step (self, STEP_SERVER);
+    script_add (self, "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL, _utf8mb4 X'%s'",
                 (int64_t) self->lock, hex);
 }
 
 /* The directory has the name in UTF-8.  Marks again if the connection's character set spells it differently.
  */
-static bool s_mark_respelled (enlisted_t *self, const char *schema)
+static bool s_mark_respelled (script_t *self, const char *schema)
 {
     bool is_whole = schema[0] == '`' && strlen (schema) < TXC_SQL_VALUE_SIZE - 1;
     if (!is_whole || strcmp (schema, self->my.schema) == 0)
@@ -217,22 +245,22 @@ static bool s_mark_respelled (enlisted_t *self, const char *schema)
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
     my_sql_mark (&steps, &marking, false);
-    script_sql (self, STEP_MARK, "%s", steps.sqls[0]);
+    s_send (self, STEP_MARK, &steps);
     return true;
 }
 
 /* Without markers, the answer decides whether the branch may begin.  With markers, the procedure has tested
  * the lock itself, and the answer only explains why the procedure could not be called. */
-static void s_server_answered (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
 {
-    bool is_served = s_ok (reply) && s_is_true (reply, 0);
+    bool is_served = script_ok (reply) && s_is_true (reply, 0);
     if (!self->markers && is_served) {
         s_begun (self, false);
         return;
     }
     if (is_served && s_mark_respelled (self, reply->values[1]))
         return;
-    if (!s_ok (reply))
+    if (!script_ok (reply))
         script_set_reason (self, TXC_ERM, reply, NULL);
     else if (!self->markers)
         script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
@@ -243,15 +271,12 @@ static void s_server_answered (enlisted_t *self, const txc_sql_reply_t *reply)
     s_abandon (self);
 }
 
-/* The procedure tests the lock before it inserts the marker, so a READ ONLY branch has passed that test.  The
- * driver must not report the marker's error as a failure of the application, so another statement follows. */
-static void s_marked (enlisted_t *self, const txc_sql_reply_t *reply)
+/* The procedure tests the lock before it inserts the marker, so a READ ONLY branch has passed that test. */
+static void s_marked (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (s_ok (reply))
-        s_begun (self, self->step != STEP_READ_ONLY);
-    else if (reply->native == IS_READ_ONLY && self->step != STEP_READ_ONLY)
-        script_sql (self, STEP_READ_ONLY, "DO 0");
-    else if (my_sql_lacks_setup (reply->native) && self->step == STEP_START)
+    if (script_ok (reply) || reply->native == IS_READ_ONLY)
+        s_begun (self, script_ok (reply));
+    else if (my_sql_lacks_setup (reply->native) && self->state == STEP_START)
         s_ask_server (self);
     else {
         s_set_reason_procedure (self, reply);
@@ -259,27 +284,25 @@ static void s_marked (enlisted_t *self, const txc_sql_reply_t *reply)
     }
 }
 
-/* Sends the next statement of the beginning.  Returns false if all have run. */
-static bool s_send_start (enlisted_t *self)
+static void s_send_start (script_t *self)
 {
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
-    my_sql_start (&steps, self->name, self->isolation);
+    if (self->connection.read_only)
+        my_sql_read_only (&steps);
+    my_sql_start (&steps, self->my.xid, (int) self->connection.isolation);
     if (self->markers)
         my_sql_mark (&steps, &marking, false);
-    if (self->my.sent == steps.n)
-        return false;
-    s_send_next (self, &steps, STEP_START);
-    return true;
+    s_send (self, STEP_START, &steps);
+    self->step.is_last = self->markers;
 }
 
-static void s_start (enlisted_t *self)
+static void s_start (script_t *self)
 {
-    self->my.sent = 0;
     if (self->markers && strcmp (self->my.schema, "``") == 0)
-        script_fail (self, TXC_EINVAL, NULL,
-                     "the resource manager is no database of MariaDB or MySQL, or its agent or the "
-                     "coordinator has version 0.3: upgrade the daemons before the programs");
+        script_refuse (self, TXC_EINVAL, NULL,
+                       "the resource manager is no database of MariaDB or MySQL, or its agent or the "
+                       "coordinator has version 0.3: upgrade the daemons before the programs");
     else
         s_send_start (self);
 }
@@ -290,31 +313,29 @@ static bool s_is_busy (const txc_sql_reply_t *reply)
     return reply->native == XA_OUTSIDE || reply->native == XA_RMFAIL || reply->native == IN_TRANSACTION;
 }
 
-static void s_started (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_started (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (s_ok (reply) && s_send_start (self))
-        return;
     if (s_is_busy (reply))
-        script_fail (self, TXC_EPROTO, reply, ENLISTED_IS_BUSY);
+        script_refuse (self, TXC_EPROTO, reply, SCRIPT_IS_BUSY);
     else if (reply->native == XA_DUPID) /* a rollback by name would end the other branch */
-        script_fail (self, TXC_ERM, reply, NULL);
+        script_refuse (self, TXC_ERM, reply, NULL);
     else if (reply->native == SYNTAX_ERROR &&
              self->my.joins) { /* the connection may lead to a server of MySQL */
         self->my.joins = false;
         s_start (self);
-    } else if (s_ok (reply) && !self->markers)
+    } else if (script_ok (reply) && !self->markers)
         s_ask_server (self);
     else
         s_marked (self, reply);
 }
 
-static void s_begin (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_begin (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (self->step == 0)
+    if (self->state == 0)
         s_start (self);
-    else if (self->step == STEP_START)
+    else if (self->state == STEP_START)
         s_started (self, reply);
-    else if (self->step == STEP_SERVER)
+    else if (self->state == STEP_SERVER)
         s_server_answered (self, reply);
     else
         s_marked (self, reply);
@@ -322,45 +343,32 @@ static void s_begin (enlisted_t *self, const txc_sql_reply_t *reply)
 
 /* --- preparing, and committing in one phase ------------------------------------------------------ */
 
-static bool s_is_read_only (const enlisted_t *self)
+static bool s_is_read_only (const script_t *self)
 {
     return self->markers && !self->my.marked;
 }
 
-/* Returns true, and keeps the reason, if a statement of the application has failed.  The server would prepare
- * such a branch. */
-static bool s_has_failed (enlisted_t *self)
-{
-    int failed = self->driver.failed ? self->driver.failed (self->arg) : 0;
-    self->failed |= failed != 0;
-    if (self->failed) /* the statement's error number says whether another try can succeed */
-        script_set_reason (self, TXC_ERM, &(txc_sql_reply_t){.native = failed > 1 ? failed : 0},
-                           "a statement of the enlisted branch had failed");
-    return self->failed;
-}
-
-/* Sends the next statement of a prepare or a one-phase commit. */
-static void s_send_end (enlisted_t *self)
+/* Sends a prepare or a one-phase commit. */
+static void s_send_end (script_t *self)
 {
     my_steps_t steps = {0};
     my_marking_t marking = s_marking (self);
     if (self->op == WORK_COMMIT_ONE_PHASE) {
         if (self->my.marked)
             my_sql_mark_one_phase (&steps, &marking);
-        my_sql_commit_one_phase (&steps, self->name);
+        my_sql_commit_one_phase (&steps, self->my.xid);
     } else {
-        my_sql_prepare (&steps, self->name);
+        my_sql_prepare (&steps, self->my.xid);
         if (s_is_read_only (self))
             steps.n--; /* XA END alone shows that the branch is still the active one */
     }
-    s_send_next (self, &steps, STEP_END);
-    if (self->my.sent == steps.n) {
-        self->step = STEP_VERB;
-        self->doubtful = true;
-    }
+    s_send (self, STEP_VERB, &steps);
+    self->step.is_last = true;
+    self->doubtful = true;
+    self->my.warnings = 0;
 }
 
-static void s_ended (enlisted_t *self)
+static void s_ended (script_t *self)
 {
     if (self->op == WORK_PREPARE && s_is_read_only (self)) {
         script_end (self, WORK_READ_ONLY);
@@ -368,35 +376,33 @@ static void s_ended (enlisted_t *self)
     }
     self->done.marked = self->my.marked;
     self->done.lock = self->my.tested_lock;
+    self->is_reusable =
+        self->op == WORK_COMMIT_ONE_PHASE; /* a prepared branch can stay bound to its session */
     script_end (self, WORK_OK);
 }
 
 /* A one-phase commit that was killed, or ran out of time, may have been done.  If the server has rolled the
  * branch back instead, it says so in a warning behind the error. */
-static void s_ask_warning (enlisted_t *self)
+static void s_ask_warning (script_t *self)
 {
-    script_sql (self, STEP_WARNING, "SHOW WARNINGS LIMIT %d, 1", self->my.warnings++);
+    script_step (self, STEP_WARNING);
+    script_add (self, "SHOW WARNINGS LIMIT %d, 1", self->my.warnings++);
 }
 
-static void s_read_warning (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_read_warning (script_t *self, const txc_sql_reply_t *reply)
 {
-    bool has_row = s_ok (reply) && reply->n_values > 1;
+    bool has_row = script_ok (reply) && reply->n_values > 1;
     if (has_row && atoi (reply->values[1]) == XA_RBROLLBACK)
-        script_end (self, WORK_ROLLED_BACK);
+        script_end_reusable (self, WORK_ROLLED_BACK);
     else if (has_row && self->my.warnings < WARNINGS_MAX)
         s_ask_warning (self);
     else
         s_abandon (self);
 }
 
-static bool s_is_rollback (const txc_sql_reply_t *reply)
+static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
 {
-    return reply->native == XA_RBROLLBACK || reply->native == XA_RBTIMEOUT || reply->native == XA_RBDEADLOCK;
-}
-
-static void s_end_failed (enlisted_t *self, const txc_sql_reply_t *reply)
-{
-    /* The application's work may be committed, so the error must not be retryable. */
+    /* The application's work may be committed, so the error is not retryable before XA ROLLBACK succeeds. */
     self->gone = s_is_gone (reply);
     if (self->gone)
         script_set_reason (
@@ -416,20 +422,14 @@ static void s_end_failed (enlisted_t *self, const txc_sql_reply_t *reply)
         s_abandon (self);
 }
 
-static void s_end (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_end (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (self->step == 0) {
-        self->my.sent = self->my.warnings = 0;
-        if (s_has_failed (self))
-            s_abandon (self);
-        else
-            s_send_end (self);
-    } else if (self->step == STEP_WARNING)
-        s_read_warning (self, reply);
-    else if (!s_ok (reply))
-        s_end_failed (self, reply);
-    else if (self->step == STEP_END)
+    if (self->state == 0)
         s_send_end (self);
+    else if (self->state == STEP_WARNING)
+        s_read_warning (self, reply);
+    else if (!script_ok (reply))
+        s_end_failed (self, reply);
     else
         s_ended (self);
 }
@@ -437,59 +437,66 @@ static void s_end (enlisted_t *self, const txc_sql_reply_t *reply)
 /* --- carrying out the decision ------------------------------------------------------------------- */
 
 /* A branch that has voted read-only may have changed temporary tables, so it is committed, too. */
-static void s_finish_open (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_finish_open (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (self->step == 0 && self->op == WORK_COMMIT)
-        script_sql (self, STEP_VERB, "XA COMMIT %s ONE PHASE", self->name);
-    else if (self->step == STEP_VERB && s_ok (reply))
-        script_end (self, WORK_OK);
+    if (self->state == 0 && self->op == WORK_COMMIT)
+        s_send_xa (self, STEP_VERB, "COMMIT", " ONE PHASE");
+    else if (self->state == STEP_VERB && script_ok (reply))
+        script_end_reusable (self, WORK_OK);
     else
         s_abandon (self);
 }
 
 /* A statement that is killed in its last moment answers with an error although it was done.  The next try
  * then finds no branch, and the agent asks the marker. */
-static void s_finish_prepared (enlisted_t *self, const txc_sql_reply_t *reply)
+static void s_finish_prepared (script_t *self, const txc_sql_reply_t *reply)
 {
     bool commit = self->op == WORK_COMMIT;
-    if (reply && s_ok (reply))
-        script_end (self, WORK_OK);
+    if (reply && script_ok (reply))
+        script_end_reusable (self, WORK_OK);
     else if (reply && reply->native == XA_RBROLLBACK) /* the server drops a branch that changed nothing */
-        script_end (self, commit && self->my.marked ? WORK_ABSENT : WORK_OK);
+        script_end_reusable (self, commit && self->my.marked ? WORK_ABSENT : WORK_OK);
     else if (reply && reply->native == XA_NOTA)
-        script_end (self, WORK_ABSENT);
+        script_end_reusable (self, WORK_ABSENT);
     else if (reply && reply->native == SERVER_READ_ONLY)
         s_end_session (self, reply);
     else if (self->tries++ < TRIES)
-        script_sql (self, STEP_VERB, "XA %s %s", commit ? "COMMIT" : "ROLLBACK", self->name);
+        s_send_xa (self, STEP_VERB, commit ? "COMMIT" : "ROLLBACK", "");
     else {
         script_set_reason (self, TXC_ERM, reply, NULL);
         script_end (self, WORK_LOST);
     }
 }
 
-void script_my (enlisted_t *self, const txc_sql_reply_t *reply)
+/* --- the scripts --------------------------------------------------------------------------------- */
+
+static void s_end_unread (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (self->step == STEP_KILL) {
+    script_set_reason (self, TXC_EPROTO, reply,
+                       "the application has not read the whole result of its last statement on the "
+                       "connection: read all its rows, or close its cursor, before this call");
+    if (self->op == SCRIPT_BEGIN)
+        script_end_reusable (self, WORK_ERROR);
+    else
         script_end (self, WORK_LOST);
-        return;
-    }
-    if (self->step == STEP_ABANDON || self->step == STEP_ROLLBACK) {
-        s_roll_back (self, reply);
-        return;
-    }
-    switch (self->op) {
-    case SCRIPT_BEGIN:
+}
+
+void script_my (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (reply && reply->native == OUT_OF_SYNC)
+        s_end_unread (self, reply);
+    else if (reply && (s_is_lost (reply) || self->state == STEP_KILL))
+        script_lose (self, reply);
+    else if (self->state == STEP_ABANDON)
+        s_abandoned (self, reply);
+    else if (self->state == STEP_ROLLBACK)
+        s_rollback_answered (self, reply);
+    else if (self->op == SCRIPT_BEGIN)
         s_begin (self, reply);
-        break;
-    case WORK_PREPARE:
-    case WORK_COMMIT_ONE_PHASE:
+    else if (self->op == WORK_PREPARE || self->op == WORK_COMMIT_ONE_PHASE)
         s_end (self, reply);
-        break;
-    default:
-        if (self->prepared)
-            s_finish_prepared (self, reply);
-        else
-            s_finish_open (self, reply);
-    }
+    else if (self->prepared)
+        s_finish_prepared (self, reply);
+    else
+        s_finish_open (self, reply);
 }

@@ -1,30 +1,21 @@
 /*
- * session_cache.h - the facts that the library asks a database session before it begins a branch there.
+ * session_cache.h - keeps facts about the sessions of PostgreSQL.
  *
- * All threads of a client share them, because pools and event loops give a connection to another thread for
- * each transaction.  Privileges can change while a session lives, so an entry is kept only for a short
- * time.
+ * All threads of a client share the cache, because pools and event loops give a connection to another thread
+ * for each transaction.
  */
 #ifndef LIBTXCOORD_ENLIST_SESSION_CACHE_H
 #define LIBTXCOORD_ENLIST_SESSION_CACHE_H
 
-#include <stdbool.h>
+#include "libtxcoord/enlist/script.h"
 
 typedef struct session_cache session_cache_t;
-struct enlisted;
-
-typedef struct cached_session {
-    bool checked; /* the agent can finish the branches of the session's role */
-    bool writes;  /* the session's latest branch has written */
-} cached_session_t;
 
 session_cache_t *session_cache_new (void);
 void session_cache_destroy (session_cache_t **self_p);
 
-/* Sets enlisted->session, if there is a recent entry for that session. */
-void session_cache_recall (struct enlisted *enlisted);
-void session_cache_save (const struct enlisted *enlisted);
-/* Notes whether the session's latest branch has written. */
-void session_cache_note_prepared (const struct enlisted *enlisted, bool wrote);
+/* These two copy script->pg.  They do nothing if the host has not identified the session. */
+void session_cache_recall (session_cache_t *self, script_t *script);
+void session_cache_save (session_cache_t *self, const script_t *script);
 
 #endif

@@ -6,20 +6,15 @@
 
 #include "my_fixture.h"
 
-#include "libtxcoord/enlist/enlisted.h"
+#include "libtxcoord/enlist/script.h"
 
 /* An application with a branch.  It has no default database. */
 typedef struct s_app {
     MYSQL *my;
     fx_branch_t branch; /* only the fields id and error are used */
-    enlisted_t enlisted;
+    script_t script;
     int requests; /* of the last script */
 } s_app_t;
-
-static int s_failed (void *arg)
-{
-    return (int) mysql_errno (arg);
-}
 
 static void s_ask (MYSQL *my, const char *sql, txc_sql_reply_t *reply)
 {
@@ -27,7 +22,6 @@ static void s_ask (MYSQL *my, const char *sql, txc_sql_reply_t *reply)
     MYSQL_ROW row = rows ? mysql_fetch_row (rows) : NULL;
     *reply = (txc_sql_reply_t){.native = (int) mysql_errno (my),
                                .n_values = row ? (int) mysql_num_fields (rows) : 0};
-    reply->lost = reply->native == 2006 || reply->native == 2013;
     snprintf (reply->text, sizeof reply->text, "%s", mysql_error (my));
     for (int i = 0; i < reply->n_values; i++)
         snprintf (reply->values[i], sizeof reply->values[i], "%s", row[i] ? row[i] : "");
@@ -36,13 +30,12 @@ static void s_ask (MYSQL *my, const char *sql, txc_sql_reply_t *reply)
 
 static work_status_t s_script (s_app_t *app, int op, bool prepared)
 {
-    script_begin (&app->enlisted, (uint8_t) op, prepared);
-    for (app->requests = 0; !app->enlisted.over; app->requests++) {
-        txc_sql_reply_t reply;
-        s_ask (app->my, app->enlisted.sql, &reply);
-        script_next (&app->enlisted, &reply);
-    }
-    return (work_status_t) app->enlisted.done.status;
+    script_start (&app->script, (uint8_t) op, prepared);
+    txc_step_t *step = &app->script.step;
+    for (app->requests = 0; !app->script.over; script_next (&app->script))
+        for (int i = 0; i < step->n_sqls && script_ok (&step->reply); i++, app->requests++)
+            s_ask (app->my, step->sqls[i], &step->reply);
+    return (work_status_t) app->script.done.status;
 }
 
 /* Names a new branch on the application's connection. */
@@ -52,15 +45,14 @@ static void s_name (s_app_t *app, MYSQL *my)
     fx_new_xid (&app->branch.id);
     const txc_rm_xid_t *xid = &app->branch.id.xid;
     app->branch.session = mysql_thread_id (my);
-    app->enlisted =
-        (enlisted_t){.driver = {.dialect = TXC_DIALECT_MARIADB, .failed = s_failed},
-                     .arg = my,
-                     .key = xid->key,
-                     .lock = FX_LOCK,
-                     .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
-                     .markers = true,
-                     .my = {.schema = "`bank`", .joins = !fx_is_mysql}};
-    snprintf (app->enlisted.name, sizeof app->enlisted.name, "'%s','%s',%d", xid->gtrid, xid->bqual,
+    app->script =
+        (script_t){.connection.dialect = TXC_DIALECT_MARIADB,
+                   .key = xid->key,
+                   .lock = FX_LOCK,
+                   .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
+                   .markers = true,
+                   .my = {.schema = "`bank`", .joins = !fx_is_mysql}};
+    snprintf (app->script.my.xid, sizeof app->script.my.xid, "'%s','%s',%d", xid->gtrid, xid->bqual,
               xid->format_id);
 }
 
@@ -68,7 +60,7 @@ static void s_written (s_app_t *app, MYSQL *my, int account)
 {
     s_name (app, my);
     if (s_script (app, SCRIPT_BEGIN, false) != WORK_OK)
-        fail_msg ("%s", app->enlisted.done.error.text);
+        fail_msg ("%s", app->script.done.error.text);
     assert_int_equal (fx_try (my, "UPDATE bank.acct SET bal = bal + 1 WHERE id = %d", account), 0);
 }
 
@@ -76,7 +68,7 @@ static void s_written (s_app_t *app, MYSQL *my, int account)
 static void s_expect_no_begin (s_app_t *app, int code)
 {
     assert_int_equal (s_script (app, SCRIPT_BEGIN, false), WORK_ERROR);
-    assert_int_equal (app->enlisted.done.error.code, code);
+    assert_int_equal (app->script.done.error.code, code);
     assert_int_equal (fx_try (app->my, "COMMIT"), 0);
 }
 
@@ -100,10 +92,10 @@ static void first_branch_costs_no_more_requests (void **state)
         assert_int_equal (app.requests, 1 + fx_is_mysql);
         assert_int_equal (s_script (&app, WORK_PREPARE, false), WORK_OK);
         assert_int_equal (app.requests, 1 + fx_is_mysql);
-        assert_true (app.enlisted.done.marked);
-        assert_int_equal (app.enlisted.done.lock, FX_LOCK);
+        assert_true (app.script.done.marked);
+        assert_int_equal (app.script.done.lock, FX_LOCK);
         assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
-        assert_string_equal (fx_marker (&app.enlisted.key), "committed");
+        assert_string_equal (fx_marker (&app.script.key), "committed");
     }
     assert_balance (0, "102");
     mysql_close (my);
@@ -115,7 +107,7 @@ static void one_phase_marker_is_not_taken_for_a_commit_of_the_log (void **state)
     s_app_t app;
     s_written (&app, fx_app_connection(), 0);
     assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_OK);
-    assert_string_equal (fx_marker (&app.enlisted.key), "one-phase");
+    assert_string_equal (fx_marker (&app.script.key), "one-phase");
     assert_balance (0, "101");
     mysql_close (app.my);
 }
@@ -131,10 +123,10 @@ static void marker_does_not_go_to_a_copy_on_the_same_server (void **state)
     for (int i = 0; i < 2; i++) {
         s_written (&app, my, 0);
         assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_OK);
-        assert_string_equal (fx_marker (&app.enlisted.key), "one-phase");
+        assert_string_equal (fx_marker (&app.script.key), "one-phase");
     }
     assert_int_equal (fx_try (my, "CALL txcoord_mark(%lld, %lld, 1, 1, 1, 1, 'p', 0)",
-                              (long long) app.enlisted.database, (long long) FX_LOCK),
+                              (long long) app.script.database, (long long) FX_LOCK),
                       31001);
     mysql_close (my);
     fx_admin ("DROP DATABASE a_copy");
@@ -149,18 +141,21 @@ static void branch_does_not_begin_or_commit_without_the_agents_lock (void **stat
     s_written (&app, fx_app_connection(), 0);
     fx_hold_lock (false);
     assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_ROLLED_BACK);
-    assert_int_equal (app.enlisted.done.error.code, TXC_ENOTREADY);
+    assert_int_equal (app.script.done.error.code, TXC_ENOTREADY);
     assert_balance (0, "100");
     s_name (&app, app.my);
     s_expect_no_begin (&app, TXC_ENOTREADY);
-    app.enlisted.database++;
+    app.script.connection.read_only = 1;
+    s_expect_no_begin (&app, TXC_ENOTREADY);
+    app.script.connection.read_only = 0;
+    app.script.database++;
     s_expect_no_begin (&app, TXC_EINVAL);
-    app.enlisted.markers = false;
+    app.script.markers = false;
     s_expect_no_begin (&app, TXC_ENOTREADY);
     fx_hold_lock (true);
     assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
     assert_int_equal (s_script (&app, WORK_PREPARE, false), WORK_OK);
-    assert_false (app.enlisted.done.marked);
+    assert_false (app.script.done.marked);
     assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
     mysql_close (app.my);
     fx_admin ("DROP DATABASE another");
@@ -176,8 +171,8 @@ static void account_without_the_grant_is_told_the_script (void **state)
     mysql_close (app.my);
     fx_install ("bank");
     assert_int_equal (status, WORK_ERROR);
-    assert_int_equal (app.enlisted.done.error.code, TXC_ECONFIG);
-    assert_says (app.enlisted.done.error, "txctl setup");
+    assert_int_equal (app.script.done.error.code, TXC_ECONFIG);
+    assert_says (app.script.done.error, "txctl setup");
 }
 
 static void application_cannot_change_markers (void **state)
@@ -188,7 +183,7 @@ static void application_cannot_change_markers (void **state)
     assert_int_equal (s_script (&app, WORK_PREPARE, false), WORK_OK);
     assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
     MYSQL *other = fx_app_connection();
-    const txc_rm_key_t *key = &app.enlisted.key;
+    const txc_rm_key_t *key = &app.script.key;
     assert_int_equal (fx_try (other, "DELETE FROM bank.txcoord_branch"), 1142);
     assert_int_equal (fx_try (other, "CALL bank.txcoord_one_phase(0, %lld, %lld, %lld, %lld, %lld)",
                               (long long) FX_LOCK, (long long) key->rm, (long long) key->session,
@@ -206,7 +201,9 @@ static void read_only_branch_is_not_prepared_without_a_marker (void **state)
     MYSQL *my = fx_app_connection();
     for (int i = 0; i < 2; i++) {
         s_name (&app, my);
-        assert_int_equal (fx_try (my, "SET TRANSACTION READ ONLY"), 0);
+        app.script.connection.read_only = i;
+        if (!app.script.connection.read_only)
+            assert_int_equal (fx_try (my, "SET TRANSACTION READ ONLY"), 0);
         assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
         assert_int_equal (s_script (&app, WORK_PREPARE, false), WORK_READ_ONLY);
         assert_false (fx_listed (&app.branch));
@@ -226,7 +223,7 @@ static void branch_that_skips_replication_is_refused (void **state)
     assert_int_equal (fx_try (app.my, "SET skip_replication = 1"), 0);
     if (atoi (fx_value ("SELECT @@log_bin"))) {
         s_expect_no_begin (&app, TXC_EINVAL);
-        assert_says (app.enlisted.done.error, "skip_replication");
+        assert_says (app.script.done.error, "skip_replication");
     } else
         assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
     mysql_close (app.my);
@@ -241,7 +238,7 @@ static void branch_that_escapes_the_binary_log_is_refused (void **state)
     assert_int_equal (fx_try (app.my, "SET sql_log_bin = 0"), 0);
     if (atoi (fx_value ("SELECT @@log_bin"))) {
         s_expect_no_begin (&app, TXC_EINVAL);
-        assert_says (app.enlisted.done.error, "sql_log_bin");
+        assert_says (app.script.done.error, "sql_log_bin");
     } else /* Without a binary log, there is no replica that could miss the marker. */
         assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
     mysql_close (app.my);
@@ -254,13 +251,13 @@ static void branch_that_its_application_ended_is_a_hazard (void **state)
     MYSQL *my = fx_app_connection();
     for (int i = 0; i < 4; i++) {
         s_written (&app, my, 0);
-        assert_int_equal (fx_try (my, "XA END %s", app.enlisted.name), 0);
-        assert_int_equal (fx_try (my, i < 2 ? "XA COMMIT %s ONE PHASE" : "XA ROLLBACK %s", app.enlisted.name),
+        assert_int_equal (fx_try (my, "XA END %s", app.script.my.xid), 0);
+        assert_int_equal (fx_try (my, i < 2 ? "XA COMMIT %s ONE PHASE" : "XA ROLLBACK %s", app.script.my.xid),
                           0);
         assert_int_equal (s_script (&app, i % 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false),
                           WORK_HEURISTIC);
-        assert_int_equal (app.enlisted.done.heur, HEUR_HAZARD);
-        assert_int_equal (app.enlisted.done.error.code, TXC_EREFUSED);
+        assert_int_equal (app.script.done.heur, HEUR_HAZARD);
+        assert_int_equal (app.script.done.error.code, TXC_EREFUSED);
     }
     mysql_close (my);
 }
@@ -314,8 +311,8 @@ static void session_is_listed_only_while_it_has_its_branch (void **state)
     s_seen_t seen = s_sessions (FX_RM);
     assert_int_equal (seen.n, 1);
     assert_int_equal (seen.last.session, app.branch.session);
-    assert_int_equal (seen.last.key.n, app.enlisted.key.n);
-    assert_int_equal (seen.last.key.token, app.enlisted.key.token);
+    assert_int_equal (seen.last.key.n, app.script.key.n);
+    assert_int_equal (seen.last.key.token, app.script.key.token);
     assert_false (seen.last.prepared);
     assert_int_equal (s_sessions (FX_RM + 1).n, 0);
 
@@ -346,7 +343,7 @@ static void session_with_another_transaction_is_not_ended (void **state)
     assert_int_equal (fx_try (my, "DO 0"), 0);
     assert_status (s_end_session (&open, false), TXC_RM_OK);
     assert_says (open.branch.error, "connection");
-    assert_status (fx_settle (&open.enlisted.key, false), TXC_RM_ABSENT);
+    assert_status (fx_settle (&open.script.key, false), TXC_RM_ABSENT);
     assert_int_not_equal (fx_try (my, "DO 0"), 0);
     mysql_close (my);
 }
@@ -422,7 +419,7 @@ static void session_that_is_ending_its_branch_is_not_killed (void **state)
         fx_admin ("UNLOCK TABLES");
         assert_int_equal (pthread_join (thread, NULL), 0);
         assert_status (status, TXC_RM_RETRY);
-        assert_int_equal (app.enlisted.done.status, WORK_OK);
+        assert_int_equal (app.script.done.status, WORK_OK);
     }
     assert_balance (0, "101");
     mysql_close (app.my);

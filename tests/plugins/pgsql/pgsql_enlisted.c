@@ -13,26 +13,26 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "libtxcoord/enlist/enlisted.h"
+#include "libtxcoord/enlist/session_cache.h"
 #include "dialect/pg_sql.h"
 
 /* An application's connection, with its current branch. */
 typedef struct app {
     PGconn *pg;
     bool several, markers;
-    unsigned number; /* tells the connection from earlier ones at the same address */
-    int round_trips; /* of the latest script */
-    int statements;  /* that the connection has run */
-    const char *gid; /* NULL: that of id */
+    txc_connection_t connection;
+    int round_trips;           /* of the latest script */
+    int statements;            /* that the connection has run */
+    const char *gtrid, *bqual; /* NULL: those of id */
     branch_t id;
-    enlisted_t enlisted;
+    script_t script;
 } app_t;
 
-static session_cache_t *s_greetings;
+static session_cache_t *s_cache;
 
 static int s_setup (void **state)
 {
-    s_greetings = session_cache_new();
+    s_cache = session_cache_new();
     fresh_bank (state);
     if (admin_value ("SELECT to_regrole('shop')")[0])
         return 0;
@@ -44,7 +44,7 @@ static int s_setup (void **state)
 
 static int s_teardown (void **state)
 {
-    session_cache_destroy (&s_greetings);
+    session_cache_destroy (&s_cache);
     return nothing_left (state);
 }
 
@@ -85,18 +85,15 @@ static txc_sql_reply_t s_send (app_t *app, const char *sql)
     return reply;
 }
 
-static unsigned long long s_session (void *arg)
-{
-    const app_t *app = arg;
-    return (unsigned long long) PQbackendPID (app->pg) << 32 | app->number;
-}
-
 static void s_connect_to (app_t *app, const char *user, const char *database, bool several)
 {
     static unsigned number;
     char conninfo[256];
     snprintf (conninfo, sizeof conninfo, "host=%s user=%s dbname=%s", cluster(), user, database);
-    *app = (app_t){.pg = PQconnectdb (conninfo), .several = several, .markers = true, .number = ++number};
+    *app = (app_t){.pg = PQconnectdb (conninfo),
+                   .several = several,
+                   .markers = true,
+                   .connection = {.dialect = TXC_DIALECT_POSTGRESQL, .session = ++number}};
     assert_int_equal (PQstatus (app->pg), CONNECTION_OK);
 }
 
@@ -115,49 +112,64 @@ static const char *s_sql (app_t *app, const char *sql)
     return reply.values[0];
 }
 
+static void s_run_step (app_t *app, txc_step_t *step)
+{
+    char text[2 * SCRIPT_TEXT_SIZE];
+    for (int i = 0; i < step->n_sqls && script_ok (&step->reply); app->round_trips++) {
+        char *at = stpcpy (text, step->sqls[i++]);
+        while (app->several && i < step->n_sqls)
+            at = stpcpy (stpcpy (at, "; "), step->sqls[i++]);
+        txc_sql_reply_t reply = s_send (app, text);
+        if (reply.n_values == 0) {
+            reply.n_values = step->reply.n_values;
+            memcpy (reply.values, step->reply.values, sizeof reply.values);
+        }
+        step->reply = reply;
+    }
+}
+
 static work_status_t s_script (app_t *app, int op, bool is_prepared)
 {
-    enlisted_t *self = &app->enlisted;
+    script_t *self = &app->script;
     app->round_trips = 0;
-    for (script_begin (self, (uint8_t) op, is_prepared); !self->over; app->round_trips++) {
-        txc_sql_reply_t reply = s_send (app, self->sql);
-        script_next (self, &reply);
-    }
+    self->now_ms = self->began_ms + 60000;
+    for (script_start (self, (uint8_t) op, is_prepared); !self->over; script_next (self))
+        s_run_step (app, &self->step);
+    session_cache_save (s_cache, self);
+    if (self->is_reusable && !self->connection.in_transaction)
+        assert_int_equal (PQtransactionStatus (app->pg), PQTRANS_IDLE);
     return (work_status_t) self->done.status;
 }
 
 static work_status_t s_try_begin (app_t *app)
 {
     identify (&app->id);
-    enlisted_t *self = &app->enlisted;
-    *self = (enlisted_t){
+    script_t *self = &app->script;
+    *self = (script_t){
         .rm = "bank_pg",
-        .driver = {.dialect = TXC_DIALECT_POSTGRESQL, .several = app->several, .session = s_session},
-        .arg = app,
-        .session_cache = s_greetings,
+        .connection = app->connection,
         .key = app->id.xid.key,
         .lock = AGENT_LOCK,
         .database = (uint64_t) atoll (admin_value (app->markers ? PG_SQL_DATABASE : PG_SQL_DATABASE_DIGEST)),
         .markers = app->markers,
         .left_ms = 60000};
-    snprintf (self->gid, sizeof self->gid, "%s:%s", app->id.gtrid, app->id.bqual);
-    if (app->gid)
-        copy_text (self->gid, sizeof self->gid, app->gid);
-    session_cache_recall (self);
+    copy_text (self->gtrid, sizeof self->gtrid, app->gtrid ? app->gtrid : app->id.gtrid);
+    copy_text (self->bqual, sizeof self->bqual, app->bqual ? app->bqual : app->id.bqual);
+    session_cache_recall (s_cache, self);
     return s_script (app, SCRIPT_BEGIN, false);
 }
 
 static void s_begin (app_t *app)
 {
     if (s_try_begin (app) != WORK_OK)
-        fail_msg ("begin: %s", app->enlisted.done.error.text);
+        fail_msg ("begin: %s", app->script.done.error.text);
 }
 
 /* The branch did not begin, and has left no transaction. */
 static void s_assert_refused (app_t *app, int code, const char *says)
 {
     assert_int_equal (s_try_begin (app), WORK_ERROR);
-    const errinfo_t *error = &app->enlisted.done.error;
+    const errinfo_t *error = &app->script.done.error;
     if (error->code != code || !strstr (error->text, says))
         fail_msg ("%d: %s", error->code, error->text);
     assert_int_equal (PQtransactionStatus (app->pg), PQTRANS_IDLE);
@@ -199,12 +211,12 @@ static void test_an_enlisted_branch_is_prepared_with_its_marker (void **state)
     for (int way = 0; way < WAYS; way++) {
         app_t app;
         s_begin_for (&app, way);
-        assert_int_equal (app.round_trips, 3 - way);
+        assert_int_equal (app.round_trips, way == ONE_BY_ONE ? 8 : 3 - way);
         s_sql (&app, DEBIT);
         assert_int_equal (s_prepare (&app), WORK_OK);
         assert_int_equal (app.round_trips, round_trips[way]);
-        assert_true (app.enlisted.done.marked);
-        assert_int_equal (app.enlisted.done.lock, AGENT_LOCK);
+        assert_true (app.script.done.marked);
+        assert_int_equal (app.script.done.lock, AGENT_LOCK);
         assert_status (settle (&app.id, false), TXC_RM_HELD);
         assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
         assert_status (settle (&app.id, false), TXC_RM_OK);
@@ -215,9 +227,8 @@ static void test_an_enlisted_branch_is_prepared_with_its_marker (void **state)
     }
 }
 
-/* BEGIN, the settings, the application's statement, the marker, PREPARE and COMMIT PREPARED.  A driver that
- * sends BEGIN alone first asks whether the connection is idle. */
-static void test_an_enlisted_transfer_costs_six_statements (void **state)
+/* Seven to begin, the application's statement, the marker, PREPARE and COMMIT PREPARED. */
+static void test_an_enlisted_transfer_costs_eleven_statements (void **state)
 {
     (void) state;
     for (int several = 0; several < 2; several++) {
@@ -226,7 +237,7 @@ static void test_an_enlisted_transfer_costs_six_statements (void **state)
         s_debit (&app);
         app.statements = 0;
         s_debit (&app);
-        assert_int_equal (app.statements, several ? 6 : 7);
+        assert_int_equal (app.statements, 11);
         PQfinish (app.pg);
     }
 }
@@ -248,7 +259,7 @@ static void test_a_connection_is_not_checked_again_in_another_thread (void **sta
     app.statements = 0;
     assert_int_equal (pthread_create (&thread, NULL, s_debit_in_thread, &app), 0);
     assert_int_equal (pthread_join (thread, NULL), 0);
-    assert_int_equal (app.statements, 6);
+    assert_int_equal (app.statements, 11);
     PQfinish (app.pg);
 }
 
@@ -265,8 +276,8 @@ static void test_an_enlisted_one_phase_commit_has_a_marker_unless_it_was_refused
         s_sql (&app, DEBIT);
         assert_status (settle (&app.id, true), TXC_RM_ABSENT);
         assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_ROLLED_BACK);
-        assert_int_equal (app.enlisted.done.error.code, TXC_EBRANCH);
-        assert_string_equal (app.enlisted.done.error.sqlstate, "");
+        assert_int_equal (app.script.done.error.code, TXC_EBRANCH);
+        assert_string_equal (app.script.done.error.sqlstate, "");
         assert_string_equal (markers(), "one-phase refused");
         assert_balance ("995");
         PQfinish (app.pg);
@@ -301,7 +312,7 @@ static void test_an_enlisted_write_before_read_only_is_not_lost_by_a_read_only_v
         s_sql (&app, DEBIT);
         s_sql (&app, "SET TRANSACTION READ ONLY");
         assert_int_equal (s_prepare (&app), WORK_ROLLED_BACK);
-        assert_string_equal (app.enlisted.done.error.sqlstate, "25006");
+        assert_string_equal (app.script.done.error.sqlstate, "25006");
         PQfinish (app.pg);
     }
 }
@@ -312,16 +323,34 @@ static void test_no_enlisted_branch_commits_where_the_agent_has_lost_its_lock (v
     for (int i = 0; i < 4 * WAYS; i++) {
         app_t app;
         s_begin_for (&app, i / 4);
-        app.enlisted.markers = i % 2;
+        app.script.markers = i % 2;
         s_sql (&app, DEBIT);
         serve (false);
         assert_int_equal (s_script (&app, i % 4 < 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false),
                           WORK_ROLLED_BACK);
-        assert_int_equal (app.enlisted.done.error.code, TXC_EBRANCH);
-        assert_string_equal (app.enlisted.done.error.sqlstate, "");
+        assert_int_equal (app.script.done.error.code, TXC_EBRANCH);
+        assert_string_equal (app.script.done.error.sqlstate, "");
         assert_balance ("1000");
         serve (true);
         PQfinish (app.pg);
+    }
+}
+
+/* The server may be a former primary, whose data is old. */
+static void test_a_reader_fails_on_a_server_without_the_agents_lock (void **state)
+{
+    (void) state;
+    for (int i = 0; i < 8; i++) {
+        app_t app;
+        s_begin_for (&app, i < 4 ? IN_TWO_TEXTS : IN_ONE_TEXT);
+        app.script.markers = i % 2;
+        s_sql (&app, "SET TRANSACTION READ ONLY; SELECT bal FROM acct");
+        serve (false);
+        work_status_t status = s_script (&app, i % 4 < 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false);
+        serve (true);
+        PQfinish (app.pg);
+        assert_int_equal (status, WORK_ROLLED_BACK);
+        assert_int_equal (app.script.done.error.code, TXC_EBRANCH);
     }
 }
 
@@ -341,8 +370,8 @@ static void test_a_failed_statement_or_deferred_constraint_of_an_application_is_
         s_begin_for (&app, (int) (i % WAYS));
         s_send (&app, cases[i / WAYS].sql);
         assert_int_equal (s_prepare (&app), WORK_ROLLED_BACK);
-        assert_int_equal (app.enlisted.done.error.code, cases[i / WAYS].code);
-        assert_string_equal (app.enlisted.done.error.sqlstate, cases[i / WAYS].sqlstate);
+        assert_int_equal (app.script.done.error.code, cases[i / WAYS].code);
+        assert_string_equal (app.script.done.error.sqlstate, cases[i / WAYS].sqlstate);
         assert_int_equal (PQtransactionStatus (app.pg), PQTRANS_IDLE);
         PQfinish (app.pg);
     }
@@ -363,7 +392,12 @@ static void test_the_applications_own_end_of_its_branch_leaves_no_marker_and_is_
         {{"COMMIT AND CHAIN", DEBIT}, "995", WORK_HEURISTIC, HEUR_MIXED},
         {{"COMMIT", "RESET ALL"}, "995", WORK_HEURISTIC, HEUR_HAZARD},
         {{"PREPARE TRANSACTION 'mine'"}, "1000", WORK_HEURISTIC, HEUR_HAZARD},
-        {{"ROLLBACK", "BEGIN", DEBIT}, "1000", WORK_ROLLED_BACK, HEUR_NONE},
+        {{"ROLLBACK", "BEGIN", DEBIT}, "1000", WORK_HEURISTIC, HEUR_HAZARD},
+        {{"ROLLBACK", "BEGIN", "SELECT FROM txcoord.identity, txcoord.enlisted"},
+         "1000",
+         WORK_HEURISTIC,
+         HEUR_HAZARD},
+        {{"ROLLBACK", DEBIT}, "995", WORK_HEURISTIC, HEUR_HAZARD},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         for (int way = 0; way < WAYS; way++) {
@@ -374,9 +408,9 @@ static void test_the_applications_own_end_of_its_branch_leaves_no_marker_and_is_
                 s_sql (&app, cases[i].sql[k]);
             int op = way == IN_TWO_TEXTS ? WORK_COMMIT_ONE_PHASE : WORK_PREPARE;
             assert_int_equal (s_script (&app, op, false), cases[i].status);
-            assert_int_equal (app.enlisted.done.heur, cases[i].heur);
-            assert_int_equal (app.enlisted.done.error.code, TXC_EREFUSED);
-            if (strstr (app.enlisted.done.error.text, "ROLLBACK PREPARED 'mine'"))
+            assert_int_equal (app.script.done.heur, cases[i].heur);
+            assert_int_equal (app.script.done.error.code, TXC_EREFUSED);
+            if (strstr (app.script.done.error.text, "ROLLBACK PREPARED 'mine'"))
                 s_sql (&app, "ROLLBACK PREPARED 'mine'");
             assert_int_equal (prepared(), 0);
             assert_balance (cases[i].balance);
@@ -393,12 +427,12 @@ static void test_the_applications_own_commit_is_told_also_with_the_longest_gid (
         app_t app;
         s_connect (&app, true);
         app.markers = markers;
-        app.gid = "txc-00000000000000aa.ffffffffffffffff.ffffffffffffffffp:"
-                  "a_name_with_thirty_one_letters_.ffffffffffffffff";
+        app.gtrid = "txc-00000000000000aa.ffffffffffffffff.ffffffffffffffffp";
+        app.bqual = "a_name_with_thirty_one_letters_.ffffffffffffffff";
         s_begin (&app);
         s_sql (&app, DEBIT "; COMMIT AND CHAIN");
-        assert_int_equal (s_script (&app, WORK_END, false), WORK_HEURISTIC);
-        assert_int_equal (app.enlisted.done.heur, HEUR_MIXED);
+        assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_HEURISTIC);
+        assert_int_equal (app.script.done.heur, HEUR_MIXED);
         PQfinish (app.pg);
     }
 }
@@ -413,13 +447,13 @@ static void test_a_rollback_in_a_session_that_was_reset_is_no_hazard (void **sta
         s_debit (&app);
         s_sql (&app, "DISCARD ALL");
         s_begin (&app);
-        s_sql (&app, "ROLLBACK");
-        assert_int_equal (s_prepare (&app), WORK_ROLLED_BACK);
+        s_sql (&app, "RESET ALL");
+        assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_ROLLED_BACK);
         PQfinish (app.pg);
     }
 }
 
-static void test_a_branch_whose_mark_was_reset_is_known_by_its_beginning (void **state)
+static void test_a_branch_whose_mark_was_reset_is_known_by_its_lock (void **state)
 {
     (void) state;
     for (int way = 0; way < WAYS; way++) {
@@ -432,6 +466,20 @@ static void test_a_branch_whose_mark_was_reset_is_known_by_its_beginning (void *
         assert_string_equal (markers(), "committed");
         PQfinish (app.pg);
     }
+}
+
+static void test_a_branch_without_markers_whose_mark_was_reset_is_a_hazard (void **state)
+{
+    (void) state;
+    app_t app;
+    s_connect (&app, true);
+    app.markers = false;
+    s_begin (&app);
+    s_sql (&app, DEBIT "; RESET ALL");
+    assert_int_equal (s_prepare (&app), WORK_HEURISTIC);
+    assert_int_equal (app.script.done.heur, HEUR_HAZARD);
+    assert_balance ("1000");
+    PQfinish (app.pg);
 }
 
 /* The role has no privilege to mark.  Its name needs quotes. */
@@ -494,8 +542,8 @@ static void test_the_functions_that_mark_use_nothing_from_the_callers_search_pat
     for (int writes = 0; writes < 2; writes++) {
         app_t app;
         s_begin_for (&app, IN_TWO_TEXTS);
-        app.enlisted.session.writes = true;
-        s_sql (&app, writes ? DEBIT : "SET LOCAL ROLE " TENANT);
+        app.script.pg.habit = HABIT_WRITES;
+        s_sql (&app, writes ? DEBIT "; RESET ALL" : "SET LOCAL ROLE " TENANT);
         s_sql (&app, path);
         assert_int_equal (s_prepare (&app), WORK_OK);
         assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
@@ -546,6 +594,10 @@ static void test_another_database_is_told_from_an_agent_that_is_away (void **sta
         app.markers = i < 2;
         for (int checked = 0; checked < 2; checked++) {
             serve (false);
+            if (checked) { /* the cached check lets one branch begin, which cannot commit */
+                s_begin (&app);
+                assert_int_equal (s_prepare (&app), WORK_ROLLED_BACK);
+            }
             s_assert_refused (&app, TXC_ENOTREADY, "does not serve");
             serve (true);
             s_debit (&app);
@@ -564,9 +616,14 @@ static void test_a_transaction_of_the_application_is_neither_taken_nor_ended (vo
         if (i >= 2)
             s_debit (&app);
         s_sql (&app, "BEGIN");
-        assert_int_equal (s_try_begin (&app), WORK_ERROR);
-        assert_int_equal (app.enlisted.done.error.code, TXC_EPROTO);
-        assert_int_equal (PQtransactionStatus (app.pg), PQTRANS_INTRANS);
+        s_sql (&app, DEBIT);
+        /* If the driver does not tell of the transaction, the server fails it. */
+        for (int tells = 1; tells >= 0; tells--) {
+            app.connection.in_transaction = tells;
+            assert_int_equal (s_try_begin (&app), WORK_ERROR);
+            assert_int_equal (app.script.done.error.code, TXC_EPROTO);
+            assert_int_equal (PQtransactionStatus (app.pg), tells ? PQTRANS_INTRANS : PQTRANS_INERROR);
+        }
         PQfinish (app.pg);
     }
 }
@@ -580,13 +637,14 @@ static void s_assert_settings_of_a_branch (bool markers)
     assert_int_equal (strncmp (s_sql (&app, "SHOW application_name"), "txc:", 4), 0);
     assert_string_equal (s_sql (&app, "SHOW idle_in_transaction_session_timeout"), "70s");
     assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_ROLLED_BACK);
-    app.enlisted.left_ms = UINT32_MAX; /* more than the server takes */
-    app.enlisted.isolation = TXC_ISOLATION_SERIALIZABLE;
+    app.script.left_ms = UINT32_MAX; /* more than the server takes */
+    app.script.connection.isolation = TXC_ISOLATION_SERIALIZABLE;
     assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
     assert_string_equal (s_sql (&app, "SHOW idle_in_transaction_session_timeout"), "2147483647ms");
     assert_string_equal (s_sql (&app, "SHOW transaction_isolation"), "serializable");
     assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_ROLLED_BACK);
     s_sql (&app, "SET idle_in_transaction_session_timeout = '5min'");
+    app.connection.session = 0; /* only the check of a session reads its limit */
     s_begin (&app);
     assert_string_equal (s_sql (&app, "SHOW idle_in_transaction_session_timeout"), "5min");
     PQfinish (app.pg);
@@ -599,42 +657,36 @@ static void test_an_idle_session_outlives_its_transaction_by_ten_seconds (void *
     s_assert_settings_of_a_branch (false);
 }
 
-/* txgate gives a program these statements, and sees no result.  The program may go on after an error. */
-static void s_run_as_a_program (app_t *app, const char *own_sql)
+static void test_the_beginning_takes_no_snapshot (void **state)
 {
-    identify (&app->id);
-    char gid[BRANCH_NAME_SIZE];
-    snprintf (gid, sizeof gid, "%s:%s", app->id.gtrid, app->id.bqual);
-    pg_sql_branch_t branch = {.gid = gid, .key = app->id.xid.key, .lock = AGENT_LOCK, .markers = true};
-    pg_sql_t sql = {0};
-    pg_sql_begin (&sql, &branch, TXC_ISOLATION_DEFAULT, 60000);
-    pg_sql_add (&sql, "%s", own_sql);
-    for (int i = 0; i < sql.n; i++)
-        s_sql (app, sql.statements[i]);
-    sql.n = 0;
-    pg_sql_require_rights (&sql, &branch);
-    pg_sql_mark (&sql, &branch, PG_SQL_ALWAYS);
-    pg_sql_prepare (&sql, gid);
-    for (int i = 0; i < sql.n; i++)
-        s_send (app, sql.statements[i]);
+    (void) state;
+    for (int i = 0; i < 4; i++) {
+        app_t app;
+        s_connect (&app, i % 2);
+        app.markers = i < 2;
+        admin ("UPDATE acct SET bal = 1000", NULL);
+        s_begin (&app);
+        s_sql (&app, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ");
+        admin ("UPDATE acct SET bal = 7", NULL);
+        assert_string_equal (s_sql (&app, "SELECT max(bal) FROM acct"), "7");
+        assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_OK);
+        PQfinish (app.pg);
+    }
 }
 
-static void test_statements_for_a_program_prepare_only_what_the_agent_can_finish (void **state)
+static void test_a_branch_begins_with_the_defaults_of_its_driver (void **state)
 {
     (void) state;
     app_t app;
-    s_connect_to (&app, "postgres", "bank", false);
-    s_run_as_a_program (&app, DEBIT);
-    assert_int_equal (prepared(), 0);
-    PQfinish (app.pg);
-    s_connect (&app, false);
-    s_run_as_a_program (&app, "ROLLBACK AND CHAIN");
-    assert_int_equal (prepared(), 0);
-    s_run_as_a_program (&app, DEBIT);
-    app.id.conn = recovering();
-    assert_status (commit_prepared (&app.id), TXC_RM_OK);
-    assert_string_equal (markers(), "committed");
-    done (&app.id);
+    s_connect (&app, true);
+    app.connection.isolation = TXC_ISOLATION_SERIALIZABLE;
+    app.connection.read_only = app.connection.deferrable = 1;
+    s_begin (&app);
+    assert_string_equal (s_sql (&app, "SHOW transaction_isolation"), "serializable");
+    assert_string_equal (s_sql (&app, "SHOW transaction_read_only"), "on");
+    assert_string_equal (s_sql (&app, "SHOW transaction_deferrable"), "on");
+    assert_int_equal (s_prepare (&app), WORK_READ_ONLY);
+    assert_int_equal (s_script (&app, WORK_COMMIT, false), WORK_OK);
     PQfinish (app.pg);
 }
 
@@ -715,7 +767,7 @@ static void test_a_session_with_another_transaction_is_not_taken_for_the_branch 
 static void *s_conclude (void *arg)
 {
     app_t *app = arg;
-    s_script (app, app->enlisted.op, false);
+    s_script (app, app->script.op, false);
     return NULL;
 }
 
@@ -728,14 +780,14 @@ static void test_a_session_is_not_ended_in_the_middle_of_its_prepare_or_commit (
         s_begin_for (&app, i / 2);
         s_sql (&app, DEBIT);
         await_standby (true);
-        app.enlisted.op = i % 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE;
+        app.script.op = i % 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE;
         assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
         admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'", "1");
         assert_status (s_end_session (&app.id), TXC_RM_RETRY);
         assert_status (settle (&app.id, true), TXC_RM_HELD);
         await_standby (false);
         assert_int_equal (pthread_join (thread, NULL), 0);
-        assert_int_equal (app.enlisted.done.status, WORK_OK);
+        assert_int_equal (app.script.done.status, WORK_OK);
         if (i % 2)
             assert_int_equal (s_script (&app, WORK_ROLLBACK, true), WORK_OK);
         PQfinish (app.pg);
@@ -785,11 +837,11 @@ static void test_no_setting_of_an_application_spares_its_branch_the_standby (voi
         s_begin_for (&app, i / 2);
         s_debit_carelessly (&app);
         await_standby (true);
-        app.enlisted.op = prepares ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE;
+        app.script.op = prepares ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE;
         assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
         cancel_wait_for_standby();
         assert_int_equal (pthread_join (thread, NULL), 0);
-        assert_int_equal (app.enlisted.done.status, prepares ? WORK_ROLLED_BACK : WORK_LOST);
+        assert_int_equal (app.script.done.status, prepares ? WORK_ROLLED_BACK : WORK_LOST);
         assert_int_equal (prepared(), 0);
         if (!prepares)
             s_assert_unconfirmed (&app.id);
@@ -801,7 +853,6 @@ static void test_no_setting_of_an_application_spares_its_branch_the_standby (voi
     admin ("DROP TABLE careless", "DROP FUNCTION hurry", NULL);
 }
 
-/* txgate gives the same statements to programs. */
 static void test_the_statements_that_mark_raise_synchronous_commit_and_never_lower_it (void **state)
 {
     (void) state;
@@ -819,8 +870,8 @@ static void test_the_statements_that_mark_raise_synchronous_commit_and_never_low
         s_connect_to (&app, role, "bank", false);
         pg_sql_branch_t branch = {.gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK, .markers = i % 2};
         pg_sql_t begin = {0}, mark = {0};
-        pg_sql_begin (&begin, &branch, TXC_ISOLATION_DEFAULT, 60000);
-        pg_sql_add (&begin, "SET LOCAL synchronous_commit = %s", cases[i / 2].of_branch);
+        pg_sql_begin (&begin, &branch, &app.connection, 60000);
+        pg_sql_add (&mark, "SET LOCAL synchronous_commit = %s", cases[i / 2].of_branch);
         pg_sql_mark (&mark, &branch, PG_SQL_ALWAYS);
         for (int k = 0; k < begin.n + mark.n; k++)
             s_sql (&app, k < begin.n ? begin.statements[k] : mark.statements[k - begin.n]);
@@ -843,12 +894,12 @@ static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock
     s_sql (&other, "BEGIN; INSERT INTO late VALUES (1)");
     s_begin_for (&app, IN_ONE_TEXT);
     s_sql (&app, "INSERT INTO late VALUES (1)");
-    app.enlisted.op = WORK_PREPARE;
+    app.script.op = WORK_PREPARE;
     assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
     admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'", "1");
     assert_status (s_end_session (&app.id), TXC_RM_OK);
     assert_int_equal (pthread_join (thread, NULL), 0);
-    assert_int_equal (app.enlisted.done.status, WORK_LOST);
+    assert_int_equal (app.script.done.status, WORK_LOST);
     PQfinish (app.pg);
     PQfinish (other.pg);
     admin ("DROP TABLE late", NULL);
@@ -857,24 +908,27 @@ static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock
 const struct CMUnitTest pgsql_enlisted_tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
     TEST (test_an_enlisted_branch_is_prepared_with_its_marker),
-    TEST (test_an_enlisted_transfer_costs_six_statements),
+    TEST (test_an_enlisted_transfer_costs_eleven_statements),
     TEST (test_a_connection_is_not_checked_again_in_another_thread),
     TEST (test_an_enlisted_one_phase_commit_has_a_marker_unless_it_was_refused),
     TEST (test_an_enlisted_branch_that_only_reads_is_never_prepared_without_a_marker),
     TEST (test_an_enlisted_write_before_read_only_is_not_lost_by_a_read_only_vote),
     TEST (test_no_enlisted_branch_commits_where_the_agent_has_lost_its_lock),
+    TEST (test_a_reader_fails_on_a_server_without_the_agents_lock),
     TEST (test_a_failed_statement_or_deferred_constraint_of_an_application_is_a_no),
     TEST (test_the_applications_own_end_of_its_branch_leaves_no_marker_and_is_told),
     TEST (test_the_applications_own_commit_is_told_also_with_the_longest_gid),
     TEST (test_a_rollback_in_a_session_that_was_reset_is_no_hazard),
-    TEST (test_a_branch_whose_mark_was_reset_is_known_by_its_beginning),
+    TEST (test_a_branch_whose_mark_was_reset_is_known_by_its_lock),
+    TEST (test_a_branch_without_markers_whose_mark_was_reset_is_a_hazard),
     TEST (test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished),
     TEST (test_the_functions_that_mark_use_nothing_from_the_callers_search_path),
     TEST (test_a_connection_that_the_agent_could_not_recover_is_not_enlisted),
     TEST (test_another_database_is_told_from_an_agent_that_is_away),
     TEST (test_a_transaction_of_the_application_is_neither_taken_nor_ended),
     TEST (test_an_idle_session_outlives_its_transaction_by_ten_seconds),
-    TEST (test_statements_for_a_program_prepare_only_what_the_agent_can_finish),
+    TEST (test_the_beginning_takes_no_snapshot),
+    TEST (test_a_branch_begins_with_the_defaults_of_its_driver),
     TEST (test_the_agent_finds_and_ends_the_session_of_an_open_branch),
     TEST (test_a_session_with_another_transaction_is_not_taken_for_the_branch),
     TEST (test_a_session_is_not_ended_in_the_middle_of_its_prepare_or_commit),

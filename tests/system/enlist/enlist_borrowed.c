@@ -299,17 +299,11 @@ static void s_run (void *arg, const char *sql, txc_sql_reply_t *reply)
     enlist_driver_run_my (arg, sql, reply);
 }
 
-static int s_failed (void *arg)
-{
-    return (int) mysql_errno (arg);
-}
-
 /* Runs `act` in a branch, alone and beside PostgreSQL, and then commits or rolls back.  `stays` is the amount
  * that `act` commits by itself. */
 static void s_expect (const char *name, void (*act) (void), int outcome, long stays)
 {
-    static const txc_enlist_driver_t driver = {
-        .dialect = TXC_DIALECT_MARIADB, .run = s_run, .failed = s_failed};
+    static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_MARIADB, .run = s_run};
     for (int i = 0; i < 4; i++) {
         bool with_pg = i & 1, commits = i & 2;
         txc_tx_t *tx = s_begin (with_pg);
@@ -431,7 +425,7 @@ static void s_read_only (void)
     fixture_check ("a reader rolls back", txc_tx_rollback (tx) == TXC_OK && fixture_moved (0), tx);
     txc_tx_destroy (&tx);
     tx = s_begin_with_reader();
-    MUST (fixture_pg (fixture.pg, "CREATE TEMPORARY TABLE cannot_be_prepared (i int)"));
+    MUST (!fixture_pg (fixture.pg, "SELECT 1 / 0"));
     fixture_check ("a reader is rolled back after its vote",
                    txc_tx_commit (tx) == TXC_ROLLED_BACK && fixture_moved (0) && fixture_is_idle(), tx);
     txc_tx_destroy (&tx);

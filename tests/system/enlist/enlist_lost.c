@@ -260,16 +260,23 @@ static void s_rolled_back_by_hand (bool pg)
     s_connect_again();
 }
 
+/* Lets the prepare fail, and leaves the branch open. */
+static void s_run_refusing_my (void *arg, const char *sql, txc_sql_reply_t *reply)
+{
+    enlist_driver_run_my (arg, strstr (sql, "XA PREPARE") ? "DO no_such_column" : sql, reply);
+}
+
+static const txc_enlist_driver_t s_refusing_my = {.dialect = TXC_DIALECT_MARIADB, .run = s_run_refusing_my};
+
 /* MariaDB's branch votes no by itself, or its connection is lost, so that the leader decides. */
 static void s_committed_by_hand (bool lost)
 {
     txc_tx_t *tx = s_begin();
     bool ok = txc_tx_enlist_cb (tx, "bank_pg", &s_contradicted_pg, fixture.pg) == TXC_OK &&
-              txc_tx_enlist_mysql (tx, "bank_my", fixture.my) == TXC_OK && s_write (true) && s_write (false);
+              txc_tx_enlist_cb (tx, "bank_my", &s_refusing_my, fixture.my) == TXC_OK && s_write (true) &&
+              s_write (false);
     if (lost)
         s_end_session (false);
-    else
-        txc_tx_enlist_failed (tx, "bank_my");
     ok = ok && txc_tx_commit (tx) == TXC_MIXED;
     fixture_check (lost ? "COMMIT PREPARED by hand, while the other connection is lost: mixed"
                         : "COMMIT PREPARED by hand, while the other branch fails: mixed",

@@ -29,15 +29,9 @@ static void s_run_my (void *arg, const char *sql, txc_sql_reply_t *reply)
     enlist_driver_run_my (arg, sql, reply);
 }
 
-static int s_failed_my (void *arg)
-{
-    return mysql_errno (arg) != 0;
-}
-
 static int s_enlist (txc_tx_t *tx)
 {
-    static const txc_enlist_driver_t of_my = {
-        .dialect = TXC_DIALECT_MARIADB, .run = s_run_my, .failed = s_failed_my};
+    static const txc_enlist_driver_t of_my = {.dialect = TXC_DIALECT_MARIADB, .run = s_run_my};
     int rc = s_by_callbacks ? txc_tx_enlist_cb (tx, "bank_pg", &s_of_pg, fixture.pg)
                             : txc_tx_enlist_pg (tx, "bank_pg", fixture.pg);
     if (rc == TXC_OK)
@@ -67,7 +61,7 @@ typedef struct s_misuse {
     void (*act) (void);  /* a misuse that is not a statement */
     bool commits;        /* the misuse is harmless, so the transaction commits */
     bool hazard;         /* the effect of the application's own SQL is unknown: TXC_HAZARD */
-    bool lost;           /* no fault of the application's: it may try again */
+    bool retryable;      /* the library cannot tell the case from a lost session or a deadlock */
     long pg_stays, my_stays;
     const char *says; /* a part of the reason; NULL: any */
     const char *clean_pg;
@@ -179,20 +173,24 @@ static const s_misuse_t s_misuses[] = {
      .hazard = true,
      .pg_stays = 5,
      .says = OWN},
-    {.name = "PostgreSQL: ROLLBACK in a session that was reset before", .pg = "ROLLBACK", .says = OWN},
+    {.name = "PostgreSQL: ROLLBACK in a session that was reset before",
+     .pg = "ROLLBACK",
+     .hazard = true,
+     .says = OWN},
     {.name = "PostgreSQL: COMMIT, and the connection is in another global transaction",
      .act = s_enlist_again,
      .hazard = true,
      .pg_stays = 5,
      .says = OWN},
-    {.name = "PostgreSQL: ROLLBACK", .pg = "ROLLBACK", .says = "since then stays"},
-    {.name = "PostgreSQL: ROLLBACK AND CHAIN", .pg = "ROLLBACK AND CHAIN", .says = OWN},
+    {.name = "PostgreSQL: ROLLBACK", .pg = "ROLLBACK", .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: ROLLBACK AND CHAIN", .pg = "ROLLBACK AND CHAIN", .hazard = true, .says = OWN},
     {.name = "PostgreSQL: a transaction of its own in place of the branch",
      .pg = "COMMIT|BEGIN|UPDATE acct SET bal = bal - 1 WHERE id = 1",
      .pg_stays = 5,
      .says = OWN},
     {.name = "PostgreSQL: the same, with a mark of its own",
      .pg = "ROLLBACK|BEGIN|SET LOCAL txcoord.branch = 'mine'",
+     .hazard = true,
      .says = OWN},
     {.name = "PostgreSQL: PREPARE TRANSACTION",
      .pg = "PREPARE TRANSACTION 'mine'",
@@ -206,8 +204,8 @@ static const s_misuse_t s_misuses[] = {
     {.name = "PostgreSQL: LISTEN", .pg = "LISTEN something", .says = "LISTEN"},
     {.name = "PostgreSQL: COPY left open", .pg = "COPY acct FROM STDIN", .says = "failed"},
     {.name = "PostgreSQL: an answer that failed, left unread", .act = s_leave_failing_pg, .says = "failed"},
-    {.name = "PostgreSQL: PQreset", .act = s_reset_pg, .says = OWN},
-    {.name = "PostgreSQL: its session ended", .lost = true, .act = s_terminate_pg},
+    {.name = "PostgreSQL: PQreset", .act = s_reset_pg, .hazard = true, .says = OWN},
+    {.name = "PostgreSQL: its session ended", .retryable = true, .act = s_terminate_pg},
     {.name = "PostgreSQL: pipeline mode", .act = s_enter_pipeline, .says = "pipeline mode"},
     {.name = "PostgreSQL: BEGIN is a warning only", .pg = "BEGIN", .commits = true},
     {.name = "PostgreSQL: RESET ALL takes the branch's mark, and does no harm",
@@ -226,22 +224,23 @@ static const s_misuse_t s_misuses[] = {
     {.name = "PostgreSQL: COPY out left unread does no harm", .pg = "COPY acct TO STDOUT", .commits = true},
     {.name = "PostgreSQL: an answer left unread does no harm", .act = s_leave_unread_pg, .commits = true},
     {.name = "PostgreSQL: a non-blocking connection does no harm", .act = s_set_nonblocking, .commits = true},
-    {.name = "MariaDB: COMMIT", .my = "COMMIT", .says = "failed"},
-    {.name = "MariaDB: ROLLBACK", .my = "ROLLBACK", .says = "failed"},
-    {.name = "MariaDB: BEGIN", .my = "BEGIN", .says = "failed"},
-    {.name = "MariaDB: DDL", .my = "ALTER TABLE acct COMMENT = 'mine'", .says = "failed"},
+    /* The server refuses each of these statements, and the branch commits the rest. */
+    {.name = "MariaDB: COMMIT", .my = "COMMIT", .commits = true},
+    {.name = "MariaDB: ROLLBACK", .my = "ROLLBACK", .commits = true},
+    {.name = "MariaDB: BEGIN", .my = "BEGIN", .commits = true},
+    {.name = "MariaDB: DDL", .my = "ALTER TABLE acct COMMENT = 'mine'", .commits = true},
     {.name = "MariaDB: DDL that commits at the beginning",
      .my = "CREATE TABLE mine (i int)",
-     .says = "failed"},
-    {.name = "MariaDB: LOCK TABLES", .my = "LOCK TABLES acct WRITE", .says = "failed"},
+     .commits = true},
+    {.name = "MariaDB: LOCK TABLES", .my = "LOCK TABLES acct WRITE", .commits = true},
     {.name = "MariaDB: a statement that failed",
      .my = "UPDATE acct SET bal = -1 WHERE id = 1",
-     .says = "failed"},
-    {.name = "MariaDB: XA of its own", .my = "XA START 'mine'", .says = "failed"},
-    {.name = "MariaDB: XA ROLLBACK of another branch", .my = "XA ROLLBACK 'mine'", .says = "failed"},
+     .commits = true},
+    {.name = "MariaDB: XA of its own", .my = "XA START 'mine'", .commits = true},
+    {.name = "MariaDB: XA ROLLBACK of another branch", .my = "XA ROLLBACK 'mine'", .commits = true},
     {.name = "MariaDB: mysql_reset_connection", .act = s_reset_my, .hazard = true, .says = ENDED},
     {.name = "MariaDB: mysql_change_user", .act = s_change_user, .hazard = true, .says = ENDED},
-    {.name = "MariaDB: its session ended", .lost = true, .act = s_kill_my},
+    {.name = "MariaDB: its session ended", .retryable = true, .act = s_kill_my},
     {.name = "MariaDB: an answer left unread", .act = s_leave_unread_my, .says = "read all its rows"},
     {.name = "MariaDB: COMMIT is refused by the server, and the branch goes on",
      .my = "COMMIT|DO 1",
@@ -253,7 +252,7 @@ static const s_misuse_t s_misuses[] = {
 
 /* Only callbacks see the branch's name. */
 static const s_misuse_t s_misuses_of_xid[] = {
-    {.name = "MariaDB: XA END", .my = "XA END XID", .says = OWN},
+    {.name = "MariaDB: XA END", .my = "XA END XID", .retryable = true, .says = "XA END"},
     {.name = "MariaDB: XA END, XA ROLLBACK",
      .my = "XA END XID|XA ROLLBACK XID",
      .hazard = true,
@@ -263,7 +262,10 @@ static const s_misuse_t s_misuses_of_xid[] = {
      .my_stays = 5,
      .hazard = true,
      .says = ENDED},
-    {.name = "MariaDB: XA END, XA PREPARE", .my = "XA END XID|XA PREPARE XID", .says = OWN},
+    {.name = "MariaDB: XA END, XA PREPARE",
+     .my = "XA END XID|XA PREPARE XID",
+     .retryable = true,
+     .says = "XA END"},
     {.name = "MariaDB: XA END, XA PREPARE, XA COMMIT",
      .my = "XA END XID|XA PREPARE XID|XA COMMIT XID",
      .my_stays = 5,
@@ -310,7 +312,7 @@ static bool s_has (const txc_tx_t *tx, const char *says)
 static bool s_invites_more_harm (const s_misuse_t *misuse, const txc_tx_t *tx)
 {
     txc_error_info_t why = txc_tx_error (tx);
-    return txc_error_is_retryable (&why) != misuse->lost;
+    return txc_error_is_retryable (&why) != misuse->retryable;
 }
 
 static void s_try (const s_misuse_t *misuse)
@@ -326,7 +328,9 @@ static void s_try (const s_misuse_t *misuse)
         s_each (misuse->my, false);
     int outcome = TXC_PENDING;
     outcome = txc_tx_commit (tx);
-    bool ok = s_recover (misuse);
+    bool keeps_pg = !txc_tx_must_discard (tx, "bank_pg"), keeps_my = !txc_tx_must_discard (tx, "bank_my");
+    bool is_advice_right = (keeps_pg && keeps_my) == (!s_unread && fixture_is_idle());
+    bool ok = s_recover (misuse) && (is_advice_right || (misuse->hazard && !keeps_my));
     if (misuse->commits)
         ok = ok && outcome == TXC_OK && fixture_moved (5);
     else
@@ -338,7 +342,7 @@ static void s_try (const s_misuse_t *misuse)
              fixture_moved_each (misuse->pg_stays, misuse->my_stays) && !s_invites_more_harm (misuse, tx);
     fixture_check (misuse->name, ok, tx);
     if (!ok)
-        printf ("    outcome %d\n", outcome);
+        printf ("    outcome %d, keeps %d %d\n", outcome, keeps_pg, keeps_my);
     txc_tx_destroy (&tx);
 }
 
@@ -379,11 +383,8 @@ static void s_enlisting (void)
     rc = txc_tx_enlist_mysql (tx, "bank_my", fixture.my);
     fixture_check ("MariaDB: in another transaction already", rc == TXC_EPROTO, tx);
     txc_tx_destroy (&tx);
-    /* The refused enlistment was a failed statement on this connection, so the first transaction fails
-     * too. */
     rc = txc_tx_commit (other);
-    fixture_check ("MariaDB: which is rolled back",
-                   rc == TXC_ROLLED_BACK && s_has (other, "failed") && fixture_moved (0), other);
+    fixture_check ("MariaDB: which goes on", rc == TXC_OK && fixture_moved (5), other);
     txc_tx_destroy (&other);
 }
 
@@ -401,8 +402,7 @@ static void s_told (void)
     txc_tx_destroy (&tx);
 }
 
-/* A rollback inserts no marker.  After a reset, only the warning of ROLLBACK shows that the branch had ended.
- */
+/* A rollback inserts no marker, so it needs its own test of the branch. */
 static void s_roll_back_after_own_commit (void)
 {
     txc_tx_t *tx = s_transfer();
@@ -418,7 +418,6 @@ static void s_extended_protocol (int several)
 {
     printf ("extended query protocol, several = %d:\n", several);
     s_of_pg.run = enlist_driver_run_pg_extended;
-    s_of_pg.in_transaction = enlist_driver_in_transaction_pg;
     s_of_pg.several = several;
     txc_client_destroy (&fixture.client);
     fixture.client = txc_client_new (fixture.endpoint, NULL);
@@ -432,8 +431,10 @@ int main (int argc, char **argv)
 {
     if (!fixture_open (argc, argv))
         return 2;
-    s_of_pg = (txc_enlist_driver_t){
-        .dialect = TXC_DIALECT_POSTGRESQL, .run = enlist_driver_run_pg, .session = enlist_driver_session_pg};
+    s_of_pg = (txc_enlist_driver_t){.dialect = TXC_DIALECT_POSTGRESQL,
+                                    .run = enlist_driver_run_pg,
+                                    .session = enlist_driver_session_pg,
+                                    .in_transaction = enlist_driver_in_transaction_pg};
     s_roll_back_after_own_commit();
     for (int i = 0; i < 2; i++) {
         s_by_callbacks = i == 1;

@@ -2,7 +2,7 @@
 if HAVE_PGSQL
 if HAVE_MYSQL
 check_PROGRAMS += tests/system/enlist/enlist_calls tests/system/enlist/enlist_misuse tests/system/enlist/enlist_lost \
-	tests/system/enlist/enlist_borrowed
+	tests/system/enlist/enlist_borrowed tests/system/enlist/enlist_steps
 endif
 endif
 
@@ -21,6 +21,11 @@ tests_system_enlist_enlist_lost_SOURCES = tests/system/enlist/enlist_lost.c test
 	tests/system/enlist/enlist_driver.h tests/system/enlist/enlist_fixture.c tests/system/enlist/enlist_fixture.h
 tests_system_enlist_enlist_lost_CPPFLAGS = $(tests_system_enlist_enlist_calls_CPPFLAGS)
 tests_system_enlist_enlist_lost_LDADD = $(tests_system_enlist_enlist_calls_LDADD)
+
+tests_system_enlist_enlist_steps_SOURCES = tests/system/enlist/enlist_steps.c tests/system/enlist/enlist_driver.c \
+	tests/system/enlist/enlist_driver.h tests/system/enlist/enlist_fixture.c tests/system/enlist/enlist_fixture.h
+tests_system_enlist_enlist_steps_CPPFLAGS = $(tests_system_enlist_enlist_calls_CPPFLAGS)
+tests_system_enlist_enlist_steps_LDADD = $(tests_system_enlist_enlist_calls_LDADD)
 
 tests_system_enlist_enlist_borrowed_SOURCES = tests/system/enlist/enlist_borrowed.c tests/system/enlist/enlist_driver.c \
 	tests/system/enlist/enlist_driver.h tests/system/enlist/enlist_fixture.c tests/system/enlist/enlist_fixture.h

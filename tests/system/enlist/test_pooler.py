@@ -3,12 +3,16 @@
 The bank's load, with several times as many connections as the pooler has sessions, while the application dies or stops.
 Then everything must be clean without an operator, and no session may have kept anything of a transaction.
 """
+import concurrent.futures
 import contextlib
 import random
 
+import psycopg
 import psycopg2
+import pymysql
 import pytest
 
+import txcoord
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, poll
 from databases import free_port
@@ -34,6 +38,7 @@ listen_addr = 127.0.0.1
 listen_port = {self.port}
 unix_socket_dir =
 auth_type = trust
+stats_users = app
 auth_file = {users}
 pool_mode = {mode}
 default_pool_size = {SESSIONS if mode == "transaction" else 3 * THREADS}
@@ -44,6 +49,13 @@ ignore_startup_parameters = extra_float_digits
 
     def conninfo(self, user):
         return f"host=127.0.0.1 port={self.port} dbname=bank user={user}"
+
+    def has_waiting_client(self):
+        with contextlib.closing(psycopg2.connect(self.conninfo("app"), dbname="pgbouncer")) as console:
+            console.autocommit = True
+            cursor = console.cursor()
+            cursor.execute("SHOW CLIENTS")
+            return any("waiting" in row for row in cursor)
 
 
 class PooledBank(EnlistBank):
@@ -111,6 +123,64 @@ def test_no_session_keeps_the_name_or_role_of_a_branch(bank, pooler):
             cursor.execute("SELECT current_setting('role'), starts_with(current_setting('application_name'), 'txc:')")
         found = {cursor.fetchone() for cursor in cursors}
     assert found == {("none", False)}, "roles and names"
+
+
+@pytest.fixture(scope="module")
+def apart():
+    """A second cluster and its pooler, because the bank's check allows no other commits."""
+    with Cluster() as cluster:
+        cluster.start_databases(rows=2)
+        accounts(cluster)
+        cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON late TO app")
+        cluster.start_daemons()
+        pooler = Pooler(cluster, "transaction")
+        yield cluster, pooler
+        pooler.process.kill()
+
+
+@contextlib.contextmanager
+def last_session(cluster, pooler):
+    """A transaction in the pooler's last free session.  Yields its connection, and a function that starts a rival.  The
+    rival waits for this session, then needs a row that the transaction has locked in MariaDB, and must commit."""
+    def connect():
+        return stack.enter_context(contextlib.closing(psycopg.connect(pooler.conninfo("app"), prepare_threshold=None)))
+
+    def write(tx, pg):
+        my = stack.enter_context(pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank"))
+        for rm, connection in (("bank_pg", pg), ("bank_my", my)):
+            tx.enlist(rm, connection)
+            connection.cursor().execute("UPDATE acct SET bal = bal WHERE id = 1")
+
+    def start_rival():
+        rivals.append(threads.submit(txcoord.run, client, lambda tx: write(tx, connect()), tries=1, timeout=40))
+        poll(pooler.has_waiting_client, 20, "the rival waits for a session")
+
+    rivals = []
+    with txcoord.Client(cluster.endpoint) as client, contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(1) as threads:
+        for _ in range(SESSIONS - 1):
+            connect().execute("SELECT 1")
+        try:
+            with client.begin(timeout=20) as tx:
+                write(tx, pg := connect())
+                yield pg, start_rival
+        finally:
+            for rival in rivals:
+                rival.result()
+
+
+def test_the_next_user_of_a_session_does_not_hide_a_commit_as_sql(apart):
+    with pytest.raises(txcoord.Mixed), last_session(*apart) as (pg, start_rival):
+        pg.execute("COMMIT")
+        pg.execute("SELECT 1")
+        start_rival()
+        pg.execute("DO $$ BEGIN RAISE SQLSTATE '40001'; END $$")
+
+
+def test_a_rollback_does_not_wait_for_a_second_session(apart):
+    with pytest.raises(txcoord.RolledBack) as caught, last_session(*apart) as (pg, start_rival):
+        pg.execute("INSERT INTO late VALUES (1), (1)")
+        start_rival()
+    assert (caught.value.sqlstate, caught.value.retryable) == ("23505", False)
 
 
 def test_the_application_dies_or_stops(bank, pooler):

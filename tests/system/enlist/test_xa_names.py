@@ -2,12 +2,13 @@
 
 psycopg2's methods for two-phase commit make the same names.  Run as a program, this file is the application.
 """
-import ctypes
+import contextlib
 import os
 import signal
 import subprocess
 import sys
 
+import psycopg
 import psycopg2
 import pytest
 
@@ -15,38 +16,33 @@ import txcoord
 from cluster import Cluster, balances, poll
 from enlisted import accounts
 from paths import PYTHONPATH
+from python_steps import CallFunction, EnlistDriver, before_step
 from transfer import prepared
 from txcoord import Code
-from txcoord.native import EnlistDriver, lib
 
 BALANCE = 1000
-DIALECT_CALLS = 3
-BEGIN, PREPARE, COMMIT = 1, 2, 3  # txc_driver_call_t
-
-
-class BranchName(ctypes.Structure):
-    """The beginning of txc_branch_name_t."""
-    _fields_ = [("format_id", ctypes.c_long), ("gtrid", ctypes.c_char * 65), ("bqual", ctypes.c_char * 65)]
+DIALECT_XA = 3
+START, PREPARE, COMMIT = 1, 3, 4  # txc_xa_call_t
 
 
 def transfer_and_die(endpoint, conninfo, account, last_call):
     """Moves 1 from PostgreSQL to MariaDB.  Dies after the prepare in PostgreSQL, or before the commit there."""
     connection = psycopg2.connect(conninfo)
 
-    @ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_int, ctypes.POINTER(BranchName), ctypes.c_void_p)
-    def call(_arg, what, name, _error):
-        if what == BEGIN:
-            connection.tpc_begin(connection.xid(name[0].format_id, name[0].gtrid.decode(), name[0].bqual.decode()))
-        if what == PREPARE:
+    def call(_arg, pointer):
+        step = pointer.contents
+        if step.call == START:
+            connection.tpc_begin(connection.xid(step.format_id, step.gtrid.decode(), step.bqual.decode()))
+        if step.call == PREPARE:
             connection.tpc_prepare()
-        if what == int(last_call):
+        if step.call == int(last_call):
             os.kill(os.getpid(), signal.SIGKILL)
-        return 0
+        step.reply.lost = 0
 
-    driver = EnlistDriver(dialect=DIALECT_CALLS, call=ctypes.cast(call, ctypes.c_void_p))
+    driver = EnlistDriver(dialect=DIALECT_XA, call=CallFunction(call))
     with txcoord.Client(endpoint) as client, client.begin(timeout=20, recorded=True) as tx:
         print(tx.gtrid, flush=True)
-        tx._call(lib.txc_tx_enlist_cb, b"bank_pg", ctypes.byref(driver), None)
+        driver.enlist(tx._handle, "bank_pg")
         connection.cursor().execute(f"UPDATE acct SET bal = bal - 1 WHERE id = {account}")
         tx.execute("bank_my", f"UPDATE acct SET bal = bal + 1 WHERE id = {account}")
 
@@ -91,6 +87,27 @@ def test_such_a_branch_is_shown_while_the_agent_may_not_end_it(cluster):
     cluster.postgres.install(app="stranger")
     poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared")
     assert balances(cluster, 3) == (BALANCE - 1, BALANCE + 1)
+
+
+@pytest.mark.parametrize("account, by_hand, outcome", [(5, True, Code.HAZARD), (6, False, Code.OK)])
+def test_a_missing_branch_is_a_hazard_unless_the_agent_has_committed_it(cluster, account, by_hand, outcome):
+    def end_the_branch():
+        if by_hand:
+            gid = cluster.postgres.psql("-c", "SELECT gid FROM pg_prepared_xacts").strip()
+            cluster.postgres.psql("-c", f"ROLLBACK PREPARED '{gid}'")
+        stopped.close()
+        poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared")
+
+    with txcoord.Client(cluster.endpoint) as client, psycopg.connect(cluster.postgres.conninfo("app")) as pg:
+        with contextlib.ExitStack() as stopped, before_step("COMMIT PREPARED", end_the_branch):
+            with contextlib.suppress(txcoord.Hazard), client.begin() as tx:
+                tx.enlist("bank_pg", pg)
+                pg.execute(f"UPDATE acct SET bal = bal - 1 WHERE id = {account}")
+                tx.execute("bank_my", f"UPDATE acct SET bal = bal + 1 WHERE id = {account}")
+                cluster.processes["agent_pg"].signal(signal.SIGSTOP)  # it must not commit too early
+                stopped.callback(cluster.processes["agent_pg"].signal, signal.SIGCONT)
+    assert tx.outcome == outcome
+    assert balances(cluster, account) == (BALANCE if by_hand else BALANCE - 1, BALANCE + 1)
 
 
 def test_similar_names_are_left_alone_and_do_not_stop_the_agent(cluster):

@@ -4,6 +4,7 @@ package tests
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -100,16 +101,62 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 
 var forward = (&http.Transport{MaxIdleConnsPerHost: 16}).RoundTrip
 
-// onCommit passes request n for a commit to hook, and all other requests to txgate.
-func (b *bank) onCommit(hook func(n int, r *http.Request) (*http.Response, error)) {
-	n := 0
+// onCommit passes the requests for a commit to hook, and all other requests to txgate.
+func (b *bank) onCommit(hook roundTripper) {
 	b.HTTP = &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
 		if !strings.HasSuffix(r.URL.Path, "/commit") {
 			return forward(r)
 		}
-		n++
-		return hook(n, r.Clone(r.Context()))
+		return hook(r.Clone(r.Context()))
 	})}
+}
+
+// onStep calls hook once, when txgate hands out a step of a commit that contains this SQL. If hook returns an error,
+// that answer is lost. The later requests for a commit go to then.
+func (b *bank) onStep(sql string, hook func() error, then roundTripper) {
+	var isReached atomic.Bool
+	b.onCommit(func(r *http.Request) (*http.Response, error) {
+		if isReached.Load() {
+			return then(r)
+		}
+		response, text, err := peek(r)
+		if strings.Contains(text, sql) {
+			isReached.Store(true)
+			if err = hook(); err != nil {
+				return nil, err
+			}
+		}
+		return response, err
+	})
+}
+
+// These statements show the last step of the prepare, and the decision.
+const prepares, commits = "PREPARE TRANSACTION", "COMMIT PREPARED"
+
+func keepAnswer() error { return nil }
+func loseAnswer() error { return errLost }
+
+// peek forwards a request, and also returns the text of the answer.
+func peek(r *http.Request) (*http.Response, string, error) {
+	response, err := forward(r)
+	if err != nil {
+		return nil, "", err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	response.Body = io.NopCloser(strings.NewReader(string(text)))
+	return response, string(text), err
+}
+
+// state asks the coordinator, through the txgate that has not begun the transaction.
+func (b *bank) state(id string) string {
+	request, _ := http.NewRequest(http.MethodGet, os.Getenv("OTHER_TXGATE")+"/v1/transactions/"+id, nil)
+	request.Header.Set("Authorization", "Bearer "+b.Key)
+	_, text, err := peek(request)
+	b.must(err)
+	var answer struct{ State string }
+	b.must(json.Unmarshal([]byte(text), &answer))
+	return answer.State
 }
 
 // lose lets txgate serve a request, and drops the answer.
@@ -132,6 +179,17 @@ func (b *bank) exec(db *sql.DB, query string) {
 	b.Helper()
 	_, err := db.Exec(query)
 	b.must(err)
+}
+
+const duplicate = "INSERT INTO acct VALUES (1, 1)"
+
+func execute(conn *txcoord.Conn, query string) error {
+	_, err := conn.ExecContext(background, query)
+	return err
+}
+
+func (b *bank) sessionIDs() [2]int {
+	return [2]int{b.number(b.pg, "SELECT pg_backend_pid()"), b.number(b.my, "SELECT connection_id()")}
 }
 
 func (b *bank) number(db *sql.DB, query string) (n int) {
@@ -205,13 +263,17 @@ func (b *bank) expectError(err, wanted error) {
 	}
 }
 
-// requireStandby makes commits in PostgreSQL wait for a standby that does not exist, or ends that.
-func (b *bank) requireStandby(required bool) {
-	name := map[bool]string{true: "absent"}[required]
-	b.exec(pgAdmin, "ALTER SYSTEM SET synchronous_standby_names = "+pq.QuoteLiteral(name))
+func (b *bank) setInPostgreSQL(name, value string) {
+	value = pq.QuoteLiteral(value)
+	b.exec(pgAdmin, "ALTER SYSTEM SET "+name+" = "+value)
 	b.exec(pgAdmin, "SELECT pg_reload_conf()")
 	b.await("the setting is read", func() bool {
-		return b.number(pgAdmin, "SELECT length(current_setting('synchronous_standby_names'))") == len(name)
+		return b.number(pgAdmin, "SELECT (current_setting('"+name+"') = "+value+")::int") == 1
 	})
+}
+
+// requireStandby makes commits in PostgreSQL wait for a standby that does not exist, or ends that.
+func (b *bank) requireStandby(required bool) {
+	b.setInPostgreSQL("synchronous_standby_names", map[bool]string{true: "absent"}[required])
 	b.exec(pgAdmin, "CHECKPOINT") // The checkpointer publishes the setting, and reads it before a checkpoint.
 }

@@ -65,7 +65,7 @@ func TestOrders(t *testing.T) {
 	var workers sync.WaitGroup
 	for i := 0; i < 8; i++ {
 		b := newBank(t, []string{"postgres", "pgx"}[i%2])
-		b.HTTP = faulty
+		b.HTTP, b.Recorded = faulty, true
 		workers.Add(1)
 		go func() {
 			defer workers.Done()

@@ -20,10 +20,7 @@ import (
 
 func TestACommitKeepsTheConnections(t *testing.T) {
 	each(t, func(b *bank) {
-		sessions := func() [2]int {
-			return [2]int{b.number(b.pg, "SELECT pg_backend_pid()"), b.number(b.my, "SELECT connection_id()")}
-		}
-		before := sessions()
+		before := b.sessionIDs()
 		b.Isolation = "serializable"
 		b.must(b.book(background, func(tx *txcoord.Tx, pg, my *txcoord.Conn) error {
 			if again, err := tx.Conn(background, "bank_pg", b.pg); again != pg {
@@ -45,7 +42,7 @@ func TestACommitKeepsTheConnections(t *testing.T) {
 			}
 			return nil
 		}))
-		if b.calls == 1 && sessions() != before {
+		if b.calls == 1 && b.sessionIDs() != before {
 			b.Error("a commit has replaced a connection")
 		}
 		b.expect(1)
@@ -128,35 +125,31 @@ func TestATransactionThatWasLeftOpenIsNotCommitted(t *testing.T) {
 
 func TestARollbackAfterThePrepareLeavesThePoolsClean(t *testing.T) {
 	b := newBank(t, "postgres")
-	b.onCommit(func(_ int, r *http.Request) (*http.Response, error) {
-		if committed, err := b.Resolve(background, strings.Split(r.URL.Path, "/")[3]); committed || err != nil {
-			t.Errorf("Resolve before the commit: %v, %v", committed, err)
+	other, id := b.Client, ""
+	b.onStep(prepares, func() error {
+		if committed, err := other.Resolve(background, id); committed || err != nil {
+			t.Errorf("Resolve before the last vote: %v, %v", committed, err)
 		}
-		return forward(r)
+		return nil
+	}, forward)
+	err := b.book(background, func(tx *txcoord.Tx, _, _ *txcoord.Conn) error {
+		id = tx.ID()
+		if b.calls > 1 {
+			t.Error("Run tries again, although Resolve has said that the order is not booked")
+			return errProgram
+		}
+		return nil
 	})
 	var refusal *txcoord.Error
-	if err := b.book(background, nil); !errors.As(err, &refusal) || refusal.State != "rolled_back" {
+	if !errors.As(err, &refusal) || refusal.State != "rolled_back" {
 		t.Fatal(err)
 	}
 	b.expect(0)
 }
 
 func TestTheHandleRefusesToEndItsBranch(t *testing.T) {
-	ends := []func(*txcoord.Conn) error{
-		(*txcoord.Conn).Commit,
-		(*txcoord.Conn).Rollback,
-		func(c *txcoord.Conn) error { _, err := c.BeginTx(background, nil); return err },
-		func(c *txcoord.Conn) error { _, err := c.PrepareContext(background, "COMMIT"); return err },
-		func(c *txcoord.Conn) error { _, err := c.QueryContext(background, "COMMIT"); return err },
-		func(c *txcoord.Conn) error { return c.QueryRowContext(background, "COMMIT").Scan() },
-	}
-	queries := []string{"COMMIT", " /* orm */ -- x\n end", "ROLLBACK AND CHAIN", "abort", "PREPARE TRANSACTION 'x'"}
-	for _, query := range queries {
-		query := query
-		ends = append(ends, func(c *txcoord.Conn) error { _, err := c.ExecContext(background, query); return err })
-	}
 	b := newBank(t, "postgres")
-	for _, end := range ends {
+	for _, end := range []func(*txcoord.Conn) error{(*txcoord.Conn).Commit, (*txcoord.Conn).Rollback} {
 		err := b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
 			b.expectError(end(pg), txcoord.ErrRefused)
 			return nil
@@ -166,41 +159,25 @@ func TestTheHandleRefusesToEndItsBranch(t *testing.T) {
 	}
 }
 
-// If the server ran this COMMIT, each new attempt after the conflict would book the order once more.
-func TestAHiddenCommitIsRefused(t *testing.T) {
-	b := newBank(t, "postgres")
-	for _, query := range []string{"BEGIN; SELECT 1; COMMIT;", "SAVEPOINT s; ROLLBACK TO s; END", "/** a */ COMMIT",
-		"/* a /* b */ ' */ COMMIT", `SELECT '\', E'\'' AS "'", $a$ $$ ' $a$, 1 AS a$b$; -- '` + "\nCOMMIT"} {
-		err := b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
-			pg.ExecContext(background, query)
-			_, err := pg.ExecContext(background, conflict)
-			return err
-		})
-		b.expect(0)
-		if !errors.Is(err, txcoord.ErrRefused) {
-			t.Fatalf("%s: %v", query, err)
+// Each new attempt after the conflict would book the order once more.
+func TestAHiddenCommitIsMixedAndNotRetried(t *testing.T) {
+	each(t, func(b *bank) {
+		for _, query := range []string{"SELECT 1; COMMIT", "COMMIT AND CHAIN", "END; BEGIN"} {
+			for _, next := range []string{"SELECT 1", conflict} {
+				b.calls = 0
+				b.expectError(b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
+					execute(pg, query)
+					return execute(pg, next)
+				}), txcoord.ErrMixed)
+			}
 		}
-	}
-	b.must(b.book(background, func(_ *txcoord.Tx, pg, my *txcoord.Conn) error {
-		pg.ExecContext(background, `SELECT '; COMMIT' AS "; END"; DO $$BEGIN NULL; END$$ -- ; COMMIT`)
-		my.ExecContext(background, "BEGIN NOT ATOMIC DO 1; END")
-		return nil
-	}))
-	b.expect(1)
+		b.order = lastOrder.Add(1)
+		b.expect(0)
+	})
 }
 
-// Without standard_conforming_strings, the server sees the end of a string elsewhere than the package does.
-func TestACommitThatReachesTheServerIsReportedAsMixed(t *testing.T) {
-	b := newBank(t, "postgres")
-	b.expectError(b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error {
-		pg.ExecContext(background, "SET LOCAL standard_conforming_strings = off")
-		_, err := pg.ExecContext(background, `SELECT '\''; COMMIT; SELECT ''`)
-		return err
-	}), txcoord.ErrMixed)
-}
-
-// A driver reports a busy connection as a bad one. database/sql then waits until the rows are closed.
-func TestAStatementBesideOpenRowsFails(t *testing.T) {
+// A driver reports a busy connection as a bad one. A sql.Conn would then wait until the rows are closed.
+func TestAStatementBesideOpenRowsDoesNotHang(t *testing.T) {
 	const query = "SELECT a.id FROM acct a, acct b"
 	each(t, func(b *bank) {
 		for _, rm := range []string{"bank_my", "bank_pg"} {
@@ -211,37 +188,21 @@ func TestAStatementBesideOpenRowsFails(t *testing.T) {
 				ctx, cancel := context.WithTimeout(background, 30*time.Second)
 				defer cancel()
 				err := b.book(ctx, func(_ *txcoord.Tx, pg, my *txcoord.Conn) error {
+					if b.calls > 1 { // The driver has given up its connection.
+						return errProgram
+					}
 					c := map[string]*txcoord.Conn{"bank_pg": pg, "bank_my": my}[rm]
 					leaveOpen(ctx, c)
-					c.ExecContext(ctx, "UPDATE acct SET bal = bal WHERE id = 3")
-					return nil
+					_, err := c.ExecContext(ctx, "UPDATE acct SET bal = bal WHERE id = 3")
+					return err
 				})
-				if err == nil || ctx.Err() != nil || b.calls != 1 {
+				if ctx.Err() != nil {
 					b.Fatalf("%s: %v after %d calls", rm, err, b.calls)
 				}
-				b.expect(0)
+				b.expect(map[bool]int{true: 1}[err == nil]) // lib/pq allows it.
 			}
 		}
 	})
-}
-
-func TestAnIgnoredErrorRollsBack(t *testing.T) {
-	const late = "SELECT (SELECT 1 FROM acct WHERE id <= a.id) FROM acct a ORDER BY id" // The second row fails.
-	b := newBank(t, "postgres")
-	for i, ignore := range []func(my *txcoord.Conn){
-		func(my *txcoord.Conn) { my.ExecContext(background, "INSERT INTO acct VALUES (1, 1)") },
-		func(my *txcoord.Conn) { my.QueryRowContext(background, "SELECT nothing").Scan() },
-		func(my *txcoord.Conn) {
-			for rows, err := my.QueryContext(background, late); err == nil && rows.Next(); {
-			}
-		},
-	} {
-		err := b.book(background, func(_ *txcoord.Tx, _, my *txcoord.Conn) error { ignore(my); return nil })
-		if err == nil || b.calls != 1 {
-			t.Fatalf("case %d was committed, or repeated", i)
-		}
-		b.expect(0)
-	}
 }
 
 func TestOpenRowsDoNotBlockTheEnd(t *testing.T) {
@@ -263,12 +224,12 @@ func TestOpenRowsDoNotBlockTheEnd(t *testing.T) {
 func TestAStatementAfterThePrepareIsRefused(t *testing.T) {
 	b := newBank(t, "postgres")
 	var kept *txcoord.Conn
-	b.onCommit(func(_ int, r *http.Request) (*http.Response, error) {
+	b.onStep(commits, func() error {
 		if _, err := kept.ExecContext(background, "INSERT INTO booked VALUES ($1)", b.order); err != sql.ErrTxDone {
 			t.Error("the statement would commit by itself: ", err)
 		}
-		return forward(r)
-	})
+		return nil
+	}, forward)
 	b.must(b.book(background, func(_ *txcoord.Tx, pg, _ *txcoord.Conn) error { kept = pg; return nil }))
 	b.expect(1)
 }
@@ -402,11 +363,10 @@ func TestACancelledStatementGivesTheErrorOfTheContext(t *testing.T) {
 func TestRunWaitsUntilTheAgentHasCommittedInMariaDB(t *testing.T) {
 	b := newBank(t, "postgres")
 	var session int
-	b.onCommit(func(_ int, r *http.Request) (*http.Response, error) {
-		response, err := forward(r)
+	b.onStep(commits, func() error {
 		myAdmin.Exec(fmt.Sprint("KILL ", session)) // On a slow machine the agent may have been first.
-		return response, err
-	})
+		return nil
+	}, forward)
 	b.must(b.book(background, func(_ *txcoord.Tx, _, my *txcoord.Conn) error {
 		return my.QueryRowContext(background, "SELECT connection_id()").Scan(&session)
 	}))
@@ -419,11 +379,11 @@ func TestRunWaitsUntilTheAgentHasCommittedInMariaDB(t *testing.T) {
 func TestRunWaitsForPostgreSQLIfTxgateTellsOnlyTheDecision(t *testing.T) {
 	b := newBank(t, "postgres")
 	defer b.requireStandby(false)
-	b.onCommit(func(n int, r *http.Request) (*http.Response, error) {
-		if n == 1 {
+	isDecided := false
+	b.onStep(prepares, keepAnswer, func(r *http.Request) (*http.Response, error) {
+		if !isDecided {
+			isDecided = true
 			b.requireStandby(true)
-			const body = `{"wait": false}`
-			r.Body, r.ContentLength = io.NopCloser(strings.NewReader(body)), int64(len(body))
 			return lose(r)
 		}
 		r.URL.Host = strings.TrimPrefix(os.Getenv("OTHER_TXGATE"), "http://")
@@ -443,30 +403,47 @@ func TestRunWaitsForPostgreSQLIfTxgateTellsOnlyTheDecision(t *testing.T) {
 	b.expect(1)
 }
 
+// The driver cancels the prepare at the time-out. PostgreSQL then succeeds, with a warning that Go cannot see.
 func TestACancelledWaitForTheStandbyIsNoVote(t *testing.T) {
 	each(t, func(b *bank) {
 		defer b.requireStandby(false)
-		b.onCommit(func(_ int, r *http.Request) (*http.Response, error) {
-			b.Error("the commit is requested, although the standby lacks the branch")
-			b.requireStandby(false)
-			return forward(r)
-		})
-		ctx, cancel := context.WithCancel(background)
-		defer cancel()
-		done := make(chan error)
-		go func() {
-			done <- b.Client.Run(ctx, func(tx *txcoord.Tx) error {
-				_, err := tx.Conn(ctx, "bank_pg", b.pg)
-				b.requireStandby(true)
-				return err
-			})
-		}()
-		b.await("the prepare waits", func() bool { return b.sessions("wait_event = 'SyncRep'") > 0 })
-		cancel()
-		b.await("the wait is cancelled", func() bool { return b.sessions("wait_event = 'SyncRep'") == 0 })
+		b.Timeout, b.Recorded = 3*time.Second, true
+		isRequired := false
+		b.onStep(prepares, func() error { b.requireStandby(true); isRequired = true; return nil }, forward)
+		var err error
+		b.await("the prepare begins in time", func() bool { err = b.book(background, nil); return isRequired })
 		b.requireStandby(false)
-		if err := <-done; !errors.Is(err, context.Canceled) {
-			b.Fatal(err)
+		committed, unknown := err == nil, new(txcoord.UnknownError)
+		if errors.As(err, &unknown) {
+			b.Timeout = time.Minute
+			committed, err = b.Resolve(background, unknown.ID)
+			b.must(err)
+		}
+		if committed {
+			b.Fatal("it is committed, although the standby lacks the branch")
+		}
+		b.expect(0)
+	})
+}
+
+func TestEachAnswerMayBeLost(t *testing.T) {
+	each(t, func(b *bank) {
+		var seen sync.Map
+		b.HTTP = &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
+			body, _ := r.GetBody()
+			text, _ := io.ReadAll(body)
+			if _, isRepeated := seen.LoadOrStore(r.URL.Path+string(text), true); isRepeated {
+				return forward(r)
+			}
+			return lose(r)
+		})}
+		before := b.sessionIDs()
+		b.expectError(b.book(background, failWith(errProgram)), errProgram)
+		b.expect(0)
+		b.expectError(b.book(background, nil), nil)
+		b.expect(1)
+		if b.sessionIDs() != before {
+			b.Error("a connection was replaced")
 		}
 	})
 }
@@ -475,12 +452,7 @@ func TestACancellationDuringTheCommitDoesNotHideTheOutcome(t *testing.T) {
 	b := newBank(t, "postgres")
 	ctx, cancel := context.WithCancel(background)
 	defer cancel()
-	b.onCommit(func(n int, r *http.Request) (*http.Response, error) {
-		if cancel(); n == 1 {
-			return lose(r)
-		}
-		return forward(r)
-	})
+	b.onStep(commits, func() error { cancel(); return errLost }, forward)
 	b.must(b.book(ctx, nil))
 	b.expect(1)
 }
@@ -494,7 +466,7 @@ func (b *bank) expectUnknownThenCommitted(err error) {
 	if b.calls != 1 {
 		b.Fatalf("an unknown outcome was retried: %d calls", b.calls)
 	}
-	b.HTTP = nil
+	b.HTTP, b.Timeout = nil, time.Minute
 	if committed, err := b.Resolve(background, unknown.ID); !committed {
 		b.Fatal("not committed: ", err)
 	}
@@ -506,10 +478,7 @@ func (b *bank) expectUnknownThenCommitted(err error) {
 
 func TestARefusalAfterALostCommitIsUnknown(t *testing.T) {
 	b := newBank(t, "postgres")
-	b.onCommit(func(n int, r *http.Request) (*http.Response, error) {
-		if n == 1 {
-			return lose(r)
-		}
+	b.onStep(commits, loseAnswer, func(r *http.Request) (*http.Response, error) {
 		r.Header.Set("Authorization", "Bearer revoked")
 		return forward(r)
 	})
@@ -530,7 +499,7 @@ func TestACommitWithoutAnAnswerIsUnknown(t *testing.T) {
 	t.Parallel()
 	b := newBank(t, "postgres")
 	b.Timeout = 12 * time.Second
-	b.onCommit(func(_ int, r *http.Request) (*http.Response, error) { return lose(r) })
+	b.onStep(commits, loseAnswer, lose)
 	b.expectUnknownThenCommitted(b.book(background, nil))
 }
 

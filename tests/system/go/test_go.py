@@ -65,6 +65,7 @@ def cluster():
         cluster.variables |= cluster.gate.environment() | {
             "OTHER_TXGATE": Gate(cluster, name="other_txgate", keys=cluster.gate).start().url,
             "PG_DSN": cluster.postgres.conninfo("app"), "PG_ADMIN_DSN": cluster.postgres.conninfo(),
+            "PG_LOG": os.path.join(os.path.dirname(cluster.postgres.folder), "postgres.log"),
             "MYSQL_DSN": f"app@unix({cluster.mariadb.socket})/bank",
             "MYSQL_ADMIN_DSN": f"root@unix({cluster.mariadb.socket})/bank"}
         yield cluster

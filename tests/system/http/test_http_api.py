@@ -12,14 +12,10 @@ import ssl
 import subprocess
 
 import jsonschema
-import psycopg2
-import pymysql
 import pytest
 
-from cluster import Cluster, balances, poll
-from databases import MYSQLD, free_port
-from enlisted import accounts
-from keys import Keyed
+from cluster import balances, poll
+from databases import free_port
 from paths import TOP
 from shop import Answer, Gate, Proxy, Shop, read, send
 
@@ -153,7 +149,7 @@ def test_a_snapshot_does_not_change_and_ends_in_both_ways(shop):
     before, first, second = balances(shop), Tx(shop.gate, snapshot=BANKS), Tx(shop.gate, snapshot=BANKS)
     ok(Tx(shop.gate).transfer(1).commit())
     assert read_balances(first) == read_balances(second) == before
-    assert ok(first.commit()) == ok(first.commit()) == {"state": "committed", "pending": [], "run": {}}
+    assert ok(first.commit()) == ok(first.commit()) == {"state": "committed", "pending": []}
     ok(second.rollback())
     assert (first.state(), second.state()) == ("committed", "rolled_back")
 
@@ -228,7 +224,7 @@ def test_a_refused_request_rolls_back(shop):
               *(statement | {"params": [one]} for one in (5.1, 2**64, [], {}, {"money": "1"}, {"bytes": "0g"})))
     wrong = [(404, method, path, statement, {}) for method, path in (
         ("POST", second), ("PUT", "/statement/2"), ("PUT", "/statements/"), ("POST", "/statements"), ("PUT", ""),
-        ("POST", "/commit/"), ("POST", "/rollback"), ("DELETE", second))]
+        ("POST", "/commit/"), ("POST", "/abort"), ("DELETE", second))]
     wrong += [(422, "PUT", f"/statements/{number}", statement, {}) for number in ("1", "3", "0", "-1", "x", "2/", "9" * 30)]
     wrong += [(400, "PUT", second, body, {}) for body in bodies]
     wrong += [(413, "PUT", second, body, {}) for body in (b" " * (5 << 20), b"[" + b"{}," * 100000 + b"{}]")]
@@ -393,8 +389,8 @@ def test_a_slow_rollback_does_not_delay_that_of_others(shop):
     with moves(shop, 2, 0):
         for _ in range(12):
             slow = Tx(gate)
-            enlist(slow, "bank_my", "mariadb")
             ok(slow.put({"rm": "payment", "call": "refund", "body": {"card": 1, "amount": "1.00"}}))
+            ok(request(gate, "PUT", f"{slow.path}/connections/bank_my", {"dialect": "mariadb"}))
         Tx(gate, timeout=300).transfer(2)
         shop.postgres.psql("-c", "SET lock_timeout = '40s'; UPDATE acct SET bal = bal WHERE id = 2")
     shop.proxy.reset()
@@ -663,230 +659,6 @@ def test_sighup_reloads_certificate_and_keys(shop):
     reload("read the keyring")
     refused(ask(connect(), "POST", "/v1/transactions", {}, newcomer), 401)
     assert shop.processes["reloads"].stop() == 0, f"it stops: {shop.tail('reloads')}"
-
-
-# --- the program's own connections
-
-
-def connect_pg(shop, user="app", database="bank"):
-    connection = psycopg2.connect(shop.postgres.conninfo(user, database))
-    connection.autocommit = True
-    return connection
-
-
-def connect_my(shop):
-    return pymysql.connect(unix_socket=shop.mariadb.socket, user="app", database="bank", autocommit=True)
-
-
-def execute(connection, *statements):
-    for sql in statements:
-        connection.cursor().execute(sql)
-
-
-class Own(contextlib.ExitStack):
-    """A transfer on the program's connections, up to its last statement."""
-
-    def __init__(self, shop, gate=None, account=1, dialect="mariadb", **options):
-        super().__init__()
-        self.tx = Tx(gate or shop.gate, **options)
-        self.pg, self.my = connect_pg(shop), connect_my(shop)
-        self.callback(self.pg.close)
-        self.callback(lambda: self.my.open and self.my.close())
-        self.sql = {self.pg: enlist(self.tx, "bank_pg", "postgresql"), self.my: enlist(self.tx, "bank_my", dialect)}
-        self.run("begin")
-        execute(self.pg, f"UPDATE acct SET bal = bal - 5 WHERE id = {account}")
-        execute(self.my, f"UPDATE acct SET bal = bal + 5 WHERE id = {account}")
-
-    def run(self, part):
-        for connection, sql in self.sql.items():
-            execute(connection, *sql[part])
-        return self
-
-
-def enlist(tx, rm, dialect):
-    return ok(request(tx.gate, "PUT", f"{tx.path}/connections/{rm}", {"dialect": dialect}))
-
-
-def test_own_connections_commit_beside_a_service(shop):
-    for isolation in ("default", "serializable"):
-        with moves(shop, 1, 5), Own(shop, isolation=isolation) as own:
-            assert enlist(own.tx, "bank_my", "mariadb") == own.sql[own.my], "the same SQL again"
-            ok(own.tx.put({"rm": "payment", "call": "charge", "body": {"card": 1, "amount": "1.00"}}))
-            rest = ok(own.run("prepare").tx.commit())["run"]
-            assert list(rest) == ["bank_my"], f"only MariaDB's is handed out: {rest}"
-            execute(own.my, *rest["bank_my"])
-            poll(lambda: not ask_list(shop), 30, "it has ended")
-            assert own.tx.state() == "committed", "committed"
-            execute(own.my, "SELECT 1")
-    poll(lambda: shop.payment.card(1) == ("998.00", "0.00"), 30, "the card is charged twice, and nothing is held")
-
-
-def value(connection, sql):
-    cursor = connection.cursor()
-    cursor.execute(sql)
-    return cursor.fetchone()[0]
-
-
-def test_a_program_reads_its_own_writes(shop):
-    """The requests skip the checks of request(), which would give the agent time."""
-    headers = {"Authorization": f"Bearer {shop.gate.key}", "Content-Type": "application/json"}
-    select, missed = "SELECT bal FROM acct WHERE id = 5", 0
-    for _ in range(30):
-        with Own(shop, account=5) as own:
-            written = value(own.pg, select), value(own.my, select)
-            own.run("prepare")
-            answer = ok(send(shop.gate.port, "POST", f"{own.tx.path}/commit", {}, headers))
-            in_postgresql = value(own.pg, select)
-            execute(own.my, *answer["run"]["bank_my"])
-            missed += (in_postgresql, value(own.my, select)) != written
-    assert missed == 0, f"no read misses the transfer: {missed} of 30 do"
-    assert answer["pending"] == ["bank_my"], f"only the program's own part is pending: {answer}"
-
-
-def test_with_keys_a_commit_does_not_wait_for_the_programs_own_part():
-    """Only the leader can tell txgate that PostgreSQL has committed.  Without its message, the answer would come only
-    after the agent has ended the program's session in MariaDB."""
-    keys = Keyed(1, {"both": ",".join(BANKS)})
-    with Cluster(agents=("both",), network=keys) as cluster:
-        keys.new("client", "shop", "--rm", ",".join(BANKS))
-        keys.write()
-        cluster.start_databases(rows=10)
-        accounts(cluster)
-        cluster.start_daemons()
-        gate = Gate(cluster, keys=keys)
-        gate.key = keys.secret("shop")
-        with Own(cluster, gate.start()) as own:
-            answer = ok(own.run("prepare").tx.commit())
-            assert answer["pending"] == ["bank_my"]
-            execute(own.my, *answer["run"]["bank_my"])
-
-
-def test_the_agent_commits_a_branch_of_mysql(shop):
-    """MySQL detaches a prepared branch from its session.  MariaDB does the same only when the session ends."""
-    with moves(shop, 5, 5), Own(shop, account=5, dialect="mysql") as own:
-        written = value(own.my, "SELECT bal FROM acct WHERE id = 5")
-        own.run("prepare")
-        if not MYSQLD:
-            own.my.close()
-            own.my.connect()
-        answer = ok(own.tx.commit())
-        assert value(own.my, "SELECT bal FROM acct WHERE id = 5") == written, "the change is visible"
-        assert (answer["run"], answer["pending"]) == ({}, []), f"nothing is left to do: {answer}"
-
-
-def test_committed_is_not_said_before_a_database_shows_it(shop):
-    """PostgreSQL shows a commit only when its synchronous standby has confirmed it, and there is no such standby."""
-    def set_standby(name):
-        shop.postgres.psql("-c", f"ALTER SYSTEM SET synchronous_standby_names = '{name}'", "-c", "SELECT pg_reload_conf()")
-
-    def commit_blocks():
-        """A commit whose wait for the standby is canceled gets a warning."""
-        with contextlib.closing(connect_pg(shop)) as probe:
-            update = threads.submit(execute, probe, "UPDATE acct SET bal = bal WHERE id = 7")
-            waits = f"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = {probe.get_backend_pid()} AND wait_event = 'SyncRep'"
-            poll(lambda: update.done() or shop.postgres.psql("-c", waits), 30, "the probe ends or waits")
-            update.result()
-            return probe.notices
-
-    with moves(shop, 6, 5), Own(shop, account=6) as own:
-        own.run("prepare")
-        set_standby("nobody")
-        try:
-            poll(commit_blocks, 30, "commits wait for the standby")
-            answer = own.tx.commit()
-            refused(answer, 504, "request", state="pending")
-            assert "bank_pg does not show" in answer.body["detail"], f"it names the database: {answer.body}"
-            assert "bank_pg" in ok(own.tx.commit(wait=False))["pending"], "the decision is told if that is enough"
-        finally:
-            set_standby("")
-
-
-def ask_list(shop):
-    return [line for line in shop.txctl("list")[1].splitlines() if "txc-" in line]
-
-
-def test_own_connections_roll_back(shop):
-    with moves(shop, 1, 0):
-        with Own(shop) as own:
-            ok(own.run("rollback").tx.rollback())
-        with Own(shop) as own:
-            own.run("prepare").my.close()
-            ok(own.tx.rollback())
-
-
-def test_the_program_s_word_is_not_taken(shop):
-    for forgotten in ("pg", "my"):
-        with moves(shop, 1, 0), Own(shop) as own:
-            prepared = own.my if forgotten == "pg" else own.pg
-            execute(prepared, *own.sql[prepared]["prepare"])
-            answer = own.tx.commit()
-            assert answer.status == 409 and answer.body["state"] == "rolled_back", f"rolled back: {answer.body}"
-
-
-@pytest.mark.parametrize("isolation", ["default", "read committed", "serializable"])
-@pytest.mark.parametrize("rm, dialect, why", [("bank_pg", "postgresql", "before any query"),
-                                              ("bank_my", "mariadb", "XAER_OUTSIDE|transaction is in progress")],
-                         ids=["postgresql", "mariadb"])
-def test_begin_fails_in_a_transaction_that_was_left_open(shop, isolation, rm, dialect, why):
-    tx = Tx(shop.gate, isolation=isolation)
-    sql = enlist(tx, rm, dialect)
-    connect = connect_pg if dialect == "postgresql" else connect_my
-    with moves(shop, 1, 0), contextlib.closing(connect(shop)) as connection:
-        execute(connection, "BEGIN", "UPDATE acct SET bal = bal + 5 WHERE id = 1")
-        with pytest.raises(connection.Error, match=why):
-            execute(connection, *sql["begin"])
-        ok(tx.rollback())
-
-
-def test_prepare_fails_where_the_agent_could_not_end_the_branch(shop):
-    for user, database, between, why in (("app", "bank", ["COMMIT", "BEGIN"], "not the transaction"),
-                                         ("app", "postgres", [], "does not serve"), ("stranger", "bank", [], "--app stranger")):
-        tx = Tx(shop.gate)
-        sql = enlist(tx, "bank_pg", "postgresql")
-        with contextlib.closing(connect_pg(shop, user, database)) as connection:
-            execute(connection, *sql["begin"], *between)
-            with pytest.raises(psycopg2.Error) as caught:
-                execute(connection, *sql["prepare"])
-            error = caught.value
-            assert why in str(error), f"{why}: {error}"
-        ok(tx.rollback())
-    tx = Tx(shop.gate)
-    sql = enlist(tx, "bank_pg", "mariadb")
-    with pymysql.connect(unix_socket=shop.mariadb.socket, user="app", database="bank") as connection:
-        with pytest.raises(pymysql.Error) as caught:
-            execute(connection, *sql["begin"])
-        error = caught.value
-        assert "not the database" in str(error), f"MariaDB: {error}"
-    ok(tx.rollback())
-    assert shop.prepared() == 0, "nothing is prepared"
-
-
-def test_the_agent_commits_for_a_program_that_dies_or_stops(shop):
-    for dies in (True, False):
-        with Own(shop) as own, moves(shop, 1, 5):
-            ok(own.run("prepare").tx.commit())
-            if dies:
-                own.my.close()
-        poll(lambda: not ask_list(shop), 30, "it has ended")
-
-
-def test_txgate_is_killed_with_prepared_branches(shop):
-    """The program keeps its connections open, and does nothing more."""
-    gate = Gate(shop, name="doomed", keys=shop.gate).start()
-    with Own(shop, gate, 1) as undecided, Own(shop, gate, 2) as decided, moves(shop, 1, 0), moves(shop, 2, 5):
-        undecided.run("prepare")
-        ok(decided.run("prepare").tx.commit())
-        gate.kill()
-    undecided.tx.gate = decided.tx.gate = shop.gate
-    assert (undecided.tx.state(), decided.tx.state()) == ("rolled_back", "committed"), "another txgate tells both ends"
-
-
-def test_a_prepare_after_the_end_is_rolled_back(shop):
-    with Own(shop) as own, moves(shop, 1, 0):
-        ok(own.tx.rollback())
-        for connection, sql in own.sql.items():
-            with contextlib.suppress(psycopg2.Error, pymysql.Error):  # the agent may have ended the session
-                execute(connection, *sql["prepare"])
 
 
 def test_an_outcome_that_is_not_known_is_asked_for_again(shop):

@@ -3,6 +3,7 @@ import java.lang.reflect.Proxy;
 import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicBoolean;
 import javax.jms.JMSException;
 import javax.jms.TextMessage;
 import javax.jms.XAConnection;
@@ -13,6 +14,7 @@ import javax.sql.DataSource;
 import javax.sql.XADataSource;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
+import javax.transaction.xa.Xid;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.postgresql.ds.PGSimpleDataSource;
 import org.postgresql.xa.PGXADataSource;
@@ -149,14 +151,22 @@ public final class Shop {
         }
     }
 
-    /** A step is "before.prepare", "after.commit" or the like. "lose.commit" leaves the commit to the agent. */
+    /**
+     * A step is "before.prepare", "after.commit" or the like. "lose.commit" leaves the commit to the agent. With
+     * "break.commit", the first commit drops the branch, and throws XAER_RMERR.
+     */
     private static XAResource watched(XAResource real, String step, CompletableFuture<String> answer) {
         if (step.equals("none")) return real;
+        AtomicBoolean isBroken = new AtomicBoolean();
         Class<?>[] types = {XAResource.class};
         return (XAResource) Proxy.newProxyInstance(types[0].getClassLoader(), types, (self, method, values) -> {
             if (step.equals("lose." + method.getName())) {
                 answer.complete("lost");
                 throw new XAException(XAException.XAER_RMFAIL);
+            }
+            if (step.equals("break." + method.getName()) && !isBroken.getAndSet(true)) {
+                real.rollback((Xid) values[0]);
+                throw new XAException(XAException.XAER_RMERR);
             }
             if (step.equals("before." + method.getName())) hold(answer);
             try {

@@ -205,6 +205,15 @@ def test_an_error_after_the_commit_is_not_reported_as_a_rollback(world, shop):
     assert "doubtful" in world.settle()
 
 
+def test_a_commit_that_drops_the_message_with_rmerr_is_not_reported_as_committed(world, shop):
+    try:
+        assert "HeuristicMixedException" in shop.ask("order dropped row,send break.commit 60")
+        assert "dropped" in world.cluster.postgres.psql("-c", "TABLE orders").split()
+    finally:
+        world.cluster.postgres.psql("-c", "DELETE FROM orders WHERE id = 'dropped'")
+    assert "dropped" not in world.settle()
+
+
 @pytest.mark.parametrize("code", [0, XAER_RMERR])
 def test_a_failed_scan_is_no_empty_list(world, code):
     with fault(world, "recover", code):

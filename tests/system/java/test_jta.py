@@ -1,5 +1,6 @@
 """Runs the JUnit tests of the Java transaction manager, with a coordinator, MariaDB and two XA resources."""
-import os
+import pathlib
+import re
 import subprocess
 
 import jvm
@@ -7,37 +8,43 @@ from cluster import poll
 from paths import TOP
 from programs import run
 
-CLASSES = ["TransactionManagerTest", "SqlCallbacksTest"]
+CLASSES = ["TransactionManagerTest", "SqlStepsTest", "XaCodesTest"]
+SOURCES = pathlib.Path(TOP, "contrib/java/src/main/java/txcoord")
+# Java has these numbers without names.
 LAYOUT = {
     "txc_tx_options_t": {"timeout_ms": 0, "recorded": 16},
-    "txc_sql_reply_t": {"lost": 0, "native": 4, "sqlstate": 8, "tag": 16, "text": 80, "warned": 336, "n_values": 340,
-                        "values": 344, "values[1]": 440, "values[7]": 1016},
-    "txc_branch_name_t": {"gtrid": "sizeof (long)", "bqual": "sizeof (long) + 65"},
+    "txc_connection_t": {"dialect": 0, "read_only": 12, "session": 24},
+    "txc_error_info_t": {"code": 0, "native": 4, "sqlstate": 8, "rm": 16, "text": 24},
 }
+REPLY_SIZES = {"sqlstate": 8, "text": 256, "values[0]": 96, "values": 8 * 96}
+REPLY_FIELDS = {"NUMBER": "reply.native",
+                **{name: f"reply.{name.lower()}" for name in "LOST SQLSTATE TEXT WARNED N_VALUES VALUES".split()}}
+
+
+def constants(file, first):
+    """The names and values in the declaration that begins with this constant."""
+    return re.findall(r"(\w+) = (-?\d+)", re.search(rf"int {first} = [^;]*", (SOURCES / file).read_text())[0])
 
 
 def test_the_structures_are_as_java_expects():
     """Libtxcoord.java repeats these layouts. The library would read beyond a structure that has grown."""
     facts = [f"offsetof ({name}, {field}) == {at}" for name, fields in LAYOUT.items() for field, at in fields.items()]
-    facts += ["sizeof (txc_tx_options_t) <= 64", "sizeof (txc_enlist_driver_t) == 10 * sizeof (void *)"]
-    text = "#include <txcoord/txc_enlist.h>\n" + "".join(f'_Static_assert ({fact}, "{fact}");\n' for fact in facts)
+    facts += ["sizeof (txc_tx_options_t) <= 64", "sizeof (txc_connection_t) <= 32", "sizeof (txc_error_info_t) == 32"]
+    facts += [f"sizeof ((txc_sql_reply_t *) 0)->{field} == {size}" for field, size in REPLY_SIZES.items()]
+    facts += [f"offsetof (txc_step_t, {REPLY_FIELDS.get(name, name.lower())}) == {at}"
+              for name, at in constants("Libtxcoord.java", "LOST")]
+    facts += [f"TXC_{name} == {value}" for name, value in constants("Libtxcoord.java", "OK")]
+    facts += [f"TXC_DIALECT_{name} == {value}" for name, value in constants("Branch.java", "POSTGRESQL")]
+    calls = re.search(r"enum Call { SQL, (.*) }", (SOURCES / "Branch.java").read_text())[1].split(", ")
+    facts += [f"TXC_XA_{name} == {value}" for value, name in enumerate(calls, 1)]
+    text = "#include <txcoord/txc_steps.h>\n" + "".join(f'_Static_assert ({fact}, "{fact}");\n' for fact in facts)
     subprocess.run(["cc", "-fsyntax-only", f"-I{TOP}/src/include", "-xc", "-"], input=text, text=True, check=True)
-
-
-def purse(cluster, name):
-    os.mkdir(cluster.path(name))
-    return f"""    {name}
-        plugin = xa
-        switch = "{cluster.build}/tests/lib/.libs/txc_file_xa.so"
-        symbol = file_xa
-        open_info = "{cluster.path(name)}"
-"""
 
 
 def test_the_rules_of_jta(tmp_path):
     path = jvm.javac(tmp_path, [f"{jvm.TESTS}/txcoord/{name}.java" for name in CLASSES], *jvm.JUNIT, *jvm.JDBC)
     with jvm.jdbc_cluster(rows=2, agents=("my", "xa")) as cluster:
-        cluster.sections["xa"] = purse(cluster, "a") + purse(cluster, "b")
+        cluster.sections["xa"] = jvm.purse(cluster, "a") + jvm.purse(cluster, "b")
         cluster.start_daemons()
         poll(lambda: [rm["up"] for rm in cluster.rms().values()] == [True] * 3, 60, "all resource managers are up")
         jvm.junit(path, CLASSES, {**cluster.properties, "test.purses": cluster.folder})

@@ -120,7 +120,8 @@ def test_at_every_step_of_a_commit(cluster, path, number, limit):
 
     taken = teller.hold(orders)
     hit(teller, number)
-    assert taken == [steps[order.route][:order.step + 1] for order in orders]
+    for order, own in zip(orders, taken, strict=True):  # The two databases take their steps in any order.
+        assert len(own) == order.step + 1 and set(own) <= set(steps[order.route])
     left = prepared(cluster)
     seconds = settle(cluster, limit)
     print(f"{len(orders)} steps, {left} branches prepared, all ended after {seconds:.1f} s")

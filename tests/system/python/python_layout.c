@@ -3,8 +3,8 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#include <txcoord/txc_enlist.h>
 #include <txcoord/txc_names.h>
+#include <txcoord/txc_steps.h>
 
 #define STRUCT(name, type)   printf ("%s %zu", name, sizeof (type))
 #define MEMBER(type, member) printf (" %s %zu", #member, offsetof (type, member))
@@ -77,17 +77,28 @@ static void s_enlisting (void)
     MEMBER (txc_sql_reply_t, n_values);
     MEMBER (txc_sql_reply_t, values);
     putchar ('\n');
-    STRUCT ("EnlistDriver", txc_enlist_driver_t);
-    MEMBER (txc_enlist_driver_t, dialect);
-    MEMBER (txc_enlist_driver_t, run);
-    MEMBER (txc_enlist_driver_t, send);
-    MEMBER (txc_enlist_driver_t, receive);
-    MEMBER (txc_enlist_driver_t, release);
-    MEMBER (txc_enlist_driver_t, failed);
-    MEMBER (txc_enlist_driver_t, several);
-    MEMBER (txc_enlist_driver_t, session);
-    MEMBER (txc_enlist_driver_t, call);
-    MEMBER (txc_enlist_driver_t, in_transaction);
+    STRUCT ("ConnectionInfo", txc_connection_t);
+    MEMBER (txc_connection_t, dialect);
+    MEMBER (txc_connection_t, in_transaction);
+    MEMBER (txc_connection_t, isolation);
+    MEMBER (txc_connection_t, read_only);
+    MEMBER (txc_connection_t, deferrable);
+    MEMBER (txc_connection_t, session);
+    putchar ('\n');
+    STRUCT ("Step", txc_step_t);
+    MEMBER (txc_step_t, reply);
+    MEMBER (txc_step_t, phase);
+    MEMBER (txc_step_t, is_last);
+    MEMBER (txc_step_t, needs_autocommit);
+    MEMBER (txc_step_t, n_sqls);
+    MEMBER (txc_step_t, call);
+    MEMBER (txc_step_t, flags);
+    MEMBER (txc_step_t, format_id);
+    MEMBER (txc_step_t, gtrid);
+    MEMBER (txc_step_t, bqual);
+    MEMBER (txc_step_t, sqls);
+    MEMBER (txc_step_t, rm);
+    MEMBER (txc_step_t, next);
     putchar ('\n');
 }
 

@@ -29,6 +29,7 @@ import txcoord.django
 import txcoord.sqlalchemy
 from cluster import Cluster, balances, poll
 from paths import PYTHONPATH, TOP
+from python_steps import before_step
 from transfer_sqlalchemy import Payee, Payer
 from txcoord import Code
 from txcoord.django import atomic
@@ -273,10 +274,10 @@ def test_what_one_side_refuses_is_done_on_none(cluster, client):
     error = caught.value
     assert error.sqlstate == "23505" and not error.retryable, f"a late constraint: {error}"
     is_as_before()
+    with pytest.raises(txcoord.RolledBack):
+        block(lambda: execute("default", "UPDATE acct SET bal = -1 WHERE id = 6"))
+    is_as_before()
     for alias in GLOBAL:
-        with pytest.raises(txcoord.RolledBack):
-            block(lambda alias=alias: execute(alias, "UPDATE acct SET bal = -1 WHERE id = 6"))
-        is_as_before()
         with pytest.raises(txcoord.RolledBack):
             block(connections[alias].close)
         is_as_before()
@@ -285,6 +286,8 @@ def test_what_one_side_refuses_is_done_on_none(cluster, client):
             is_as_before()
     assert balances(cluster, 6) == (BALANCE, BALANCE), "nothing moved"
     assert not called, "nor called"
+    with moves(cluster, 6, 5):  # Django does not see the error of a cursor, and MariaDB undoes only this statement
+        block(lambda: execute("other", "UPDATE acct SET bal = -1 WHERE id = 6"))
 
 
 def test_a_swallowed_end_of_django_rolls_back(cluster, client):
@@ -1151,6 +1154,148 @@ def test_a_lost_connection_does_not_hide_the_outcome(cluster, client):
     poll(lambda: client.outcome(error.gtrid, timeout=1) in (Code.OK, Code.ROLLED_BACK), 30, "the outcome becomes known")
     moved = 10 if client.outcome(error.gtrid) == Code.OK else 5
     poll(lambda: balances(cluster, 12) == (before[0] - moved, before[1] + moved), 30, f"the balances agree: {moved} moved")
+
+
+# --- a database is enlisted at its first use
+
+
+@contextlib.contextmanager
+def unused_session(cluster, client, names=("bank_pg", "bank_my"), **options):
+    pg, my = engines(cluster)
+    with Session(binds={Payer: pg, Payee: my}, future=True) as session, begin(client, session, dict(zip((pg, my), names)), **options):
+        yield session
+
+
+@pytest.mark.parametrize("recorded, known", [(False, Code.UNKNOWN), (True, Code.OK)])
+def test_a_block_that_uses_one_database_has_a_record_only_on_request(cluster, client, recorded, known):
+    def xa_starts():
+        return cluster.mariadb.sql("SHOW GLOBAL STATUS LIKE 'Com_xa_start'")
+
+    before, starts = balances(cluster, 16), xa_starts()
+    with txcoord.Client(cluster.endpoint) as brief:
+        with atomic(brief, GLOBAL, recorded=recorded) as of_django:
+            Account.objects.filter(id=16).update(bal=F("bal") - 5)
+        with unused_session(cluster, brief, recorded=recorded) as session:
+            session.get(Payer, 16).bal -= 5
+            of_sqlalchemy = txcoord.sqlalchemy.gtrid(session)
+    assert balances(cluster, 16) == (before[0] - 10, before[1])
+    assert xa_starts() == starts and "query" not in vars(connections["other"].connection)
+    assert [client.outcome(gtrid) for gtrid in (of_django, of_sqlalchemy)] == [known] * 2
+
+
+def test_no_statement_commits_after_an_ignored_failure_to_enlist(cluster, client):
+    pg, my = (engine.execution_options(isolation_level="AUTOCOMMIT") for engine in engines(cluster))
+    sql = "UPDATE acct SET bal = bal + 5 WHERE id = 16"
+    with moves(cluster, 16, 0):
+        with pytest.raises(txcoord.RolledBack), atomic(client, {"default": "bank_pg", "other": "nobody"}):
+            connections["default"].cursor().execute(sql)
+            for _ in range(2):
+                with pytest.raises(txcoord.Error):
+                    connections["other"].cursor().execute(sql)
+        is_as_before()
+        for used in ([pg], []):
+            with pytest.raises(txcoord.RolledBack), Session(future=True) as session, begin(client, session, {pg: "bank_pg", my: "nobody"}):
+                for engine in used:
+                    on(session, engine, sql)
+                for _ in range(2):
+                    with pytest.raises(txcoord.Error):
+                        on(session, my, sql)
+    assert pg.pool.checkedout() == my.pool.checkedout() == 0
+
+
+def test_outsiders_of_an_unused_database_are_refused(cluster, client):
+    def by_an_engine(engine):
+        with engine.begin() as connection:
+            change(connection, 5, 16)
+
+    def by_an_alias(alias):
+        Account.objects.using(alias).filter(id=16).update(bal=0)
+
+    with moves(cluster, 16, 0):
+        for engine, (alias, rm) in zip(engines(cluster), GLOBAL.items()):
+            twin = sqlalchemy.create_engine(engine.url, future=True)
+            for write, outsider in ((by_an_engine, engine), (by_an_engine, twin), (by_an_alias, f"{alias}_twin")):
+                for block in (unused_session(cluster, client), atomic(client, GLOBAL)):
+                    with pytest.raises(txcoord.RolledBack, match=f"leads to the database of '{rm}'"), block, pytest.raises(txcoord.Error):
+                        write(outsider)
+            with unused_session(cluster, client):
+                assert not Name.objects.using(f"{alias}_elsewhere").filter(name="absent"), "another database is not refused"
+
+
+@pytest.mark.parametrize("end", ["rollback", "close", "invalidate"])
+def test_a_session_that_ends_before_its_first_statement_does_not_commit(cluster, client, end):
+    with moves(cluster, 16, 0), pytest.raises(txcoord.RolledBack, match="rolled back or closed"):
+        with unused_session(cluster, client) as session:
+            session.begin_nested().commit()
+            session.add(Payer(id=ROWS, bal=1))
+            getattr(session, end)()
+            for go_on in (lambda: on(session, engines(cluster)[0], "UPDATE acct SET bal = 0 WHERE id = 16"), session.commit):
+                with contextlib.suppress(sqlalchemy.exc.InvalidRequestError, txcoord.Error):
+                    go_on()
+
+
+def test_a_lost_guard_fails_the_commit_of_an_unused_session(cluster, client):
+    with client.lock("/unused") as lock:
+        pass
+    with pytest.raises(txcoord.LockLost), unused_session(cluster, client, guard=lock) as session:
+        session.commit()
+        pytest.fail("the session has committed")
+
+
+def test_an_engine_may_be_disposed_before_its_first_use(cluster, client):
+    with moves(cluster, 16, 5), unused_session(cluster, client) as session:
+        for engine in engines(cluster):
+            engine.dispose()
+        session.get(Payer, 16).bal -= 5
+        session.get(Payee, 16).bal += 5
+
+
+def test_the_first_use_may_be_in_a_savepoint_or_in_the_last_flush(cluster, client):
+    with moves(cluster, 16, 5), atomic(client, GLOBAL):
+        with contextlib.suppress(Mine), atomic(client, GLOBAL):
+            move(16, 100)
+            raise Mine
+        move(16)
+    with moves(cluster, 16, 5), unused_session(cluster, client) as session:
+        for amount, end in ((100, "rollback"), (5, "commit")):
+            savepoint = session.begin_nested()
+            session.get(Payer, 16).bal -= amount
+            session.get(Payee, 16).bal += amount
+            session.flush()
+            getattr(savepoint, end)()
+    with pytest.raises(txcoord.RolledBack, match="duplicate"), unused_session(cluster, client) as session:
+        on(session, engines(cluster)[0], LATE)
+        session.add(Payee(id=ROWS, bal=1))
+    assert Account.objects.using("other").count() == ROWS
+
+
+# --- the connections are lost after the decision
+
+
+@contextlib.contextmanager
+def loses_phase_two(cluster):
+    before = balances(cluster, 17)
+    with before_step("COMMIT PREPARED", lambda: end_sessions(cluster)):
+        yield
+    poll(lambda: balances(cluster, 17) == (before[0] - 5, before[1] + 5), 60, "the agents commit")
+
+
+def test_django_has_committed_after_a_loss_in_phase_two(cluster, client):
+    counts = []
+    with loses_phase_two(cluster), atomic(client, GLOBAL):
+        move(17)
+        transaction.on_commit(lambda: counts.extend(Account.objects.using(alias).count() for alias in GLOBAL))
+    assert counts == [ROWS, ROWS]
+    is_as_before()
+
+
+def test_sqlalchemy_has_committed_after_a_loss_in_phase_two(cluster, client):
+    committed = []
+    with loses_phase_two(cluster), global_session(cluster, client, 17) as session:
+        sqlalchemy.event.listen(session, "after_commit", committed.append)
+    assert committed == [session]
+    with moves(cluster, 17, 5), global_session(cluster, client, 17):
+        pass  # the pools lend no lost connection
 
 
 # --- COMMIT as SQL, and then an exception

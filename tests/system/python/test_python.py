@@ -474,6 +474,29 @@ def test_many_rows_and_their_generated_ids(cluster, client):
     assert int(cluster.mariadb.sql("SELECT count(*) FROM orders")) == 23, "committed"
 
 
+@pytest.mark.parametrize("rm, holes", [("bank_pg", "$1, $2"), ("bank_my", "?, ?")])
+def test_executemany_divides_its_rows_into_lists(cluster, client, rm, holes):
+    """Together the rows exceed the agent's statement_size, and the number of statements in one list."""
+    def rows():
+        row = []  # the generator runs ahead, and changes this object while its earlier values wait
+        for n, size in enumerate(sizes):
+            row[:] = n, "x" * size
+            yield row
+
+    sizes, insert = [1] * 1100 + [20_000] * 60 + [1_000_000, 1], f"INSERT INTO many VALUES ({holes})"
+    if rm == "bank_pg":
+        cluster.postgres.psql("-c", "CREATE TABLE many (n int PRIMARY KEY, t text); GRANT ALL ON many TO txagent")
+    else:
+        cluster.mariadb.sql("CREATE TABLE many (n INT PRIMARY KEY, t LONGTEXT)")
+    with pytest.raises(txcoord.RolledBack), client.begin(timeout=120) as tx:
+        with pytest.raises(txcoord.Error, match="(?i)duplicate") as caught:
+            tx.executemany(rm, insert, [(n % 300, "") for n in range(400)])
+    assert caught.value.statement is None, "an index within one list would name the wrong row"
+    with client.begin(timeout=120) as tx:
+        assert tx.executemany(rm, insert, rows()) == len(sizes)
+        assert list(tx.execute(rm, "SELECT n, length(t) FROM many ORDER BY n")) == list(enumerate(sizes))
+
+
 def test_values_go_and_come_back(cluster, client):
     """A value of each type, by a column of that type."""
     cluster.postgres.psql("-c", "CREATE TABLE kinds (t text, i int8, n numeric, d float8, b bool, y bytea, day date, at time,"
@@ -653,50 +676,22 @@ def test_enlisted_and_agent_executed_branches_mix(cluster, client):
     my.close()
 
 
-def test_a_failed_statement_on_an_enlisted_connection_rolls_back(cluster, client):
-    def block(account):
-        with client.begin() as tx:
-            tx.enlist("bank_pg", pg)
-            tx.enlist("bank_my", my)
-            change(pg, -5, account)
-            change(my, 5, account)
-            with pytest.raises(Exception):
-                change(my, -10 * BALANCE, account)
-
-    pg = psycopg2_connection(cluster)
-    for account, connect in ((24, pymysql_connection), (25, mysqldb_connection)):
-        before, my = balances(cluster, account), connect(cluster)
-        with pytest.raises(txcoord.RolledBack) as caught:
-            block(account)
-        error = caught.value
-        assert error.native == 4025 and not error.retryable, f"its number: {error} {error.native}"
-        assert balances(cluster, account) == before, "nothing moved"
-        my.close()
-    pg.close()
-
-
-def test_a_failure_behind_the_first_answer_rolls_back(cluster, client):
-    """The server tells it when the application asks for the next result, or for the rows."""
-    def block(account, sql):
-        with client.begin() as tx:
-            tx.enlist("bank_my", my)
-            change(my, 5, account)
-            with contextlib.suppress(my.Error), contextlib.closing(my.cursor()) as cursor:
-                cursor.execute(sql)
-                cursor.nextset()
-                pytest.fail("no error")
-
-    two = f"UPDATE acct SET bal = bal + 5 WHERE id = 24; UPDATE acct SET bal = -{BALANCE} WHERE id = 24"
-    late = "SELECT (SELECT b.id FROM acct b WHERE b.id IN (3, a.id)) FROM acct a WHERE a.id IN (3, 4) ORDER BY a.id"
-    for connect in (pymysql_connection, mysqldb_connection):
-        for sql, number in ((two, 4025), (late, 1242)):
-            before, my = balances(cluster, 24), connect(cluster, client_flag=MULTI_STATEMENTS)
-            with pytest.raises(txcoord.RolledBack) as caught:
-                block(24, sql)
-            error = caught.value
-            assert error.native == number and not error.retryable, f"its number: {error} {error.native}"
-            assert balances(cluster, 24) == before, "nothing moved"
-            my.close()
+@pytest.mark.parametrize("connect", [pymysql_connection, mysqldb_connection])
+@pytest.mark.parametrize("sql, added", [
+    ("UPDATE acct SET bal = -1 WHERE id = 24", 5),
+    ("UPDATE acct SET bal = bal + 5 WHERE id = 24; UPDATE acct SET bal = -1 WHERE id = 24", 10),
+    ("SELECT (SELECT b.id FROM acct b WHERE b.id IN (3, a.id)) FROM acct a WHERE a.id IN (3, 4) ORDER BY a.id", 5),
+    ("ROLLBACK", 5)], ids=["at once", "in the next result", "among the rows", "a refused end"])
+def test_mariadb_undoes_only_the_statement_that_has_failed(cluster, client, connect, sql, added):
+    before = balances(cluster, 24)
+    with contextlib.closing(connect(cluster, client_flag=MULTI_STATEMENTS)) as my, client.begin() as tx:
+        tx.execute("bank_pg", TAKE, (added, 24))
+        tx.enlist("bank_my", my)
+        change(my, 5, 24)
+        with pytest.raises(my.Error), contextlib.closing(my.cursor()) as cursor:
+            cursor.execute(sql)
+            cursor.nextset()
+    assert balances(cluster, 24) == (before[0] - added, before[1] + added)
 
 
 def test_what_its_application_closed_is_not_tried_again(cluster, client):
@@ -807,7 +802,7 @@ def test_a_commit_is_no_warning_in_the_server_s_log(cluster, client):
             assert warnings() == before, f"{connect.__name__}: {warnings() - before} of them"
 
 
-def test_a_second_try_to_enlist_takes_no_failure_away(cluster, client):
+def test_a_second_try_to_enlist_leaves_only_rollback(cluster, client):
     def block(account):
         with client.begin() as tx:
             tx.enlist("bank_my", my)
@@ -820,9 +815,7 @@ def test_a_second_try_to_enlist_takes_no_failure_away(cluster, client):
                     other.enlist("bank_my", my)
                 assert caught.value.code == Code.EPROTO, "nor elsewhere"
                 other.rollback()
-            with pytest.raises(Exception):
-                change(my, -10 * BALANCE, account)
-            change(my, 1, account)  # the server has forgotten the failure by now
+            change(my, 1, account)
 
     for account, connect in ((28, pymysql_connection), (29, mysqldb_connection)):
         before, my = balances(cluster, account), connect(cluster)
@@ -901,13 +894,6 @@ def test_the_drivers_own_end_is_refused(cluster, client):
         with connection:
             raise ZeroDivisionError
 
-    def say_it_behind_a_savepoint():
-        with contextlib.closing(connection.cursor()) as cursor:
-            cursor.execute("SAVEPOINT one")
-            with pytest.raises(connection.Error):
-                cursor.execute("ROLLBACK")
-            cursor.execute("ROLLBACK TO SAVEPOINT one")
-
     def subclass_connection(cluster):
         return psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=psycopg2.extras.DictConnection)
 
@@ -916,12 +902,9 @@ def test_the_drivers_own_end_is_refused(cluster, client):
     of_psycopg2 = [*of_psycopg, ("reset",), ("set_isolation_level", 0), ("set_client_encoding", "LATIN1")]
     at_pg, at_my = ("bank_pg", ("bank_my", GIVE, (5, 26))), ("bank_my", ("bank_pg", TAKE, (5, 26)))
     before = balances(cluster, 26)
-    for connect, (rm, other), calls, last in ((psycopg2_connection, at_pg, of_psycopg2, leave_its_block),
-                                              (subclass_connection, at_pg, of_psycopg2, leave_its_block),
-                                              (psycopg_connection, at_pg, of_psycopg, leave_its_block),
-                                              (pymysql_connection, at_my, of_all, say_it_behind_a_savepoint),
-                                              (mysqldb_connection, at_my, [*of_all, ("change_user", "app", "", "bank")],
-                                               say_it_behind_a_savepoint)):
+    for connect, (rm, other), calls in ((psycopg2_connection, at_pg, of_psycopg2), (subclass_connection, at_pg, of_psycopg2),
+                                        (psycopg_connection, at_pg, of_psycopg), (pymysql_connection, at_my, of_all),
+                                        (mysqldb_connection, at_my, [*of_all, ("change_user", "app", "", "bank")])):
         with contextlib.closing(connect(cluster)) as connection:
             for name, *arguments in calls:
                 with pytest.raises(txcoord.RolledBack) as caught:
@@ -930,8 +913,9 @@ def test_the_drivers_own_end_is_refused(cluster, client):
                 assert f"called {name} " in error.text and not error.retryable, f"{connect.__name__}: the reason: {error}"
                 change(connection, 5, 26)  # a transaction of the connection's own, as before
                 connection.rollback()
-            with pytest.raises(txcoord.RolledBack):
-                block(last)
+            if rm == "bank_pg":
+                with pytest.raises(txcoord.RolledBack):
+                    block(leave_its_block)
         assert balances(cluster, 26) == before, f"{connect.__name__}: nothing moved"
 
 
@@ -981,6 +965,51 @@ def test_a_connection_keeps_its_isolation_level_and_access_mode(cluster, client)
         assert (pg.isolation_level, pg.readonly, pg.autocommit) == (3, True, False), \
             f"and behind: {(pg.isolation_level, pg.readonly)}"
     pg.close()
+
+
+@pytest.mark.parametrize("connect, attribute", [(psycopg2_connection, "readonly"), (psycopg_connection, "read_only")])
+def test_the_driver_s_access_mode_replaces_the_session_s(cluster, client, connect, attribute):
+    with contextlib.closing(connect(cluster)) as pg:
+        pg.cursor().execute("SET default_transaction_read_only = on")
+        pg.commit()
+        setattr(pg, attribute, False)
+        with client.begin() as tx:
+            tx.enlist("bank_pg", pg)
+            change(pg, 0, 27)
+
+
+@pytest.mark.parametrize("connect, level", [(psycopg2_connection, "SERIALIZABLE"),
+                                            (psycopg_connection, psycopg.IsolationLevel.SERIALIZABLE)])
+def test_the_driver_s_isolation_level_holds_after_a_reset_of_the_session(cluster, client, connect, level):
+    with contextlib.closing(connect(cluster)) as pg, pg.cursor() as cursor:
+        pg.isolation_level = level
+        for _ in range(2):  # the second time, the library remembers the session
+            with client.begin() as tx:
+                tx.enlist("bank_pg", pg)
+                cursor.execute("SHOW transaction_isolation")
+                assert cursor.fetchone() == ("serializable",)
+            cursor.execute("RESET ALL")
+            pg.commit()
+
+
+def test_a_trigger_s_warning_is_not_taken_for_a_standby_s(cluster, client):
+    """From a session's second branch on, the marker and the prepare are one step."""
+    cluster.postgres.psql("-c", "CREATE TABLE loud (i int); GRANT INSERT ON loud TO app;"
+                          "CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE WARNING 'loud'; RETURN NULL; END$$;"
+                          "CREATE CONSTRAINT TRIGGER warn AFTER INSERT ON loud INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION warn()")
+    heard = []
+    with contextlib.closing(psycopg2_connection(cluster)) as second, psycopg_connection(cluster) as third:
+        second.notices = heard
+        third.add_notice_handler(lambda notice: heard.append(notice.message_primary))
+        for pg in (second, third):
+            for alone in (False, False, True):
+                with client.begin() as tx:
+                    tx.enlist("bank_pg", pg)
+                    pg.cursor().execute("INSERT INTO loud VALUES (1)")
+                    if not alone:
+                        tx.execute("bank_my", GIVE, (1, 27))
+    assert cluster.postgres.psql("-c", "SELECT count(*) FROM loud") == "6"
+    assert ["loud" in notice for notice in heard] == [True] * 6, "the program gets each warning"
 
 
 def test_what_cannot_be_enlisted_is_told(cluster, client):
@@ -1062,24 +1091,26 @@ def test_a_connection_is_in_no_transaction_afterwards(cluster, client):
             change(pg, 5, 26)
             inspect.unwrap(getattr(type(pg), end))(pg)  # the driver's own method, which the package does not see
 
-    # In a session that was reset nobody can tell a rollback from a COMMIT.
-    for end, told in (("reset", txcoord.Hazard), ("tpc_rollback", txcoord.RolledBack)):
+    for end in ("reset", "tpc_rollback"):
         before, pg = balances(cluster, 26), psycopg2_connection(cluster)
-        with pytest.raises(told):
+        with pytest.raises(txcoord.Hazard):
             block(end)
         change(pg, 5, 26)
         pg.rollback()
         assert balances(cluster, 26) == before, f"nothing moved after {end}"
         pg.close()
-    pg = psycopg2_connection(cluster)
-    with pg:  # it begins a transaction with the next statement, autocommit or not
+
+
+def test_a_transaction_commits_inside_of_a_block_of_psycopg2(cluster, client):
+    """There the driver begins a transaction before each statement, also before COMMIT PREPARED.  So the agent commits."""
+    before = balances(cluster, 26)
+    with contextlib.closing(psycopg2_connection(cluster)) as pg, pg:
         with client.begin() as tx:
-            with pytest.raises(txcoord.Error) as caught:
-                tx.enlist("bank_pg", pg)
-            assert caught.value.code == Code.EPROTO, "refused"
-            tx.rollback()
-        assert not pg.autocommit, "as before"
-    pg.close()
+            tx.enlist("bank_pg", pg)
+            change(pg, -5, 26)
+            tx.execute("bank_my", GIVE, (5, 26))
+        assert not pg.autocommit and pg.info.transaction_status == psycopg2.extensions.TRANSACTION_STATUS_IDLE, "as before"
+        assert balances(cluster, 26) == (before[0] - 5, before[1] + 5)
 
 
 def test_a_statement_prepared_before_a_table_changed_costs_one_transaction(cluster, client):
@@ -1165,9 +1196,6 @@ class OwnDriver:
         with contextlib.closing(self.connection.cursor()) as cursor:
             cursor.execute(sql)
             return txcoord.Reply(values=cursor.fetchone() or () if cursor.description else ())
-
-    def failed(self):
-        return False
 
     def end(self):
         self.calls.append("end")
@@ -1347,7 +1375,7 @@ def test_a_forked_child_says_nothing_on_enlisted_connections(cluster, client):
             os._exit(0)
         assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0, "the child"
         with contextlib.closing(my.cursor()) as cursor:
-            cursor.execute("SELECT @@autocommit")
+            cursor.execute("SELECT @@in_transaction")
             assert cursor.fetchone() == (1,), "the session"
     assert balances(cluster, 19) == (before[0] - 5, before[1] + 5), "moved"
     my.close()

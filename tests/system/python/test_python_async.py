@@ -422,10 +422,10 @@ async def test_a_reset_of_asyncpg_is_noticed(cluster, client):
     async with connected(cluster, asyncpg_connection) as (pg,), asyncpg.create_pool(**asyncpg_arguments(cluster), min_size=1) as pool:
         async with pool.acquire() as lent:
             for one in (pg, lent):
-                with pytest.raises(txcoord.RolledBack) as caught:
+                with pytest.raises(txcoord.Hazard) as caught:
                     await block(one)
                 error = caught.value
-                assert "called reset " in error.text and not error.retryable, f"the reason: {error}"
+                assert "a reset" in error.text and not error.retryable, f"the reason: {error}"
     asyncio.get_running_loop().set_exception_handler(None)
     assert balances(cluster, 11) == (BALANCE, BALANCE), "nothing moved"
 
@@ -440,7 +440,7 @@ async def test_a_commit_as_sql_is_noticed(cluster, client):
 
     async with connected(cluster, asyncpg_connection) as (pg,):
         for sql in ("COMMIT", "ROLLBACK", "COMMIT; BEGIN"):
-            with pytest.raises(txcoord.Mixed if "COMMIT" in sql else txcoord.RolledBack) as caught:
+            with pytest.raises(txcoord.Mixed if "COMMIT" in sql else txcoord.Hazard) as caught:
                 await block(sql)
             error = caught.value
             assert "own SQL" in error.text and not error.retryable, f"its cause: {sql}: {error} {error.cause}"
@@ -577,22 +577,55 @@ async def test_a_lost_connection_is_told_each_time_that_it_is_enlisted(cluster, 
 
 
 @in_event_loop
-async def test_a_failed_statement_rolls_back(cluster, client):
-    async def block():
-        async with client.begin() as tx:
-            await tx.enlist("bank_pg", pg)
-            await tx.enlist("bank_my", my)
-            await change(pg, -5, 17)
-            with pytest.raises(Exception):
-                await change(my, -10 * BALANCE, 17)
-            await change(my, 5, 17)  # the server has forgotten the failure by now
+async def test_mariadb_undoes_only_the_statement_that_has_failed(cluster, client):
+    async with connected(cluster, asyncpg_connection, aiomysql_connection) as (pg, my), client.begin() as tx:
+        await tx.enlist("bank_pg", pg)
+        await tx.enlist("bank_my", my)
+        await change(pg, -5, 17)
+        with pytest.raises(aiomysql.Error):
+            await change(my, -10 * BALANCE, 17)
+        await change(my, 5, 17)
+    assert balances(cluster, 17) == (BALANCE - 5, BALANCE + 5)
 
-    async with connected(cluster, asyncpg_connection, aiomysql_connection) as (pg, my):
-        with pytest.raises(txcoord.RolledBack) as caught:
-            await block()
-        error = caught.value
-        assert error.native == 4025 and not error.retryable, f"its number: {error} {error.native}"
-    assert balances(cluster, 17) == (BALANCE, BALANCE), "nothing moved"
+
+async def rows(connection, sql):
+    if isinstance(connection, asyncpg.Connection):
+        return [tuple(row) for row in await connection.fetch(sql)]
+    async with connection.cursor() as cursor:
+        await cursor.execute(sql)
+        return list(await cursor.fetchall()) if cursor.description else []
+
+
+async def state(connection):
+    """Returns all that the program could notice in the driver and in the session."""
+    settings = "SELECT name, setting FROM pg_settings WHERE name NOT LIKE '%.%'"
+    if isinstance(connection, asyncpg.Connection):
+        return connection.is_in_transaction(), connection._top_xact, len(connection._log_listeners), await rows(connection, settings)
+    if isinstance(connection, aiomysql.Connection):
+        seen = connection.get_autocommit(), await rows(connection, "SELECT @@in_transaction, @@autocommit, @@tx_isolation")
+    else:
+        seen = connection.info.transaction_status, connection.autocommit, len(connection._notice_handlers), await rows(connection, settings)
+    await connection.rollback()
+    return seen, [name for name, value in vars(connection).items() if callable(value)]
+
+
+@in_event_loop
+async def test_a_connection_comes_back_as_it_was(cluster, client):
+    endings = {"one phase": lambda: tx.commit(), "rollback": lambda: tx.rollback(), "close": lambda: tx.close(),
+               "two phases": lambda: tx.put_node("/present", ""), "a rollback after the prepare": lambda: tx.check_node("/absent", 7),
+               "a failed statement": lambda: rows(connection, "SELECT * FROM absent"),
+               "COMMIT as SQL": lambda: rows(connection, "COMMIT"), "ROLLBACK as SQL": lambda: rows(connection, "ROLLBACK")}
+    for rm, connect in (("bank_pg", asyncpg_connection), ("bank_pg", psycopg_connection), ("bank_my", aiomysql_connection)):
+        async with connected(cluster, connect) as (connection,):
+            before = await state(connection)
+            for name, end in endings.items():
+                tx = client.begin(timeout=60, isolation="serializable")
+                await tx.enlist(rm, connection)
+                await change(connection, 0, 17)
+                with contextlib.suppress(txcoord.Error, asyncpg.PostgresError, psycopg.Error, aiomysql.Error):
+                    async with tx:
+                        await end()
+                assert await state(connection) == before, f"{connect.__name__}: {name}"
 
 
 @in_event_loop
@@ -667,6 +700,22 @@ async def test_a_forgotten_transaction_is_rolled_back(cluster, client):
         gc.collect()
         await until(lambda: has_no_locks(cluster), "the locks are gone")
         assert not pg.is_in_transaction(), "the connection is as before"
+
+
+@pytest.mark.timeout(120)
+@in_event_loop
+async def test_a_forgotten_transaction_in_a_cycle_does_not_stop_the_event_loop(cluster, client):
+    """The collector then also calls __del__ of the blocking transaction inside."""
+    async with connected(cluster, psycopg_connection, aiomysql_connection) as connections:
+        before, cycle = [await state(connection) for connection in connections], [client.begin(timeout=300)]
+        cycle.append(cycle)
+        for rm, connection in zip(("bank_pg", "bank_my"), connections):
+            await cycle[0].enlist(rm, connection)
+            await change(connection, 5, 19)
+        del cycle
+        gc.collect()
+        await until(lambda: not any("commit" in vars(connection) for connection in connections), "the connections are released")
+        assert [await state(connection) for connection in connections] == before
 
 
 def test_an_event_loop_that_ended_rolls_back(cluster):
@@ -920,4 +969,4 @@ async def test_a_time_out_leaves_no_connection_in_the_agents_role(cluster, clien
                 await tx.execute("bank_my", GIVE, (0, 1))
             sessions.append(tuple(await pool.fetchrow("SELECT current_user, pg_backend_pid()")))
     assert {user for user, _ in sessions} == {"member"}, f"the role is the application's: {sessions}"
-    assert len(set(sessions)) == 1, f"the time-out does not cost the connection: {sessions}"
+    assert sessions[0] == sessions[1] != sessions[2], f"only a step without a reply costs the connection: {sessions}"

@@ -65,27 +65,31 @@ def client(cluster):
         yield client
 
 
-def test_it_commits_and_rolls_back(cluster, client):
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_it_commits_and_rolls_back(cluster, client, autocommit):
+    def state():
+        return my.in_transaction, my.autocommit, sorted(vars(my))
+
     with connect(cluster) as my, moves(cluster, 10):
+        my.autocommit = autocommit
+        before = state()
         for _ in range(2):
             transfer(client, my)
+            assert state() == before
             with pytest.raises(ZeroDivisionError):
                 transfer(client, my, lambda: 1 / 0)
-        assert not my.autocommit and "cmd_query" not in vars(my), "as before"
+            assert state() == before
 
 
-def test_a_caught_failure_rolls_back(cluster, client):
+def test_only_the_statement_that_has_failed_is_undone(cluster, client):
     def swallow():
-        with contextlib.suppress(connector.IntegrityError):
+        with pytest.raises(connector.IntegrityError):
             fail()
 
-    with connect(cluster) as my, moves(cluster, 0):
+    with connect(cluster) as my, moves(cluster, 15):
         for fail in (lambda: my.cursor().execute(DUPLICATE), lambda: my.cursor(prepared=True).execute(DUPLICATE),
-                     lambda: list(my.cmd_query_iter(f"{GIVE}; {DUPLICATE}"))):
-            with pytest.raises(txcoord.RolledBack) as caught:
-                transfer(client, my, swallow)
-            error = caught.value
-            assert error.native == 1062 and not error.retryable, f"its number: {error}"
+                     lambda: list(my.cmd_query_iter(f"DO 1; {DUPLICATE}"))):
+            transfer(client, my, swallow)
 
 
 def test_the_drivers_own_ends_are_refused(cluster, client):

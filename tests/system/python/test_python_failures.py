@@ -1,6 +1,7 @@
 """The Python package when something goes wrong around a program's own connections."""
 import _thread
 import contextlib
+import gc
 import os
 import signal
 import sys
@@ -16,9 +17,10 @@ import sqlalchemy
 
 import txcoord
 import txcoord.psycopg2
-from cluster import Cluster, balances
+from cluster import Cluster, balances, poll
 from enlisted import accounts
-from txcoord import Code, uninterrupted
+from python_steps import before_step
+from txcoord import Code, drivers, uninterrupted
 from txcoord.enlist import Enlisted
 
 PACKAGE = os.path.dirname(txcoord.__file__)
@@ -81,7 +83,7 @@ def in_a_block(client, function):
     ("COMMIT", ConnectionError, txcoord.Mixed, Code.MIXED),  # Without the COMMIT, run would try again.
     ("COMMIT; RESET ALL", LookupError, txcoord.Hazard, Code.HAZARD),
     ("COMMIT", KeyboardInterrupt, KeyboardInterrupt, Code.MIXED),
-    ("ROLLBACK", LookupError, LookupError, Code.ROLLED_BACK)])
+    ("ROLLBACK", LookupError, txcoord.Hazard, Code.HAZARD)])
 def test_an_exception_does_not_hide_a_commit_as_sql(cluster, client, connect, run, sql, own, raised, outcome):
     def work(tx):
         tries.append(tx)
@@ -102,12 +104,94 @@ def test_an_exception_does_not_hide_a_commit_as_sql(cluster, client, connect, ru
         assert caught.value.gtrid == tries[0].gtrid and "own SQL" in caught.value.text
 
 
+# --- rare SQL, and rare moments
+
+
+@pytest.fixture
+def pair(cluster):
+    with contextlib.closing(psycopg_connection(cluster)) as pg, contextlib.closing(mysqldb_connection(cluster)) as my:
+        yield pg, my
+
+
+def write_and_run(tx, pg, my, *sqls):
+    """Writes in MariaDB, and runs the statements in PostgreSQL."""
+    tx.enlist("bank_pg", pg)
+    tx.enlist("bank_my", my)
+    change(my, 1, 0)
+    for sql in sqls:
+        pg.execute(sql)
+
+
+def test_a_read_of_txcoords_tables_does_not_hide_a_rollback_as_sql(client, pair):
+    with pytest.raises(txcoord.Hazard), client.begin() as tx:
+        write_and_run(tx, *pair, "UPDATE acct SET bal = bal - 1 WHERE id = 0", "ROLLBACK", "TABLE txcoord.identity")
+
+
+def test_vacuum_full_does_not_wait_for_an_idle_branch(cluster, client, pair):
+    """All later branches would queue behind it."""
+    with client.begin() as tx:
+        tx.enlist("bank_pg", pair[0])
+        cluster.postgres.psql("-c", "SET lock_timeout = '10s'", "-c", "VACUUM FULL txcoord.identity")
+
+
+@pytest.mark.parametrize("sql", ["NOTIFY news", "DECLARE kept CURSOR WITH HOLD FOR SELECT 1"])
+def test_a_reader_that_cannot_be_prepared_commits_on_a_connection_that_has_written(cluster, client, pair, sql):
+    with client.begin() as tx:
+        write_and_run(tx, *pair, "UPDATE acct SET bal = bal - 1 WHERE id = 0")
+    before = balances(cluster, 0)
+    txcoord.run(client, lambda tx: write_and_run(tx, *pair, sql), tries=2)
+    assert balances(cluster, 0) == (before[0], before[1] + 1)
+
+
+def test_a_branch_is_deferrable_by_the_default_of_its_session(cluster, client):
+    with psycopg.connect(cluster.postgres.conninfo("app"), options="-c default_transaction_deferrable=on") as pg:
+        for _ in range(2):  # only the first enlist checks the session
+            with client.begin() as tx:
+                tx.enlist("bank_pg", pg)
+                assert pg.execute("SHOW transaction_deferrable").fetchone() == ("on",)
+
+
+@pytest.mark.parametrize("commits", [False, True])
+def test_a_reader_ends_like_the_writer_whose_answer_is_lost(cluster, client, commits):
+    def lose_the_commit(sql):
+        if "ONE PHASE" not in str(sql):
+            return query(sql)
+        if commits:
+            query(sql)
+        my.close()
+        raise pymysql.OperationalError(2013, "lost")
+
+    my, heard = pymysql_connection(cluster), []
+    with psycopg_connection(cluster, autocommit=True) as pg:
+        with client.begin() as tx:  # the library learns that this connection only reads
+            write_and_run(tx, pg, my)
+        before, query, my.query = balances(cluster, 0), my.query, lose_the_commit
+        pg.add_notify_handler(heard.append)
+        pg.execute("LISTEN news")
+        with contextlib.suppress(txcoord.RolledBack), client.begin() as tx:
+            write_and_run(tx, pg, my, "NOTIFY news")
+        pg.execute("SELECT 1")
+    assert not my.open and tx.outcome == (Code.OK if commits else Code.ROLLED_BACK)
+    assert len(heard) == balances(cluster, 0)[1] - before[1] == int(commits)
+
+
+def test_a_commit_as_sql_is_reported_although_the_agent_has_answered_first(client, pair):
+    def await_the_agent():
+        poll(lambda: client.outcome(gtrid) == Code.ROLLED_BACK, 30, "the agent finds no marker after the time-out")
+
+    pg = pair[0]
+    with before_step("txcoord.mark_enlisted", await_the_agent), pytest.raises(txcoord.Mixed), client.begin(timeout=2) as tx:
+        gtrid = tx.gtrid
+        tx.enlist("bank_pg", pg)
+        change(pg, -5, 0)
+        pg.execute("COMMIT")
+
+
 # --- signal handlers that raise
 
 
 class Interrupter:
-    """Sends this process a signal when the package begins or ends the n-th call of one of its functions, also where the library
-    calls it."""
+    """Sends this process a signal when the package begins or ends the n-th call of one of its functions."""
 
     def __init__(self, number, n):
         self.number, self.left, self.is_over = number, n, False
@@ -194,11 +278,10 @@ def interrupt_each_step(client, account, enlisted, others, number, kind):
 
 
 def test_a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
-    """Python drops what leaves a function that C has called."""
-    def dies(self, argument, sql, reply):
-        if verb in sql:
+    def dies(self, sqls):
+        if any(verb in sql for sql in sqls):
             raise MemoryError
-        answer(self, argument, sql, reply)
+        return start(self, sqls)
 
     def transfer():
         with client.begin(timeout=20) as tx:
@@ -207,10 +290,10 @@ def test_a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
             change(pg, -1, 3)
             change(my, 1, 3)
 
-    answer = Enlisted._run
-    for verb, kind in ((b"XA START", txcoord.Error), (b"XA PREPARE", txcoord.RolledBack), (b"PREPARE TRANSACTION", txcoord.RolledBack)):
+    start = drivers.Adapter.start
+    for verb, kind in (("XA START", txcoord.Error), ("XA PREPARE", txcoord.RolledBack), ("PREPARE TRANSACTION", txcoord.RolledBack)):
         with contextlib.closing(psycopg2_connection(cluster)) as pg, contextlib.closing(pymysql_connection(cluster)) as my, \
-                mock.patch.object(Enlisted, "_run", dies), mock.patch.object(sys, "unraisablehook"):
+                mock.patch.object(drivers.Adapter, "start", dies):
             with pytest.raises(kind) as caught:
                 transfer()
             error = caught.value
@@ -254,14 +337,14 @@ def test_a_caught_error_is_not_worth_another_try(cluster, client):
 
     for connects in PAIRS:
         for rm, connect in zip(("bank_pg", "bank_my"), connects):
-            for function, says in ((duplicates, ("25P02", 0) if rm == "bank_pg" else ("", 1062)), (reports, ("", 0))):
+            for function, sqlstate in ((duplicates, "25P02"), (reports, "")) if rm == "bank_pg" else ((reports, ""),):
                 calls = []
                 with contextlib.closing(connect(cluster)) as connection:
                     with pytest.raises(txcoord.RolledBack) as caught:
                         txcoord.run(client, function, timeout=20)
                     error = caught.value
                 assert len(calls) == 1 and not error.retryable, f"once: {rm}, {function.__name__}: {len(calls)} {error}"
-                assert (error.cause, error.sqlstate, error.native) == (Code.ERM, *says), f"why: {repr(error)}"
+                assert (error.cause, error.sqlstate, error.native) == (Code.ERM, sqlstate, 0), f"why: {repr(error)}"
 
 
 def test_the_database_s_words_are_told(cluster, client):
@@ -304,11 +387,11 @@ def test_a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluste
     def end_my(connection):
         cluster.mariadb.sql(f"KILL {connection.thread_id()}")
 
-    def release(self, argument):
+    def release(self, discard):
         if not ended:
             ended.append(connection)
             end_session(connection)
-        give_back(self, argument)
+        give_back(self, discard)
 
     def move(tx):
         nonlocal connection
@@ -317,12 +400,12 @@ def test_a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluste
         tx.enlist(rm, connection)
         change(connection, 1, 5)
 
-    give_back, moved = Enlisted._release, balances(cluster, 5)
+    give_back, moved = Enlisted.release, balances(cluster, 5)
     for connect, rm, end_session in ((psycopg2_connection, "bank_pg", restart_pg), (psycopg_connection, "bank_pg", restart_pg),
                                      (pymysql_connection, "bank_my", end_my), (mysqldb_connection, "bank_my", end_my)):
         for autocommit in (False, True):
             connection, ended = connect(cluster, autocommit=autocommit), []
-            with mock.patch.object(Enlisted, "_release", release):
+            with mock.patch.object(Enlisted, "release", release):
                 txcoord.run(client, move, timeout=20)
                 assert ended, "ended"
                 txcoord.run(client, move, timeout=20, tries=14)
@@ -379,6 +462,198 @@ def test_a_function_rides_through_a_restart(cluster, client):
         txcoord.run(client, work, timeout=20, tries=14)
         connection.close()
     assert balances(cluster, 6) == (moved[0] + 2, moved[1] + 2), "moved"
+
+
+# --- a borrowed connection comes back as it was, or closed
+
+DRIVERS = list(zip(PAIRS[0] + PAIRS[1], ("bank_pg", "bank_my") * 2))
+
+
+def rows(connection, sql):
+    with contextlib.closing(connection.cursor()) as cursor:
+        cursor.execute(sql)
+        return list(cursor.fetchall()) if cursor.description else []
+
+
+def configure(connection, read_only):
+    """Changes the defaults through the driver, and replaces a method, as a tracing library does."""
+    vars(connection)["rollback"] = connection.rollback
+    if isinstance(connection, psycopg.Connection):
+        connection.isolation_level, connection.read_only = psycopg.IsolationLevel.REPEATABLE_READ, read_only
+        connection.add_notice_handler(lambda _notice: None)
+    elif isinstance(connection, psycopg2.extensions.connection):
+        connection.set_session("REPEATABLE READ", read_only)
+    else:
+        rows(connection, f"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED, READ {'ONLY' if read_only else 'WRITE'}")
+
+
+def state(connection, rm):
+    """Returns all that the program could notice in the driver and in the session."""
+    connection.cursor().close()  # waits for the rollback of a dropped transaction
+    seen = {name: value for name, value in vars(connection).items() if callable(value)}
+    if rm == "bank_my":
+        seen["session"] = rows(connection, "SELECT @@in_transaction, @@autocommit, @@tx_isolation, @@tx_read_only, CONNECTION_ID()")
+        seen["autocommit"] = connection.get_autocommit()
+    else:
+        names = "autocommit", "isolation_level", "readonly", "read_only", "deferrable", "status", "notices", "_notice_handlers"
+        seen |= {name: repr(getattr(connection, name, None)) for name in names}
+        seen["before a statement"] = connection.info.transaction_status
+        seen |= rows(connection, "SELECT name, setting FROM pg_settings WHERE name NOT LIKE '%.%'")
+        seen["after a statement"] = connection.info.transaction_status
+    connection.rollback()
+    return seen
+
+
+def change_the_other(tx, rm):
+    tx.execute("bank_my" if rm == "bank_pg" else "bank_pg", "UPDATE acct SET bal = bal + 1 WHERE id = 9")
+
+
+@pytest.mark.parametrize("connect, rm", DRIVERS)
+@pytest.mark.parametrize("autocommit", [False, True])
+@pytest.mark.parametrize("read_only", [False, True])
+def test_a_connection_comes_back_as_it_was(cluster, client, connect, rm, autocommit, read_only):
+    def commits_after(mistake):
+        with contextlib.suppress(connection.Error, txcoord.Error):
+            mistake()
+        with contextlib.suppress(txcoord.OutcomeError):
+            tx.commit()
+
+    endings = {"one phase": lambda: tx.commit(), "two phases": lambda: (change_the_other(tx, rm), tx.commit()),
+               "rollback": lambda: tx.rollback(), "close": lambda: tx.close(), "dropped": lambda: None,
+               "cancelled": lambda: commits_after(tx.cancel), "a refused call": lambda: commits_after(connection.commit),
+               "a rollback after the prepare": lambda: commits_after(lambda: tx.check_node("/absent", 7)),
+               "a failed statement": lambda: commits_after(lambda: rows(connection, "SELECT * FROM absent")),
+               "COMMIT as SQL": lambda: commits_after(lambda: rows(connection, "COMMIT")),
+               "ROLLBACK as SQL": lambda: commits_after(lambda: rows(connection, "ROLLBACK"))}
+    with contextlib.closing(connect(cluster, autocommit)) as connection:
+        configure(connection, read_only)
+        before = state(connection, rm)
+        with pytest.raises(txcoord.Error), client.begin() as tx:
+            tx.enlist("nobody", connection)
+        assert state(connection, rm) == before, "a failed enlist"
+        for name, end in endings.items():
+            tx = client.begin(timeout=60, isolation="serializable")
+            tx.enlist(rm, connection)
+            rows(connection, "SELECT bal FROM acct WHERE id = 9" if read_only else "UPDATE acct SET bal = bal + 1 WHERE id = 9")
+            end()
+            tx = None
+            assert state(connection, rm) == before, name
+
+
+def test_psycopg2_gets_no_default_that_its_session_did_not_have(cluster, client):
+    """Django sets these two in this order.  The level then holds only in transactions, and not in autocommit mode."""
+    with contextlib.closing(psycopg2_connection(cluster)) as pg:
+        pg.isolation_level = "SERIALIZABLE"
+        pg.autocommit = True
+        before = state(pg, "bank_pg")
+        with client.begin() as tx:
+            tx.enlist("bank_pg", pg)
+        assert state(pg, "bank_pg") == before
+
+
+@pytest.mark.parametrize("connect, rm", DRIVERS)
+def test_after_an_unknown_outcome_a_connection_is_as_it_was_or_closed(cluster, client, connect, rm):
+    coordinator = cluster.processes["txcoord"]
+    with contextlib.closing(connect(cluster)) as connection:
+        before = state(connection, rm)
+        with contextlib.closing(client.begin(timeout=60)) as tx, contextlib.ExitStack() as stack:
+            tx.enlist(rm, connection)
+            change(connection, 1, 9)
+            change_the_other(tx, rm)
+            stack.callback(coordinator.signal, signal.SIGCONT)
+            coordinator.signal(signal.SIGSTOP)
+            with pytest.raises(txcoord.OutcomeUnknown):
+                tx.commit(wait=0.5)
+            tx.close()
+        assert is_closed(connection) or state(connection, rm) == before
+    poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() == 0, 60, "the agents end the branches")
+
+
+@pytest.mark.parametrize("gone", [0, 1])
+@pytest.mark.parametrize("step, moved", [("XA PREPARE", 0), ("XA COMMIT", 1)])
+def test_a_step_that_cannot_be_sent_leaves_no_reply_unread(cluster, client, gone, step, moved):
+    """The steps of both connections are started before the first reply is read."""
+    pair, rms = [connect(cluster) for connect in PAIRS[1]], ("bank_pg", "bank_my")
+    with contextlib.closing(pair[1 - gone]) as other:
+        before, (debit, credit) = state(other, rms[1 - gone]), balances(cluster, 9)
+        with contextlib.suppress(txcoord.RolledBack), before_step(step, pair[gone].close), client.begin(timeout=60) as tx:
+            for rm, connection in zip(rms, pair):
+                tx.enlist(rm, connection)
+                change(connection, 1, 9)
+        assert tx.outcome == (Code.OK if moved else Code.ROLLED_BACK)
+        assert state(other, rms[1 - gone]) == before
+    poll(lambda: balances(cluster, 9) == (debit + moved, credit + moved), 60, "the data agrees")
+
+
+# --- transactions that the program drops
+
+
+@contextlib.contextmanager
+def silent(server, seconds):
+    """Stops the server during the block, but at most for this time.  Gives an event that is set when the time has passed."""
+    def resume():
+        has_passed.set()
+        server.signal(signal.SIGCONT)
+
+    has_passed, timer = threading.Event(), threading.Timer(seconds, resume)
+    server.signal(signal.SIGSTOP)
+    timer.start()
+    try:
+        yield has_passed
+    finally:
+        timer.cancel()
+        server.signal(signal.SIGCONT)
+
+
+@pytest.mark.parametrize("connect, rm", DRIVERS)
+def test_a_dropped_transaction_neither_blocks_nor_swallows_an_interrupt(cluster, client, connect, rm):
+    """Python drops an exception in __del__.  So the program must wait for the database only where it uses the connection."""
+    ctrl_c = threading.Timer(0.1, signal.pthread_kill, (threading.get_ident(), signal.SIGINT))
+    with contextlib.closing(connect(cluster)) as connection:
+        before, cycle = balance(connection, 9), [client.begin(timeout=120)]
+        cycle.append(cycle)
+        cycle[0].enlist(rm, connection)
+        change(connection, 100, 9)
+        with silent(cluster.postgres if rm == "bank_pg" else cluster.mariadb, 20) as has_passed:
+            del cycle
+            gc.collect()
+            assert not has_passed.is_set(), "the collection has not waited for the database"
+            with pytest.raises(KeyboardInterrupt):
+                ctrl_c.start()
+                change(connection, 10, 9)
+            assert not has_passed.is_set(), "the interrupt has not waited for the database"
+        change(connection, 1, 9)
+        connection.commit()
+        assert balance(connection, 9) == before + 1
+
+
+@pytest.mark.parametrize("connect, rm", DRIVERS)
+def test_the_connection_of_a_dropped_transaction_can_be_enlisted_at_once(cluster, client, connect, rm):
+    with contextlib.closing(connect(cluster, autocommit=True)) as connection:
+        before, amount, dropped = state(connection, rm), balance(connection, 9), client.begin(timeout=60)
+        dropped.enlist(rm, connection)
+        change(connection, 100, 9)
+        with silent(cluster.postgres if rm == "bank_pg" else cluster.mariadb, 0.2), client.begin(timeout=60) as tx:
+            del dropped
+            tx.enlist(rm, connection)
+            change(connection, 1, 9)
+        assert state(connection, rm) == before
+        assert balance(connection, 9) == amount + 1
+
+
+def test_sqlalchemy_s_connection_of_a_dropped_transaction_can_be_used_at_once(cluster, client):
+    engine = sqlalchemy.create_engine(f"postgresql+psycopg2://app@/bank?host={cluster.postgres.folder}", future=True)
+    before = balances(cluster, 9)[0]
+    with engine.connect() as connection:
+        dropped = client.begin(timeout=60)
+        dropped.enlist("bank_pg", connection)
+        connection.exec_driver_sql("UPDATE acct SET bal = bal + 100 WHERE id = 9")
+        with silent(cluster.postgres, 0.2):
+            del dropped
+            connection.exec_driver_sql("UPDATE acct SET bal = bal + 1 WHERE id = 9")
+            connection.commit()
+    engine.dispose()
+    assert balances(cluster, 9)[0] == before + 1
 
 
 # --- pools

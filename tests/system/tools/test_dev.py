@@ -26,16 +26,16 @@ PYTHON = os.environ | {"PYTHONPATH": f"{TOP}/contrib/python"}
 # both databases have prepared, the coordinator has decided, and no database has committed.
 TRANSFER = """
 import os, signal, sys
-import sqlalchemy, txcoord, txcoord.enlist
+import sqlalchemy, txcoord, txcoord.transaction
 endpoint, pg_url, my_url, *pids = sys.argv[1:]
-run = txcoord.enlist.Enlisted._run
-def run_or_crash(self, argument, sql, reply):
-    if pids and (b"COMMIT PREPARED" in sql or b"XA COMMIT" in sql):
+run = txcoord.transaction.run_steps
+def run_or_crash(steps):
+    if pids and any(step.sqls[0].startswith((b"COMMIT PREPARED", b"XA COMMIT")) for _, step in steps):
         for pid in pids:
             os.kill(int(pid), signal.SIGSTOP)
         os.kill(os.getpid(), signal.SIGKILL)
-    run(self, argument, sql, reply)
-txcoord.enlist.Enlisted._run = run_or_crash
+    run(steps)
+txcoord.transaction.run_steps = run_or_crash
 pg, my = (sqlalchemy.create_engine(url, future=True).connect() for url in (pg_url, my_url.replace("mysql", "mysql+pymysql", 1)))
 with txcoord.Client(endpoint) as client, client.begin() as tx:
     for name, connection in ("shop", pg), ("billing", my):

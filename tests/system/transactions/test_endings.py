@@ -16,8 +16,10 @@ import txcoord.psycopg2
 from cluster import Cluster, Failure, poll
 from enlisted import accounts
 from paths import TOP
+from python_steps import EnlistDriver, RunFunction
 from txcoord import native
-from txcoord.enlist import Enlisted
+from txcoord.drivers import adapter_for
+from txcoord.enlist import _fill
 
 WAIT = 2  # seconds until an outcome that is not known is called so
 TAKE, GIVE = "UPDATE acct SET bal = bal - 1 WHERE id = 1", "UPDATE acct SET bal = bal + 1 WHERE id = 1"
@@ -82,11 +84,13 @@ class Xopen:
         function(self.lib.txc_xopen_current(), rm.encode(), sql.encode(), 0, None, None)
 
     def enlist(self, connection):
-        self.enlisted = Enlisted(connection)
-        self.enlisted.begin()
-        code = native.lib.txc_tx_enlist_cb(self.lib.txc_xopen_current(), b"bank_pg", ctypes.byref(self.enlisted.table), None)
-        if code != 0:
-            raise Failure(f"txc_tx_enlist_cb: {code}")
+        def run(_arg, sql, reply):
+            _fill(reply.contents, adapter.run(sql.decode()))
+
+        adapter = adapter_for(connection)
+        adapter.begin()
+        self.driver = EnlistDriver(dialect=adapter.dialect, run=RunFunction(run))
+        self.driver.enlist(self.lib.txc_xopen_current(), "bank_pg")
 
     def commit(self, _wait):
         code = self.lib.tx_commit()

@@ -1,4 +1,4 @@
-/* Small parts of the library and the tools: tickets, retryable errors, drivers without SQL, and tables. */
+/* Small parts of the library and the tools: tickets, retryable errors, and tables. */
 #include "config.h"
 
 #include <setjmp.h>
@@ -11,7 +11,6 @@
 
 #include <txcoord/txcoord.h>
 
-#include "libtxcoord/enlist/enlisted.h"
 #include "libtxcoord/ticket.h"
 #include "cli/table.h"
 
@@ -145,59 +144,6 @@ static void test_tables (void **state)
     s_check_table (control, 1, TOOL_ALIGNED, " x\n-----------\n a\\x1b[31m\n (null)\n");
 }
 
-/* A driver without SQL.  arg points to its answer, and each call sets that to -1. */
-static int s_call (void *arg, int what, const txc_branch_name_t *name, char *error)
-{
-    (void) what;
-    (void) name;
-    (void) error;
-    int answer = *(int *) arg;
-    *(int *) arg = -1;
-    return answer;
-}
-
-static enlisted_t s_driver (txc_dialect_t dialect, int *answer)
-{
-    return (enlisted_t){.gid = "g:b", .driver = {.dialect = dialect, .call = s_call}, .arg = answer};
-}
-
-static void a_lost_one_phase_commit_of_a_switch_is_not_called_unsent (void **state)
-{
-    (void) state;
-    int answer = TXC_CALLED_UNKNOWN;
-    enlisted_t self = s_driver (TXC_DIALECT_CALLS, &answer);
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
-    assert_int_equal (self.done.status, WORK_LOST);
-    answer = TXC_CALLED_REFUSED;
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
-    assert_int_equal (self.done.status, WORK_ERROR);
-}
-
-/* The agent would take its lost one-phase commit for a rollback. */
-static void a_driver_that_cannot_mark_begins_no_branch_where_markers_count (void **state)
-{
-    (void) state;
-    int answer = TXC_CALLED_DONE;
-    enlisted_t self = s_driver (TXC_DIALECT_CALLS, &answer);
-    self.markers = true;
-    script_begin (&self, SCRIPT_BEGIN, false);
-    assert_int_equal (self.done.error.code, TXC_ECONFIG);
-    assert_int_equal (answer, TXC_CALLED_DONE);
-}
-
-static void a_branch_in_another_process_gets_no_vote_from_the_library (void **state)
-{
-    (void) state;
-    int answer = TXC_CALLED_DONE;
-    enlisted_t self = s_driver (TXC_DIALECT_ELSEWHERE, &answer);
-    self.markers = true;
-    script_begin (&self, SCRIPT_BEGIN, false);
-    assert_int_equal (self.done.status, WORK_OK);
-    answer = TXC_CALLED_DONE;
-    script_begin (&self, WORK_PREPARE, false);
-    assert_int_equal (self.done.status, WORK_LOST);
-}
-
 int main (void)
 {
     const struct CMUnitTest tests[] = {
@@ -206,9 +152,6 @@ int main (void)
         cmocka_unit_test (test_retryable),
         cmocka_unit_test (test_client_errors_are_retryable_only_for_a_lost_server),
         cmocka_unit_test (test_tables),
-        cmocka_unit_test (a_lost_one_phase_commit_of_a_switch_is_not_called_unsent),
-        cmocka_unit_test (a_driver_that_cannot_mark_begins_no_branch_where_markers_count),
-        cmocka_unit_test (a_branch_in_another_process_gets_no_vote_from_the_library),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
 }

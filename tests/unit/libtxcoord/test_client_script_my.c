@@ -1,80 +1,82 @@
 /* The library's SQL for enlisted branches in MariaDB and MySQL, with the replies that a real server gives
  * only rarely.  tests/plugins/mysql/my_enlisted.c runs the same scripts on a server. */
+#include "config.h"
+
 #include "../test.h"
 
-#include "libtxcoord/enlist/enlisted.h"
+#include "libtxcoord/enlist/script.h"
 
-#define XID       "X'67',X'62',1"
-#define START     "XA START " XID
-#define END       "XA END " XID
-#define PREPARE   "XA PREPARE " XID
-#define COMMIT    "XA COMMIT " XID
-#define ONE_PHASE "XA COMMIT " XID " ONE PHASE"
-#define ROLLBACK  "XA ROLLBACK " XID
-#define SERVER    "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL, _utf8mb4 X'"
-#define MARK      "CALL `bank`.txcoord_mark("
-#define CHANGE    "CALL `bank`.txcoord_one_phase("
-#define JOINED    "BEGIN NOT ATOMIC "
+#define XID      "X'67',X'62',1"
+#define START    "XA START " XID
+#define END      "XA END " XID
+#define PREPARE  "XA PREPARE " XID
+#define COMMIT   "XA COMMIT " XID
+#define ROLLBACK "XA ROLLBACK " XID
+#define SERVER   "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL, _utf8mb4 X'"
+#define MARK     "CALL `bank`.txcoord_mark("
+#define CHANGE   "CALL `bank`.txcoord_one_phase("
+#define JOINED   "BEGIN NOT ATOMIC "
 
-static enlisted_t s_new (bool mariadb)
+static script_t s_new (bool mariadb)
 {
-    return (enlisted_t){.driver = {.dialect = TXC_DIALECT_MARIADB},
-                        .rm = "bank",
-                        .name = XID,
-                        .key = {UINT64_MAX, 2, 3, 4, 'p'},
-                        .lock = 77,
-                        .database = 9,
-                        .markers = true,
-                        .my = {.schema = "`bank`", .joins = mariadb}};
+    return (script_t){.connection = {.dialect = TXC_DIALECT_MARIADB},
+                      .rm = "bank",
+                      .key = {UINT64_MAX, 2, 3, 4, 'p'},
+                      .lock = 77,
+                      .database = 9,
+                      .markers = true,
+                      .my = {.schema = "`bank`", .xid = XID, .joins = mariadb}};
 }
 
-static void s_run (enlisted_t *self, int op, bool prepared)
+static void s_run (script_t *self, int op, bool prepared)
 {
-    script_begin (self, (uint8_t) op, prepared);
+    script_start (self, (uint8_t) op, prepared);
 }
 
-/* The statement that is due begins with sql, and gets this reply. */
-static void s_reply (enlisted_t *self, const char *sql, txc_sql_reply_t reply)
+/* The step that is due begins with sql, and gets this reply. */
+static void s_reply (script_t *self, const char *sql, txc_sql_reply_t reply)
 {
     assert_false (self->over);
-    if (strncmp (self->sql, sql, strlen (sql)) != 0)
-        fail_msg ("the statement is '%s', not '%s'", self->sql, sql);
-    script_next (self, &reply);
+    char text[2 * SCRIPT_TEXT_SIZE] = "", *end = text;
+    for (int i = 0; i < self->step.n_sqls; i++)
+        end = stpcpy (stpcpy (end, i ? "; " : ""), self->step.sqls[i]);
+    if (strncmp (text, sql, strlen (sql)) != 0)
+        fail_msg ("the statement is '%s', not '%s'", text, sql);
+    self->step.reply = reply;
+    script_next (self);
 }
 
-static void s_ok (enlisted_t *self, const char *sql)
+static void s_ok (script_t *self, const char *sql)
 {
     s_reply (self, sql, (txc_sql_reply_t){0});
 }
 
-static void s_error (enlisted_t *self, const char *sql, int native)
+static void s_error (script_t *self, const char *sql, int native)
 {
     s_reply (self, sql, (txc_sql_reply_t){.native = native, .sqlstate = "HY000", .text = "as the test says"});
 }
 
-static void s_lost (enlisted_t *self, const char *sql)
+static void s_lost (script_t *self, const char *sql)
 {
     s_reply (self, sql, (txc_sql_reply_t){.lost = 1});
 }
 
-static void s_served (enlisted_t *self, bool is_served)
+static void s_served (script_t *self, bool is_served)
 {
     s_reply (self, SERVER, (txc_sql_reply_t){.n_values = 1, .values[0][0] = is_served ? '1' : '0'});
 }
 
-static void s_over (const enlisted_t *self, work_status_t status)
+static void s_over (const script_t *self, work_status_t status)
 {
     assert_true (self->over);
     assert_int_equal (self->done.status, status);
 }
 
-static enlisted_t s_begun (bool mariadb)
+static script_t s_begun (bool mariadb)
 {
-    enlisted_t self = s_new (mariadb);
+    script_t self = s_new (mariadb);
     s_run (&self, SCRIPT_BEGIN, false);
-    if (!mariadb)
-        s_ok (&self, START);
-    s_ok (&self, mariadb ? JOINED START "; " MARK : MARK);
+    s_ok (&self, mariadb ? JOINED START "; " MARK : START "; " MARK);
     s_over (&self, WORK_OK);
     return self;
 }
@@ -85,8 +87,8 @@ static void mariadb_begins_with_one_statement (void **state)
 {
     (void) state;
     char sql[256];
-    enlisted_t self = s_new (true);
-    self.isolation = TXC_ISOLATION_SERIALIZABLE;
+    script_t self = s_new (true);
+    self.connection.isolation = TXC_ISOLATION_SERIALIZABLE;
     snprintf (sql, sizeof sql,
               JOINED "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; " START "; " MARK
                      "%d,77,-1,2,3,4,'p',0); END",
@@ -99,7 +101,7 @@ static void mariadb_begins_with_one_statement (void **state)
 static void branch_without_markers_needs_the_agents_lock (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (true);
+    script_t self = s_new (true);
     self.markers = false;
     s_run (&self, SCRIPT_BEGIN, false);
     s_ok (&self, START);
@@ -118,7 +120,7 @@ static void missing_procedure_is_told_from_a_wrong_server (void **state)
 {
     (void) state;
     for (int is_served = 0; is_served < 2; is_served++) {
-        enlisted_t self = s_new (true);
+        script_t self = s_new (true);
         s_run (&self, SCRIPT_BEGIN, false);
         s_error (&self, JOINED START, 1305);
         s_served (&self, is_served);
@@ -132,7 +134,7 @@ static void missing_procedure_is_told_from_a_wrong_server (void **state)
 static void directory_of_version_0_3_is_refused_before_any_statement (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (false);
+    script_t self = s_new (false);
     my_sql_quote_schema ("", self.my.schema);
     s_run (&self, SCRIPT_BEGIN, false);
     s_over (&self, WORK_ERROR);
@@ -148,7 +150,7 @@ static void directory_of_version_0_3_is_refused_before_any_statement (void **sta
 static void database_is_respelled_only_once (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (true);
+    script_t self = s_new (true);
     my_sql_quote_schema ("\xc3\xa4", self.my.schema);
     s_run (&self, SCRIPT_BEGIN, false);
     s_error (&self, JOINED START, 1305);
@@ -163,18 +165,18 @@ static void database_is_respelled_only_once (void **state)
 static void database_that_moved_to_mysql_gets_single_statements (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, SCRIPT_BEGIN, false);
     s_error (&self, JOINED START, 1064);
-    s_ok (&self, START);
-    s_ok (&self, MARK);
+    assert_int_equal (self.step.n_sqls, 2);
+    s_ok (&self, START "; " MARK);
     s_over (&self, WORK_OK);
 }
 
 static void transaction_of_the_application_is_not_rolled_back (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, SCRIPT_BEGIN, false);
     s_error (&self, JOINED START, 1400);
     s_over (&self, WORK_ERROR);
@@ -184,7 +186,7 @@ static void transaction_of_the_application_is_not_rolled_back (void **state)
 static void branch_does_not_stay_open_without_its_marker (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, SCRIPT_BEGIN, false);
     s_error (&self, JOINED START, 1205);
     s_ok (&self, END);
@@ -198,7 +200,7 @@ static void branch_does_not_stay_open_without_its_marker (void **state)
 static void vote_names_the_lock_that_was_tested (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     self.lock = 78;
     s_run (&self, WORK_PREPARE, false);
     s_ok (&self, JOINED END "; " PREPARE "; END");
@@ -207,42 +209,43 @@ static void vote_names_the_lock_that_was_tested (void **state)
     assert_int_equal (self.done.lock, 77);
 }
 
-static void failed_branch_is_never_prepared (void **state)
+static void branch_that_the_server_rolled_back_can_be_tried_again (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (false);
-    self.failed = true;
-    s_run (&self, WORK_PREPARE, false);
-    s_ok (&self, END);
-    s_ok (&self, ROLLBACK);
-    s_over (&self, WORK_ROLLED_BACK);
-    self.failed = false;
+    script_t self = s_begun (false);
     s_run (&self, WORK_PREPARE, false);
     s_error (&self, END, 1399); /* after a deadlock, for example */
     s_error (&self, END, 1399);
     s_ok (&self, ROLLBACK);
     s_over (&self, WORK_ROLLED_BACK);
+    assert_int_equal (self.done.error.code, TXC_EBRANCH);
+    assert_int_equal (self.done.error.native, 0);
+    assert_true (self.is_reusable);
 }
 
-static void failed_statement_does_not_hide_an_ended_branch (void **state)
+static void branch_that_neither_end_nor_rollback_finds_is_a_hazard (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
-    self.failed = true;
-    s_run (&self, WORK_PREPARE, false);
-    s_error (&self, END, 1399);
-    s_error (&self, ROLLBACK, 1397);
-    s_over (&self, WORK_HEURISTIC);
-    s_run (&self, WORK_PREPARE, false);
-    s_error (&self, END, 1399);
-    s_ok (&self, ROLLBACK); /* the server keeps the branch of a deadlock's victim */
-    s_over (&self, WORK_ROLLED_BACK);
+    static const int ops[] = {WORK_PREPARE, WORK_COMMIT_ONE_PHASE, WORK_ROLLBACK},
+                     gone[] = {1397, 1399, 1400};
+    for (int i = 0; i < 27; i++) {
+        script_t self = s_begun (true);
+        s_run (&self, ops[i / 9], false);
+        if (self.op != WORK_ROLLBACK)
+            s_error (&self, JOINED, gone[i % 3]);
+        s_error (&self, END, gone[i % 3]);
+        s_error (&self, ROLLBACK, gone[i / 3 % 3]);
+        s_over (&self, WORK_HEURISTIC);
+        assert_int_equal (self.done.heur, HEUR_HAZARD);
+        assert_int_equal (self.done.error.code, TXC_EREFUSED);
+        assert_false (self.is_reusable);
+    }
 }
 
 static void refused_rollback_is_not_a_no (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, WORK_PREPARE, false);
     s_error (&self, JOINED END, 1317);
     for (int i = 0; i < 3; i++) {
@@ -257,26 +260,21 @@ static void refused_rollback_is_not_a_no (void **state)
 static void mysql_does_not_commit_after_its_marker_has_failed (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (false);
+    script_t self = s_begun (false);
     s_run (&self, WORK_COMMIT_ONE_PHASE, false);
     s_error (&self, CHANGE, 1317);
+    s_ok (&self, "SHOW WARNINGS");
     s_ok (&self, END);
     s_ok (&self, ROLLBACK);
     s_over (&self, WORK_ROLLED_BACK);
 }
 
-static void lost_connection_is_unknown_only_after_the_commit_was_sent (void **state)
+static void lost_one_phase_commit_is_unknown (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (false);
+    script_t self = s_begun (false);
     s_run (&self, WORK_COMMIT_ONE_PHASE, false);
-    s_ok (&self, CHANGE);
-    s_lost (&self, END);
-    s_over (&self, WORK_ERROR);
-    s_run (&self, WORK_COMMIT_ONE_PHASE, false);
-    s_ok (&self, CHANGE);
-    s_ok (&self, END);
-    s_lost (&self, ONE_PHASE);
+    s_lost (&self, CHANGE); /* the reply does not say which statement of the step was lost */
     s_over (&self, WORK_LOST);
     self = s_begun (true);
     s_run (&self, WORK_COMMIT_ONE_PHASE, false);
@@ -289,7 +287,7 @@ static void lost_connection_is_unknown_only_after_the_commit_was_sent (void **st
     s_over (&self, WORK_LOST);
 }
 
-static void s_warning (enlisted_t *self, const char *sql, const char *number)
+static void s_warning (script_t *self, const char *sql, const char *number)
 {
     txc_sql_reply_t reply = {.n_values = 3, .values[0] = "Error"};
     strcpy (reply.values[1], number);
@@ -299,7 +297,7 @@ static void s_warning (enlisted_t *self, const char *sql, const char *number)
 static void killed_one_phase_commit_is_not_called_rolled_back (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, WORK_COMMIT_ONE_PHASE, false);
     s_error (&self, JOINED CHANGE, 1317);
     s_warning (&self, "SHOW WARNINGS LIMIT 0, 1", "1317");
@@ -313,7 +311,7 @@ static void killed_one_phase_commit_is_not_called_rolled_back (void **state)
 static void branch_that_is_still_active_was_not_committed (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, WORK_COMMIT_ONE_PHASE, false);
     s_error (&self, JOINED CHANGE, 1205);
     s_ok (&self, "SHOW WARNINGS LIMIT 0, 1");
@@ -325,7 +323,7 @@ static void branch_that_is_still_active_was_not_committed (void **state)
 static void one_phase_commit_is_a_no_if_the_server_says_rolled_back (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, WORK_COMMIT_ONE_PHASE, false);
     s_error (&self, JOINED CHANGE, 1205);
     s_warning (&self, "SHOW WARNINGS LIMIT 0, 1", "1205");
@@ -344,7 +342,7 @@ static void one_phase_commit_is_a_no_if_the_server_says_rolled_back (void **stat
 static void commit_that_is_answered_rolled_back_is_no_commit (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, WORK_COMMIT, true);
     s_error (&self, COMMIT, 1402);
     s_over (&self, WORK_ABSENT);
@@ -357,7 +355,7 @@ static void commit_that_is_answered_rolled_back_is_no_commit (void **state)
 static void only_the_first_rollback_shows_a_hazard (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, WORK_ROLLBACK, false);
     s_error (&self, END, 1399);
     s_error (&self, ROLLBACK, 1397);
@@ -374,7 +372,7 @@ static void only_the_first_rollback_shows_a_hazard (void **state)
 static void killed_commit_is_left_to_the_marker (void **state)
 {
     (void) state;
-    enlisted_t self = s_begun (true);
+    script_t self = s_begun (true);
     s_run (&self, WORK_COMMIT, true);
     s_error (&self, COMMIT, 1317);
     s_error (&self, COMMIT, 1397);
@@ -390,11 +388,24 @@ static void lost_connection_is_never_an_outcome (void **state)
     } scripts[] = {{SCRIPT_BEGIN, false}, {WORK_PREPARE, false},  {WORK_COMMIT, false},
                    {WORK_COMMIT, true},   {WORK_ROLLBACK, false}, {WORK_ROLLBACK, true}};
     for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
-        enlisted_t self = s_begun (true);
+        script_t self = s_begun (true);
         s_run (&self, scripts[i].op, scripts[i].prepared);
         s_lost (&self, "");
         s_over (&self, WORK_LOST);
         assert_int_equal (self.done.error.code, TXC_ERMFAIL);
+    }
+}
+
+static void raw_code_of_an_ended_session_counts_as_lost (void **state)
+{
+    (void) state;
+    static const int codes[] = {1053, 1927, 2006, 2013, 4031, 5014};
+    for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
+        script_t self = s_begun (true);
+        s_run (&self, WORK_COMMIT_ONE_PHASE, false);
+        s_error (&self, JOINED, codes[i]);
+        s_over (&self, WORK_LOST);
+        assert_false (self.is_reusable);
     }
 }
 
@@ -403,7 +414,7 @@ static void unread_result_is_no_lost_connection (void **state)
 {
     (void) state;
     txc_sql_reply_t reply = {.lost = 1, .native = 2014};
-    enlisted_t self = s_new (false);
+    script_t self = s_new (false);
     s_run (&self, SCRIPT_BEGIN, false);
     s_reply (&self, START, reply);
     s_over (&self, WORK_ERROR);
@@ -427,11 +438,11 @@ int main (void)
         cmocka_unit_test (transaction_of_the_application_is_not_rolled_back),
         cmocka_unit_test (branch_does_not_stay_open_without_its_marker),
         cmocka_unit_test (vote_names_the_lock_that_was_tested),
-        cmocka_unit_test (failed_branch_is_never_prepared),
-        cmocka_unit_test (failed_statement_does_not_hide_an_ended_branch),
+        cmocka_unit_test (branch_that_the_server_rolled_back_can_be_tried_again),
+        cmocka_unit_test (branch_that_neither_end_nor_rollback_finds_is_a_hazard),
         cmocka_unit_test (refused_rollback_is_not_a_no),
         cmocka_unit_test (mysql_does_not_commit_after_its_marker_has_failed),
-        cmocka_unit_test (lost_connection_is_unknown_only_after_the_commit_was_sent),
+        cmocka_unit_test (lost_one_phase_commit_is_unknown),
         cmocka_unit_test (killed_one_phase_commit_is_not_called_rolled_back),
         cmocka_unit_test (branch_that_is_still_active_was_not_committed),
         cmocka_unit_test (one_phase_commit_is_a_no_if_the_server_says_rolled_back),
@@ -439,6 +450,7 @@ int main (void)
         cmocka_unit_test (only_the_first_rollback_shows_a_hazard),
         cmocka_unit_test (killed_commit_is_left_to_the_marker),
         cmocka_unit_test (lost_connection_is_never_an_outcome),
+        cmocka_unit_test (raw_code_of_an_ended_session_counts_as_lost),
         cmocka_unit_test (unread_result_is_no_lost_connection),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

@@ -2,72 +2,78 @@
  * The library's scripts for PostgreSQL, with replies that are hard to get from a real server.
  * tests/plugins/pgsql/pgsql_enlisted.c runs them against one.
  */
+#include "config.h"
+
 #include "../test.h"
 
-#include "base/mem.h"
-#include "libtxcoord/enlist/enlisted.h"
+#include "libtxcoord/enlist/script.h"
 #include "dialect/pg_sql.h"
 
-static const txc_sql_reply_t s_lost = {.lost = 1}, s_wrote = {.n_values = 1, .values = {"t"}};
+static const txc_sql_reply_t s_lost = {.lost = 1},
+                             s_not_branch = {.sqlstate = "22P02", .text = PG_SQL_NOT_BRANCH},
+                             s_wrote = {.n_values = 1, .values = {"t"}};
 
-/* A branch that has begun in the session with pid 1234. */
-static enlisted_t s_new (bool several)
+/* A branch that has begun. */
+static script_t s_new (void)
 {
-    return (enlisted_t){.rm = "bank",
-                        .gid = "g:b",
-                        .driver = {.dialect = TXC_DIALECT_POSTGRESQL, .several = several},
-                        .key = {1, 2, 3, 4, 'p'},
-                        .lock = 77,
-                        .markers = true,
-                        .pg = {.pid = 1234, .role = "app", .began = "1700.5", .before = "before:b"}};
+    return (script_t){.rm = "bank",
+                      .gtrid = "g",
+                      .bqual = "b",
+                      .connection = {.dialect = TXC_DIALECT_POSTGRESQL},
+                      .key = {1, 2, 3, 4, 'p'},
+                      .lock = 77,
+                      .markers = true};
 }
 
 /* The text that is due contains `part`, and gets this reply. */
-static void s_reply (enlisted_t *self, const char *part, txc_sql_reply_t reply)
+static void s_reply (script_t *self, const char *part, txc_sql_reply_t reply)
 {
     assert_false (self->over);
-    if (!strstr (self->sql, part))
-        fail_msg ("\"%s\" is not in: %s", part, self->sql);
-    script_next (self, &reply);
+    char text[2 * SCRIPT_TEXT_SIZE] = "", *end = text;
+    for (int i = 0; i < self->step.n_sqls; i++)
+        end = stpcpy (stpcpy (end, i ? "; " : ""), self->step.sqls[i]);
+    if (!strstr (text, part))
+        fail_msg ("\"%s\" is not in: %s", part, text);
+    self->step.reply = reply;
+    script_next (self);
 }
 
-static void s_over (const enlisted_t *self, work_status_t status)
+static void s_over (const script_t *self, work_status_t status)
 {
     assert_true (self->over);
     assert_int_equal (self->done.status, status);
 }
 
-/* The rollback is answered by the session with this pid, which has this value of txcoord.committed. */
-static void s_roll_back (enlisted_t *self, const char *committed, const char *pid)
+/* Answers the rollback after an error.  has_stayed: txcoord.committed still names the branch. */
+static void s_roll_back (script_t *self, bool has_stayed)
 {
-    txc_sql_reply_t reply = {.n_values = 3};
-    copy_text (reply.values[0], sizeof reply.values[0], committed);
-    copy_text (reply.values[1], sizeof reply.values[1], pid);
-    s_reply (self, "ROLLBACK; SELECT", reply);
+    s_reply (self, "ROLLBACK; SELECT", has_stayed ? s_not_branch : (txc_sql_reply_t){0});
+    if (has_stayed)
+        s_reply (self, "pg_prepared_xacts", (txc_sql_reply_t){.n_values = 1});
 }
 
-static void only_its_own_tag_is_a_yes (void **state)
+static void the_tag_of_a_rollback_is_no_yes (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (true);
-    script_begin (&self, WORK_PREPARE, false);
+    script_t self = s_new();
+    script_start (&self, WORK_PREPARE, false);
     s_reply (&self, "txcoord.mark", s_wrote);
     s_reply (&self, "PREPARE TRANSACTION 'g:b'", (txc_sql_reply_t){.tag = "ROLLBACK"});
-    s_roll_back (&self, "before:b", "1234");
+    s_roll_back (&self, false);
     s_over (&self, WORK_ROLLED_BACK);
     assert_false (self.done.marked);
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
+    script_start (&self, WORK_COMMIT_ONE_PHASE, false);
     s_reply (&self, "; COMMIT", (txc_sql_reply_t){.tag = "ROLLBACK"});
-    s_roll_back (&self, "before:b", "1234");
+    s_roll_back (&self, false);
     s_over (&self, WORK_ROLLED_BACK);
 }
 
 static void a_branch_that_its_standby_has_not_confirmed_is_undone (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (true);
     for (int undone = 0; undone < 2; undone++) {
-        script_begin (&self, WORK_PREPARE, false);
+        script_t self = s_new();
+        script_start (&self, WORK_PREPARE, false);
         s_reply (&self, "txcoord.mark", s_wrote);
         s_reply (&self, "PREPARE TRANSACTION", (txc_sql_reply_t){.tag = "PREPARE TRANSACTION", .warned = 1});
         s_reply (&self, "ROLLBACK PREPARED 'g:b'",
@@ -79,78 +85,107 @@ static void a_branch_that_its_standby_has_not_confirmed_is_undone (void **state)
 static void a_lost_connection_leaves_the_outcome_open_only_after_commit_was_sent (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (true);
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
+    script_t self = s_new();
+    script_start (&self, WORK_COMMIT_ONE_PHASE, false);
     s_reply (&self, "; COMMIT", s_lost);
     s_over (&self, WORK_LOST);
     assert_true (self.done.marked);
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
+    script_start (&self, WORK_COMMIT_ONE_PHASE, false);
     s_reply (&self, "; COMMIT", (txc_sql_reply_t){.sqlstate = "23505"});
     s_reply (&self, "ROLLBACK", s_lost);
-    s_over (&self, WORK_ERROR);
+    s_over (&self, WORK_LOST); /* an error that ends the session can have any SQLSTATE */
     /* Without markers nobody could tell later, so the connection is tested first. */
     self.markers = false;
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
-    assert_null (strstr (self.sql, "; COMMIT"));
+    script_start (&self, WORK_COMMIT_ONE_PHASE, false);
+    assert_string_not_equal (self.step.sqls[self.step.n_sqls - 1], "COMMIT");
     s_reply (&self, "advisory", s_lost);
     s_over (&self, WORK_ERROR);
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
+    script_start (&self, WORK_COMMIT_ONE_PHASE, false);
     s_reply (&self, "advisory", s_wrote);
     s_reply (&self, "COMMIT", s_lost);
     s_over (&self, WORK_LOST);
     assert_false (self.done.marked);
 }
 
-static unsigned long long s_pid_99 (void *arg)
-{
-    (void) arg;
-    return 99ull << 32;
-}
-
-static void a_branch_that_another_session_cannot_account_for_is_a_hazard (void **state)
+static void a_branch_that_is_gone_is_never_called_rolled_back (void **state)
 {
     (void) state;
-    static const struct {
-        const char *committed, *pid;
-        heur_t heur;
-    } cases[] = {
-        {"before:b", "1234", HEUR_NONE},    /* the same session, as it was before */
-        {"another:b", "1234", HEUR_HAZARD}, /* a pooler has lent the session to others */
-        {"before:b", "55", HEUR_HAZARD},    /* a pooler has chosen another session */
-        {"", "99", HEUR_NONE},              /* the driver has connected again */
-    };
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        enlisted_t self = s_new (true);
-        self.driver.session = s_pid_99;
-        script_begin (&self, WORK_PREPARE, false);
-        s_reply (&self, "txcoord.mark", (txc_sql_reply_t){.sqlstate = "22P02", .text = PG_SQL_NOT_BRANCH});
-        s_roll_back (&self, cases[i].committed, cases[i].pid);
-        s_over (&self, cases[i].heur ? WORK_HEURISTIC : WORK_ROLLED_BACK);
-        assert_int_equal (self.done.heur, cases[i].heur);
+    static const uint8_t ops[] = {WORK_PREPARE, WORK_COMMIT_ONE_PHASE, WORK_ROLLBACK};
+    for (int i = 0; i < 9; i++) {
+        bool has_stayed = i % 3 == 0, is_lost = i % 3 == 1;
+        script_t self = s_new();
+        script_start (&self, ops[i / 3], false);
+        s_reply (&self, "'g:b'", s_not_branch);
+        if (is_lost)
+            s_reply (&self, "ROLLBACK", s_lost);
+        else
+            s_roll_back (&self, has_stayed);
+        s_over (&self, WORK_HEURISTIC);
+        assert_int_equal (self.done.heur, has_stayed ? HEUR_MIXED : HEUR_HAZARD);
     }
+}
+
+static void a_failed_transaction_does_not_hide_the_commit_of_the_branch (void **state)
+{
+    (void) state;
+    script_t self = s_new();
+    script_start (&self, WORK_ROLLBACK, false);
+    s_reply (&self, "'g:b'", (txc_sql_reply_t){.sqlstate = "25P02"});
+    s_roll_back (&self, true);
+    s_over (&self, WORK_HEURISTIC);
+    assert_int_equal (self.done.heur, HEUR_MIXED);
 }
 
 /* The session may still hold all its locks. */
 static void a_rollback_that_fails_leaves_the_session_to_the_agent (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (false);
-    script_begin (&self, WORK_PREPARE, false);
+    script_t self = s_new();
+    script_start (&self, WORK_PREPARE, false);
     s_reply (&self, "txcoord.mark", (txc_sql_reply_t){.sqlstate = "XX000"});
     s_reply (&self, "ROLLBACK", (txc_sql_reply_t){.sqlstate = "XX000"});
     s_over (&self, WORK_LOST);
     assert_string_not_equal (self.done.error.text, "");
 }
 
-static void a_branch_that_its_application_calls_failed_is_not_marked (void **state)
+static void an_error_that_ends_the_session_does_not_refute_the_commit (void **state)
 {
     (void) state;
-    enlisted_t self = s_new (true);
-    self.failed = true;
-    script_begin (&self, WORK_COMMIT_ONE_PHASE, false);
-    s_roll_back (&self, "before:b", "1234");
-    s_over (&self, WORK_ROLLED_BACK);
-    assert_int_equal (self.done.error.code, TXC_ERM);
+    static const txc_sql_reply_t replies[] = {
+        {.sqlstate = "57P01"}, {.sqlstate = "08P01"}, {.sqlstate = "25P03"}};
+    for (size_t i = 0; i < sizeof replies / sizeof *replies; i++) {
+        script_t self = s_new();
+        script_start (&self, WORK_COMMIT_ONE_PHASE, false);
+        s_reply (&self, "; COMMIT", replies[i]);
+        s_over (&self, WORK_LOST);
+        assert_false (self.is_reusable);
+    }
+}
+
+static void a_branch_whose_row_the_driver_hides_counts_as_a_writer (void **state)
+{
+    (void) state;
+    script_t self = s_new();
+    script_start (&self, WORK_PREPARE, false);
+    s_reply (&self, "txcoord.mark", (txc_sql_reply_t){0});
+    s_reply (&self, "PREPARE TRANSACTION", (txc_sql_reply_t){0});
+    s_over (&self, WORK_OK);
+}
+
+static void a_session_is_checked_again_after_a_new_lock_or_a_long_time (void **state)
+{
+    (void) state;
+    script_t self = s_new();
+    self.pg.checked_lock = self.lock;
+    script_start (&self, SCRIPT_BEGIN, false);
+    s_reply (&self, "BEGIN", (txc_sql_reply_t){0});
+    self.lock++;
+    script_start (&self, SCRIPT_BEGIN, false);
+    s_reply (&self, "pg_has_role", s_lost);
+    self.lock--;
+    self.began_ms = 60000;
+    script_start (&self, SCRIPT_BEGIN, false);
+    s_reply (&self, "pg_has_role", s_lost);
 }
 
 static void an_error_of_a_deferred_trigger_is_not_blamed_on_the_marker (void **state)
@@ -190,26 +225,27 @@ static void the_longest_names_fit_into_every_statement (void **state)
 {
     (void) state;
     for (int markers = 0; markers < 2; markers++) {
-        enlisted_t self = s_new (true);
+        script_t self = s_new();
         uint64_t longest = UINT64_C (1) << 63;
         self.key = (txc_rm_key_t){longest, longest, longest, longest, 'p'};
         self.lock = longest;
         self.left_ms = UINT32_MAX;
-        self.isolation = TXC_ISOLATION_REPEATABLE_READ;
+        self.connection.isolation = TXC_ISOLATION_REPEATABLE_READ;
         self.markers = markers;
-        memset (self.gid, 'g', GTRID_MAX + 1 + BQUAL_MAX);
-        txc_sql_reply_t begun = {.n_values = 2, .values = {"", "tt1700000000.123456 1234 "}};
+        memset (self.gtrid, 'g', GTRID_MAX);
+        memset (self.bqual, 'b', BQUAL_MAX);
+        txc_sql_reply_t begun = {.n_values = 1};
         memset (begun.values[0], '\'', sizeof self.pg.role - 1);
-        script_begin (&self, SCRIPT_BEGIN, false);
+        script_start (&self, SCRIPT_BEGIN, false);
         s_reply (&self, "pg_has_role",
-                 (txc_sql_reply_t){.n_values = 7, .values = {"agent", "t", "f", "t", "app", "t"}});
+                 (txc_sql_reply_t){.n_values = PG_CHECK_VALUES,
+                                   .values = {"agent", "t", "f", "t", "app", "none", "f"}});
         s_reply (&self, "BEGIN", begun);
-        s_reply (&self, "ROLLBACK; BEGIN", begun);
         s_over (&self, WORK_OK);
-        self.session.writes = true;
-        script_begin (&self, WORK_PREPARE, false);
+        self.pg.habit = HABIT_WRITES;
+        script_start (&self, WORK_PREPARE, false);
         s_reply (&self, "PREPARE TRANSACTION", (txc_sql_reply_t){.sqlstate = "40001"});
-        s_roll_back (&self, "-", "1234");
+        s_roll_back (&self, false);
         s_over (&self, WORK_ROLLED_BACK);
     }
 }
@@ -217,12 +253,15 @@ static void the_longest_names_fit_into_every_statement (void **state)
 int main (void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test (only_its_own_tag_is_a_yes),
+        cmocka_unit_test (the_tag_of_a_rollback_is_no_yes),
         cmocka_unit_test (a_branch_that_its_standby_has_not_confirmed_is_undone),
         cmocka_unit_test (a_lost_connection_leaves_the_outcome_open_only_after_commit_was_sent),
-        cmocka_unit_test (a_branch_that_another_session_cannot_account_for_is_a_hazard),
+        cmocka_unit_test (a_branch_that_is_gone_is_never_called_rolled_back),
+        cmocka_unit_test (a_failed_transaction_does_not_hide_the_commit_of_the_branch),
         cmocka_unit_test (a_rollback_that_fails_leaves_the_session_to_the_agent),
-        cmocka_unit_test (a_branch_that_its_application_calls_failed_is_not_marked),
+        cmocka_unit_test (an_error_that_ends_the_session_does_not_refute_the_commit),
+        cmocka_unit_test (a_branch_whose_row_the_driver_hides_counts_as_a_writer),
+        cmocka_unit_test (a_session_is_checked_again_after_a_new_lock_or_a_long_time),
         cmocka_unit_test (an_error_of_a_deferred_trigger_is_not_blamed_on_the_marker),
         cmocka_unit_test (the_name_of_a_session_holds_every_key),
         cmocka_unit_test (the_longest_names_fit_into_every_statement),

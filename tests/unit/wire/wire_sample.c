@@ -365,6 +365,7 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->outcome.question = s_u64();
         m->outcome.code = s_i32();
         m->outcome.hurry = s_bool();
+        m->outcome.presumed_set = s_u64();
         m->error = s_error (self);
     }
 }
@@ -500,6 +501,7 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         m->phase2_done.heur = s_heur();
         m->phase2_done.client_told = s_bool();
         m->phase2_done.marked = s_bool();
+        m->phase2_done.presumed = s_bool();
         m->phase2_done.lock = s_u64();
         m->error = s_error (self);
         break;

@@ -100,6 +100,7 @@ void answers_outcome (client_parts_t *self, const msg_t *message)
     if (client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) && tx->decision == TXC_PENDING)
         enlisted_report_all (self, tx);
     tx->outcome = code;
+    tx->presumed_set = message->outcome.presumed_set;
     s_keep_reason (tx, code, message->error);
     if (tx->decision == TXC_PENDING && s_is_decision (code))
         tx->decision = code;
@@ -108,13 +109,21 @@ void answers_outcome (client_parts_t *self, const msg_t *message)
     client_commit_advance (self, tx);
 }
 
+/* The library may still have to end the branches that have only read.  This can free tx. */
+static void s_end_one_phase (client_parts_t *self, client_tx_t *tx, int code)
+{
+    tx->outcome = code;
+    tx->probe = 0;
+    client_commit_advance (self, tx);
+}
+
 static void s_end_unknowable (client_parts_t *self, client_tx_t *tx)
 {
     error_set (&tx->error, TXC_UNKNOWN,
                "the commit at %s was interrupted, and nobody can tell any more whether it was done: look at "
                "the data (a transaction that begins as \"recorded\" can always tell)",
-               tx->branches[0].ref.rm);
-    client_commit_end (self, tx, TXC_UNKNOWN);
+               client_tx_writer (tx)->ref.rm);
+    s_end_one_phase (self, tx, TXC_UNKNOWN);
 }
 
 /*
@@ -149,7 +158,7 @@ void answers_probed (client_parts_t *self, const msg_t *message)
         if (message->session_alive.low > tx->gtrid.n)
             s_end_unknowable (self, tx);
         else
-            client_commit_end (self, tx, TXC_ROLLED_BACK);
+            s_end_one_phase (self, tx, TXC_ROLLED_BACK);
     }
 }
 
@@ -159,13 +168,13 @@ static void s_one_phase_ended (client_parts_t *self, client_tx_t *tx, const msg_
 
     /* The agent did not have the branch when the first request came.  But a repeated request may have
      * overtaken that one, and committed the branch. */
-    if (code == TXC_ENOTA && tx->branches[0].asked_once)
+    if (code == TXC_ENOTA && client_tx_writer (tx)->asked_once)
         code = TXC_ROLLED_BACK;
     if (code == TXC_ROLLED_BACK && message->branch_ended.unmarked)
         s_unmarked (self, tx, message);
     else if (s_is_final (code)) {
         s_keep_reason (tx, code, message->error);
-        client_commit_end (self, tx, code);
+        s_end_one_phase (self, tx, code);
     } else if (code == TXC_UNKNOWN || code == TXC_EPROTO)
         s_end_unknowable (self, tx);
 }
@@ -193,7 +202,8 @@ void answers_branch_ended (client_parts_t *self, const msg_t *message)
     if (branch->ref.token && message->token != branch->ref.token)
         return;
     if (tx->state == CLIENT_TX_ONE_PHASE && branch->phase == BRANCH_COMMITTING) {
-        s_one_phase_ended (self, tx, message);
+        if (tx->outcome == TXC_PENDING)
+            s_one_phase_ended (self, tx, message);
         return;
     }
     bool is_agents = branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;

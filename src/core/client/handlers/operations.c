@@ -120,7 +120,6 @@ void operations_commit (client_parts_t *self, const session_event_t *event)
         return;
     }
     tx->operation = event->operation;
-    copy_text (tx->until, sizeof tx->until, event->rm);
     tx->decision_logged |= (event->flags & FLAG_DECISION_LOGGED) != 0;
     tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : GRACE_MS);
     if (!event->timeout_ms && tx->deadline_ms > self->context->now_ms)
@@ -131,7 +130,7 @@ void operations_commit (client_parts_t *self, const session_event_t *event)
             client_commit_end (self, tx, TXC_OK);
             return;
         }
-        client_commit_enter (self, tx);
+        client_commit_enter (self, tx, event->rm);
     }
     client_commit_limit_wait (self, tx);
     client_commit_advance (self, tx);

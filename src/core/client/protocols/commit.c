@@ -37,6 +37,13 @@ static bool s_has_branch_in (const client_tx_t *tx, client_phase_t phase)
     return false;
 }
 
+/* Only the writer's state gives the outcome of a commit in one phase.  A reader can fail after that commit.
+ */
+static bool s_writer_is (const client_tx_t *tx, enlisted_state_t state)
+{
+    return tx->state == CLIENT_TX_ONE_PHASE && client_tx_writer (tx)->enlisted.state == state;
+}
+
 static client_tx_state_t s_state_of (int code)
 {
     switch (code) {
@@ -106,9 +113,9 @@ static int s_conclusion (const client_tx_t *tx)
         return tx->outcome;
     switch (tx->state) {
     case CLIENT_TX_ONE_PHASE:
-        if (client_tx_has_enlisted (tx, ENLISTED_COMMITTED))
+        if (s_writer_is (tx, ENLISTED_COMMITTED))
             return TXC_OK;
-        return client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) ? TXC_ROLLED_BACK : TXC_PENDING;
+        return s_writer_is (tx, ENLISTED_ROLLED_BACK) ? TXC_ROLLED_BACK : TXC_PENDING;
     case CLIENT_TX_COMMITTING:
         if (s_is_all_committed (tx))
             return TXC_OK;
@@ -223,7 +230,7 @@ static msg_type_t s_agent_request (const client_tx_t *tx, const client_branch_t 
 {
     if (tx->state == CLIENT_TX_ROLLING_BACK)
         return branch->phase == BRANCH_CANCELING ? MSG_BRANCH_ROLLBACK : MSG_NONE;
-    if (tx->state != CLIENT_TX_ONE_PHASE)
+    if (tx->state != CLIENT_TX_ONE_PHASE || tx->outcome != TXC_PENDING)
         return MSG_NONE;
     bool is_agents = branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
     return is_agents ? MSG_BRANCH_COMMIT : MSG_NONE;
@@ -303,14 +310,17 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
     tx->retry.due_ms = self->context->now_ms + GATHER_MS;
 }
 
-static bool s_fits_one_phase (const client_tx_t *tx)
+static bool s_needs_record (const client_tx_t *tx)
 {
-    if (tx->exported || tx->gtrid.recorded || tx->items.size > 0)
-        return false;
-    return tx->n_branches == 1 && !tx->branches[0].last;
+    return tx->exported || tx->gtrid.recorded || tx->items.size > 0;
 }
 
-void client_commit_enter (client_parts_t *self, client_tx_t *tx)
+static bool s_fits_one_phase (const client_tx_t *tx)
+{
+    return !s_needs_record (tx) && tx->n_branches == 1 && !tx->branches[0].last;
+}
+
+void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *writer)
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE);
     tx->waits.code = TXC_OK;
@@ -326,6 +336,8 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx)
         for (uint32_t i = 0; i < tx->n_branches; i++)
             if (tx->branches[i].enlisted.state == ENLISTED_OPEN)
                 tx->branches[i].ref.vote_epoch = client_directory_epoch (self->directory);
+        if (writer && !s_needs_record (tx))
+            enlisted_defer_vote (tx, writer);
         client_tx_move (tx, CLIENT_TX_PREPARING);
     }
 }
@@ -340,6 +352,15 @@ static bool s_watches_deadline (const client_tx_t *tx)
     return enlisted_holds (tx);
 }
 
+/* Returns when the library stops waiting for the caller's commit in one phase.  The leader cannot abort such
+ * a commit.  So it then counts as lost: the agent ends the session, and reads the marker. */
+static uint64_t s_one_phase_deadline (const client_tx_t *tx)
+{
+    if (tx->state != CLIENT_TX_ONE_PHASE || !enlisted_holds (tx))
+        return NEVER_MS;
+    return client_tx_writer (tx)->enlisted.markers ? tx->deadline_ms + ONE_PHASE_LATE_MS : NEVER_MS;
+}
+
 static void s_time_out (client_parts_t *self, client_tx_t *tx)
 {
     if (tx->state != CLIENT_TX_ROLLING_BACK) {
@@ -352,20 +373,33 @@ static void s_time_out (client_parts_t *self, client_tx_t *tx)
     tx->retry.due_ms = self->context->now_ms;
 }
 
+static void s_follow_votes (client_parts_t *self, client_tx_t *tx)
+{
+    const client_branch_t *writer = client_tx_writer (tx);
+    bool is_deferred = writer && writer->enlisted.votes_last;
+    bool is_refused =
+        client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) || client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
+    if (is_refused)
+        client_commit_enter_rollback (self, tx);
+    else if (is_deferred && client_tx_others_have_read (tx, writer))
+        client_tx_move (tx, CLIENT_TX_ONE_PHASE);
+    else if (!client_tx_has_enlisted (tx, ENLISTED_OPEN))
+        client_tx_move (tx, CLIENT_TX_COMMITTING);
+}
+
 void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx)
 {
     if (s_watches_deadline (tx) && tx->deadline_ms <= self->context->now_ms)
         s_time_out (self, tx);
-    if (tx->state == CLIENT_TX_PREPARING) {
-        bool is_refused = client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) ||
-                          client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
-        if (is_refused)
-            client_commit_enter_rollback (self, tx);
-        else if (!client_tx_has_enlisted (tx, ENLISTED_OPEN))
-            client_tx_move (tx, CLIENT_TX_COMMITTING);
+    if (s_one_phase_deadline (tx) <= self->context->now_ms) {
+        if (tx->error.code == TXC_OK)
+            error_set (&tx->error, TXC_ETIMEDOUT,
+                       "the transaction's time-out passed during its commit: the agent ends the session");
+        enlisted_leave_all (self, tx);
     }
-    if (tx->state == CLIENT_TX_ONE_PHASE && !client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT) &&
-        enlisted_needs_leader (tx))
+    if (tx->state == CLIENT_TX_PREPARING)
+        s_follow_votes (self, tx);
+    if (s_writer_is (tx, ENLISTED_DISCONNECTED) || s_writer_is (tx, ENLISTED_HEURISTIC))
         client_commit_enter_rollback (self, tx);
     if (tx->state == CLIENT_TX_ROLLING_BACK && enlisted_needs_leader (tx))
         tx->by_leader = true;
@@ -377,14 +411,11 @@ void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx)
         tx->wait_ms = s_min (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
 }
 
-/* Answers a caller who has waited long enough, or only for one branch.  Returns the outcome if that ends the
+/* Answers a caller who has waited long enough.  Returns the outcome if that ends the
  * transaction, or else TXC_PENDING: the requests continue. */
 static int s_expire (client_parts_t *self, client_tx_t *tx)
 {
-    if (!tx->operation)
-        return TXC_PENDING;
-    bool has_arrived = tx->until[0] && client_tx_progress (tx, tx->until) == TXC_OK;
-    if (!has_arrived && tx->wait_ms > self->context->now_ms)
+    if (!tx->operation || tx->wait_ms > self->context->now_ms)
         return TXC_PENDING;
     if (s_is_rollback_certain (tx))
         return TXC_ROLLED_BACK;
@@ -410,6 +441,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
     uint64_t next = tx->state == CLIENT_TX_ACTIVE ? exec_send_due (self, tx) : NEVER_MS;
     next = s_min (next, s_send_to_agents (self, tx));
     next = s_min (next, s_send_to_leader (self, tx));
+    next = s_min (next, s_one_phase_deadline (tx));
     if (s_watches_deadline (tx))
         next = s_min (next, tx->deadline_ms);
     if (tx->operation)

@@ -32,8 +32,9 @@ void client_commit_hurry (client_parts_t *self, uint64_t after_ms);
 /* Fails the statements, and enters ROLLING_BACK.  The caller advances the transaction. */
 void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx);
 
-/* Chooses how an active transaction is committed, and enters that state.  The caller advances it. */
-void client_commit_enter (client_parts_t *self, client_tx_t *tx);
+/* Chooses how an active transaction is committed, and enters that state.  The caller advances it.
+ * writer: the resource manager that is probably the only one with changes, or NULL. */
+void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *writer);
 
 /*
  * Changes the transaction's state as its deadline and the states of its enlisted branches demand.

@@ -123,6 +123,18 @@ static bool s_is_undone (const client_tx_t *tx)
     return s_has_heur (tx, HEUR_ROLLED_BACK);
 }
 
+/* Returns a branch without markers that neither the library nor the agent has found, or NULL. */
+static const client_branch_t *s_vanished (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        bool is_presumed = (tx->presumed_set & token_bit (branch->ref.token)) != 0;
+        if (is_presumed && branch->enlisted.state == ENLISTED_MISSING && !branch->enlisted.markers)
+            return branch;
+    }
+    return NULL;
+}
+
 static int s_contradicted (errinfo_t *error, const char *text)
 {
     if (error->code == TXC_OK)
@@ -141,13 +153,19 @@ int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error)
     /* A leader with a restored log can contradict the decision that the library has carried out. */
     if (code == TXC_OK && s_has_voter (tx, ENLISTED_ROLLED_BACK))
         return s_contradicted (error, "the outcome is commit, but an enlisted branch was rolled back before");
-    if (code != TXC_ROLLED_BACK)
+    if (code != TXC_OK && code != TXC_ROLLED_BACK)
         return code;
-    if (s_has_voter (tx, ENLISTED_COMMITTED))
+    if (code == TXC_ROLLED_BACK && s_has_voter (tx, ENLISTED_COMMITTED))
         return s_contradicted (error, "the outcome is rollback, but an enlisted branch was committed before");
     if (s_has_heur (tx, HEUR_MIXED))
         return TXC_MIXED;
-    return client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) ? TXC_HAZARD : code;
+    const client_branch_t *vanished = s_vanished (tx);
+    if (code == TXC_OK && vanished)
+        return error_set (
+            error, TXC_HAZARD,
+            "the decision is commit, but \"%s\" no longer had the prepared branch: look at the data",
+            vanished->ref.rm);
+    return s_has_heur (tx, HEUR_HAZARD) ? TXC_HAZARD : code;
 }
 
 /* --- enlisting ------------------------------------------------------------------------ */
@@ -265,14 +283,14 @@ static void s_report (client_parts_t *self, const client_tx_t *tx, const client_
     message->epoch = client_directory_epoch (self->directory);
     message->token = branch->ref.token;
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
-    if (branch->enlisted.state == ENLISTED_MISSING && branch->enlisted.heur == HEUR_ROLLED_BACK) {
+    if (branch->enlisted.state == ENLISTED_MISSING && branch->enlisted.heur != HEUR_NONE) {
         /* The resource manager may keep no trace of this, so the agent would count it as committed. */
         errinfo_t *why = update_alloc (self->context->update, sizeof *why);
-        error_set (why, TXC_HAZARD,
-                   "the resource manager has rolled the branch back instead of committing it");
+        error_set (why, TXC_HAZARD, "the resource manager %s rolled the branch back instead of committing it",
+                   branch->enlisted.heur == HEUR_ROLLED_BACK ? "has" : "may have");
         memcpy (why->rm, branch->ref.rm, sizeof why->rm);
         message->phase2_done.outcome = VOTE_YES;
-        message->phase2_done.heur = HEUR_ROLLED_BACK;
+        message->phase2_done.heur = branch->enlisted.heur;
         message->error = why;
         return;
     }
@@ -320,13 +338,37 @@ void enlisted_leave_prepared (client_parts_t *self, client_tx_t *tx)
 void enlisted_leave_all (client_parts_t *self, client_tx_t *tx)
 {
     enlisted_leave_prepared (self, tx);
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (s_is_held (&tx->branches[i]))
-            s_release (self, tx, &tx->branches[i],
-                       tx->state == CLIENT_TX_ONE_PHASE ? ENLISTED_IN_DOUBT : ENLISTED_DISCONNECTED);
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        client_branch_t *branch = &tx->branches[i];
+        bool may_commit = tx->state == CLIENT_TX_ONE_PHASE && branch == client_tx_writer (tx);
+        if (s_is_held (branch))
+            s_release (self, tx, branch, may_commit ? ENLISTED_IN_DOUBT : ENLISTED_DISCONNECTED);
+    }
 }
 
 /* --- the caller's work ------------------------------------------------------------------- */
+
+/* An agent's branch votes only when the leader asks.  And without a marker, nobody could tell how a commit in
+ * one phase has ended if its answer is lost. */
+void enlisted_defer_vote (client_tx_t *tx, const char *rm)
+{
+    client_branch_t *branch = client_tx_branch (tx, rm);
+    if (branch && branch->enlisted.markers && !client_tx_has_enlisted (tx, ENLISTED_NONE))
+        branch->enlisted.votes_last = true;
+}
+
+static work_op_t s_one_phase_work (const client_tx_t *tx, const client_branch_t *branch)
+{
+    const client_branch_t *writer = client_tx_writer (tx);
+    if (branch == writer)
+        return WORK_COMMIT_ONE_PHASE;
+    if (tx->outcome != TXC_PENDING)
+        return tx->outcome == TXC_OK ? WORK_COMMIT : WORK_ROLLBACK;
+    /* A reader's commit can have effects, such as NOTIFY.  So it also waits for the agent's answer. */
+    if (s_is_held (writer) || writer->enlisted.state == ENLISTED_IN_DOUBT)
+        return WORK_NONE;
+    return writer->enlisted.state == ENLISTED_COMMITTED ? WORK_COMMIT : WORK_ROLLBACK;
+}
 
 /* Returns the operation that is due on the branch's connection, or WORK_NONE. */
 static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
@@ -335,9 +377,10 @@ static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
         return WORK_NONE;
     switch (tx->state) {
     case CLIENT_TX_ONE_PHASE:
-        return WORK_COMMIT_ONE_PHASE;
+        return s_one_phase_work (tx, branch);
     case CLIENT_TX_PREPARING:
-        return branch->enlisted.state == ENLISTED_OPEN ? WORK_PREPARE : WORK_NONE;
+        return branch->enlisted.state == ENLISTED_OPEN && !branch->enlisted.votes_last ? WORK_PREPARE
+                                                                                       : WORK_NONE;
     case CLIENT_TX_ROLLING_BACK:
         return WORK_ROLLBACK;
     case CLIENT_TX_COMMITTING:
@@ -414,7 +457,8 @@ static enlisted_state_t s_after_vote (const client_branch_t *branch, const work_
         return ENLISTED_ROLLED_BACK;
     if (branch->enlisted.state == ENLISTED_READ_ONLY)
         return ENLISTED_DISCONNECTED;
-    return done->status == WORK_ABSENT || done->heur != HEUR_NONE ? ENLISTED_MISSING : ENLISTED_IN_DOUBT;
+    return done->status == WORK_ABSENT || done->heur == HEUR_ROLLED_BACK ? ENLISTED_MISSING
+                                                                         : ENLISTED_IN_DOUBT;
 }
 
 /* The transaction can be canceled, or can pass its time-out, while the caller begins or prepares a branch. */
@@ -437,13 +481,26 @@ static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_st
     if (done->error.code == TXC_OK)
         return;
     bool was_to_commit = done->op == WORK_PREPARE || done->op == WORK_COMMIT_ONE_PHASE;
-    if (to == ENLISTED_HEURISTIC || (was_to_commit && tx->error.code == TXC_OK))
+    bool is_torn = to == ENLISTED_HEURISTIC || done->heur == HEUR_MIXED || done->heur == HEUR_HAZARD;
+    if (is_torn || (was_to_commit && tx->error.code == TXC_OK))
         tx->error = done->error;
+}
+
+/* The library has left a stalled commit to the agent.  The agent cannot see that the application's own SQL
+ * has committed, so this result still counts.  The caller asks for the outcome only after its work. */
+static void s_take_late_heuristic (client_tx_t *tx, client_branch_t *branch, const work_done_t *done)
+{
+    branch->enlisted.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
+    tx->error = done->error;
+    if (client_tx_is_over (tx))
+        tx->code = enlisted_outcome (tx, tx->code, &tx->error);
 }
 
 bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                            const work_done_t *done)
 {
+    if (done->status == WORK_HEURISTIC && branch->enlisted.state == ENLISTED_IN_DOUBT)
+        s_take_late_heuristic (tx, branch, done);
     if (!s_is_requested (tx, branch, (work_op_t) done->op))
         return false;
     enlisted_state_t to =
@@ -451,8 +508,11 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
     s_keep_reason (tx, done, to);
     if (to == ENLISTED_HEURISTIC)
         branch->enlisted.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
-    else if (to == ENLISTED_MISSING)
+    else if (to == ENLISTED_MISSING || to == ENLISTED_IN_DOUBT)
         branch->enlisted.heur = done->heur;
+    client_branch_t *writer = client_tx_writer (tx);
+    if (writer && done->op == WORK_PREPARE && to != ENLISTED_READ_ONLY)
+        writer->enlisted.votes_last = false; /* another branch may have written, too */
     if (to != ENLISTED_PREPARED && to != ENLISTED_READ_ONLY) {
         s_release (self, tx, branch, to);
         return true;

@@ -33,6 +33,9 @@
  *   MISSING       It was prepared, and somebody else has ended it.  Only its
  *                 marker tells how, so the outcome must come from the leader.
  *
+ * If probably only one branch has written, the others vote first.  If all of them vote
+ * read-only, that branch commits in one phase, and the readers end after it.
+ *
  * The library ends a prepared branch as the leader's first decision says.  Before
  * a commit request was sent, the library may roll the branch back by itself.
  */
@@ -70,13 +73,16 @@ int enlisted_directory (client_parts_t *self, client_branch_t *branch, errinfo_t
 /* Completes the ENLIST of a waiting branch with this error. */
 void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error);
 
+/* Lets the branch at rm vote after the others, if it could commit in one phase. */
+void enlisted_defer_vote (client_tx_t *tx, const char *rm);
+
 /* Tells the leader of each branch that the library no longer holds. */
 void enlisted_report_all (client_parts_t *self, const client_tx_t *tx);
 
 /* Leaves the prepared branches to their agents, because the leader has no decision for them. */
 void enlisted_leave_prepared (client_parts_t *self, client_tx_t *tx);
 
-/* Leaves all branches to their agents, because the application has released the transaction. */
+/* Leaves all branches to their agents, because the application has released the transaction, or stalls. */
 void enlisted_leave_all (client_parts_t *self, client_tx_t *tx);
 
 /* Completes the caller's COMMIT or ROLLBACK with SESSION_WORK, if there is work on its connections. */

@@ -18,7 +18,8 @@ typedef struct query {
     uint64_t operation, wait_ms;
     uint64_t question; /* the number of the question */
     retry_t retry;
-    int code; /* the latest answer */
+    int code;          /* the latest answer */
+    bool is_two_phase; /* the caller has said so */
 } query_t;
 
 /* number of outcomes that are kept for txc_client_outcome after their handle was released */
@@ -122,8 +123,9 @@ static void s_ask (queries_t *self, query_t *query)
     msg_t *message = update_message (self->context->update, MSG_OUTCOME_QUERY, 0);
     message->gtrid = query->gtrid;
     message->outcome_query.question = query->question;
-    /* With several branches, a missing record proves a rollback. */
-    message->outcome_query.multi_branch = tx && tx->n_branches >= 2;
+    /* If no branch can have committed in one phase, a missing record proves a rollback. */
+    bool has_two_phases = tx && tx->n_branches >= 2 && !client_tx_writer (tx);
+    message->outcome_query.multi_branch = has_two_phases || query->is_two_phase;
 }
 
 void queries_begin (queries_t *self, const session_event_t *event)
@@ -140,7 +142,8 @@ void queries_begin (queries_t *self, const session_event_t *event)
         return;
     }
     if (tx && tx->decision == TXC_OK && !client_tx_has_enlisted (tx, ENLISTED_MISSING)) {
-        context_complete (self->context, event->operation, TXC_OK, NULL);
+        errinfo_t unused = {0};
+        context_complete (self->context, event->operation, enlisted_outcome (tx, TXC_OK, &unused), NULL);
         return;
     }
     for (uint32_t i = 0; i < self->n_remembered && i < REMEMBERED; i++)
@@ -154,6 +157,7 @@ void queries_begin (queries_t *self, const session_event_t *event)
     query->question = ++self->asked;
     query->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OUTCOME_WAIT_MS);
     query->code = TXC_UNKNOWN;
+    query->is_two_phase = (event->flags & FLAG_TWO_PHASE) != 0;
     list_append (&self->queries, &query->link);
     s_ask (self, query);
 }

@@ -12,8 +12,15 @@
 
 enum {
     CLOSE_TRIES = 5,
-    KEEPALIVES = 3 /* in the time of one lease */
+    WINDOW_POLL_MS = 20, /* how often the leader is asked for its low-water mark while callers wait */
+    KEEPALIVES = 3       /* in the time of one lease */
 };
+
+/* A caller of OP_AWAIT_WINDOW. */
+typedef struct waiter {
+    list_t link;
+    uint64_t operation, wait_ms;
+} waiter_t;
 
 struct lease {
     client_context_t *context;
@@ -31,6 +38,8 @@ struct lease {
     struct {
         uint64_t operation, wait_ms;
     } opening, closing;
+    list_t waiters;   /* at most one for each thread of the application */
+    uint64_t poll_ms; /* when the waiters are looked at next */
 };
 
 lease_t *lease_new (client_context_t *context, const tx_table_t *table, client_directory_t *directory)
@@ -40,6 +49,7 @@ lease_t *lease_new (client_context_t *context, const tx_table_t *table, client_d
     self->table = table;
     self->directory = directory;
     self->nonce = context->config.nonce;
+    list_init (&self->waiters);
     self->next_n = self->low_water = 1;
     self->retry.due_ms = NEVER_MS;
     return self;
@@ -51,6 +61,8 @@ void lease_destroy (lease_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+    for (list_t *link; (link = list_take_first (&self->waiters)) != NULL;)
+        free (CONTAINER (link, waiter_t, link));
     free (self);
 }
 
@@ -300,8 +312,57 @@ void lease_hurry (lease_t *self, uint64_t after_ms)
         self->retry.due_ms = self->context->now_ms + after_ms;
 }
 
+/* Returns TXC_OK if the caller should try BEGIN again, TXC_PENDING if it must wait, or an error. */
+static int s_check_window (const lease_t *self, const waiter_t *waiter, errinfo_t *error)
+{
+    if (!lease_is_open (self) || self->next_n < self->low_water + WINDOW)
+        return TXC_OK;
+    /* The waiting thread may be the one that has to end the old transaction. */
+    if (self->next_n >= lease_low_water (self) + WINDOW)
+        return error_set (error, TXC_EOVERLOAD,
+                          "%d transactions have begun since the oldest open one of this client: end that one",
+                          WINDOW);
+    if (waiter->wait_ms <= self->context->now_ms)
+        return error_set (
+            error, TXC_EOVERLOAD,
+            "the coordinator has not confirmed the end of this client's last %d transactions in time",
+            WINDOW);
+    return TXC_PENDING;
+}
+
+/* The leader answers a keepalive before it has recorded the new low-water mark, so it must be asked again. */
+static void s_poll_window (lease_t *self)
+{
+    LIST_EACH (&self->waiters, link) {
+        waiter_t *waiter = CONTAINER (link, waiter_t, link);
+        errinfo_t error;
+        int code = s_check_window (self, waiter, &error);
+        if (code == TXC_PENDING)
+            continue;
+        context_complete (self->context, waiter->operation, code, code == TXC_OK ? NULL : &error);
+        list_remove (link);
+        free (waiter);
+    }
+    self->poll_ms = self->context->now_ms + WINDOW_POLL_MS;
+    if (!list_is_empty (&self->waiters))
+        lease_renew_soon (self);
+}
+
+void lease_await_window (lease_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_AWAIT_WINDOW);
+    waiter_t *waiter = mem_calloc (1, sizeof *waiter);
+    waiter->operation = event->operation;
+    waiter->wait_ms =
+        self->context->now_ms + (event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms);
+    list_append (&self->waiters, &waiter->link);
+    s_poll_window (self);
+}
+
 void lease_tick (lease_t *self)
 {
+    if (self->poll_ms <= self->context->now_ms)
+        s_poll_window (self);
     s_expire (self);
     if (self->retry.due_ms > self->context->now_ms)
         return;
@@ -319,5 +380,7 @@ uint64_t lease_next_ms (const lease_t *self)
         next = self->opening.wait_ms;
     if (self->closing.operation && self->closing.wait_ms < next)
         next = self->closing.wait_ms;
+    if (!list_is_empty (&self->waiters) && self->poll_ms < next)
+        next = self->poll_ms;
     return next;
 }

@@ -38,6 +38,9 @@ uint32_t lease_duration_ms (const lease_t *self);
  * mark. */
 uint64_t lease_next_n (lease_t *self);
 
+/* Handles OP_AWAIT_WINDOW. */
+void lease_await_window (lease_t *self, const session_event_t *event);
+
 /* The leader says that it has recorded this low-water mark. */
 void lease_note_low_water (lease_t *self, uint64_t session, uint64_t low);
 

@@ -25,7 +25,9 @@ const transitions_t *client_tx_transitions (void)
                                       [CLIENT_TX_ROLLING_BACK] = true,
                                       [CLIENT_TX_COMMITTED] = true, /* without branches */
                                       [CLIENT_TX_DETACHED] = true},
-                [CLIENT_TX_PREPARING] = {[CLIENT_TX_COMMITTING] = true, [CLIENT_TX_ROLLING_BACK] = true},
+                [CLIENT_TX_PREPARING] = {[CLIENT_TX_COMMITTING] = true,
+                                         [CLIENT_TX_ONE_PHASE] = true,
+                                         [CLIENT_TX_ROLLING_BACK] = true},
                 [CLIENT_TX_COMMITTING] = {[CLIENT_TX_COMMITTED] = true,
                                           [CLIENT_TX_ROLLED_BACK] = true,
                                           [CLIENT_TX_HEURISTIC] = true,
@@ -56,6 +58,22 @@ bool client_tx_has_enlisted (const client_tx_t *tx, enlisted_state_t state)
     return false;
 }
 
+client_branch_t *client_tx_writer (const client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->n_branches == 1 || tx->branches[i].enlisted.votes_last)
+            return &tx->branches[i];
+    return NULL;
+}
+
+bool client_tx_others_have_read (const client_tx_t *tx, const client_branch_t *writer)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (&tx->branches[i] != writer && tx->branches[i].enlisted.state != ENLISTED_READ_ONLY)
+            return false;
+    return true;
+}
+
 bool client_tx_is_over (const client_tx_t *tx)
 {
     return tx->state >= CLIENT_TX_COMMITTED;
@@ -66,7 +84,7 @@ static void s_check (const client_tx_t *tx)
 {
     switch (tx->state) {
     case CLIENT_TX_ONE_PHASE:
-        INVARIANT (tx->n_branches == 1 && !tx->branches[0].last);
+        INVARIANT (client_tx_others_have_read (tx, client_tx_writer (tx)) && !tx->branches[0].last);
         INVARIANT (!tx->exported && !tx->gtrid.recorded && !tx->items.size);
         /* fall through */
     case CLIENT_TX_PREPARING:

@@ -39,6 +39,9 @@ typedef struct enlistment {
      */
     uint64_t lock, database;
     bool markers;
+
+    /* The other branches vote first.  If all of them have only read, this one commits in one phase. */
+    bool votes_last;
 } enlistment_t;
 
 /* clang-format off */
@@ -47,7 +50,7 @@ typedef struct enlistment {
     X (ACTIVE, "active")              /* statements can run */                                               \
     X (PREPARING, "preparing")        /* the library prepares its branches; no commit request was sent */      \
     X (COMMITTING, "committing")      /* the leader was asked to commit */                                   \
-    X (ONE_PHASE, "one-phase commit") /* the library or the agent commits the only branch */           \
+    X (ONE_PHASE, "one-phase commit") /* the library or the agent commits the only writer */           \
     X (ROLLING_BACK, "rolling back")  /* no commit request was sent, and none will be */                     \
     X (COMMITTED, "committed")                                                                               \
     X (ROLLED_BACK, "rolled back")                                                                           \
@@ -123,7 +126,6 @@ typedef struct client_tx {
     uint32_t attached; /* exported tickets that have not come back */
     /* The caller */
     uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
-    char until[RM_NAME_MAX + 1]; /* the caller waits only for the commit of this branch; "": of all */
     bool decision_logged;        /* the caller waits for the decision only, not for the branches */
     bool released;               /* the application has released its handle */
     /* The request to the leader */
@@ -136,8 +138,9 @@ typedef struct client_tx {
     epoch_t probe_epoch;
     /* The result.  Each of the three codes is TXC_PENDING until it is known, and then stays */
     bool rollback_only;
+    uint64_t presumed_set; /* by token_bit: the branches that their agents have not found */
     int decision;    /* TXC_OK or TXC_ROLLED_BACK: the leader's first decision, which the library obeys */
-    int outcome;     /* the leader's final answer; the library may still have to end its branches */
+    int outcome;     /* the final answer of leader or agent; the library may still have to end branches */
     int code;        /* the answer to the application */
     errinfo_t error; /* why the transaction did not commit */
     errinfo_t waits; /* why the answer is delayed, as the leader or an agent has said */
@@ -145,6 +148,12 @@ typedef struct client_tx {
 
 /* True if a branch of the transaction is in this state. */
 bool client_tx_has_enlisted (const client_tx_t *tx, enlisted_state_t state);
+
+/* Returns the branch that may commit, or has committed, in one phase; or NULL. */
+client_branch_t *client_tx_writer (const client_tx_t *tx);
+
+/* True if all branches except this one have voted read-only. */
+bool client_tx_others_have_read (const client_tx_t *tx, const client_branch_t *writer);
 
 bool client_tx_is_over (const client_tx_t *tx);
 

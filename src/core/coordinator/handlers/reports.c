@@ -30,6 +30,7 @@ static void s_acknowledged (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch
     if (branch->done || branch->heur || !s_awaits_report (gtx, message))
         return;
     branch->client_told = message->phase2_done.client_told;
+    branch->presumed = message->phase2_done.presumed;
     if (message->phase2_done.heur != HEUR_NONE && branch->vote != VOTE_READ_ONLY)
         heuristic_reported (self, gtx, branch, message);
     else

@@ -54,9 +54,9 @@ static void s_aborting_done (leadership_t *self, gtx_t *gtx)
 {
     ASSERT (gtx->state == GTX_ABORTING && gtx->timer.place == 0);
     decision_t decision;
+    bool lacks_report = gtx_is_awaited (gtx) && !gtx->decision_logged;
     if (gtx->answer == TXC_PENDING)
-        replies_answer_waiting (self, gtx,
-                                gtx_is_awaited (gtx) ? TXC_UNKNOWN : replies_result (self, gtx, false));
+        replies_answer_waiting (self, gtx, lacks_report ? TXC_UNKNOWN : replies_result (self, gtx, false));
     if (state_recall (self->state, &gtx->gtrid, &decision) ||
         state_of_session (self->state, gtx->gtrid.session) != SESSION_OPEN)
         gtx_table_remove (self->table, gtx);

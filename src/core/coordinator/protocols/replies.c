@@ -33,7 +33,10 @@ void replies_answer_waiting (leadership_t *self, gtx_t *gtx, int code)
 {
     INVARIANT (gtx->answer == TXC_PENDING && s_is_true (gtx, code));
     gtx->answer = code;
-    replies_answer (self, gtx->route, &gtx->gtrid, code, code == TXC_OK ? NULL : gtx->error);
+    msg_t *answer = replies_answer (self, gtx->route, &gtx->gtrid, code, code == TXC_OK ? NULL : gtx->error);
+    for (uint32_t i = 0; answer && i < gtx->n_branches; i++)
+        if (gtx->branches[i].presumed)
+            answer->outcome.presumed_set |= token_bit (gtx->branches[i].ref.token);
     gtx->route = 0;
 }
 

@@ -260,6 +260,42 @@ static void the_session_of_a_dead_owner_is_ended_at_once (void **state)
     assert_int_equal (s_acknowledged (rig), HEUR_NONE);
 }
 
+static void the_session_of_a_forgotten_transaction_is_ended (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    branch_id_t id = rig_id (rig, MODE_2PC);
+    marker_t open = marker_of (&id.gtrid, id.token, MARKER_OPEN);
+    rig_scan (rig, (scan_t){.open = &open, .n_open = 1});
+    msg_t pending = rig_about (rig, MSG_INQUIRY_PENDING, &id);
+    pending.inquiry_pending.code = TXC_PENDING;
+    rig_deliver (rig, pending);
+    assert_null (rig_work (rig, WORK_END_SESSION));
+    pending.inquiry_pending.code = TXC_FORGOTTEN;
+    rig_deliver (rig, pending);
+    assert_non_null (rig_work (rig, WORK_END_SESSION));
+    assert_false (rig_work (rig, WORK_END_SESSION)->prepared);
+}
+
+static void the_commit_of_a_missing_branch_without_markers_is_only_presumed (void **state)
+{
+    rig_t *rig = *state;
+    rig->config.rms[0].markers = false;
+    rig_serve (rig);
+    for (int is_missing = 0; is_missing < 2; is_missing++) {
+        branch_id_t id = rig_prepared (rig);
+        rig_decide (rig, &id, true);
+        rig_answer (rig, WORK_COMMIT, is_missing ? WORK_ABSENT : WORK_OK);
+        const msg_t *done = rig_expect (rig, MSG_PHASE2_DONE);
+        assert_int_equal (done->phase2_done.heur, HEUR_NONE);
+        assert_int_equal (done->phase2_done.presumed, is_missing);
+    }
+    branch_id_t enlisted = rig_id (rig, MODE_2PC);
+    rig_decide (rig, &enlisted, true);
+    rig_answer (rig, WORK_SETTLE, WORK_UNKNOWN);
+    assert_true (rig_expect (rig, MSG_PHASE2_DONE)->phase2_done.presumed);
+}
+
 static void no_timer_ends_a_branch_in_doubt (void **state)
 {
     rig_t *rig = *state;
@@ -726,6 +762,8 @@ int main (void)
         TEST (a_last_resource_rules_out_its_commit_before_it_says_no),
         TEST (a_living_owner_gets_time_before_its_session_is_ended),
         TEST (the_session_of_a_dead_owner_is_ended_at_once),
+        TEST (the_session_of_a_forgotten_transaction_is_ended),
+        TEST (the_commit_of_a_missing_branch_without_markers_is_only_presumed),
         TEST (no_timer_ends_a_branch_in_doubt),
         TEST (a_scan_that_began_before_the_commit_does_not_revive_the_branch),
         TEST (a_branch_that_its_owner_has_ended_is_forgotten_without_work),

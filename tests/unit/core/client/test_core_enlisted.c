@@ -1,6 +1,6 @@
 /*
- * The application's side of enlisted branches, of lost one-phase answers, and of
- * changes in the directory.
+ * The application's side of enlisted branches, of lost one-phase answers, of
+ * the window, and of changes in the directory.
  */
 #include "../../test.h"
 
@@ -415,7 +415,7 @@ static void s_hear_committed (app_t *self, int rm)
 }
 
 /* The report of one branch is no decision: a caller would commit another branch because of it. */
-static void a_caller_can_wait_for_one_branch (void **state)
+static void a_caller_can_see_the_progress_of_each_branch (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
@@ -423,14 +423,13 @@ static void a_caller_can_wait_for_one_branch (void **state)
     assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
     s_run (app, PG, WORK_PREPARE, WORK_LOST);
     s_run (app, MY, WORK_PREPARE, WORK_LOST);
-    app->end = app_start (app, (session_event_t){.op = OP_COMMIT, .rm = app_rms[PG]});
+    app_end (app, OP_COMMIT);
     s_hear_committed (app, PG);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (app_told (app), TXC_UNKNOWN);
     assert_int_equal (session_progress (app->session, app->tx, app_rms[PG]), TXC_OK);
     assert_int_equal (session_progress (app->session, app->tx, app_rms[MY]), TXC_PENDING);
-    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_OUTCOME, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
 }
@@ -548,6 +547,39 @@ static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
     s_run (app, PG, WORK_COMMIT, WORK_ABSENT);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+}
+
+/* The library commits PG, and does not find MY.  An agent has not found the branch `presumed`. */
+static int s_commit_with_presumed (app_t *app, int presumed, bool is_late)
+{
+    app->entries[PG].markers = app->entries[MY].markers = false;
+    app_send_directory (app);
+    app_begin (app, (session_event_t){0});
+    s_prepare (app, WORK_OK, WORK_OK);
+    assert_int_not_equal (token_bit (s_token (app, PG)), token_bit (s_token (app, MY)));
+    msg_t outcome = {
+        .type = MSG_OUTCOME, .epoch = app->epoch, .gtrid = session_gtrid (app->session, app->tx)};
+    outcome.outcome.presumed_set = token_bit (s_token (app, presumed));
+    s_answer (app, MSG_DECISION, TXC_OK);
+    if (is_late)
+        app_hear (app, outcome);
+    s_run (app, PG, WORK_COMMIT, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_ABSENT);
+    if (!is_late)
+        app_hear (app, outcome);
+    return app_end (app, OP_COMMIT);
+}
+
+static void a_branch_that_neither_library_nor_agent_finds_is_a_hazard (void **state)
+{
+    assert_int_equal (s_commit_with_presumed (*state, MY, false), TXC_HAZARD);
+    assert_int_equal (s_commit_with_presumed (*state, MY, true), TXC_HAZARD);
+}
+
+static void library_and_agent_may_each_miss_what_the_other_has_committed (void **state)
+{
+    assert_int_equal (s_commit_with_presumed (*state, PG, false), TXC_OK);
+    assert_int_equal (s_commit_with_presumed (*state, PG, true), TXC_OK);
 }
 
 static void a_branch_that_was_committed_by_hand_is_not_told_rolled_back (void **state)
@@ -802,6 +834,8 @@ static void a_commit_that_was_never_sent_is_rolled_back (void **state)
 static void a_one_phase_commit_that_is_running_is_not_aborted (void **state)
 {
     app_t *app = *state;
+    app->entries[PG].markers = false;
+    app_send_directory (app);
     s_enlist (app, PG);
     app_end (app, OP_COMMIT);
     app_pass (app, 2 * TIMEOUT_MS);
@@ -883,6 +917,297 @@ static void the_low_water_mark_does_not_pass_a_commit_whose_answer_is_lost (void
     assert_int_equal (app_told (app), TXC_UNKNOWN);
     assert_int_equal (app_last (app, MSG_SESSION_KEEPALIVE)->session_keepalive.low,
                       session_gtrid (app->session, app->tx).n);
+}
+
+/* --- one writer among readers ------------------------------------------------------------------ */
+
+/* Names PG as the writer, and lets MY vote. */
+static void s_vote_first (app_t *app, work_status_t status)
+{
+    s_enlist (app, MY);
+    s_enlist (app, PG);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_COMMIT, .rm = app_rms[PG]}), SESSION_WORK);
+    assert_int_equal (s_work (app, PG).op, WORK_NONE);
+    s_run (app, MY, WORK_PREPARE, status);
+}
+
+static void s_commit_writer (app_t *app, work_status_t status)
+{
+    s_vote_first (app, WORK_READ_ONLY);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (s_work (app, MY).op, WORK_NONE);
+    s_run (app, PG, WORK_COMMIT_ONE_PHASE, status);
+    app_end (app, OP_COMMIT);
+}
+
+/* True if a query lets the leader take a missing record for a rollback. */
+static bool s_query_presumes (app_t *app, gtrid_t gtrid, uint32_t flags)
+{
+    app_forget_sent (app);
+    app_start (app, (session_event_t){.op = OP_OUTCOME, .gtrid = gtrid, .flags = flags});
+    return app_last (app, MSG_OUTCOME_QUERY)->outcome_query.multi_branch;
+}
+
+static void the_only_writer_ends_before_its_readers_and_without_a_message (void **state)
+{
+    app_t *app = *state;
+    s_commit_writer (app, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    app_begin (app, (session_event_t){0});
+    s_commit_writer (app, WORK_ROLLED_BACK);
+    s_run (app, MY, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
+    assert_int_equal (app->n_sent, 0);
+}
+
+static void a_lost_reader_does_not_undo_the_writers_commit (void **state)
+{
+    app_t *app = *state;
+    s_commit_writer (app, WORK_OK);
+    s_run (app, MY, WORK_COMMIT, WORK_LOST);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
+}
+
+static void only_the_writers_agent_tells_how_a_lost_commit_has_ended (void **state)
+{
+    app_t *app = *state;
+    s_commit_writer (app, WORK_LOST);
+    s_branch_ended (app, MY, s_token (app, MY), TXC_ROLLED_BACK, false);
+    assert_int_equal (app_told (app), TXC_PENDING);
+    assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 1);
+    assert_string_equal (app_last (app, MSG_BRANCH_COMMIT)->rm, app_rms[PG]);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
+    assert_int_equal (app_told (app), SESSION_WORK);
+    s_run (app, MY, WORK_COMMIT, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
+}
+
+static void a_missing_record_says_nothing_about_the_only_writer (void **state)
+{
+    app_t *app = *state;
+    s_commit_writer (app, WORK_LOST);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_UNKNOWN, false);
+    s_run (app, MY, WORK_ROLLBACK, WORK_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_UNKNOWN);
+    assert_false (s_query_presumes (app, session_gtrid (app->session, app->tx), 0));
+}
+
+static void a_caller_can_say_that_a_commit_had_two_phases (void **state)
+{
+    app_t *app = *state;
+    gtrid_t gtrid = session_gtrid (app->session, app->tx);
+    gtrid.session--;
+    assert_false (s_query_presumes (app, gtrid, 0));
+    assert_true (s_query_presumes (app, gtrid, FLAG_TWO_PHASE));
+}
+
+static void a_wrong_guess_of_the_writer_leads_to_two_phases (void **state)
+{
+    app_t *app = *state;
+    static const work_status_t votes[] = {WORK_OK, WORK_LOST};
+    for (size_t i = 0; i < sizeof votes / sizeof *votes; i++) {
+        app_begin (app, (session_event_t){0});
+        s_vote_first (app, votes[i]);
+        assert_int_equal (app_count (app, MSG_COMMIT), 0);
+        s_run (app, PG, WORK_PREPARE, WORK_OK);
+        assert_int_equal (app_last (app, MSG_COMMIT)->commit.n_branches, 2);
+        s_answer (app, MSG_OUTCOME, TXC_UNKNOWN);
+        assert_true (s_query_presumes (app, session_gtrid (app->session, app->tx), 0));
+    }
+}
+
+static void a_readers_no_rolls_the_writer_back (void **state)
+{
+    app_t *app = *state;
+    s_vote_first (app, WORK_ROLLED_BACK);
+    assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
+}
+
+static void s_assert_guess_is_ignored (app_t *app, const char *writer)
+{
+    s_enlist (app, PG);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_COMMIT, .rm = writer}), SESSION_WORK);
+    assert_int_equal (s_work (app, PG).op, WORK_PREPARE);
+}
+
+static void a_writer_that_cannot_commit_alone_votes_at_once (void **state)
+{
+    app_t *app = *state;
+    s_start_statement (app, MY, 0);
+    s_reply (app, MY, 77, TXC_OK, VOTE_NONE);
+    s_assert_guess_is_ignored (app, app_rms[PG]);
+
+    app_begin (app, (session_event_t){.flags = FLAG_RECORDED});
+    s_enlist (app, MY);
+    s_assert_guess_is_ignored (app, app_rms[PG]);
+
+    app_begin (app, (session_event_t){0});
+    s_enlist (app, MY);
+    s_assert_guess_is_ignored (app, "nowhere");
+
+    app->entries[PG].markers = false;
+    app_send_directory (app);
+    app_begin (app, (session_event_t){0});
+    s_enlist (app, MY);
+    s_assert_guess_is_ignored (app, app_rms[PG]);
+}
+
+static void a_stalled_one_phase_commit_is_left_to_the_agent (void **state)
+{
+    app_t *app = *state;
+    s_vote_first (app, WORK_READ_ONLY);
+    app_pass (app, TIMEOUT_MS);
+    assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 0);
+    app_pass (app, ONE_PHASE_LATE_MS);
+    assert_string_equal (app_last (app, MSG_BRANCH_COMMIT)->rm, app_rms[PG]);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+    s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
+    assert_int_equal (app_told (app), TXC_OK);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
+}
+
+static void a_late_report_of_the_programs_own_commit_still_counts (void **state)
+{
+    app_t *app = *state;
+    work_done_t done = {.op = WORK_COMMIT_ONE_PHASE, .status = WORK_HEURISTIC, .heur = HEUR_MIXED};
+    for (int agent_is_first = 0; agent_is_first <= 1; agent_is_first++) {
+        app_begin (app, (session_event_t){0});
+        s_vote_first (app, WORK_READ_ONLY);
+        app_pass (app, TIMEOUT_MS + ONE_PHASE_LATE_MS);
+        if (agent_is_first)
+            s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, false);
+        s_report (app, PG, done);
+        s_branch_ended (app, PG, s_token (app, PG), TXC_ROLLED_BACK, false);
+        assert_int_equal (app_end (app, OP_COMMIT), TXC_MIXED);
+    }
+}
+
+static void a_writer_whose_caller_vanishes_may_have_committed (void **state)
+{
+    app_t *app = *state;
+    s_vote_first (app, WORK_READ_ONLY);
+    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
+    assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 1);
+    assert_string_equal (app_last (app, MSG_BRANCH_COMMIT)->rm, app_rms[PG]);
+}
+
+/* --- signs of a heuristic end ------------------------------------------------------------------ */
+
+/* Carries the decision out in a new transaction.  MY fails with this status and this sign. */
+static void s_end_with_sign (app_t *app, int decision, work_status_t status, heur_t heur)
+{
+    work_op_t op = decision == TXC_OK ? WORK_COMMIT : WORK_ROLLBACK;
+    work_done_t done = {
+        .op = (uint8_t) op, .status = (uint8_t) status, .heur = (uint8_t) heur, .error.code = TXC_ERM};
+    app_begin (app, (session_event_t){0});
+    s_prepare (app, WORK_OK, WORK_OK);
+    s_answer (app, MSG_DECISION, decision);
+    s_run (app, PG, op, WORK_OK);
+    assert_int_equal (s_report (app, MY, done), TXC_OK);
+}
+
+static void a_sign_counts_although_the_leader_has_seen_nothing (void **state)
+{
+    app_t *app = *state;
+    static const struct {
+        int decision;
+        work_status_t status;
+        heur_t heur;
+        int outcome;
+    } cases[] = {
+        {TXC_OK, WORK_LOST, HEUR_HAZARD, TXC_HAZARD},
+        {TXC_OK, WORK_ABSENT, HEUR_HAZARD, TXC_HAZARD},
+        {TXC_OK, WORK_ERROR, HEUR_MIXED, TXC_MIXED},
+        {TXC_ROLLED_BACK, WORK_ERROR, HEUR_HAZARD, TXC_HAZARD},
+        {TXC_ROLLED_BACK, WORK_ERROR, HEUR_MIXED, TXC_MIXED},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        s_end_with_sign (app, cases[i].decision, cases[i].status, cases[i].heur);
+        s_answer (app, MSG_OUTCOME, cases[i].decision);
+        assert_int_equal (app_end (app, OP_COMMIT), cases[i].outcome);
+        assert_int_equal (app->errors[app->end].code, TXC_ERM);
+    }
+}
+
+static void a_query_does_not_hide_a_sign (void **state)
+{
+    app_t *app = *state;
+    s_end_with_sign (app, TXC_OK, WORK_ERROR, HEUR_MIXED);
+    gtrid_t gtrid = session_gtrid (app->session, app->tx);
+    unsigned query = app_start (app, (session_event_t){.op = OP_OUTCOME, .gtrid = gtrid});
+    s_answer (app, MSG_OUTCOME, TXC_MIXED);
+    assert_int_equal (app->codes[query], TXC_MIXED);
+}
+
+static void the_leader_hears_the_sign_of_a_missing_branch (void **state)
+{
+    app_t *app = *state;
+    s_end_with_sign (app, TXC_OK, WORK_ABSENT, HEUR_HAZARD);
+    assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.heur, HEUR_HAZARD);
+    s_end_with_sign (app, TXC_OK, WORK_LOST, HEUR_HAZARD); /* the agent must still end this branch */
+    assert_int_equal (app_last (app, MSG_ENLISTED_DONE)->phase2_done.outcome, VOTE_NONE);
+}
+
+/* --- the window -------------------------------------------------------------------------------- */
+
+/* Runs empty transactions until BEGIN is refused.  Returns the operation that then waits. */
+static unsigned s_await_window (app_t *app)
+{
+    unsigned n_operations = app->n_operations;
+    for (unsigned i = 1; i < WINDOW; i++) {
+        app_begin (app, (session_event_t){0});
+        app_do (app, (session_event_t){.op = OP_FORGET});
+        app->n_operations = n_operations;
+    }
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_BEGIN}), TXC_EOVERLOAD);
+    return app_start (app, (session_event_t){.op = OP_AWAIT_WINDOW, .timeout_ms = 1000});
+}
+
+static void a_burst_waits_until_the_leader_has_recorded_the_mark (void **state)
+{
+    app_t *app = *state;
+    app_end (app, OP_COMMIT);
+    unsigned first = s_await_window (app);
+    unsigned second = app_start (app, (session_event_t){.op = OP_AWAIT_WINDOW});
+    app_pass (app, 1);
+    msg_t alive = s_alive (app, 0);
+    app_hear (app, alive);
+    app_forget_sent (app);
+    app_pass (app, 50);
+    assert_int_equal (app->codes[first], TXC_PENDING);
+    alive.session_alive.low = app_last (app, MSG_SESSION_KEEPALIVE)->session_keepalive.low;
+    app_hear (app, alive);
+    app_pass (app, 50);
+    assert_int_equal (app->codes[first], TXC_OK);
+    assert_int_equal (app->codes[second], TXC_OK);
+    app_begin (app, (session_event_t){0});
+}
+
+static void a_burst_waits_at_most_until_its_time_out_or_the_close (void **state)
+{
+    app_t *app = *state;
+    app_end (app, OP_COMMIT);
+    unsigned first = s_await_window (app);
+    unsigned second = app_start (app, (session_event_t){.op = OP_AWAIT_WINDOW});
+    app_pass (app, 999);
+    assert_int_equal (app->codes[first], TXC_PENDING);
+    app_pass (app, 50);
+    assert_int_equal (app->codes[first], TXC_EOVERLOAD);
+    assert_int_equal (app->codes[second], TXC_PENDING);
+    app_start (app, (session_event_t){.op = OP_CLOSE});
+    app_pass (app, 50);
+    assert_int_equal (app->codes[second], TXC_OK);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_BEGIN}), TXC_ESESSION);
+}
+
+static void a_burst_does_not_wait_for_an_open_transaction (void **state)
+{
+    app_t *app = *state;
+    assert_int_equal (app->codes[s_await_window (app)], TXC_EOVERLOAD);
 }
 
 /* --- the directory ----------------------------------------------------------------------------- */
@@ -983,7 +1308,7 @@ int main (void)
         TEST (the_leader_does_not_hear_of_a_prepare_that_is_running),
         TEST (a_no_rolls_the_other_branch_back_without_a_commit_request),
         TEST (a_lost_prepare_is_left_to_the_agent),
-        TEST (a_caller_can_wait_for_one_branch),
+        TEST (a_caller_can_see_the_progress_of_each_branch),
         TEST (a_read_only_branch_stays_open_until_the_outcome),
         TEST (a_branch_that_was_rolled_back_votes_no_more),
         TEST (a_prepared_branch_is_not_rolled_back_by_the_time_out),
@@ -993,6 +1318,8 @@ int main (void)
         TEST (a_missing_branch_is_not_told_ok_with_the_decision_either),
         TEST (the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so),
         TEST (a_branch_that_its_agent_has_committed_is_no_hazard),
+        TEST (a_branch_that_neither_library_nor_agent_finds_is_a_hazard),
+        TEST (library_and_agent_may_each_miss_what_the_other_has_committed),
         TEST (a_branch_that_was_committed_by_hand_is_not_told_rolled_back),
         TEST (a_commit_by_the_applications_own_sql_is_reported),
         TEST (a_restored_log_does_not_hide_the_decision_that_was_carried_out),
@@ -1017,6 +1344,23 @@ int main (void)
         TEST (a_swept_commit_behind_the_low_water_mark_is_not_told_rolled_back),
         TEST (a_restored_log_does_not_confirm_a_missing_marker),
         TEST (the_low_water_mark_does_not_pass_a_commit_whose_answer_is_lost),
+        TEST (the_only_writer_ends_before_its_readers_and_without_a_message),
+        TEST (a_lost_reader_does_not_undo_the_writers_commit),
+        TEST (only_the_writers_agent_tells_how_a_lost_commit_has_ended),
+        TEST (a_missing_record_says_nothing_about_the_only_writer),
+        TEST (a_caller_can_say_that_a_commit_had_two_phases),
+        TEST (a_wrong_guess_of_the_writer_leads_to_two_phases),
+        TEST (a_readers_no_rolls_the_writer_back),
+        TEST (a_writer_that_cannot_commit_alone_votes_at_once),
+        TEST (a_stalled_one_phase_commit_is_left_to_the_agent),
+        TEST (a_late_report_of_the_programs_own_commit_still_counts),
+        TEST (a_writer_whose_caller_vanishes_may_have_committed),
+        TEST (a_sign_counts_although_the_leader_has_seen_nothing),
+        TEST (a_query_does_not_hide_a_sign),
+        TEST (the_leader_hears_the_sign_of_a_missing_branch),
+        TEST (a_burst_waits_until_the_leader_has_recorded_the_mark),
+        TEST (a_burst_waits_at_most_until_its_time_out_or_the_close),
+        TEST (a_burst_does_not_wait_for_an_open_transaction),
         TEST (a_pushed_directory_redirects_an_unanswered_request_at_once),
         TEST (a_statement_is_repeated_at_once_when_its_agent_is_ready),
         TEST (a_statement_waits_quietly_for_an_agent_that_was_not_heard),

@@ -952,6 +952,27 @@ static void the_agent_is_asked_only_for_what_the_library_leaves (void **state)
     assert_true (s_expect (MSG_PHASE2_COMMIT)->phase2.marked);
 }
 
+static void the_outcome_names_the_branches_whose_commit_is_only_presumed (void **state)
+{
+    (void) state;
+    for (uint64_t n = 1; n <= 2; n++) {
+        gtrid_t gtrid = s_gtrid (n);
+        s_ask (MSG_COMMIT, gtrid, s_yes (true));
+        bool was_reported = n == 2;
+        if (was_reported)
+            s_done (MSG_PHASE2_DONE, A, gtrid, VOTE_YES, HEUR_NONE);
+        msg_t done = s_about (MSG_PHASE2_DONE, A, gtrid);
+        done.phase2_done.outcome = VOTE_YES;
+        done.phase2_done.lock = LOCK;
+        done.phase2_done.presumed = true;
+        s_send (AGENT, done);
+        s_done (MSG_PHASE2_DONE, B, gtrid, VOTE_YES, HEUR_NONE);
+        const msg_t *answer = s_expect (MSG_OUTCOME);
+        assert_int_equal (answer->outcome.code, TXC_OK);
+        assert_int_equal (answer->outcome.presumed_set, was_reported ? 0 : token_bit (done.token));
+    }
+}
+
 static void a_rollback_finds_a_branch_that_was_committed_by_hand (void **state)
 {
     (void) state;
@@ -1036,6 +1057,7 @@ int main (void)
         TEST (a_heuristic_end_of_a_transaction_in_the_history_is_recorded_once),
         TEST (a_read_only_vote_of_the_library_counts_without_a_lock),
         TEST (the_agent_is_asked_only_for_what_the_library_leaves),
+        TEST (the_outcome_names_the_branches_whose_commit_is_only_presumed),
         TEST (a_rollback_finds_a_branch_that_was_committed_by_hand),
         TEST (a_late_prepare_that_was_committed_by_hand_is_not_told_rolled_back),
     };

@@ -47,7 +47,7 @@ final class ConnectionHandle {
             try {
                 statement.close();
             } catch (SQLException e) {
-                branch.noteFailure(e); // Closing reads the rest of a result, which can end with an error.
+                // Closing reads the rest of a result, which can end with an error. The database's own rule applies.
             }
         }
         statements.clear();
@@ -114,8 +114,7 @@ final class ConnectionHandle {
             try {
                 return forward(self, method, args);
             } catch (SQLException e) {
-                branch.noteFailure(e);
-                throw e;
+                throw branch.explain(e);
             }
         }
 
@@ -148,9 +147,6 @@ final class ConnectionHandle {
         if (tx != branch.tx) {
             throw new SQLException("this connection belongs to " + branch.tx + ", which is not this thread's "
                     + "transaction: resume it, or call getConnection again", "25000");
-        }
-        if (branch.failed() != 0) {
-            throw new SQLException("a statement of " + tx + " has failed for good: roll it back", "25000");
         }
     }
 

@@ -30,23 +30,27 @@ final class EnlistingDataSource implements DataSource {
         throw new SQLException(tx + " already uses " + rm + " through another pool or resource: use only one", "25000");
     }
 
-    /** The wait for the pool holds no monitor, because a monitor would pin a virtual thread and delay a time-out. */
+    /** The wait for the pool does not hold the transaction's lock, because that would delay a time-out. */
     private Branch enlist(TxcTransaction tx) throws SQLException {
         Connection connection = pool.getConnection();
         JdbcBranch branch;
         try {
             branch = newBranch(tx, connection);
         } catch (SQLException | RuntimeException | Error e) {
+            tx.setRollbackOnly(e);
             JdbcBranch.discard(connection);
             throw e;
         }
-        synchronized (tx) {
+        tx.lock.lock();
+        try {
             if (tx.branch(rm) == null) {
                 tx.enlist(rm, branch);
             } else {
                 branch.release(true); // Another thread of this transaction was faster.
             }
             return tx.branch(rm);
+        } finally {
+            tx.lock.unlock();
         }
     }
 

@@ -1,7 +1,9 @@
 package txcoord;
 
 import java.sql.Connection;
+import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
@@ -15,7 +17,10 @@ import javax.sql.DataSource;
  * true before the library ends the branch, and each call of the program checks it under the lock. So no statement of
  * the program can run after the end of the branch, where it would commit by itself.
  */
-abstract class JdbcBranch implements Branch.Sql {
+abstract class JdbcBranch implements Branch {
+    private static final List<String> DRIVERS = List.of("org.postgresql.core.BaseConnection",
+            "org.mariadb.jdbc.MariaDbConnection", "org.mariadb.jdbc.Connection", "com.mysql.cj.jdbc.JdbcConnection");
+
     final TxcTransaction tx;
     final DataSource pool;
     final Connection connection;
@@ -24,8 +29,6 @@ abstract class JdbcBranch implements Branch.Sql {
     final List<ConnectionHandle> handles = new ArrayList<>();
     /** The statement that the program is executing, or null. */
     volatile Statement running;
-    /** False if the library's last statement has failed. The state of the connection is then unknown. */
-    private boolean reusable = true;
 
     JdbcBranch(TxcTransaction tx, DataSource pool, Connection connection) {
         this.tx = tx;
@@ -33,17 +36,48 @@ abstract class JdbcBranch implements Branch.Sql {
         this.connection = connection;
     }
 
-    /** Runs a statement of the library. An error of the server is a reply, and any other failure an exception. */
-    abstract Reply execute(String sql) throws SQLException;
+    /** Runs a step of the library. An error of the server is a reply, and any other failure an exception. */
+    abstract Reply execute(Step step) throws SQLException;
 
-    /** Undoes the constructor's changes. Throws if the connection is still in a transaction. */
-    abstract void restore() throws SQLException;
-
-    /** Applies the pool's settings that belong to a transaction. The library has just begun the branch. */
+    /** Makes the connection ready for the program. The library has just begun the branch. */
     void begun() throws SQLException {}
 
-    /** Notes that a call of the program has failed. */
-    void noteFailure(SQLException failure) {}
+    /** Undoes all changes of the connection's settings. */
+    void restore() throws SQLException {}
+
+    /** Runs a text, and returns the first row of its last result that has one. */
+    static List<String> lastRow(Statement statement, String sql) throws SQLException {
+        List<String> values = new ArrayList<>();
+        statement.setEscapeProcessing(false);
+        boolean hasRows = statement.execute(sql);
+        for (; hasRows || statement.getUpdateCount() >= 0; hasRows = statement.getMoreResults()) {
+            ResultSet rows = statement.getResultSet();
+            if (rows == null || !rows.next()) continue;
+            values.clear();
+            for (int i = 1; i <= rows.getMetaData().getColumnCount(); i++) values.add(rows.getString(i));
+        }
+        return values;
+    }
+
+    /**
+     * Returns the exception that the program gets for a failed call. An agent ends the session of a deadlock's victim,
+     * which the driver reports like any lost connection. So a loss is marked as transient, for the program's retries.
+     */
+    SQLException explain(SQLException failure) {
+        if (tx.isOver()) { // The failure is only a result of the time-out, or of the rollback by another thread.
+            SQLException over = tx.over();
+            over.addSuppressed(failure);
+            return over;
+        }
+        try {
+            if (!connection.isClosed() || !Libtxcoord.isRetryable(failure)) return failure;
+        } catch (SQLException e) {
+            return failure;
+        }
+        String text = "the session of " + tx + " has ended, perhaps to resolve a deadlock across databases: roll back, "
+                + "and run the transaction again (" + failure.getMessage() + ")";
+        return new SQLTransactionRollbackException(text, "40001", failure.getErrorCode(), failure);
+    }
 
     /** Ends a statement that would delay the rollback, for example because it waits for a lock. */
     void cancelStatement() {
@@ -68,28 +102,25 @@ abstract class JdbcBranch implements Branch.Sql {
     }
 
     @Override
-    public final Reply run(String sql) throws SQLException {
+    public final Reply run(Step step) throws SQLException {
         lock.lock();
         try {
-            reusable = false;
             closeHandles(); // A driver may refuse to run a statement while a result is still streaming.
-            Reply reply = execute(sql);
-            reusable = reply.sqlstate() == null;
-            return reply;
+            return execute(step);
         } finally {
             lock.unlock();
         }
     }
 
     @Override
-    public final void release(boolean clean) {
+    public final void release(boolean reusable) {
         lock.lock();
         try {
             closeHandles();
             // If another thread has ended the transaction, the program does not know it yet. It may still use objects
             // of the driver that no handle guards, such as a Blob, and these must not reach the connection's next user.
             boolean endedFromOutside = tx.manager.current() != tx;
-            if (clean && reusable && !endedFromOutside) {
+            if (reusable && !endedFromOutside) {
                 restore();
                 connection.close();
             } else {
@@ -112,7 +143,7 @@ abstract class JdbcBranch implements Branch.Sql {
      */
     static void discard(Connection connection) {
         try {
-            if (!connection.isClosed()) connection.abort(Runnable::run);
+            if (!connection.isClosed()) abort(connection);
         } catch (SQLException e) {
             throw new IllegalStateException("cannot abort a connection, so it does not return to its pool", e);
         }
@@ -120,6 +151,23 @@ abstract class JdbcBranch implements Branch.Sql {
             statement.execute("SELECT 1");
         } catch (SQLException expected) {
             // JDBC has no call that removes a connection from its pool. Pools do that when they see it fail.
+        }
+    }
+
+    /** Pools from before JDBC 4.1, such as DBCP 1, do not pass abort on. The driver's own connection then gets it. */
+    private static void abort(Connection pooled) throws SQLException {
+        try {
+            pooled.abort(Runnable::run);
+        } catch (SQLException | UnsupportedOperationException | AbstractMethodError refusal) {
+            for (String name : DRIVERS) {
+                try {
+                    ((Connection) pooled.unwrap(Class.forName(name))).abort(Runnable::run);
+                    return;
+                } catch (ClassNotFoundException | SQLException e) {
+                    // The connection belongs to another driver.
+                }
+            }
+            throw refusal;
         }
     }
 }

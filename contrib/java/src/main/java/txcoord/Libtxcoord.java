@@ -2,29 +2,50 @@ package txcoord;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.sun.jna.Callback;
 import com.sun.jna.Library;
+import com.sun.jna.Memory;
 import com.sun.jna.Native;
 import com.sun.jna.NativeLibrary;
 import com.sun.jna.Pointer;
 import com.sun.jna.Structure;
+import java.lang.reflect.Method;
 import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
 import java.nio.CharBuffer;
 import java.nio.charset.CodingErrorAction;
 import java.sql.SQLException;
+import java.sql.SQLNonTransientException;
 import java.sql.SQLTransientException;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicLong;
-import java.util.function.IntSupplier;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.concurrent.Executors;
+import javax.transaction.xa.Xid;
 
-/** All calls of the C library, and all calls from it. JNA requires the structures and callbacks to be public. */
+/** All calls of the C library. JNA requires the structures to be public. */
 final class Libtxcoord {
     /** Some values of txc_codes.h. */
-    static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, EINVAL = -1;
+    static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
+
+    /** Platform threads for the work that runs beside the caller's. They end when they are idle. */
+    static final Executor WORKERS = Executors.newCachedThreadPool(work -> {
+        Thread thread = new Thread(null, work, "txcoord worker", 0, false);
+        thread.setDaemon(true);
+        return thread;
+    });
+
+    /** Thread.isVirtual, or null before Java 21. */
+    private static final Method IS_VIRTUAL = Arrays.stream(Thread.class.getMethods())
+            .filter(method -> method.getName().equals("isVirtual")).findAny().orElse(null);
 
     static {
+        if (Native.POINTER_SIZE != Long.BYTES) throw new UnsatisfiedLinkError("txcoord needs a JVM with 64 bits");
         String file = System.getenv().getOrDefault("TXCOORD_LIBRARY", "libtxcoord.so.0");
         Native.register(Libtxcoord.class,
                 NativeLibrary.getInstance(file, Map.of(Library.OPTION_STRING_ENCODING, "UTF-8")));
@@ -41,10 +62,14 @@ final class Libtxcoord {
     private static native void txc_tx_destroy(long[] tx);
     private static native String txc_tx_gtrid(Pointer tx);
     private static native ErrorInfo txc_tx_error(Pointer tx);
-    private static native int txc_tx_enlist_cb(Pointer tx, String rm, Pointer driver, Pointer arg);
     private static native int txc_tx_set_rollback_only(Pointer tx, String reason);
-    private static native int txc_tx_commit(Pointer tx);
-    private static native int txc_tx_rollback(Pointer tx);
+    private static native int txc_tx_enlist_start(Pointer tx, String rm, byte[] connection);
+    private static native int txc_tx_commit_start(Pointer tx, int waitMs);
+    private static native int txc_tx_rollback_start(Pointer tx);
+    private static native int txc_tx_step(Pointer tx, long[] steps);
+    private static native int txc_tx_step_wait(Pointer tx, long[] steps);
+    private static native int txc_tx_fd(Pointer tx);
+    private static native int txc_tx_must_discard(Pointer tx, String rm);
 
     /** A txc_client_t. No thread may use it during or after {@link #destroy}. */
     static final class Client {
@@ -65,7 +90,8 @@ final class Libtxcoord {
         }
 
         int outcome(String gtrid) {
-            return txc_client_outcome(client, gtrid, 0);
+            if (!isVirtual()) return txc_client_outcome(client, gtrid, 0);
+            return CompletableFuture.supplyAsync(() -> txc_client_outcome(client, gtrid, 0), WORKERS).join();
         }
 
         void destroy() {
@@ -79,7 +105,9 @@ final class Libtxcoord {
     /** A txc_tx_t. Only one thread at a time may use it. Commit and rollback destroy it. */
     static final class Tx {
         final String gtrid;
-        private final Map<Pointer, Branch> branches = new HashMap<>();
+        private final Map<String, Branch> branches = new HashMap<>();
+        /** After the end: the branches whose connections the library has left as they were. */
+        final Set<Branch> reusable = new HashSet<>();
         private Pointer tx;
 
         private Tx(Pointer tx) {
@@ -88,46 +116,118 @@ final class Libtxcoord {
         }
 
         void enlist(String rm, Branch branch) throws SQLException {
-            Pointer arg = ARGS.computeIfAbsent(rm, name -> new Pointer(LAST_ARG.incrementAndGet()));
-            branches.putIfAbsent(arg, branch); // The library refuses a second branch, and keeps the first.
-            Pointer driver = Driver.of(branch).getPointer();
-            if (call(() -> txc_tx_enlist_cb(tx, rm, driver, arg)) == OK) return;
-            branches.remove(arg, branch);
+            Branch.Facts facts = branch.facts();
+            ByteBuffer connection = ByteBuffer.allocate(32).order(ByteOrder.nativeOrder()); // txc_connection_t
+            connection.putInt(0, facts.dialect()).putInt(12, facts.readOnly() ? 1 : 0).putLong(24, facts.session());
+            branches.putIfAbsent(rm, branch); // The library refuses a second branch, and keeps the first.
+            if (operate(txc_tx_enlist_start(tx, rm, connection.array())) == OK) return;
+            branches.remove(rm, branch);
             throw txc_tx_error(tx).toException();
         }
 
         Outcome commit() {
-            return end(() -> txc_tx_commit(tx));
+            return end(txc_tx_commit_start(tx, 0));
         }
 
         /** The reason, which can be null, appears in txcoord's web console. */
         Outcome rollback(String reason) {
             if (reason != null) txc_tx_set_rollback_only(tx, new String(cut(reason, 200), UTF_8));
-            return end(() -> txc_tx_rollback(tx));
+            return end(txc_tx_rollback_start(tx));
         }
 
-        private Outcome end(IntSupplier function) {
+        private Outcome end(int started) {
             try {
-                int code = call(function);
+                int code = operate(started);
+                branches.forEach((rm, branch) -> {
+                    if (txc_tx_must_discard(tx, rm) == 0) reusable.add(branch);
+                });
                 return new Outcome(code, code == OK ? null : txc_tx_error(tx).toException());
             } finally {
-                long[] handle = {Pointer.nativeValue(tx)};
+                txc_tx_destroy(new long[] {Pointer.nativeValue(tx)});
                 tx = null;
-                call(() -> {
-                    txc_tx_destroy(handle);
-                    return OK;
-                });
             }
         }
 
-        private int call(IntSupplier function) {
-            Tx outer = CALLER.get(); // A resource can run another transaction inside a callback.
-            CALLER.set(this);
-            try {
-                return function.getAsInt();
-            } finally {
-                CALLER.set(outer);
+        /** Runs the steps of an operation, and returns its result. The argument is the result of its start. */
+        private int operate(int started) {
+            if (started != OK) return started;
+            long[] first = {0};
+            int code;
+            while ((code = nextSteps(first)) == PENDING) runAll(new Pointer(first[0]));
+            return code;
+        }
+
+        private int nextSteps(long[] first) {
+            while (isVirtual()) {
+                int code = txc_tx_step(tx, first);
+                if (code != PENDING || first[0] != 0) return code;
+                if (!Poller.await(txc_tx_fd(tx))) break;
             }
+            return txc_tx_step_wait(tx, first);
+        }
+
+        /** Statements run at the same time. Calls of XA stay on this thread, which has used the resource. */
+        private void runAll(Pointer first) {
+            List<NativeStep> here = new ArrayList<>();
+            List<CompletableFuture<Void>> elsewhere = new ArrayList<>();
+            boolean wasInterrupted = Thread.interrupted(); // A driver might give up its call.
+            try {
+                for (Pointer at = first; at != null; at = at.getPointer(NativeStep.NEXT)) {
+                    NativeStep step = new NativeStep(at, branches.get(string(at.getPointer(NativeStep.RM))));
+                    // An interrupt would close the socket on which a virtual thread waits.
+                    boolean staysHere = !isVirtual() && here.isEmpty() && at.getPointer(NativeStep.NEXT) == null;
+                    if (staysHere || at.getInt(NativeStep.CALL) != 0 || !start(step, elsewhere)) here.add(step);
+                }
+                here.forEach(NativeStep::run);
+            } finally {
+                elsewhere.forEach(CompletableFuture::join); // The workers write into the library's memory.
+                if (wasInterrupted) Thread.currentThread().interrupt();
+            }
+        }
+
+        private static boolean start(NativeStep step, List<CompletableFuture<Void>> running) {
+            try {
+                return running.add(CompletableFuture.runAsync(step::run, WORKERS).exceptionally(lost -> null));
+            } catch (OutOfMemoryError e) {
+                return false; // The system has no further thread.
+            }
+        }
+    }
+
+    /** A txc_step_t, with the branch that runs it. */
+    private record NativeStep(Pointer at, Branch branch) {
+        /** The offsets of the fields on a system with 64 bits. The step begins with its reply. */
+        static final int LOST = 0, NUMBER = 4, SQLSTATE = 8, TEXT = 80, WARNED = 336, N_VALUES = 340, VALUES = 344,
+                NEEDS_AUTOCOMMIT = 1120, N_SQLS = 1124, CALL = 1128, FLAGS = 1132, FORMAT_ID = 1136, GTRID = 1144,
+                BQUAL = 1152, SQLS = 1160, RM = 1168, NEXT = 1176;
+
+        void run() {
+            try {
+                write(branch.run(read()));
+            } catch (Throwable e) { // The other branches must still end.
+                put(at, TEXT, 256, e.toString());
+            }
+        }
+
+        private Branch.Step read() {
+            Branch.Call call = Branch.Call.values()[at.getInt(CALL)];
+            if (call == Branch.Call.SQL) {
+                List<String> sqls = List.of(at.getPointer(SQLS).getStringArray(0, at.getInt(N_SQLS), "UTF-8"));
+                return new Branch.Step(call, sqls, at.getInt(NEEDS_AUTOCOMMIT) != 0, null, 0);
+            }
+            Xid xid = new BranchId(at.getInt(FORMAT_ID), string(at.getPointer(GTRID)), string(at.getPointer(BQUAL)));
+            return new Branch.Step(call, List.of(), false, xid, at.getInt(FLAGS));
+        }
+
+        private void write(Branch.Reply reply) {
+            at.setInt(NUMBER, reply.number());
+            put(at, SQLSTATE, 8, reply.sqlstate());
+            put(at, TEXT, 256, reply.text());
+            at.setInt(WARNED, reply.warned() ? 1 : 0);
+            int n = Math.min(8, reply.values().size());
+            for (int i = 0; i < n; i++) put(at, VALUES + 96 * i, 96, reply.values().get(i));
+            at.setInt(N_VALUES, n);
+            at.setInt(LOST, 0); // The library has set 1, which stays after any exception.
         }
     }
 
@@ -141,127 +241,43 @@ final class Libtxcoord {
             String message = (string(rm).isEmpty() ? "" : string(rm) + ": ") + string(text);
             String state = string(sqlstate).isEmpty() ? null : string(sqlstate);
             return txc_error_is_retryable(getPointer()) != 0 ? new SQLTransientException(message, state, number)
-                    : new SQLException(message, state, number);
+                    : new LastingException(message, state, number);
         }
     }
 
-    // A callback must find its branch. The library calls back only on the thread that has called it, so CALLER gives
-    // the transaction. The callback's argument is a number for the resource manager, and no address. The number is the
-    // same in all transactions, because the library uses it as a key when it caches facts about a database session.
-    private static final ThreadLocal<Tx> CALLER = new ThreadLocal<>();
-    private static final Map<String, Pointer> ARGS = new ConcurrentHashMap<>();
-    private static final AtomicLong LAST_ARG = new AtomicLong();
+    /** An error of the library after which another try would not help, whatever its SQLSTATE is. */
+    private static final class LastingException extends SQLNonTransientException {
+        private static final long serialVersionUID = 1;
 
-    public interface Run extends Callback {
-        void invoke(Pointer arg, Pointer sql, Pointer reply);
-    }
-
-    public interface Question extends Callback {
-        int invoke(Pointer arg);
-    }
-
-    public interface Session extends Callback {
-        long invoke(Pointer arg);
-    }
-
-    public interface Call extends Callback {
-        int invoke(Pointer arg, int what, Pointer name, Pointer error);
-    }
-
-    /** txc_enlist_driver_t. The map keeps each driver, so that the garbage collector never frees a callback. */
-    @Structure.FieldOrder({"dialect", "run", "send", "receive", "release", "failed", "several", "session", "call",
-        "inTransaction"})
-    public static final class Driver extends Structure {
-        private static final Map<Integer, Driver> ALL = new ConcurrentHashMap<>();
-
-        public int dialect, several;
-        public Pointer send, receive, release;
-        public Run run = Libtxcoord::run;
-        public Question failed = Libtxcoord::failed;
-        public Session session = Libtxcoord::session;
-        public Call call = Libtxcoord::call;
-        public Question inTransaction = Libtxcoord::inTransaction;
-
-        static Driver of(Branch branch) {
-            int several = branch instanceof Branch.Sql sql && sql.several() ? 1 : 0;
-            return ALL.computeIfAbsent(2 * branch.dialect() + several, key -> {
-                Driver driver = new Driver();
-                driver.dialect = branch.dialect();
-                driver.several = several;
-                driver.write();
-                return driver;
-            });
+        LastingException(String message, String state, int number) {
+            super(message, state, number);
         }
     }
 
-    // JNA turns an exception in a callback into the result 0, which means success. So each callback catches Throwable.
+    /** True if the library takes this error, its own or a driver's, for a temporary one. */
+    static boolean isRetryable(SQLException failure) {
+        if (failure instanceof LastingException) return false;
+        // Drivers use the subclasses of this class also for errors that would come again.
+        if (failure.getClass() == SQLTransientException.class) return true;
+        try (Memory texts = new Memory(8 + 256)) {
+            texts.clear();
+            put(texts, 0, 8, failure.getSQLState());
+            put(texts, 8, 256, failure.getMessage());
+            ErrorInfo error = new ErrorInfo();
+            error.code = ERM;
+            error.number = failure.getErrorCode();
+            error.sqlstate = texts;
+            error.text = texts.share(8);
+            error.write();
+            return txc_error_is_retryable(error.getPointer()) != 0;
+        }
+    }
 
-    private static void run(Pointer arg, Pointer sql, Pointer to) {
-        // These are the offsets in txc_sql_reply_t.
-        final int lost = 0, number = 4, sqlstate = 8, tag = 16, text = 80, warned = 336, count = 340, values = 344;
+    private static boolean isVirtual() {
         try {
-            Branch.Reply reply = ((Branch.Sql) branch(arg)).run(string(sql));
-            to.setInt(number, reply.number());
-            put(to, sqlstate, 8, reply.sqlstate());
-            put(to, tag, 64, reply.tag());
-            put(to, text, 256, reply.text());
-            to.setInt(warned, reply.warned() ? 1 : 0);
-            int n = Math.min(8, reply.values().size());
-            for (int i = 0; i < n; i++) put(to, values + 96 * i, 96, reply.values().get(i));
-            to.setInt(count, n);
-            to.setInt(lost, 0); // The library has set 1, which stays after any exception.
-        } catch (Throwable e) {
-            describe(to, text, e);
-        }
-    }
-
-    private static int failed(Pointer arg) {
-        try {
-            return ((Branch.Sql) branch(arg)).failed();
-        } catch (Throwable e) {
-            return 1;
-        }
-    }
-
-    private static int inTransaction(Pointer arg) {
-        try {
-            return ((Branch.Sql) branch(arg)).inTransaction() ? 1 : 0;
-        } catch (Throwable e) {
-            return 1;
-        }
-    }
-
-    private static long session(Pointer arg) {
-        try {
-            return ((Branch.Sql) branch(arg)).session();
-        } catch (Throwable e) {
-            return 0;
-        }
-    }
-
-    private static int call(Pointer arg, int what, Pointer name, Pointer error) {
-        try {
-            BranchId xid = new BranchId(name.getNativeLong(0).intValue(), name.getString(Native.LONG_SIZE, "UTF-8"),
-                    name.getString(Native.LONG_SIZE + 65, "UTF-8"));
-            StringBuilder why = new StringBuilder();
-            int called = ((Branch.Calls) branch(arg)).call(what, xid, why);
-            put(error, 0, 256, why.toString());
-            return called;
-        } catch (Throwable e) {
-            describe(error, 0, e);
-            return Branch.Calls.UNKNOWN;
-        }
-    }
-
-    private static Branch branch(Pointer arg) {
-        return CALLER.get().branches.get(arg);
-    }
-
-    private static void describe(Pointer to, int offset, Throwable e) {
-        try {
-            put(to, offset, 256, e.toString());
-        } catch (Throwable again) {
-            // Without memory the text is lost, but the callback must still return its result.
+            return IS_VIRTUAL != null && (Boolean) IS_VIRTUAL.invoke(Thread.currentThread());
+        } catch (ReflectiveOperationException e) {
+            throw new AssertionError(e);
         }
     }
 

@@ -1,27 +1,16 @@
 package txcoord;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
 import java.sql.SQLWarning;
 import java.sql.Statement;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import javax.sql.DataSource;
 import org.postgresql.core.BaseConnection;
-import org.postgresql.core.Field;
-import org.postgresql.core.Query;
-import org.postgresql.core.QueryExecutor;
-import org.postgresql.core.ResultCursor;
-import org.postgresql.core.ResultHandlerBase;
-import org.postgresql.core.TransactionState;
-import org.postgresql.core.Tuple;
 import org.postgresql.core.v3.QueryExecutorImpl;
-import org.postgresql.jdbc.PreferQueryMode;
 import org.postgresql.util.PSQLException;
 import org.postgresql.util.PSQLWarning;
 import org.postgresql.util.ServerErrorMessage;
@@ -29,16 +18,16 @@ import org.postgresql.util.ServerErrorMessage;
 /**
  * A branch on a connection of pgjdbc.
  *
- * <p>In a failed transaction, PREPARE TRANSACTION and COMMIT roll back and report no error. Only the command tag shows
- * this, and JDBC hides the tag. So the library's statements go to the driver's QueryExecutor, an internal interface.
+ * <p>Without autocommit, the driver sends its own BEGIN before a statement that finds no transaction. So the library
+ * begins the branch in autocommit mode. The program works without autocommit, which savepoints, cursors and large
+ * objects need. Changing the mode sends nothing.
  */
 final class PostgresBranch extends JdbcBranch {
-    /** The library sends its own BEGIN, runs each statement only once, and reads all values as text. */
-    private static final int FLAGS =
-            QueryExecutor.QUERY_SUPPRESS_BEGIN | QueryExecutor.QUERY_ONESHOT | QueryExecutor.QUERY_NO_BINARY_TRANSFER;
     private static final java.lang.reflect.Field COPY_LOCK = findCopyLock();
 
-    private final QueryExecutor executor;
+    /** The library bypasses the pool, which would close the connection after some harmless errors. */
+    private final Connection driver;
+    private final Facts facts;
     private final boolean hadAutoCommit;
 
     PostgresBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
@@ -47,11 +36,24 @@ final class PostgresBranch extends JdbcBranch {
             throw new SQLFeatureNotSupportedException("this connection to PostgreSQL cannot be unwrapped to pgjdbc's: "
                     + "use pgjdbc, load it with the same class loader as txcoord, and let the pool allow unwrap()");
         }
-        executor = connection.unwrap(BaseConnection.class).getQueryExecutor();
+        BaseConnection unwrapped = connection.unwrap(BaseConnection.class);
+        driver = unwrapped;
         hadAutoCommit = connection.getAutoCommit();
-        // Savepoints, cursors and large objects of pgjdbc work only without autocommit. This call sends nothing.
-        connection.setAutoCommit(false);
-        if (inTransaction()) endPoolsTransaction();
+        if (isInTransaction()) endPoolsTransaction();
+        int rest = Objects.hash(System.identityHashCode(driver), unwrapped.getParameterStatus("session_authorization"));
+        long session = (long) unwrapped.getBackendPID() << 32 | Integer.toUnsignedLong(rest);
+        facts = new Facts(POSTGRESQL, unwrapped.hintReadOnly(), session);
+    }
+
+    /** JDBC has no direct question for this, but it forbids setReadOnly during a transaction. */
+    private boolean isInTransaction() throws SQLException {
+        try {
+            driver.setReadOnly(driver.isReadOnly());
+            return false;
+        } catch (SQLException e) {
+            if ("25001".equals(e.getSQLState())) return true;
+            throw e;
+        }
     }
 
     /**
@@ -59,6 +61,7 @@ final class PostgresBranch extends JdbcBranch {
      * connection. A rollback would undo the settings, so this method commits, but only if nothing has been written.
      */
     private void endPoolsTransaction() throws SQLException {
+        connection.setAutoCommit(false);
         try (Statement statement = connection.createStatement();
                 ResultSet rows = statement.executeQuery("SELECT pg_catalog.pg_current_xact_id_if_assigned()")) {
             if (rows.next() && rows.getString(1) != null) {
@@ -69,68 +72,58 @@ final class PostgresBranch extends JdbcBranch {
         connection.commit();
     }
 
-    /** The driver implements a read-only connection in its own BEGIN, which the library has replaced. */
+    @Override
+    public Facts facts() {
+        return facts;
+    }
+
     @Override
     void begun() throws SQLException {
-        if (!connection.unwrap(BaseConnection.class).hintReadOnly()) return;
-        try (Statement statement = connection.createStatement()) {
-            statement.execute("SET TRANSACTION READ ONLY");
-        }
+        connection.setAutoCommit(false);
     }
 
     @Override
     void restore() throws SQLException {
-        if (inTransaction()) throw new SQLException("the connection is still in a transaction");
-        connection.setAutoCommit(hadAutoCommit);
+        setAutoCommit(hadAutoCommit);
+    }
+
+    /** Turning autocommit on commits an open transaction. None should be open, and the rollback then sends nothing. */
+    private void setAutoCommit(boolean on) throws SQLException {
+        if (!driver.getAutoCommit()) driver.rollback();
+        connection.setAutoCommit(on);
     }
 
     @Override
-    public int dialect() {
-        return POSTGRESQL;
-    }
-
-    @Override
-    public boolean several() {
-        return true;
-    }
-
-    @Override
-    public boolean inTransaction() {
-        return executor.getTransactionState() != TransactionState.IDLE;
-    }
-
-    @Override
-    public long session() {
-        String user = executor.getParameterStatus("session_authorization");
-        int rest = Objects.hash(System.identityHashCode(executor), user);
-        return (long) executor.getBackendPID() << 32 | Integer.toUnsignedLong(rest);
-    }
-
-    @Override
-    Reply execute(String sql) throws SQLException {
+    Reply execute(Step step) throws SQLException {
         if (isCopying()) {
             connection.abort(Runnable::run);
             throw new SQLException("a COPY is still open: call endCopy or cancelCopy before the transaction ends");
         }
-        Results results = new Results();
-        Query query = executor.createQuery(sql, false, false).query;
-        // The driver splits the text only for the extended protocol. In both protocols, an error skips the rest.
-        boolean isSimple = executor.getPreferQueryMode().compareTo(PreferQueryMode.EXTENDED) < 0;
-        int flags = isSimple ? FLAGS | QueryExecutor.QUERY_EXECUTE_AS_SIMPLE : FLAGS;
-        try {
-            executor.execute(query, null, results, 0, 0, flags);
-            return new Reply(0, null, results.tag, null, results.warned, results.values);
+        if (step.needsAutoCommit()) setAutoCommit(true);
+        try (Statement statement = driver.createStatement()) {
+            List<String> values = lastRow(statement, String.join("; ", step.sqls()));
+            return new Reply(0, null, null, lacksStandby(statement.getWarnings()), values);
         } catch (PSQLException e) {
             ServerErrorMessage error = e.getServerErrorMessage();
-            if (error == null || executor.isClosed()) throw e;
-            return new Reply(0, error.getSQLState(), null, error.getMessage(), results.warned, results.values);
+            if (error == null) throw e;
+            return new Reply(0, error.getSQLState(), error.getMessage());
         }
+    }
+
+    /** A warning of the program's own triggers must not roll the branch back, so the source file is tested. */
+    private static boolean lacksStandby(SQLWarning first) {
+        for (SQLWarning warning = first; warning != null; warning = warning.getNextWarning()) {
+            boolean isNotice = "00000".equals(warning.getSQLState());
+            if (isNotice || !(warning instanceof PSQLWarning own)) continue;
+            if ("syncrep.c".equals(own.getServerErrorMessage().getFile())) return true;
+        }
+        return false;
     }
 
     /** During a COPY, the driver lets each statement wait without a limit. No public method shows this state. */
     private boolean isCopying() {
         try {
-            return COPY_LOCK != null && COPY_LOCK.get(executor) != null;
+            return COPY_LOCK != null && COPY_LOCK.get(((BaseConnection) driver).getQueryExecutor()) != null;
         } catch (IllegalAccessException e) {
             throw new AssertionError(e);
         }
@@ -143,40 +136,6 @@ final class PostgresBranch extends JdbcBranch {
             return field.trySetAccessible() ? field : null;
         } catch (NoSuchFieldException e) {
             return null;
-        }
-    }
-
-    /** Keeps the tag of the last statement, and the first row of the last statement that had one. */
-    private final class Results extends ResultHandlerBase {
-        final List<String> values = new ArrayList<>();
-        String tag;
-        boolean warned;
-
-        @Override
-        public void handleResultRows(Query query, Field[] fields, List<Tuple> rows, ResultCursor cursor) {
-            tag = null;
-            if (rows.isEmpty()) return;
-            values.clear();
-            for (int i = 0; i < fields.length; i++) {
-                byte[] value = rows.get(0).get(i);
-                values.add(value == null ? null : new String(value, UTF_8));
-            }
-        }
-
-        @Override
-        public void handleCommandStatus(String status, long count, long oid) {
-            tag = status;
-        }
-
-        /**
-         * Two warnings count: the server has given up waiting for a synchronous standby, or a ROLLBACK has found no
-         * transaction. A warning of the program's own triggers must not roll the branch back.
-         */
-        @Override
-        public void handleWarning(SQLWarning warning) {
-            ServerErrorMessage message = warning instanceof PSQLWarning own ? own.getServerErrorMessage() : null;
-            if (message == null || "00000".equals(message.getSQLState())) return; // Notices have this state.
-            warned |= "syncrep.c".equals(message.getFile()) || "25P01".equals(message.getSQLState());
         }
     }
 }

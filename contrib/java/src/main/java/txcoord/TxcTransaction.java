@@ -10,6 +10,8 @@ import static javax.transaction.Status.STATUS_UNKNOWN;
 
 import java.lang.ref.Cleaner;
 import java.sql.SQLException;
+import java.sql.SQLTransactionRollbackException;
+import java.sql.SQLTransientException;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
@@ -21,6 +23,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.ReentrantLock;
 import javax.transaction.HeuristicMixedException;
 import javax.transaction.RollbackException;
 import javax.transaction.Synchronization;
@@ -30,7 +33,7 @@ import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
 /**
- * One transaction of the library. The monitor keeps other threads away from the library's handle.
+ * One transaction of the library. The lock keeps other threads away from the library's handle.
  *
  * <p>A transaction ends in two steps. First it gets its outcome, and gives up the handle and the connections. Then it
  * completes: it leaves the thread, and calls the synchronizations. The methods are {@link #end} and {@link #complete}.
@@ -43,6 +46,8 @@ final class TxcTransaction implements Transaction {
     private static final System.Logger LOG = System.getLogger("txcoord");
     private static final Cleaner CLEANER = Cleaner.create();
 
+    /** A monitor would pin a virtual thread while it waits. */
+    final ReentrantLock lock = new ReentrantLock();
     final TxcTransactionManager manager;
     final Map<Object, Object> resources = Collections.synchronizedMap(new HashMap<>());
     /** The number of threads that are associated with this transaction. */
@@ -121,125 +126,170 @@ final class TxcTransaction implements Transaction {
     // --- branches and synchronizations
 
     /** Returns the branch at a resource manager, or null. */
-    synchronized Branch branch(String rm) {
-        return branches.get(rm);
+    Branch branch(String rm) {
+        lock.lock();
+        try {
+            return branches.get(rm);
+        } finally {
+            lock.unlock();
+        }
     }
 
     /** Begins a branch. After a failure the transaction can only be rolled back. */
-    synchronized void enlist(String rm, Branch branch) throws SQLException {
-        callingBack++;
+    void enlist(String rm, Branch branch) throws SQLException {
+        lock.lock();
         try {
-            if (isOver()) throw over();
-            tx.enlist(rm, branch);
-            branches.put(rm, branch);
-            if (branch instanceof JdbcBranch jdbc) jdbc.begun();
-        } catch (SQLException | RuntimeException | Error e) {
-            setRollbackOnly(e);
-            // If the library has the branch, the end of the transaction releases it.
-            if (branches.get(rm) != branch) catchAndLog(() -> branch.release(false));
-            throw e;
+            callingBack++;
+            try {
+                if (isOver()) throw over();
+                tx.enlist(rm, branch);
+                branches.put(rm, branch);
+                if (branch instanceof JdbcBranch jdbc) jdbc.begun();
+            } catch (SQLException | RuntimeException | Error e) {
+                setRollbackOnly(e);
+                // If the library has the branch, the end of the transaction releases it.
+                if (branches.get(rm) != branch) catchAndLog(() -> branch.release(false));
+                throw e;
+            } finally {
+                callingBack--;
+            }
         } finally {
-            callingBack--;
+            lock.unlock();
         }
     }
 
     @Override
-    public synchronized boolean enlistResource(XAResource resource) throws RollbackException, SystemException {
-        checkActive();
+    public boolean enlistResource(XAResource resource) throws RollbackException, SystemException {
+        lock.lock();
         try {
-            String rm = manager.registry.nameOf(resource);
-            if (branches.get(rm) instanceof XaBranch branch) {
-                branch.start(resource);
-            } else {
-                long seconds = TimeUnit.NANOSECONDS.toSeconds(deadline - System.nanoTime()) + 1;
-                enlist(rm, new XaBranch(resource, (int) Math.max(1, seconds)));
-            }
-            return true;
-        } catch (SystemException | XAException | SQLException | RuntimeException e) {
-            throw failure("cannot enlist the resource", e);
-        }
-    }
-
-    @Override
-    public synchronized boolean delistResource(XAResource resource, int flag) throws SystemException {
-        if (flag != XAResource.TMSUCCESS && flag != XAResource.TMSUSPEND && flag != XAResource.TMFAIL) {
-            throw new IllegalArgumentException("the flag must be TMSUCCESS, TMSUSPEND or TMFAIL");
-        }
-        checkActiveOrRollbackOnly();
-        if (flag == XAResource.TMFAIL) setRollbackOnly(null);
-        try {
-            for (Branch branch : branches.values()) {
-                if (branch instanceof XaBranch xa && xa.end(resource, flag)) return true;
-            }
-            return false;
-        } catch (XAException | RuntimeException e) {
-            // A resource may confirm TMFAIL with a rollback code.
-            if (flag == XAResource.TMFAIL && e instanceof XAException xa && XaBranch.isRollback(xa.errorCode)) {
+            checkActive();
+            try {
+                String rm = manager.registry.nameOf(resource);
+                if (branches.get(rm) instanceof XaBranch branch) {
+                    branch.start(resource);
+                } else {
+                    long seconds = TimeUnit.NANOSECONDS.toSeconds(deadline - System.nanoTime()) + 1;
+                    enlist(rm, new XaBranch(resource, (int) Math.max(1, seconds)));
+                }
                 return true;
+            } catch (SystemException | XAException | SQLException | RuntimeException e) {
+                throw failure("cannot enlist the resource", e);
             }
-            throw failure("cannot delist the resource", e);
+        } finally {
+            lock.unlock();
         }
     }
 
     @Override
-    public synchronized void registerSynchronization(Synchronization synchronization) throws RollbackException {
-        checkActive();
-        ordinary.add(Objects.requireNonNull(synchronization));
+    public boolean delistResource(XAResource resource, int flag) throws SystemException {
+        lock.lock();
+        try {
+            if (flag != XAResource.TMSUCCESS && flag != XAResource.TMSUSPEND && flag != XAResource.TMFAIL) {
+                throw new IllegalArgumentException("the flag must be TMSUCCESS, TMSUSPEND or TMFAIL");
+            }
+            checkActiveOrRollbackOnly();
+            if (flag == XAResource.TMFAIL) setRollbackOnly(null);
+            try {
+                for (Branch branch : branches.values()) {
+                    if (branch instanceof XaBranch xa && xa.end(resource, flag)) return true;
+                }
+                return false;
+            } catch (XAException | RuntimeException e) {
+                // A resource may confirm TMFAIL with a rollback code.
+                if (flag == XAResource.TMFAIL && e instanceof XAException xa && XaBranch.isRollback(xa.errorCode)) {
+                    return true;
+                }
+                throw failure("cannot delist the resource", e);
+            }
+        } finally {
+            lock.unlock();
+        }
     }
 
-    synchronized void registerInterposed(Synchronization synchronization) {
-        checkActiveOrRollbackOnly();
-        interposed.add(Objects.requireNonNull(synchronization));
+    @Override
+    public void registerSynchronization(Synchronization synchronization) throws RollbackException {
+        lock.lock();
+        try {
+            checkActive();
+            ordinary.add(Objects.requireNonNull(synchronization));
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    void registerInterposed(Synchronization synchronization) {
+        lock.lock();
+        try {
+            checkActiveOrRollbackOnly();
+            interposed.add(Objects.requireNonNull(synchronization));
+        } finally {
+            lock.unlock();
+        }
     }
 
     // --- the end
 
     @Override
-    public synchronized void commit() throws RollbackException, HeuristicMixedException, SystemException {
-        checkCanEnd();
+    public void commit() throws RollbackException, HeuristicMixedException, SystemException {
+        lock.lock();
         try {
-            beforeCompletion();
-            end(isActive() && status.compareAndSet(STATUS_ACTIVE, STATUS_PREPARING));
+            checkCanEnd();
+            try {
+                beforeCompletion();
+                end(isActive() && status.compareAndSet(STATUS_ACTIVE, STATUS_PREPARING));
+            } finally {
+                complete();
+            }
+            switch (outcome.code()) {
+                case Libtxcoord.OK -> { }
+                case Libtxcoord.ROLLED_BACK -> throw rolledBack("was rolled back");
+                case Libtxcoord.MIXED, Libtxcoord.HAZARD -> throw mixed();
+                default -> throw new OutcomeUnknownException(tx.gtrid, outcome.error());
+            }
         } finally {
-            complete();
-        }
-        switch (outcome.code()) {
-            case Libtxcoord.OK -> { }
-            case Libtxcoord.ROLLED_BACK -> throw rolledBack("was rolled back");
-            case Libtxcoord.MIXED, Libtxcoord.HAZARD ->
-                throw because(new HeuristicMixedException(damage()), outcome.error());
-            default -> throw new OutcomeUnknownException(tx.gtrid, outcome.error());
+            lock.unlock();
         }
     }
 
     @Override
-    public synchronized void rollback() throws SystemException {
-        checkCanEnd();
-        if (threads.get() > 0 && manager.current() != this) {
-            abort(new IllegalStateException("another thread has rolled the transaction back"));
-        } else {
-            try {
-                end(false);
-            } finally {
-                complete();
+    public void rollback() throws SystemException {
+        lock.lock();
+        try {
+            checkCanEnd();
+            if (threads.get() > 0 && manager.current() != this) {
+                abort(new IllegalStateException("another thread has rolled the transaction back"));
+            } else {
+                try {
+                    end(false);
+                } finally {
+                    complete();
+                }
             }
+            if (outcome.code() != Libtxcoord.ROLLED_BACK) throw because(new SystemException(damage()), mixed());
+        } finally {
+            lock.unlock();
         }
-        if (outcome.code() != Libtxcoord.ROLLED_BACK) throw because(new SystemException(damage()), outcome.error());
     }
 
     /** Rolls back from outside, after any running commit, and leaves the completion to the transaction's thread. */
-    synchronized void abort(Throwable cause) {
-        if (!isOpen(status.get()) || callingBack > 0) return;
-        setRollbackOnly(cause);
-        status.set(STATUS_ROLLING_BACK); // No further statement may start after the cancellation.
-        for (Branch branch : branches.values()) {
-            if (branch instanceof JdbcBranch jdbc) catchAndLog(jdbc::cancelStatement);
-            if (branch instanceof XaBranch xa) {
-                xa.postponeRollback();
-                postponed.add(CLEANER.register(this, xa::catchUp)); // The program may have abandoned the transaction.
+    void abort(Throwable cause) {
+        lock.lock();
+        try {
+            if (!isOpen(status.get()) || callingBack > 0) return;
+            setRollbackOnly(cause);
+            status.set(STATUS_ROLLING_BACK); // No further statement may start after the cancellation.
+            for (Branch branch : branches.values()) {
+                if (branch instanceof JdbcBranch jdbc) catchAndLog(jdbc::cancelStatement);
+                if (branch instanceof XaBranch xa) {
+                    xa.postponeRollback();
+                    // The program may have abandoned the transaction.
+                    postponed.add(CLEANER.register(this, xa::catchUp));
+                }
             }
+            end(false);
+        } finally {
+            lock.unlock();
         }
-        end(false);
     }
 
     /** A synchronization can register further ones and enlist resources. Interposed ones come last. */
@@ -267,20 +317,17 @@ final class TxcTransaction implements Transaction {
         if (!commit) status.set(STATUS_ROLLING_BACK);
         // This outcome stays if the JVM throws an Error during the call.
         outcome = new Libtxcoord.Outcome(Libtxcoord.UNKNOWN, new SQLException("the call of the library has failed"));
-        boolean confirmed = false;
         callingBack++;
         try {
             Throwable cause = rollbackCause.get();
             outcome = commit ? tx.commit() : tx.rollback(cause == null ? null : cause.toString());
-            confirmed = outcome.code() == Libtxcoord.OK || outcome.code() == Libtxcoord.ROLLED_BACK;
             // Without a request to commit, the rollback is certain even if a resource manager has not confirmed it.
             // The codes below OK are errors.
             if (!commit && outcome.code() <= Libtxcoord.OK) {
                 outcome = new Libtxcoord.Outcome(Libtxcoord.ROLLED_BACK, null);
             }
         } finally {
-            boolean clean = confirmed;
-            for (Branch branch : branches.values()) catchAndLog(() -> branch.release(clean));
+            for (Branch branch : branches.values()) catchAndLog(() -> branch.release(tx.reusable.contains(branch)));
             callingBack--;
             status.set(switch (outcome.code()) {
                 case Libtxcoord.OK -> STATUS_COMMITTED;
@@ -345,6 +392,9 @@ final class TxcTransaction implements Transaction {
     private RollbackException rolledBack(String what) {
         Throwable cause = outcome != null && outcome.error() != null ? outcome.error() : rollbackCause.get();
         String why = cause == null ? "the program has marked it for rollback" : cause.getMessage();
+        if (!(cause instanceof SQLTransientException) && TxcTransactionManager.isRetryable(cause)) {
+            cause = new SQLTransactionRollbackException(why, "40000", cause); // For example, a flush has failed.
+        }
         return because(new RollbackException(this + " " + what + ": " + why), cause);
     }
 
@@ -353,6 +403,10 @@ final class TxcTransaction implements Transaction {
         setRollbackOnly(cause);
         String why = cause instanceof XAException xa ? "XA code " + xa.errorCode : cause.getMessage();
         return because(new SystemException(what + ": " + why), cause);
+    }
+
+    private HeuristicMixedException mixed() {
+        return because(new HeuristicMixedException(damage()), outcome.error());
     }
 
     private String damage() {

@@ -1,6 +1,8 @@
 package txcoord;
 
 import java.sql.SQLException;
+import java.util.Collections;
+import java.util.IdentityHashMap;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -33,7 +35,7 @@ import javax.transaction.xa.XAResource;
  * in that call. If an XA resource is still enlisted at the time-out, its rollback also waits for that call.
  *
  * <p>The manager loads libtxcoord.so.0, or the file that the environment variable {@code TXCOORD_LIBRARY} names. A
- * commit waits inside this library, so it pins a virtual thread to its carrier, and an interrupt does not end it.
+ * commit does not pin a virtual thread to its carrier, and an interrupt does not end it.
  */
 public final class TxcTransactionManager
         implements TransactionManager, UserTransaction, TransactionSynchronizationRegistry, AutoCloseable {
@@ -256,6 +258,25 @@ public final class TxcTransactionManager
         } finally {
             clientLock.readLock().unlock();
         }
+    }
+
+    /**
+     * Tells whether a transaction that has failed can succeed in another try, by the rule of txc_error_is_retryable(3).
+     * Call this method after the rollback. If the rollback has thrown an exception, pass that one.
+     *
+     * @param failure an exception of a statement or of the commit, also inside those of a framework; can be null
+     * @return true after a deadlock, a serialization failure or a lost connection, for example; false if the
+     *     transaction has timed out, or if a part of it may be committed
+     */
+    public static boolean isRetryable(Throwable failure) {
+        boolean isTemporary = false;
+        Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+        for (Throwable cause = failure; cause != null && seen.add(cause); cause = cause.getCause()) {
+            if (cause instanceof HeuristicMixedException || cause instanceof OutcomeUnknownException) return false;
+            if (cause instanceof TimeoutException) return false;
+            isTemporary |= cause instanceof SQLException e && Libtxcoord.isRetryable(e);
+        }
+        return isTemporary;
     }
 
     /** Returns the thread's transaction, or null. Another thread, or the time-out, may have ended it. */

@@ -1,18 +1,12 @@
 package txcoord;
 
-import static javax.transaction.xa.XAException.XAER_NOTA;
-import static javax.transaction.xa.XAException.XAER_OUTSIDE;
+import static javax.transaction.xa.XAException.XAER_INVAL;
 import static javax.transaction.xa.XAException.XAER_PROTO;
 import static javax.transaction.xa.XAException.XAER_RMFAIL;
-import static javax.transaction.xa.XAException.XA_HEURCOM;
-import static javax.transaction.xa.XAException.XA_HEURHAZ;
-import static javax.transaction.xa.XAException.XA_HEURMIX;
-import static javax.transaction.xa.XAException.XA_HEURRB;
 import static javax.transaction.xa.XAResource.TMFAIL;
 import static javax.transaction.xa.XAResource.TMJOIN;
 import static javax.transaction.xa.XAResource.TMNOFLAGS;
 import static javax.transaction.xa.XAResource.TMRESUME;
-import static javax.transaction.xa.XAResource.TMSUCCESS;
 import static javax.transaction.xa.XAResource.TMSUSPEND;
 import static javax.transaction.xa.XAResource.XA_OK;
 import static javax.transaction.xa.XAResource.XA_RDONLY;
@@ -20,18 +14,24 @@ import static javax.transaction.xa.XAResource.XA_RDONLY;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.locks.ReentrantLock;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
 
 /** The XA resources of one resource manager. The first one begins, prepares and ends the branch; others join it. */
-final class XaBranch implements Branch.Calls {
+final class XaBranch implements Branch {
     private enum Association { WORKING, SUSPENDED, ENDED }
 
     private interface Operation {
-        void run() throws XAException;
+        /** Returns the vote of a prepare, or XA_OK. */
+        int run() throws XAException;
     }
 
+    private static final Reply DONE = new Reply(XA_OK, null, null);
+
+    /** A monitor would pin a virtual thread while the resource waits. */
+    private final ReentrantLock lock = new ReentrantLock();
     private final XAResource first;
     private final int seconds;
     private final Map<XAResource, Association> resources = new IdentityHashMap<>();
@@ -43,153 +43,111 @@ final class XaBranch implements Branch.Calls {
         this.seconds = seconds;
     }
 
-    @Override
-    public int dialect() {
-        return CALLS;
-    }
-
-    synchronized void start(XAResource resource) throws XAException {
-        Association now = resources.get(resource);
-        if (now == Association.WORKING) return;
-        int flag = now == Association.SUSPENDED ? TMRESUME : TMJOIN;
-        resource.start(xid, resources.isEmpty() ? TMNOFLAGS : flag);
-        resources.put(resource, Association.WORKING);
+    void start(XAResource resource) throws XAException {
+        lock.lock();
+        try {
+            Association now = resources.get(resource);
+            if (now == Association.WORKING) return;
+            int flag = now == Association.SUSPENDED ? TMRESUME : TMJOIN;
+            resource.start(xid, resources.isEmpty() ? TMNOFLAGS : flag);
+            resources.put(resource, Association.WORKING);
+        } finally {
+            lock.unlock();
+        }
     }
 
     /** Returns false if the resource has no work in this branch that the flag could end or suspend. */
-    synchronized boolean end(XAResource resource, int flag) throws XAException {
-        Association now = resources.getOrDefault(resource, Association.ENDED);
-        Association next = flag == TMSUSPEND ? Association.SUSPENDED : Association.ENDED;
-        if (now == Association.ENDED || now == next) return false;
-        resources.put(resource, next);
-        resource.end(xid, flag);
-        return true;
+    boolean end(XAResource resource, int flag) throws XAException {
+        lock.lock();
+        try {
+            Association now = resources.getOrDefault(resource, Association.ENDED);
+            Association next = flag == TMSUSPEND ? Association.SUSPENDED : Association.ENDED;
+            if (now == Association.ENDED || now == next) return false;
+            resources.put(resource, next);
+            resource.end(xid, flag);
+            return true;
+        } finally {
+            lock.unlock();
+        }
     }
 
     /**
      * Postpones the rollback until {@link #catchUp}, if a resource still works in the branch. The program would not
      * notice a rollback now, and the resource would then commit each further statement or message by itself.
      */
-    synchronized void postponeRollback() {
-        postponed = resources.containsValue(Association.WORKING);
+    void postponeRollback() {
+        lock.lock();
+        try {
+            postponed = resources.containsValue(Association.WORKING);
+        } finally {
+            lock.unlock();
+        }
     }
 
     /** Runs the postponed rollback, if there is one. */
-    synchronized void catchUp() {
-        if (!postponed) return;
-        postponed = false;
-        rollBackOpen(new StringBuilder());
+    void catchUp() {
+        lock.lock();
+        try {
+            if (!postponed) return;
+            postponed = false;
+            endAll(TMFAIL);
+            attempt(() -> call(Call.ROLLBACK, TMNOFLAGS));
+        } finally {
+            lock.unlock();
+        }
     }
 
     @Override
-    public synchronized int call(int what, Xid name, StringBuilder why) {
-        return switch (what) {
-            case BEGIN -> begin(name, why);
-            case PREPARE -> prepare(why);
-            case ONE_PHASE -> commitOnePhase(why);
-            case COMMIT -> commit(why);
-            case ROLLBACK -> rollBack(why);
-            // A postponed branch is never prepared, so no agent has to look for it.
-            case ROLLBACK_OPEN -> postponed || rollBackOpen(why) ? DONE : UNKNOWN;
-            default -> UNKNOWN;
-        };
-    }
-
-    private int begin(Xid name, StringBuilder why) {
-        xid = name;
-        // If the JVM hangs, no agent can end this open branch. So the resource manager must know the time-out.
-        attempt("setTransactionTimeout", () -> first.setTransactionTimeout(seconds), new StringBuilder());
-        return switch (attempt("start", () -> start(first), why)) {
-            case XA_OK -> DONE;
-            case XAER_RMFAIL -> UNKNOWN;
-            case XAER_OUTSIDE -> OUTSIDE;
-            default -> NEVER;
-        };
-    }
-
-    private int prepare(StringBuilder why) {
-        if (!endAll(TMSUCCESS, why)) {
-            rollBack(why);
-            return NEVER;
-        }
-        int[] vote = {XA_OK};
-        int code = attempt("prepare", () -> {
-            vote[0] = first.prepare(xid);
-            if (vote[0] != XA_OK && vote[0] != XA_RDONLY) throw new XAException(XAER_PROTO);
-        }, why);
-        if (code == XA_OK) return vote[0] == XA_RDONLY ? READ_ONLY : DONE;
-        if (isRollback(code)) return NEVER;
-        if (code == XAER_RMFAIL) return UNKNOWN;
-        return rollBack(why) == DONE ? NEVER : UNKNOWN;
-    }
-
-    private int commitOnePhase(StringBuilder why) {
-        if (!endAll(TMSUCCESS, why)) {
-            rollBack(why);
-            return NEVER;
-        }
-        int code = attempt("commit", () -> first.commit(xid, true), why);
-        if (code == XA_OK) return DONE;
-        if (isRollback(code)) return NEVER;
-        if (code >= XA_HEURMIX && code <= XA_HEURHAZ) {
-            attempt("forget", () -> first.forget(xid), why); // No agent's scan lists a branch that was not prepared.
-            return switch (code) {
-                case XA_HEURCOM -> DONE;
-                case XA_HEURRB -> NEVER;
-                case XA_HEURMIX -> MIXED;
-                default -> HAZARD;
-            };
-        }
-        // Drivers use XAER_RMERR for any failure, and some accept the rollback of a branch that has committed. So
-        // this rollback only frees locks, and proves nothing.
-        rollBack(why);
-        return UNKNOWN;
-    }
-
-    private int commit(StringBuilder why) {
-        int code = attempt("commit", () -> first.commit(xid, false), why);
-        return code == XA_HEURRB ? NEVER : answerFor(code);
-    }
-
-    private int rollBack(StringBuilder why) {
-        int code = attempt("rollback", () -> first.rollback(xid), why);
-        return isRollback(code) ? DONE : answerFor(code);
-    }
-
-    /** Translates the XA code of a commit or rollback. After REFUSED the agent tries, and reports heuristics. */
-    private static int answerFor(int code) {
-        return switch (code) {
-            case XA_OK -> DONE;
-            case XAER_NOTA -> ABSENT;
-            case XAER_RMFAIL -> UNKNOWN;
-            default -> REFUSED;
-        };
-    }
-
-    private boolean rollBackOpen(StringBuilder why) {
-        endAll(TMFAIL, why);
-        int answer = rollBack(why);
-        return answer == DONE || answer == ABSENT;
-    }
-
-    private boolean endAll(int flag, StringBuilder why) {
-        boolean good = true;
-        for (XAResource resource : List.copyOf(resources.keySet())) {
-            good &= attempt("end", () -> end(resource, flag), why) == XA_OK;
-        }
-        return good;
-    }
-
-    /** Returns the XA code of an operation. */
-    private static int attempt(String name, Operation operation, StringBuilder why) {
+    public Reply run(Step step) {
+        lock.lock();
         try {
-            operation.run();
-            return XA_OK;
+            if (postponed) return DONE; // The branch is never prepared, so no agent has to look for it.
+            if (step.call() == Call.END) return endAll(step.flags());
+            if (step.call() == Call.START) {
+                xid = step.xid(); // Some drivers compare XIDs by identity, so all calls get this object.
+                // If the JVM hangs, no agent can end this open branch. So the resource manager must know the time-out.
+                attempt(() -> first.setTransactionTimeout(seconds) ? XA_OK : XAER_INVAL);
+            }
+            return attempt(() -> call(step.call(), step.flags()));
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private int call(Call call, int flags) throws XAException {
+        switch (call) {
+            case START -> start(first);
+            case COMMIT -> first.commit(xid, flags == XAResource.TMONEPHASE);
+            case ROLLBACK -> first.rollback(xid);
+            case FORGET -> first.forget(xid);
+            default -> {
+                int vote = first.prepare(xid);
+                return vote == XA_OK || vote == XA_RDONLY ? vote : XAER_PROTO;
+            }
+        }
+        return XA_OK;
+    }
+
+    /** Returns the first failure. */
+    private Reply endAll(int flag) {
+        Reply result = DONE;
+        for (XAResource resource : List.copyOf(resources.keySet())) {
+            Reply reply = attempt(() -> {
+                end(resource, flag);
+                return XA_OK;
+            });
+            if (result.number() == XA_OK) result = reply;
+        }
+        return result;
+    }
+
+    private static Reply attempt(Operation operation) {
+        try {
+            return new Reply(operation.run(), null, null);
         } catch (XAException | RuntimeException e) {
-            // An XAException that was made from a text has the code 0, which is XA_OK.
-            int code = e instanceof XAException xa && xa.errorCode != 0 ? xa.errorCode : XAER_RMFAIL;
-            if (why.isEmpty()) why.append("XAResource." + name + " failed with the XA code " + code + ": " + e);
-            return code;
+            // An XAException that was made from a text has the code 0. No exception may pass for a success.
+            int code = e instanceof XAException xa ? xa.errorCode : XAER_RMFAIL;
+            return new Reply(code == XA_OK || code == XA_RDONLY ? XAER_RMFAIL : code, null, e.toString());
         }
     }
 

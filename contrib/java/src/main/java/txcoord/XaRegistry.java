@@ -95,8 +95,8 @@ final class XaRegistry {
     }
 
     /**
-     * XA cannot tell two servers apart, so this method prepares a branch, and leaves the rest to the agent. With the
-     * dialect ELSEWHERE, the agent votes for the commit only if its own scan finds the branch.
+     * XA cannot tell two servers apart, so this method prepares a branch, and leaves the rest to the agent. The trial
+     * withholds its vote, so the agent votes for the commit only if its own scan finds the branch.
      */
     static void tryOut(TxcTransaction tx, String rm, XAResource resource, TrialWork work) throws SystemException {
         Trial trial = new Trial(resource, work);
@@ -118,7 +118,7 @@ final class XaRegistry {
         return (SystemException) new SystemException(text).initCause(cause);
     }
 
-    private static final class Trial implements Branch.Calls {
+    private static final class Trial implements Branch {
         private final XAResource resource;
         private final TrialWork work;
         private Xid xid;
@@ -130,26 +130,31 @@ final class XaRegistry {
         }
 
         @Override
-        public int dialect() {
-            return ELSEWHERE;
+        public Reply run(Step step) throws Exception {
+            if (step.call() == Call.START) {
+                xid = step.xid();
+                try {
+                    prepare();
+                } catch (Exception e) {
+                    failure = e;
+                    throw e;
+                }
+            } else if (step.call() != Call.END) {
+                throw new XAException("the trial leaves its branch to the agent");
+            }
+            return new Reply(XAResource.XA_OK, null, null);
         }
 
-        @Override
-        public int call(int alwaysBegin, Xid name, StringBuilder why) {
-            xid = name;
+        private void prepare() throws Exception {
+            resource.start(xid, XAResource.TMNOFLAGS);
             try {
-                resource.start(xid, XAResource.TMNOFLAGS);
-                try {
-                    work.run();
-                } finally {
-                    resource.end(xid, XAResource.TMSUCCESS);
-                }
-                if (resource.prepare(xid) == XAResource.XA_OK) return DONE;
-                failure = new XAException("the branch is read-only: let the work of the trial write something");
-            } catch (Exception e) {
-                failure = e;
+                work.run();
+            } finally {
+                resource.end(xid, XAResource.TMSUCCESS);
             }
-            return UNKNOWN;
+            if (resource.prepare(xid) != XAResource.XA_OK) {
+                throw new XAException("the branch is read-only: let the work of the trial write something");
+            }
         }
 
         /** Rolls the trial branch back. If the program has reached a wrong server, no agent would ever do that. */

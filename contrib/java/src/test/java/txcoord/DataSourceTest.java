@@ -2,7 +2,6 @@ package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
 
-import com.zaxxer.hikari.HikariDataSource;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Proxy;
 import java.sql.*;
@@ -11,12 +10,13 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Properties;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.FutureTask;
-import java.util.function.Consumer;
 import javax.sql.DataSource;
 import javax.transaction.HeuristicMixedException;
 import javax.transaction.RollbackException;
 import javax.transaction.Status;
+import javax.transaction.SystemException;
 import javax.transaction.Transaction;
 import org.junit.jupiter.api.*;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -26,120 +26,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.postgresql.PGConnection;
 
 /** The wrapper of a pool, with HikariCP on real databases. */
-@Timeout(120)
-class DataSourceTest {
-    enum Db {
-        PG("bank_pg", "test.postgres", "SELECT pg_backend_pid()", "SELECT pg_terminate_backend(%d, 60000)"),
-        MY("bank_my", "test.mariadb", "SELECT CONNECTION_ID()", "KILL %d");
-
-        final String rm, url, admin, session, kill;
-        HikariDataSource pool;
-        DataSource source;
-
-        Db(String rm, String property, String session, String kill) {
-            this.rm = rm;
-            url = System.getProperty(property);
-            admin = System.getProperty(property + ".admin");
-            this.session = session;
-            this.kill = kill;
-        }
-
-        /** Replaces the pool. It has one connection, so that a connection that is left behind shows. */
-        void open(Consumer<HikariDataSource> settings) {
-            if (pool != null) pool.close();
-            pool = new HikariDataSource();
-            pool.setJdbcUrl(url);
-            pool.setMaximumPoolSize(1);
-            settings.accept(pool);
-            source = tm.dataSource(rm, pool);
-        }
-
-        long run(String sql) throws SQLException {
-            try (Connection connection = source.getConnection()) {
-                return query(connection, sql);
-            }
-        }
-
-        long asAdmin(String sql) throws SQLException {
-            try (Connection connection = DriverManager.getConnection(admin)) {
-                return query(connection, sql);
-            }
-        }
-
-        long balance() throws SQLException {
-            return asAdmin("SELECT bal FROM acct WHERE id = 1");
-        }
-    }
-
-    private static final String ADD = "UPDATE acct SET bal = bal + 1 WHERE id = 1";
-    private static final String DUPLICATE = "INSERT INTO acct (id, bal) VALUES (1, 0)";
-    private static TxcTransactionManager tm;
-
-    private static long query(Connection connection, String sql) throws SQLException {
-        try (Statement statement = connection.createStatement()) {
-            if (!statement.execute(sql)) return statement.getUpdateCount();
-            ResultSet rows = statement.getResultSet();
-            return rows.next() && rows.getObject(1) instanceof Number number ? number.longValue() : 0;
-        }
-    }
-
-    private static void await(Callable<Boolean> condition) {
-        assertTimeoutPreemptively(Duration.ofSeconds(60), () -> {
-            while (!condition.call()) Thread.sleep(10);
-        });
-    }
-
-    private static <T> FutureTask<T> start(Callable<T> work) {
-        FutureTask<T> task = new FutureTask<>(work);
-        new Thread(task).start();
-        return task;
-    }
-
-    private static void beginAndAdd() throws Exception {
-        tm.begin();
-        for (Db db : Db.values()) db.run(ADD);
-    }
-
-    private static void assertBalances(long pg, long my) throws SQLException {
-        assertEquals(List.of(pg, my), List.of(Db.PG.balance(), Db.MY.balance()));
-    }
-
-    private static void assertRefused(String sqlstate, org.junit.jupiter.api.function.Executable call) {
-        assertEquals(sqlstate, assertThrows(SQLException.class, call).getSQLState());
-    }
-
-    @BeforeAll
-    static void open() throws Exception {
-        tm = new TxcTransactionManager(System.getProperty("test.coordinator"));
-    }
-
-    @AfterAll
-    static void close() {
-        tm.close();
-        for (Db db : Db.values()) db.pool.close();
-    }
-
-    @BeforeEach
-    void reset() throws Exception {
-        tm.setTransactionTimeout(0);
-        if (tm.current() != null) tm.rollback();
-        for (Db db : Db.values()) {
-            db.open(pool -> {});
-            db.asAdmin("UPDATE acct SET bal = 0 WHERE id = 1");
-        }
-    }
-
-    /** Whatever a test has done, the pools give connections that are in no transaction, and can be enlisted. */
-    @AfterEach
-    void leaveThePoolsUsable() throws Exception {
-        if (tm.current() != null) tm.rollback();
-        tm.setTransactionTimeout(0);
-        long pg = Db.PG.balance(), my = Db.MY.balance();
-        beginAndAdd();
-        tm.commit();
-        assertBalances(pg + 1, my + 1);
-    }
-
+class DataSourceTest extends JdbcFixture {
     @ParameterizedTest
     @ValueSource(booleans = {true, false})
     void bothCommitOrBothRollBackOnTheSameSessions(boolean autoCommit) throws Exception {
@@ -163,12 +50,23 @@ class DataSourceTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"preferQueryMode=simple", "preferQueryMode=extendedCacheEverything", "prepareThreshold=-1",
-            "autosave=always", "defaultRowFetchSize=1"})
+            "autosave=always", "autosave=always&cleanupSavepoints=true", "autosave=conservative",
+            "readOnlyMode=ignore", "defaultRowFetchSize=1"})
     void optionsOfPgjdbcChangeNothing(String option) throws Exception {
-        Db.PG.open(pool -> pool.setJdbcUrl(Db.PG.url + "&" + option));
+        Db.PG.open(pool -> {
+            pool.setJdbcUrl(Db.PG.url + "&" + option);
+            pool.setReadOnly(option.startsWith("readOnly"));
+        });
         beginAndAdd();
+        long session = Db.PG.run(Db.PG.session);
         tm.commit();
-        assertBalances(1, 1);
+        beginAndAdd();
+        tm.rollback();
+        tm.begin();
+        Db.PG.run(ADD);
+        tm.commit();
+        assertBalances(2, 1);
+        assertEquals(session, Db.PG.run(Db.PG.session));
     }
 
     @ParameterizedTest
@@ -285,17 +183,15 @@ class DataSourceTest {
         assertBalances(0, 0);
     }
 
+    /** JDBC hides the command tag. So an error must stop the rest of a joined text, in each protocol of the driver. */
     @ParameterizedTest
-    @CsvSource({"PREPARE TRANSACTION 'x', extended", "COMMIT, extendedCacheEverything", "COMMIT, extendedForPrepared",
-            "COMMIT, simple"})
-    void theTagIsTheServersOwn(String verb, String mode) throws Exception {
+    @ValueSource(strings = {"extendedCacheEverything", "extendedForPrepared", "simple"})
+    void aFailedTransactionIsNoCommitInAnyQueryMode(String mode) throws Exception {
         Db.PG.open(pool -> pool.setJdbcUrl(Db.PG.url + "&preferQueryMode=" + mode));
-        try (Connection connection = Db.PG.pool.getConnection()) {
-            PostgresBranch branch = new PostgresBranch(null, Db.PG.pool, connection);
-            assertEquals("22012", branch.execute("BEGIN; SELECT 1 / 0; " + verb).sqlstate());
-            assertTrue(branch.inTransaction(), "the statement after the error has not run");
-            assertEquals("ROLLBACK", branch.execute(verb).tag());
-        }
+        leaveThePoolsUsable(); // The first commit on a connection can send its marker apart.
+        for (Db db : Db.values()) db.asAdmin("UPDATE acct SET bal = 0 WHERE id = 1");
+        aFailedTransactionOfPostgresIsNoCommit(true);
+        aFailedTransactionOfPostgresIsNoCommit(false);
     }
 
     @Test
@@ -328,6 +224,14 @@ class DataSourceTest {
     }
 
     @Test
+    void aRollbackDoesNotHideACommitInTheProgramsSql() throws Exception {
+        beginAndAdd();
+        Db.PG.run("COMMIT");
+        assertInstanceOf(HeuristicMixedException.class, assertThrows(SystemException.class, tm::rollback).getCause());
+        assertBalances(1, 0);
+    }
+
+    @Test
     void mariaDbCommitsTheRestAfterADuplicateKey() throws Exception {
         beginAndAdd();
         assertThrows(SQLIntegrityConstraintViolationException.class, () -> Db.MY.run(DUPLICATE));
@@ -337,7 +241,7 @@ class DataSourceTest {
     }
 
     @Test
-    void mariaDbCommitsNothingAfterALockTimeOut() throws Exception {
+    void mariaDbCommitsTheRestAfterALockTimeOut() throws Exception {
         try (Connection other = DriverManager.getConnection(Db.MY.admin)) {
             other.setAutoCommit(false);
             query(other, "SELECT bal FROM acct WHERE id = 2 FOR UPDATE");
@@ -346,9 +250,9 @@ class DataSourceTest {
             assertEquals(1205, assertThrows(SQLException.class,
                     () -> Db.MY.run("SELECT bal FROM acct WHERE id = 2 FOR UPDATE")).getErrorCode());
         }
-        assertRefused("25000", () -> Db.MY.run(ADD));
-        assertInstanceOf(SQLTransientException.class, assertThrows(RollbackException.class, tm::commit).getCause());
-        assertBalances(0, 0);
+        Db.MY.run(ADD);
+        tm.commit();
+        assertBalances(1, 2);
     }
 
     @Test
@@ -363,9 +267,43 @@ class DataSourceTest {
             waiting.get();
             other.rollback();
         }
-        Throwable cause = assertThrows(RollbackException.class, tm::commit).getCause();
-        assertEquals(1213, assertInstanceOf(SQLTransientException.class, cause).getErrorCode());
+        assertThrows(SQLException.class, () -> Db.MY.run(ADD));
+        assertInstanceOf(SQLTransientException.class, assertThrows(RollbackException.class, tm::commit).getCause());
         assertBalances(0, 0);
+    }
+
+    /** Returns the failure of the second update, or null after the commit. */
+    private static SQLException addInOrder(Db first, Db second, CyclicBarrier bothHoldALock) throws Exception {
+        tm.begin();
+        first.run(ADD);
+        bothHoldALock.await();
+        try {
+            second.run(ADD);
+        } catch (SQLException e) {
+            tm.rollback();
+            return e;
+        }
+        tm.commit();
+        return null;
+    }
+
+    @Test
+    void theVictimOfADeadlockAcrossDatabasesIsRetryable() throws Exception {
+        for (Db db : Db.values()) db.open(pool -> pool.setMaximumPoolSize(2));
+        CyclicBarrier barrier = new CyclicBarrier(2);
+        FutureTask<SQLException> other = start(() -> addInOrder(Db.PG, Db.MY, barrier));
+        SQLException mine = addInOrder(Db.MY, Db.PG, barrier), others = other.get();
+        SQLException victim = mine == null ? others : mine;
+        assertEquals("40001", assertInstanceOf(SQLTransactionRollbackException.class, victim).getSQLState());
+        assertTrue(TxcTransactionManager.isRetryable(victim));
+        assertBalances(1, 1);
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void aDuplicateKeyIsNotRetryable(Db db) throws Exception {
+        tm.begin();
+        assertFalse(TxcTransactionManager.isRetryable(assertThrows(SQLException.class, () -> db.run(DUPLICATE))));
     }
 
     @ParameterizedTest
@@ -446,7 +384,7 @@ class DataSourceTest {
         assertEquals(0, db.pool.getHikariPoolMXBean().getActiveConnections());
         assertRefused("25000", statement::executeUpdate);
         for (Db any : Db.values()) assertRefused("25000", any.source::getConnection);
-        assertThrows(RollbackException.class, tm::commit);
+        assertFalse(TxcTransactionManager.isRetryable(assertThrows(RollbackException.class, tm::commit)));
         assertBalances(0, 0);
     }
 
@@ -537,18 +475,43 @@ class DataSourceTest {
         assertBalances(0, 0);
     }
 
-    @Test
-    void aReadOnlyPoolOfPostgresRefusesWrites() throws Exception {
-        Db.PG.open(pool -> pool.setReadOnly(true));
+    @ParameterizedTest
+    @CsvSource({"PG, MY", "MY, PG"})
+    void aReadOnlyPoolRefusesWrites(Db reader, Db writer) throws Exception {
+        reader.open(pool -> pool.setReadOnly(true));
         tm.begin();
-        Db.PG.run("SELECT bal FROM acct");
-        Db.MY.run(ADD);
+        reader.run("SELECT bal FROM acct");
+        writer.run(ADD);
         tm.commit();
         tm.begin();
-        assertRefused("25006", () -> Db.PG.run(ADD));
+        assertRefused("25006", () -> reader.run(ADD));
         tm.rollback();
-        assertBalances(0, 1);
-        Db.PG.open(pool -> {});
+        assertEquals(List.of(0L, 1L), List.of(reader.balance(), writer.balance()));
+        reader.open(pool -> {});
+    }
+
+    /** The server counts fsyncs only for all sessions together, so this test counts the session's changes of rows. */
+    @Test
+    void readsThroughAReadOnlyPoolWriteNothingInMariaDb() throws Exception {
+        Db.MY.open(pool -> pool.setReadOnly(true));
+        long session = Db.MY.run(Db.MY.session);
+        for (int i = 0; i < 100; i++) {
+            tm.begin();
+            Db.MY.run("SELECT bal FROM acct WHERE id = 1");
+            if (i % 10 == 0) Db.PG.run(ADD);
+            tm.commit();
+        }
+        try (Connection connection = Db.MY.pool.getConnection()) {
+            assertEquals(session, query(connection, Db.MY.session));
+            ResultSet rows = connection.createStatement().executeQuery("SHOW SESSION STATUS WHERE variable_name IN "
+                    + "('Com_xa_prepare', 'Handler_write', 'Handler_update', 'Handler_delete')");
+            for (int i = 0; i < 4; i++) {
+                assertTrue(rows.next());
+                assertEquals(0, rows.getLong(2), rows.getString(1));
+            }
+        } finally {
+            Db.MY.open(pool -> {});
+        }
     }
 
     /** In pgjdbc, each statement waits without a limit for the end of a COPY, also a rollback. */

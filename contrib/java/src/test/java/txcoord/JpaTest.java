@@ -106,8 +106,22 @@ class JpaTest extends SpringFixture {
         for (long amount : new long[] {101, -101}) {
             var failure = assertThrows(UnexpectedRollbackException.class, () -> run(status -> transfer(1, amount)));
             assertTrue(failure.contains(java.sql.SQLException.class), "the cause is the database's error");
+            assertFalse(TxcTransactionManager.isRetryable(failure));
             assertMoved(1, 0);
         }
+    }
+
+    @Test
+    void aSerializationFailureInTheLastFlushIsRetryable() {
+        EntityManager strict = entities("strict", dataSource("postgres", "TRANSACTION_REPEATABLE_READ"));
+        var failure = assertThrows(UnexpectedRollbackException.class, () -> run(status -> {
+            myEntities.find(Account.class, 1).bal += 5;
+            strict.find(Account.class, 1).bal -= 5;
+            pgAdmin.update("UPDATE acct SET bal = bal WHERE id = 1");
+        }));
+        assertInstanceOf(java.sql.SQLTransientException.class, failure.getCause().getCause());
+        assertTrue(TxcTransactionManager.isRetryable(failure));
+        assertMoved(1, 0);
     }
 
     @Test

@@ -26,6 +26,8 @@ final class Purse implements XAResource {
     final Map<String, Fault> faults = new ConcurrentHashMap<>();
     final Path directory;
     volatile Xid xid;
+    /** The System.nanoTime of the last call. */
+    volatile long lastCall;
     int vote = XA_OK, seconds;
 
     Purse(String rm) {
@@ -48,6 +50,19 @@ final class Purse implements XAResource {
         return Files.exists(prepared());
     }
 
+    enum State { PREPARED, COMMITTED, ROLLED_BACK }
+
+    void become(State state) throws IOException {
+        if (state == State.PREPARED) {
+            Files.writeString(prepared(), "1\n");
+            return;
+        }
+        if (state == State.COMMITTED) {
+            Files.writeString(directory.resolve("committed"), name() + " 1\n", CREATE, APPEND);
+        }
+        Files.deleteIfExists(prepared());
+    }
+
     private String name() {
         byte[] gtrid = xid.getGlobalTransactionId(), bqual = xid.getBranchQualifier();
         return xid.getFormatId() + "-" + gtrid.length + "-" + bqual.length + "-" + HexFormat.of().formatHex(gtrid)
@@ -60,6 +75,7 @@ final class Purse implements XAResource {
 
     private void call(String name, Fault effect) throws XAException {
         calls.add(name);
+        lastCall = System.nanoTime();
         try {
             Fault fault = faults.remove(name);
             if (fault != null) fault.happen();
@@ -85,7 +101,7 @@ final class Purse implements XAResource {
     @Override
     public int prepare(Xid branch) throws XAException {
         call("prepare", () -> {
-            if (vote == XA_OK) Files.writeString(prepared(), "1\n");
+            if (vote == XA_OK) become(State.PREPARED);
         });
         return vote;
     }
@@ -93,14 +109,14 @@ final class Purse implements XAResource {
     @Override
     public void commit(Xid branch, boolean onePhase) throws XAException {
         call(onePhase ? "onePhase" : "commit", () -> {
-            Files.writeString(directory.resolve("committed"), name() + " 1\n", CREATE, APPEND);
-            Files.deleteIfExists(prepared());
+            if (!onePhase && !isPrepared()) throw new XAException(XAException.XAER_NOTA);
+            become(State.COMMITTED);
         });
     }
 
     @Override
     public void rollback(Xid branch) throws XAException {
-        call("rollback", () -> Files.deleteIfExists(prepared()));
+        call("rollback", () -> become(State.ROLLED_BACK));
     }
 
     @Override

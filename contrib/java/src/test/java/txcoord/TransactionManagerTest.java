@@ -484,7 +484,7 @@ class TransactionManagerTest {
     }
 
     @Test
-    void anErrorInACallbackIsNoVote() throws Exception {
+    void anErrorInAStepIsNoVote() throws Exception {
         b.faults.put("prepare", () -> {
             throw new StackOverflowError();
         });
@@ -599,7 +599,7 @@ class TransactionManagerTest {
         Thread other = new Thread(rollback);
         a.faults.put("prepare", () -> {
             other.start();
-            await(() -> other.getState() == Thread.State.BLOCKED || rollback.isDone());
+            await(() -> other.getState() == Thread.State.WAITING || rollback.isDone());
             events.add("done:" + rollback.isDone());
         });
         tm.commit();

@@ -8,36 +8,38 @@ import java.util.List;
 import javax.transaction.RollbackException;
 import org.junit.jupiter.api.*;
 
-/** The library's calls of a branch that runs SQL, on a real MariaDB and beside an XA resource. */
-class SqlCallbacksTest {
+/** The library's steps for a branch that runs SQL, on a real MariaDB and beside an XA resource. */
+class SqlStepsTest {
     private static TxcTransactionManager tm;
     private final Purse purse = new Purse("a");
 
-    private static class MariaDb implements Branch.Sql {
+    private static class MariaDb implements Branch {
         final Connection connection = connect();
         final List<Boolean> releases = new ArrayList<>();
 
         @Override
-        public int dialect() {
-            return MARIADB;
+        public Facts facts() {
+            return new Facts(MARIADB, false, 0);
         }
 
         @Override
-        public Reply run(String sql) {
+        public Reply run(Step step) {
+            return run(step.sqls().toArray(String[]::new));
+        }
+
+        Reply run(String... sqls) {
             try (Statement statement = connection.createStatement()) {
-                List<String> values = new ArrayList<>();
-                ResultSet rows = statement.execute(sql) ? statement.getResultSet() : null;
-                int n = rows != null && rows.next() ? rows.getMetaData().getColumnCount() : 0;
-                for (int i = 1; i <= n; i++) values.add(rows.getString(i));
-                return new Reply(0, null, null, null, false, values);
+                List<String> values = List.of();
+                for (String sql : sqls) values = JdbcBranch.lastRow(statement, sql);
+                return new Reply(0, null, null, false, values);
             } catch (SQLException e) {
-                return new Reply(e.getErrorCode(), e.getSQLState(), null, e.getMessage(), false, List.of());
+                return new Reply(e.getErrorCode(), e.getSQLState(), e.getMessage());
             }
         }
 
         @Override
-        public void release(boolean clean) {
-            releases.add(clean);
+        public void release(boolean reusable) {
+            releases.add(reusable);
             assertDoesNotThrow(connection::close);
         }
     }
@@ -99,19 +101,9 @@ class SqlCallbacksTest {
     void anErrorInPlaceOfAPrepareIsNoVote() throws Exception {
         assertRollsBack(new MariaDb() {
             @Override
-            public Reply run(String sql) {
-                if (!sql.contains("XA PREPARE")) return super.run(sql);
+            public Reply run(Step step) {
+                if (!step.sqls().toString().contains("XA PREPARE")) return super.run(step);
                 assertDoesNotThrow(connection::close);
-                throw new OutOfMemoryError();
-            }
-        });
-    }
-
-    @Test
-    void anErrorWhileAskingForFailuresIsAFailure() throws Exception {
-        assertRollsBack(new MariaDb() {
-            @Override
-            public int failed() {
                 throw new OutOfMemoryError();
             }
         });

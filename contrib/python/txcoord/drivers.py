@@ -1,0 +1,530 @@
+"""Runs the library's statements on the connections of the blocking drivers.  Only the library judges the replies (txc_steps.h)."""
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib
+import select
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any, NamedTuple, Optional, Protocol
+
+from .codes import Code
+from .errors import server_number
+from .native import ConnectionInfo, plain_error
+
+POSTGRESQL, MARIADB = 1, 2  # dialects
+IN_TRANSACTION = "the connection is in a transaction of its own: commit or roll it back first"
+LIBPQ_IDLE, LIBPQ_IN_TRANSACTION = 0, 2  # states of a session
+STANDBY_FILE = "syncrep.c"  # from this file, PostgreSQL warns that it no longer waits for a synchronous standby
+MYSQL_LOST = (2006, 2013, 2055)  # the client libraries' errors of a connection that is gone
+
+
+class Reply(NamedTuple):
+    """The result of a statement."""
+
+    tag: str = ""  # PostgreSQL's command tag
+    values: tuple[Any, ...] = ()  # the first row of the result
+    warned: bool = False  # PostgreSQL has warned that it no longer waits for a synchronous standby
+    lost: bool = False  # the connection is gone, or its answer was lost
+    native: int = 0  # the server's error number
+    sqlstate: str = ""  # of the error
+    text: str = ""  # of the error
+
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.lost or self.native or self.sqlstate)
+
+
+# This error is not retryable, because the program would close the connection again, and may have committed before.
+CLOSED = Reply(sqlstate="55000", text="the application closed the enlisted connection before the transaction had ended")
+
+
+def refuse_closed(lost: bool, closed: bool) -> None:
+    """A connection that cannot be enlisted.  closed: by the application."""
+    if lost:
+        raise plain_error(Code.ERMFAIL, "the connection was lost: open a new one, and run the transaction again on it")
+    if closed:
+        raise plain_error(Code.EINVAL, "the connection is closed: open a new one")
+
+
+class Driver(Protocol):
+    """A connection as the library needs it; for drivers that are not known here.
+
+    Calls come in this order: begin; run, whose first statements begin the branch (BEGIN, XA START); run again at the commit or
+    rollback; end.  Each may come from another thread, but never two at the same time.
+
+    A driver may also have discard (), which is called before end if the connection is lost or may still have a transaction.  It must
+    end the session.  A driver of PostgreSQL saves a round trip with backend_pid (), which returns the pid of the server process.
+    """
+
+    dialect: int
+
+    def begin(self) -> None:
+        """The connection is about to be enlisted: no transaction of the driver's own from now on.  Nor may it connect anew by
+        itself: what ran in the new session would be committed there, whatever becomes of the transaction."""
+
+    def run(self, sql: str) -> Reply:
+        """Runs one statement as it is, without parameters.  Raises nothing that a server or a network does."""
+
+    def end(self) -> None:
+        """The connection is the application's again."""
+
+
+def is_driver(thing: Any) -> bool:
+    return all(hasattr(thing, name) for name in ("dialect", "begin", "run", "end"))
+
+
+def one_line(said: Any) -> str:
+    return " ".join(str(said).split())
+
+
+def last_reply(replies: Iterable[Reply]) -> Reply:
+    """Reads replies up to the first failure.  Returns the last one, with the last row that any of them had."""
+    last = Reply(lost=True)
+    for reply in replies:
+        last = reply._replace(values=last.values) if last.values and not reply.values else reply
+        if last.has_failed:
+            break
+    return last
+
+
+class Adapter:
+    """A Driver with everything that Enlisted can use."""
+
+    dialect: int
+    ENDS: tuple[str, ...] = ()  # the connection's methods that would end the branch; they are refused while it is enlisted
+    NEEDS_LOOP = False  # an event loop runs the statements
+    SENDS = False  # start sends the statements, so the server works while the thread does something else
+
+    def __init__(self, connection: Any) -> None:
+        self.connection = connection
+
+    def begin(self) -> None:
+        """Raises if the connection cannot be enlisted."""
+
+    def describe(self) -> ConnectionInfo:
+        return ConnectionInfo(self.dialect)
+
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        """Returns replacements for the connection's methods, which apply while it is enlisted."""
+        return {}
+
+    def run(self, sql: str) -> Reply:
+        return self.start([sql])()
+
+    def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
+        """Starts a step, and returns the function that waits for its reply.  A subclass must have this method or run."""
+        return lambda: last_reply(map(self.run, sqls))
+
+    def discard(self) -> None:
+        """Ends the session."""
+
+    def end(self) -> None:
+        """Restores what the adapter has changed."""
+
+    def is_lost(self) -> bool:
+        """Only for drivers whose errors do not tell who has closed the connection."""
+        return False
+
+    def is_closed(self) -> bool:
+        """True if the application has closed the connection."""
+        return False
+
+
+class _Foreign(Adapter):
+    """A Driver of the application."""
+
+    def __init__(self, driver: Any) -> None:
+        super().__init__(getattr(driver, "connection", driver))
+        self._driver, self.dialect = driver, driver.dialect
+
+    def begin(self) -> None:
+        self._driver.begin()
+
+    def describe(self) -> ConnectionInfo:
+        pid = self._driver.backend_pid() if hasattr(self._driver, "backend_pid") else 0
+        return ConnectionInfo(self.dialect, session=pid and hash((id(self.connection), pid)))
+
+    def run(self, sql: str) -> Reply:
+        return self._driver.run(sql)  # type: ignore[no-any-return]
+
+    def discard(self) -> None:
+        if hasattr(self._driver, "discard"):
+            self._driver.discard()
+
+    def end(self) -> None:
+        self._driver.end()
+
+
+# --- PostgreSQL
+
+
+def after_begin(sql: str) -> str:
+    """Returns what is left to run of the library's BEGIN, when the driver has begun the transaction."""
+    return sql.replace("BEGIN", "SET TRANSACTION", 1)
+
+
+class Psycopg(Adapter):
+    """What psycopg 2 and 3 have in common."""
+
+    dialect = POSTGRESQL
+    ENDS: tuple[str, ...] = ("commit", "rollback", "tpc_prepare", "tpc_commit", "tpc_rollback")
+    _is_discarded = False
+
+    def begin(self) -> None:
+        refuse_closed(self.is_lost(), self.is_closed())
+        if self.connection.info.transaction_status != LIBPQ_IDLE:
+            raise plain_error(Code.EPROTO, IN_TRANSACTION)
+
+    def _describe(self, isolation: int, read_only: Optional[bool]) -> ConnectionInfo:
+        info = self.connection.info
+        session = hash((id(self.connection), info.backend_pid, info.parameter_status("session_authorization")))
+        return ConnectionInfo(self.dialect, isolation=isolation, read_only=bool(read_only),
+                              deferrable=bool(self.connection.deferrable), session=session)
+
+    def discard(self) -> None:
+        if not self.connection.closed:
+            self._is_discarded = True
+            self.connection.close()
+
+    def is_lost(self) -> bool:
+        return self._is_discarded or self.connection.closed == 2 or getattr(self.connection, "broken", False)
+
+    def is_closed(self) -> bool:
+        return bool(self.connection.closed) and not self.is_lost()
+
+
+class _Psycopg2(Psycopg):
+    """This driver does not look at the server's state.  So it must begin and end the transaction itself, or its named cursors and
+    large objects would not work.  The transaction is a two-phase one, in which the driver refuses commit and rollback."""
+
+    ENDS = (*Psycopg.ENDS, "reset", "set_isolation_level", "set_client_encoding")  # each of these three rolls back
+    # The server refuses tpc_prepare, because this name is too long.  After that call, the driver would run no statement.
+    NAME = "enlisted in a transaction of txcoord" + 200 * "."
+
+    def __init__(self, connection: Any) -> None:
+        super().__init__(connection)
+        self._extensions = importlib.import_module("psycopg2.extensions")
+        self._methods = self._extensions.connection  # the connection's own attributes refuse some calls
+        self._autocommit = self._has_begun = False
+        self._restore = ""  # the statement that restores the session's defaults
+
+    def begin(self) -> None:
+        if self.connection.async_:
+            raise plain_error(Code.EINVAL, "an asynchronous connection of psycopg2 cannot be enlisted: open one without async_")
+        super().begin()
+        if self.connection.status != self._extensions.STATUS_READY:
+            raise plain_error(Code.EPROTO, IN_TRANSACTION)
+        self._autocommit = self.connection.autocommit
+
+    def describe(self) -> ConnectionInfo:
+        return self._describe(0, self.connection.readonly)  # the driver's own BEGIN has the isolation level
+
+    def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
+        """The end of a branch is sent alone, because this driver cannot tell a standby's warning from that of a trigger."""
+        if len(sqls) > 1 and sqls[-1].startswith(("PREPARE", "COMMIT", "ROLLBACK")):
+            return super().start(["; ".join(sqls[:-1]), sqls[-1]])
+        return super().start(["; ".join(sqls)])
+
+    def run(self, sql: str) -> Reply:
+        try:
+            if sql.startswith("BEGIN"):
+                self._save_defaults()
+                self.connection.autocommit = False
+                self.connection.tpc_begin(self.NAME)
+                self._has_begun = True
+                if self._restore:  # inside of the branch, so that the program's own SET can replace the values
+                    sql = sql.replace("; ", f"; {self._restore}; ", 1)
+                return self._execute(after_begin(sql))
+            if not self._has_begun:
+                return self._execute_outside(sql)
+            if sql in ("COMMIT", "ROLLBACK") or sql.startswith("PREPARE"):
+                return self._run_end(sql)
+            if self.connection.get_transaction_status() == LIBPQ_IDLE:
+                sql = sql.removeprefix("ROLLBACK; ")  # its warning would end up in the connection's notices
+            return self._execute(sql)
+        except self.connection.Error as error:
+            if self.is_closed():
+                return CLOSED
+            lost = self.connection.closed != 0 or not error.pgcode
+            return Reply(lost=lost, sqlstate=error.pgcode or "", text=error.diag.message_primary or one_line(error))
+
+    def _save_defaults(self) -> None:
+        """When the driver leaves autocommit mode, it resets the session's default for each of these attributes that is set."""
+        connection = self.connection
+        attributes = {"isolation": connection.isolation_level, "read_only": connection.readonly, "deferrable": connection.deferrable}
+        names = [f"default_transaction_{name}" for name, value in attributes.items() if value is not None]
+        if self._autocommit and names:
+            values = self._execute_alone("SELECT " + ", ".join(f"pg_catalog.current_setting('{name}')" for name in names)).values
+            self._restore = "; ".join(f"SET {name} = '{value}'" for name, value in zip(names, values))
+
+    def _execute(self, sql: str) -> Reply:
+        with self.connection.cursor(cursor_factory=self._extensions.cursor) as cursor:
+            cursor.execute(sql)
+            return Reply(values=tuple(cursor.fetchone() or ()) if cursor.description else ())
+
+    def _execute_alone(self, sql: str) -> Reply:
+        """Inside of `with connection`, the driver begins a transaction even in autocommit mode."""
+        try:
+            return self._execute(sql)
+        finally:
+            if not self.connection.closed:
+                self._methods.rollback(self.connection)  # sends nothing without a transaction
+
+    def _execute_outside(self, sql: str) -> Reply:
+        """Runs a statement outside of a transaction.  The attributes are unset meanwhile, for the reason that _save_defaults gives."""
+        connection = self.connection
+        if connection.autocommit:
+            return self._execute_alone(sql)
+        attributes = connection.isolation_level, connection.readonly, connection.deferrable
+        connection.set_session("DEFAULT", "DEFAULT", "DEFAULT")
+        connection.autocommit = True
+        try:
+            return self._execute_alone(sql)
+        finally:
+            if not connection.closed:
+                connection.autocommit = False
+                connection.set_session(*attributes)
+
+    def _run_end(self, sql: str) -> Reply:
+        """Ends the transaction in the server and in the driver."""
+        theirs, self.connection.notices = self.connection.notices, []  # an application's may be anything that has append
+        try:
+            if sql == "ROLLBACK" or self.connection.get_transaction_status() != LIBPQ_IN_TRANSACTION:
+                self._roll_back()
+                return Reply(tag="ROLLBACK")
+            if sql == "COMMIT":
+                self._methods.tpc_commit(self.connection)
+                self._has_begun = False
+            else:
+                self._execute(sql + "; BEGIN")
+                self._roll_back()
+            self._restore = ""  # the settings of the branch have stayed
+            # The server may translate the word WARNING.
+            return Reply(warned=any(not notice.startswith(("DEBUG", "LOG")) for notice in self.connection.notices))
+        finally:
+            self.connection.notices = theirs
+
+    def _roll_back(self) -> None:
+        """The driver always sends ROLLBACK.  Without a transaction, that would leave a warning in the server's log."""
+        if self.connection.get_transaction_status() == LIBPQ_IDLE:
+            self._execute("SELECT" if self.connection.status == self._extensions.STATUS_READY else "BEGIN")
+        try:
+            self._methods.tpc_rollback(self.connection)
+        except self.connection.ProgrammingError:  # the program has ended the two-phase transaction
+            self._methods.rollback(self.connection)
+        self._has_begun = False
+
+    def end(self) -> None:
+        connection = self.connection
+        try:
+            if self._has_begun:
+                self._roll_back()
+            connection.autocommit = self._autocommit
+            if self._restore:
+                self._execute(self._restore)
+                self._methods.commit(connection)  # see _execute_alone
+        except connection.Error:
+            self.discard()
+
+
+class Psycopg3(Psycopg):
+    """This driver follows the server's state, so it needs no change.  The library's statements go to libpq (psycopg.pq), because a
+    cursor could send a BEGIN before them."""
+
+    SENDS = True
+
+    def __init__(self, connection: Any) -> None:
+        super().__init__(connection)
+        self._pq = importlib.import_module("psycopg.pq")
+        self._was_warned = False
+        # Only its own rollback makes the driver forget its prepared statements.  After a change of a table, one could fail for ever.
+        self._needs_rollback = False
+
+    def describe(self) -> ConnectionInfo:
+        level = self.connection.isolation_level  # 1 is READ UNCOMMITTED, which PostgreSQL treats as the next level
+        return self._describe(max(level - 1, 1) if level else 0, self.connection.read_only)
+
+    def _has_pipeline(self) -> bool:
+        return not self.connection.closed and self.connection.pgconn.pipeline_status != self._pq.PipelineStatus.OFF
+
+    def _note(self, notice: Any) -> None:
+        self._was_warned |= notice.severity_nonlocalized == "WARNING" and notice.source_file == STANDBY_FILE
+
+    def _send(self, sqls: Sequence[str], undo: contextlib.ExitStack) -> None:
+        """The caller holds the connection's lock.  The transaction may end inside of a block of the connection's pipeline ()."""
+        pgconn = self.connection.pgconn
+        if self._has_pipeline():
+            pgconn.exit_pipeline_mode()
+            undo.callback(pgconn.enter_pipeline_mode)
+        self._was_warned = False
+        self.connection.add_notice_handler(self._note)
+        undo.callback(self.connection.remove_notice_handler, self._note)
+        if self.connection.read_only is False and sqls[0].startswith("BEGIN"):  # the driver would override the session's default
+            sqls = [sqls[0].replace("BEGIN", "BEGIN READ WRITE", 1), *sqls[1:]]
+        pgconn.send_query("; ".join(sqls).encode())
+
+    def _receive(self, replies: list[Reply]) -> Iterator[int]:
+        """Adds the replies to the list.  Yields the event of poll for which the caller must wait at the socket."""
+        pgconn = self.connection.pgconn
+        while pgconn.flush():
+            yield select.POLLOUT
+        while True:
+            while pgconn.is_busy():
+                yield select.POLLIN
+                pgconn.consume_input()
+            result = pgconn.get_result()
+            if result is None:
+                return
+            replies.append(self._reply(result))
+
+    def _reply(self, result: Any) -> Reply:
+        pq = self._pq
+        if result.status not in (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK):
+            state = (result.error_field(pq.DiagnosticField.SQLSTATE) or b"").decode()
+            said = result.error_field(pq.DiagnosticField.MESSAGE_PRIMARY) or result.error_message
+            return Reply(lost=not state, sqlstate=state, text=one_line(said.decode(errors="replace")))
+        tag = (result.command_status or b"").decode()
+        self._needs_rollback |= tag == "ROLLBACK"
+        row = [result.get_value(0, i) for i in range(result.nfields)] if result.ntuples else []
+        return Reply(tag=tag, values=tuple(row), warned=self._was_warned)
+
+    def _failure(self, error: Exception) -> Reply:
+        return CLOSED if self.is_closed() else Reply(lost=True, text=one_line(error))
+
+    def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
+        try:
+            while self._has_pipeline():  # an inner block waits for the pipeline's answers, but ends early at an error
+                with contextlib.suppress(self.connection.Error), self.connection.pipeline():
+                    break
+            with contextlib.ExitStack() as undo:
+                undo.enter_context(self.connection.lock)  # other threads may use the connection
+                self._send(sqls, undo)
+                finish = functools.partial(self._finish, undo.pop_all())
+        except self.connection.Error as error:
+            return functools.partial(self._failure, error)
+        return finish
+
+    def _finish(self, undo: contextlib.ExitStack) -> Reply:
+        replies: list[Reply] = []
+        try:
+            with undo:
+                for event in self._receive(replies):
+                    poll = select.poll()
+                    poll.register(self.connection.fileno(), event)
+                    poll.poll()
+        except self.connection.Error as error:
+            return self._failure(error)
+        return last_reply(replies)
+
+    def end(self) -> None:
+        if self._needs_rollback and not self.run("BEGIN").has_failed:
+            with contextlib.suppress(self.connection.Error):
+                self.connection.rollback()
+
+
+# --- MariaDB and MySQL
+
+
+class MySql(Adapter):
+    """PyMySQL and mysqlclient.  The connection keeps its autocommit mode, which XA START overrides."""
+
+    dialect = MARIADB
+    # After the last four the server has rolled the branch back, and would commit each statement by itself.
+    ENDS = ("commit", "rollback", "change_user", "cmd_change_user", "reset_session", "cmd_reset_connection")
+    REQUESTS: tuple[str, ...] = ("query", "next_result", "store_result", "use_result")  # with these, cursors reach the server
+
+    def __init__(self, connection: Any, module: str) -> None:
+        super().__init__(connection)
+        self._module = importlib.import_module(module)
+        self._begun_in: Optional[int] = None  # the session that has the branch; None after its loss
+
+    def _session(self) -> Optional[int]:
+        return int(self.connection.thread_id())
+
+    def _lost_error(self, text: str) -> Exception:
+        return self._module.OperationalError(2006, text)  # type: ignore[no-any-return]
+
+    def _new_cursor(self) -> Any:
+        return self.connection.cursor(self._module.cursors.Cursor)
+
+    def _is_closed(self) -> bool:
+        """By the application.  PyMySQL's is not open after a loss, either."""
+        return bool(getattr(self.connection, "_closed", not self.connection.open))
+
+    def begin(self) -> None:
+        refuse_closed(False, self._is_closed())
+        self._begun_in = self._session()
+
+    def hooks(self) -> dict[str, Callable[..., Any]]:
+        return {name: functools.partial(self._in_session, getattr(self.connection, name))
+                for name in self.REQUESTS if hasattr(self.connection, name)}
+
+    def _in_session(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
+        """Refuses a request if the driver has connected again, or would do so.  The new session is outside of the branch."""
+        if self._begun_in is None or self._session() != self._begun_in:
+            raise self._lost_error("the connection was lost, and the transaction's work with it")
+        try:
+            return request(*arguments, **more)
+        except self._module.Error as error:
+            if server_number(error) in MYSQL_LOST:
+                self._begun_in = None
+            raise
+
+    def _failure(self, error: Exception) -> Reply:
+        number = server_number(error)
+        said = str(error.args[1]) if len(error.args) > 1 else str(error)
+        return CLOSED if self._is_closed() else Reply(lost=not number, native=number, text=said)
+
+    def run(self, sql: str) -> Reply:
+        try:
+            with contextlib.closing(self._new_cursor()) as cursor:
+                cursor.execute(sql)
+                return Reply(values=tuple(cursor.fetchone() or ()) if cursor.description else ())
+        except self._module.Error as error:
+            return self._failure(error)
+
+    def discard(self) -> None:
+        """The connection is not closed, because the application's own close would then fail."""
+        self.run("KILL CONNECTION CONNECTION_ID()")
+        self.run("DO 0")  # only this statement shows the driver that the session has ended
+
+
+class _Connector(MySql):
+    """mysql-connector-python."""
+
+    REQUESTS = ("cmd_query", "cmd_query_iter", "cmd_stmt_prepare", "cmd_stmt_execute")
+
+    def begin(self) -> None:
+        super().begin()
+        if self.connection.unread_result:
+            raise plain_error(Code.EPROTO, "the connection has a result that was not read: fetch all of its rows first")
+
+    def _session(self) -> Optional[int]:
+        return self.connection.connection_id  # type: ignore[no-any-return]
+
+    def _lost_error(self, text: str) -> Exception:
+        return self._module.OperationalError(text, 2006)  # type: ignore[no-any-return]
+
+    def _new_cursor(self) -> Any:
+        return self.connection.cursor(buffered=True, raw=False)
+
+    def _is_closed(self) -> bool:
+        return self._session() is None
+
+
+def adapter_for(connection: Any) -> Adapter:
+    if is_driver(connection):
+        return connection if isinstance(connection, Adapter) else _Foreign(connection)
+    is_connection = hasattr(connection, "commit") and not hasattr(connection, "__aenter__")  # and no cursor
+    names = {parent.__module__.partition(".")[0] for parent in type(connection).__mro__ if is_connection}
+    if "psycopg2" in names:
+        return _Psycopg2(connection)
+    if "psycopg" in names and hasattr(connection, "pgconn"):
+        return Psycopg3(connection)
+    if "pymysql" in names or "MySQLdb" in names:
+        return MySql(connection, "pymysql" if "pymysql" in names else "MySQLdb")
+    if "mysql" in names and hasattr(connection, "cmd_query"):
+        return _Connector(connection, "mysql.connector")
+    raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted: psycopg2, psycopg, "
+                    "PyMySQL, mysqlclient and mysql-connector-python are known; for others give a txcoord.Driver")

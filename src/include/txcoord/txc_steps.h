@@ -1,0 +1,156 @@
+/*
+ * txc_steps.h - enlist connections without callbacks.  This is the interface for
+ * other languages, and for programs that must not block inside the library.
+ *
+ * The library never sees the connection.  It hands out steps, and the caller, which
+ * is called the host, runs them and fills in the replies:
+ *
+ *     int rc = txc_tx_commit_start (tx, 0);
+ *     txc_step_t *steps;
+ *     if (rc == TXC_OK)
+ *         while ((rc = txc_tx_step_wait (tx, &steps)) == TXC_PENDING)
+ *             for (txc_step_t *step = steps; step; step = step->next)
+ *                 run (step);
+ *
+ * The host passes the codes of its driver on as they are.  Only the library decides
+ * what they mean, so that all languages have the same rules (txc_enlist.h).
+ *
+ * txc_tx_commit, txc_tx_rollback and txc_tx_destroy cannot run a host's steps, and
+ * count its connections as lost.
+ *
+ * Threads: one thread at a time may call the functions for a transaction.  Any
+ * thread may run a step.
+ */
+#ifndef TXC_STEPS_H
+#define TXC_STEPS_H
+
+#include <txcoord/txcoord.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#if defined __GNUC__
+#pragma GCC visibility push(default)
+#endif
+
+typedef enum txc_dialect {
+    TXC_DIALECT_POSTGRESQL = 1,
+    TXC_DIALECT_MARIADB = 2, /* also MySQL */
+    /* The steps are calls of XA.  They insert no marker, so the resource manager must have markers = 0. */
+    TXC_DIALECT_XA = 3,
+    /* The same for Java's XAResource, where XAER_RMERR can stand for any failure. */
+    TXC_DIALECT_JTA = 4
+} txc_dialect_t;
+
+/* Facts about a connection that the host knows without asking its server.  Except for the dialect, 0 is
+ * always allowed. */
+typedef struct txc_connection {
+    txc_dialect_t dialect;
+    int in_transaction; /* 1: the driver knows of an open transaction, so the connection is refused */
+    /* The driver would begin a local transaction with these three.  The isolation level of the global
+     * transaction, if it has one, replaces the driver's. */
+    txc_isolation_t isolation;
+    int read_only;
+    int deferrable;
+    /* Identifies the session among those of this client, and changes with a new session or user.  It saves a
+     * round trip to PostgreSQL, because the library then remembers its check of the session. */
+    uint64_t session;
+} txc_connection_t;
+
+enum { TXC_SQL_VALUES = 8, TXC_SQL_VALUE_SIZE = 96 };
+
+/* The result of a step.  The library sets `lost` to 1 and all else to 0, so a step that the host does not run
+ * counts as a lost connection. */
+typedef struct txc_sql_reply {
+    int lost;         /* 0: the server has answered, with a result or an error */
+    int native;       /* the error number of MariaDB or MySQL, or the return code of XA; 0: success */
+    char sqlstate[8]; /* of the error; "": success */
+    char tag[64];     /* PostgreSQL's command tag of the last statement; "" if the driver hides it */
+    char text[256];   /* of the error */
+    int warned;       /* 1: PostgreSQL has warned that it no longer waits for a synchronous standby */
+    /* The first row of the last statement that has returned one, as text; SQL's NULL is "", and PostgreSQL's
+     * booleans are t and f.  The host may leave it out if the step has several statements. */
+    int n_values;
+    char values[TXC_SQL_VALUES][TXC_SQL_VALUE_SIZE];
+} txc_sql_reply_t;
+
+/* The purpose of a step.  If a phase fails, the steps that roll the branch back still have this phase. */
+typedef enum txc_phase {
+    TXC_PHASE_BEGIN = 1,
+    TXC_PHASE_PREPARE = 2,
+    TXC_PHASE_COMMIT = 3,
+    TXC_PHASE_ONE_PHASE = 4,
+    TXC_PHASE_ROLLBACK = 5
+} txc_phase_t;
+
+typedef enum txc_xa_call {
+    TXC_XA_START = 1,
+    TXC_XA_END = 2,
+    TXC_XA_PREPARE = 3,
+    TXC_XA_COMMIT = 4,
+    TXC_XA_ROLLBACK = 5,
+    TXC_XA_FORGET = 6
+} txc_xa_call_t;
+
+/* Work for one connection: either statements or a call of XA.  The library owns the step, which is valid
+ * until the next call for the transaction.  The host writes only the reply. */
+typedef struct txc_step {
+    txc_sql_reply_t reply;
+    txc_phase_t phase;
+    /* 1: if all steps of this list succeed without a warning, the operation's result is TXC_OK.  A remote
+     * host can then go on, and send the replies later. */
+    int is_last;
+    /* 1: the driver must not begin a transaction of its own before these statements.  No work of the program
+     * is open on the connection.  Only PostgreSQL's steps have this. */
+    int needs_autocommit;
+    int n_sqls;
+    txc_xa_call_t call; /* 0: the step has statements */
+    int flags;          /* of the call: TMSUCCESS, TMFAIL, TMONEPHASE or TMNOFLAGS */
+    int format_id;      /* with gtrid and bqual, this is the branch's XID */
+    const char *gtrid, *bqual;
+    /* Run these in order, without parameters, and stop at the first error.  For PostgreSQL, they may be
+     * joined with semicolons. */
+    const char *const *sqls;
+    const char *rm;
+    struct txc_step *next; /* for another connection; the steps of a list may run at the same time */
+} txc_step_t;
+
+/* Each of these three starts an operation, and does not block.  After TXC_OK, the host must call txc_tx_step
+ * or txc_tx_step_wait until it has the operation's result.  These results are those of txc_tx_enlist_cb,
+ * txc_tx_commit_within and txc_tx_rollback.  TXC_EPROTO: the transaction has ended, or another operation
+ * runs. */
+int txc_tx_enlist_start (txc_tx_t *tx, const char *rm, const txc_connection_t *connection);
+/* Starts a commit.  wait_ms is that of txc_tx_commit_within. */
+int txc_tx_commit_start (txc_tx_t *tx, uint32_t wait_ms);
+/* Starts a rollback. */
+int txc_tx_rollback_start (txc_tx_t *tx);
+
+/* Takes the replies to the last steps, and continues the operation.  Returns its result, or TXC_PENDING.
+ * With TXC_PENDING, either run the list *steps, or, if that is NULL, wait until txc_tx_fd is readable.  Then
+ * call again.  Blocks only in the callbacks of connections that txc_tx_enlist_cb has enlisted. */
+int txc_tx_step (txc_tx_t *tx, txc_step_t **steps);
+
+/* Does the same, but waits for the coordinator by itself.  So TXC_PENDING always comes with steps. */
+int txc_tx_step_wait (txc_tx_t *tx, txc_step_t **steps);
+
+/* Ask this after the last commit or rollback, or after a failed enlist.  Returns 1 if the connection for rm
+ * is lost, or may still have a transaction.  Then close the connection after txc_tx_destroy, and do not
+ * return it to a pool.  Returns 0 if the connection is as it was before, or if none was enlisted. */
+int txc_tx_must_discard (const txc_tx_t *tx, const char *rm);
+
+/* Does the same as txc_client_outcome, for a host that has lost its handle.  The host promises that the
+ * commit was never started, or that the transaction has enlisted connections on which no step of
+ * TXC_PHASE_ONE_PHASE has run or will run.  A missing record then proves a rollback, even if the transaction
+ * is not `recorded`. */
+int txc_client_two_phase_outcome (txc_client_t *client, const char *gtrid, uint32_t timeout_ms);
+
+#if defined __GNUC__
+#pragma GCC visibility pop
+#endif
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,124 @@
+/*
+ * script.h - the scripts that begin and end an enlisted branch.
+ *
+ * A script runs one operation on one connection, and does no I/O.  It makes a step,
+ * reads the step's reply, and then makes the next step or ends.  Hosts pass the codes
+ * of a database on unchanged.  The scripts judge them, for all languages.
+ *
+ *   script.c      the parts that all dialects share
+ *   script_pg.c   PostgreSQL
+ *   script_my.c   MariaDB and MySQL
+ *   script_xa.c   XA switches and Java's XAResource
+ */
+#ifndef LIBTXCOORD_ENLIST_SCRIPT_H
+#define LIBTXCOORD_ENLIST_SCRIPT_H
+
+#include <stdbool.h>
+
+#include <txcoord/txc_rm.h>
+#include <txcoord/txc_steps.h>
+
+#include "core/protocol/work.h"
+#include "dialect/my_sql.h"
+#include "dialect/pg_sql.h"
+
+enum { SCRIPT_SQLS = PG_SQL_STATEMENTS, SCRIPT_TEXT_SIZE = 4096, SCRIPT_ROLE_SIZE = 64 };
+
+#define SCRIPT_IS_BUSY "the connection is in a transaction of its own: commit or roll it back first"
+
+/* This script enlists a connection.  Any other script is named by the work_op_t that the session requests. */
+enum { SCRIPT_BEGIN = WORK_EXEC };
+
+typedef enum habit { HABIT_UNKNOWN, HABIT_READS, HABIT_WRITES } habit_t;
+
+/* Facts about a session of PostgreSQL, which are kept for its next branches.
+ */
+typedef struct pg_session {
+    uint64_t checked_lock; /* the agent with this lock can finish the session's branches; 0: not checked */
+    uint64_t checked_ms;
+    bool has_idle_limit;         /* the session has its own idle_in_transaction_session_timeout */
+    bool is_deferrable;          /* its default_transaction_deferrable */
+    uint8_t habit;               /* habit_t: what the session's latest branch has done */
+    char role[SCRIPT_ROLE_SIZE]; /* of SET ROLE; "": none */
+} pg_session_t;
+
+/* The state of a branch in MariaDB or MySQL. */
+typedef struct my_branch {
+    char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
+    char xid[MY_XID_SIZE];
+    bool joins;           /* the server takes several statements as one */
+    bool marked;          /* the branch has inserted its marker */
+    uint64_t tested_lock; /* the agent's lock that was held when the branch began */
+    int warnings;         /* the running script has read so many */
+} my_branch_t;
+
+typedef struct script {
+    /* The caller sets these before SCRIPT_BEGIN. */
+    char rm[RM_NAME_MAX + 1], gtrid[GTRID_MAX + 1], bqual[BQUAL_MAX + 1];
+    txc_connection_t connection;
+    txc_rm_key_t key;  /* of the branch's marker */
+    uint64_t database; /* the identity of the database that the agent serves */
+    bool markers;      /* branches of this resource manager insert markers */
+    uint64_t began_ms;
+    uint64_t left_ms; /* of the transaction's time, at began_ms */
+    pg_session_t pg;
+    my_branch_t my;
+    /* The caller keeps these two up to date. */
+    uint64_t now_ms;
+    uint64_t lock; /* the agent's lock */
+
+    /* The connection has no transaction and no branch of the library, so the application can use it again. */
+    bool is_reusable;
+
+    /* The script that runs, or has run last. */
+    uint8_t op;       /* work_op_t, or SCRIPT_BEGIN */
+    bool prepared;    /* the branch was prepared before this script */
+    bool doubtful;    /* the script has sent a statement that may have prepared or committed the branch */
+    bool gone;        /* the script has found that the branch is no longer the connection's transaction */
+    int state, tries; /* each dialect has its own states; 0: no step was made yet */
+    txc_step_t step;
+    const char *sqls[SCRIPT_SQLS];
+    char text[SCRIPT_TEXT_SIZE]; /* holds the statements of sqls */
+    bool over;
+    work_done_t done; /* valid when the script is over */
+} script_t;
+
+/* Begins a script.  Afterwards either self->over is set, or self->step must be run. */
+void script_start (script_t *self, uint8_t op, bool prepared);
+/* Reads the reply in self->step.  Afterwards the same holds as after script_start. */
+void script_next (script_t *self);
+
+/* True if the open branch will probably vote read-only.  A wrong guess only costs time. */
+bool script_probably_reads (const script_t *self);
+
+/* --- for the dialects */
+
+/* reply is NULL at the start of a script. */
+void script_pg (script_t *self, const txc_sql_reply_t *reply);
+void script_my (script_t *self, const txc_sql_reply_t *reply);
+void script_xa (script_t *self, const txc_sql_reply_t *reply);
+
+/* Makes an empty step, and enters the state that reads its reply. */
+void script_step (script_t *self, int state);
+/* Adds a statement to the step. */
+void script_add (script_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
+bool script_ok (const txc_sql_reply_t *reply);
+
+/* Keeps the script's first error: this text, or else the reply's. */
+void script_set_reason (script_t *self, int code, const txc_sql_reply_t *reply, const char *text);
+
+/* Ends the script.  The connection may still have a transaction.  WORK_LOST becomes WORK_ERROR if a commit in
+ * one phase was not sent. */
+void script_end (script_t *self, work_status_t status);
+/* Ends the script, and the connection is reusable. */
+void script_end_reusable (script_t *self, work_status_t status);
+/* Ends SCRIPT_BEGIN with this error.  The connection is as it was before. */
+void script_refuse (script_t *self, int code, const txc_sql_reply_t *reply, const char *text);
+/* Ends the script, because a part of the branch's work may be committed.  The text replaces any earlier
+ * error. */
+void script_end_torn (script_t *self, heur_t heur, const char *text);
+/* Ends the script, because the connection is lost. */
+void script_lose (script_t *self, const txc_sql_reply_t *reply);
+
+#endif

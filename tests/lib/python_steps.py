@@ -1,0 +1,31 @@
+"""Access to the steps that the Python package runs on enlisted connections, and to the callbacks that only C uses."""
+import ctypes
+from ctypes import CFUNCTYPE, POINTER, c_char_p, c_int, c_void_p
+from unittest import mock
+
+from txcoord import native, transaction
+
+RunFunction = CFUNCTYPE(None, c_void_p, c_char_p, POINTER(native.SqlReply))
+CallFunction = CFUNCTYPE(None, c_void_p, POINTER(native.Step))
+
+
+class EnlistDriver(ctypes.Structure):
+    """txc_enlist_driver_t.  The object must live as long as the transaction."""
+
+    _fields_ = [("dialect", c_int), ("run", RunFunction), ("send", c_void_p), ("receive", c_void_p), ("release", c_void_p),
+                ("several", c_int), ("session", c_void_p), ("call", CallFunction), ("in_transaction", c_void_p)]
+
+    def enlist(self, handle, rm):
+        code = native.lib.txc_tx_enlist_cb(ctypes.cast(handle, c_void_p), rm.encode(), ctypes.byref(self), None)
+        assert code == 0, f"txc_tx_enlist_cb: {code}"
+
+
+def before_step(text, action):
+    """Returns a patch that calls action once, before the first list of steps in which a statement contains the text."""
+    def run(steps):
+        if actions and any(text.encode() in sql for _, step in steps for sql in step.sqls[:step.n_sqls]):
+            actions.pop()()
+        run_steps(steps)
+
+    run_steps, actions = transaction.run_steps, [action]
+    return mock.patch.object(transaction, "run_steps", run)
