@@ -48,8 +48,8 @@ typedef enum op {
     OP_CANCEL,
     /* tx error: a later commit rolls back, and reports the first such error; completes at once */
     OP_SET_ROLLBACK_ONLY,
-    OP_OUTCOME,  /* gtrid flags(TWO_PHASE) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING
-                  */
+    /* gtrid flags(TWO_PHASE) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
+    OP_OUTCOME,
     OP_FORGET,   /* tx: the application releases its handle; completes at once */
     OP_EXPORT,   /* tx -> body: a ticket for another process */
     OP_JOIN,     /* body: a ticket -> tx */

@@ -207,8 +207,12 @@ const struct xa_switch_t *txc_xa_load (const char *file, const char *symbol, cha
 
 static bool s_is_whole (const struct xa_switch_t *xa)
 {
-    return xa && xa->version == 0 && xa->xa_start_entry && xa->xa_end_entry && xa->xa_rollback_entry &&
-           xa->xa_prepare_entry && xa->xa_commit_entry && xa->xa_forget_entry;
+    if (!xa || xa->version != 0)
+        return false;
+    bool can_work = xa->xa_start_entry && xa->xa_end_entry;
+    bool can_commit = xa->xa_prepare_entry && xa->xa_commit_entry;
+    bool can_clean_up = xa->xa_rollback_entry && xa->xa_forget_entry;
+    return can_work && can_commit && can_clean_up;
 }
 
 int txc_tx_enlist_xa (txc_tx_t *tx, const char *rm, const struct xa_switch_t *xa, int rmid)

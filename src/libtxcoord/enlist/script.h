@@ -38,7 +38,7 @@ typedef struct pg_session {
     uint64_t checked_ms;
     bool has_idle_limit;         /* the session has its own idle_in_transaction_session_timeout */
     bool is_deferrable;          /* its default_transaction_deferrable */
-    uint8_t habit;               /* habit_t: what the session's latest branch has done */
+    uint8_t habit;               /* habit_t: whether the session's last branch has written */
     char role[SCRIPT_ROLE_SIZE]; /* of SET ROLE; "": none */
 } pg_session_t;
 

@@ -138,7 +138,7 @@ typedef struct client_tx {
     epoch_t probe_epoch;
     /* The result.  Each of the three codes is TXC_PENDING until it is known, and then stays */
     bool rollback_only;
-    uint64_t presumed_set; /* by token_bit: the branches that their agents have not found */
+    uint64_t presumed_set; /* has the token_bit of each branch that its agent has not found */
     int decision;    /* TXC_OK or TXC_ROLLED_BACK: the leader's first decision, which the library obeys */
     int outcome;     /* the final answer of leader or agent; the library may still have to end branches */
     int code;        /* the answer to the application */
