@@ -109,6 +109,10 @@ func (c Client) request(ctx context.Context, method, url string, body any) (answ
 	for n := 1; ; n++ {
 		var got answer
 		err := c.send(ctx, method, url, body, &got)
+		if method == http.MethodPut && refusal(err).State == "unknown" {
+			// txgate has lost the transaction. Only this program knows that it has not asked for the commit.
+			refusal(err).State, refusal(err).Retry = "rolled_back", "transaction"
+		}
 		if err == nil || refusal(err).Retry == "transaction" || refusal(err).Retry == "no" {
 			return got, err
 		}

@@ -315,25 +315,19 @@ static void s_give_up (transaction_t *self, int code, retry_t retry, const char 
     json_decref (s_roll_back (self, api_problem (409, code, retry, "%s", why)).body);
 }
 
-/* Asks the coordinator.  TXC_UNKNOWN if it does not answer.  is_two_phase: see txc_client_two_phase_outcome.
- */
-static int s_ask_outcome (const operation_t *operation, bool is_two_phase, uint32_t wait_ms)
+/* Asks the coordinator.  TXC_UNKNOWN if it does not answer, or has no proof. */
+static int s_outcome (const operation_t *operation, uint32_t wait_ms)
 {
     answer_t problem = {0};
     gate_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
     int outcome = TXC_UNKNOWN;
-    if (client && is_two_phase)
+    if (client && own_is_two_phase (operation->done))
         outcome = txc_client_two_phase_outcome (client_library (client), operation->gtrid, wait_ms);
     else if (client)
         outcome = txc_client_outcome (client_library (client), operation->gtrid, wait_ms);
     client_give_back (&client);
     json_decref (problem.body);
     return outcome;
-}
-
-static int s_outcome (const operation_t *operation, uint32_t wait_ms)
-{
-    return s_ask_outcome (operation, own_is_two_phase (operation->done), wait_ms);
 }
 
 /* --- silence, start and stop ---------------------------------------------------------------- */
@@ -596,8 +590,7 @@ static transaction_t *s_hold_active (const operation_t *operation, answer_t *ans
     else if (self && !s_admit (self))
         *answer = s_release (self, s_no_room());
     else if (!self && !answer->status) {
-        /* A program that still adds work has not asked for a commit. */
-        int outcome = s_ask_outcome (operation, true, OUTCOME_MS);
+        int outcome = s_outcome (operation, OUTCOME_MS);
         *answer = outcome == TXC_OK ? s_commit_was_requested() : answer_not_committed (outcome, NULL);
     }
     return answer->status ? NULL : self;

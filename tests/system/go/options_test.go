@@ -124,4 +124,17 @@ func TestResolveAtAnotherTxgate(t *testing.T) {
 	if _, err = other.Resolve(ctx, alone); !errors.As(err, new(*txcoord.UnknownError)) || ctx.Err() != nil {
 		t.Error("a commit without a record must be unknown after Client.Timeout: ", err)
 	}
+
+	// The first attempt gets the answers of a txgate that does not know the transaction. Run must try again.
+	var first string
+	b.HTTP = &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
+		if r.Method == http.MethodPut && (first == "" || first == r.URL.Path) {
+			first, r = r.URL.Path, r.Clone(r.Context())
+			r.URL, _ = r.URL.Parse(other.URL + "/v1/transactions/" + alone + "/connections/bank_pg")
+			r.Host = r.URL.Host
+		}
+		return forward(r)
+	})}
+	_, err = b.runIn(insert, "bank_pg")
+	b.must(err)
 }

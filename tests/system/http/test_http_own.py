@@ -398,7 +398,11 @@ def test_txgate_is_killed_with_prepared_branches(shop):
         own.tx.gate = shop.gate
     assert (recorded.tx.state(), decided.tx.state()) == ("rolled_back", "committed"), "another txgate tells both ends"
     assert (undecided.outcome()["state"], decided.outcome()["state"]) == ("rolled_back", "committed")
-    for answer in threads.map(lambda ask: ask(), (alone.commit, alone.rollback, alone.tx.rollback)):
+
+    def late_enlist():
+        return alone.send("PUT", "/connections/bank_my", dialect="mariadb")
+
+    for answer in threads.map(lambda ask: ask(), (alone.commit, alone.rollback, alone.tx.rollback, late_enlist)):
         assert answer.body["state"] == "unknown", "a commit in one phase is never called rolled back"
 
 
